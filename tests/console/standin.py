@@ -39,13 +39,13 @@ class StandIn:
             raise RequestRefused(503, "no-manager", "The manager of db2 does not answer.")
         return self.status_now
 
-    async def why(self, who: Principal, resource: str) -> Why:
+    async def explain_placement(self, who: Principal, resource: str) -> Why:
         return samples.why(resource)
 
-    async def fencing(self, who: Principal) -> tuple[Fencing, ...]:
+    async def fencing_history(self, who: Principal) -> tuple[Fencing, ...]:
         return ()
 
-    async def incident(self, who: Principal, name: str) -> TimeLine:
+    async def incident_timeline(self, who: Principal, name: str) -> TimeLine:
         known = {each.id: each for each in self.status_now.incidents}
         if name not in known and name != samples.LOSS.id:
             raise RequestRefused(404, "no-such-incident", f"There is no incident {name}.")
@@ -59,21 +59,21 @@ class StandIn:
     async def effects(self, who: Principal, act: ConsoleAction) -> Effects:
         return replace(samples.EFFECTS, etag=self.status_now.etag)
 
-    async def do(
+    async def run_action(
         self, who: Principal, act: ConsoleAction, *, etag: str = "", request: str = "", wait_s: float = 0
     ) -> Done:
         return self._do(act, etag, request)
 
-    async def stage(self, who: Principal, configuration: bytes) -> Change:
+    async def stage_change(self, who: Principal, configuration: bytes) -> Change:
         return samples.CHANGE
 
-    async def change(self, who: Principal, name: str) -> Change:
+    async def staged_change(self, who: Principal, name: str) -> Change:
         return replace(samples.CHANGE, id=name)
 
-    async def commit(self, who: Principal, name: str, *, etag: str = "", wait_s: float = 0) -> Done:
+    async def commit_change(self, who: Principal, name: str, *, etag: str = "", wait_s: float = 0) -> Done:
         return self._do(f"commit {name}", etag, "")
 
-    async def drop(self, who: Principal, name: str) -> None:
+    async def drop_change(self, who: Principal, name: str) -> None:
         self.done.append((f"drop {name}", ""))
 
     async def proofs(self, who: Principal) -> tuple[Proof, ...]:
@@ -91,7 +91,7 @@ class StandIn:
                 yield last
             await asyncio.sleep(0.02)
 
-    async def reply(self) -> StatusReply:
+    async def raw_status(self) -> StatusReply:
         raise AssertionError("this is for the metrics; no page asks for it")
 
     def _do(self, act: ConsoleAction | str, etag: str, request: str) -> Done:

@@ -90,7 +90,14 @@ class Script:
         rig.situation()
 
     def do_rights(self, rig: ControllerRig, words: list[str]) -> None:
-        flags = {right: right in words for right in ("keep", "fence", "write", "take_over", "quorate")}
+        fields = {
+            "keep": "may_keep_services",
+            "fence": "may_fence",
+            "write": "may_write",
+            "take_over": "may_take_over",
+            "quorate": "quorate",
+        }
+        flags = {field: word in words for word, field in fields.items()}
         policy = next((word.removeprefix("policy=") for word in words if word.startswith("policy=")), "stop")
         rig.rights = msgspec.structs.replace(RIGHTS, policy=policy, **flags)
         rig.situation()

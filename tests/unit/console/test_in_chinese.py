@@ -55,12 +55,12 @@ class Seen(StandIn):
         super().__init__(build_console_status(self.look, {}))
         self.proof = proof
 
-    async def why(self, who: Principal, resource: str) -> Why:
+    async def explain_placement(self, who: Principal, resource: str) -> Why:
         found = explain_placement(self.look, resource)
         assert found is not None
         return found
 
-    async def incident(self, who: Principal, name: str) -> TimeLine:
+    async def incident_timeline(self, who: Principal, name: str) -> TimeLine:
         return next(
             timeline(self.look, case)
             for case in incident_records(self.look, tuple(top_level_resources(self.look)))

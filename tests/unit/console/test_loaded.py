@@ -31,7 +31,7 @@ from quorate.model.settings import Settings
 
 run = Path(sys.argv[1])
 chosen = Settings.parse((run / "quorate.toml").read_text(), "test")
-preloading.load((*preloading.shared_modules(chosen), *preloading.CONSOLE_MODULES))
+preloading.preload_modules((*preloading.shared_modules(chosen), *preloading.CONSOLE_MODULES))
 from quorate.console.process import build_routes
 from quorate.console.process import Console
 from quorate.host import places
@@ -62,7 +62,7 @@ async def followed(app):
 async def main():
     where = places.places(chosen)
     console = Console(chosen, where, Log("n1", "console", str(run / "log")))
-    app = console.application(build_routes(console.gate, chosen, where, {})[0])
+    app = console.build_application(build_routes(console.authenticator, chosen, where, {})[0])
     make_server(app)
     for path in ("/", "/resources/web", "/nodes/n1", "/proof", "/metrics", "/api/v1/status", "/api/v1/configuration"):
         answer = await asked(app, "GET", path, headers=HEADERS)

@@ -251,7 +251,7 @@ class FakeCluster:
         self.is_down = is_down
         self.asked = 0
 
-    async def reply(self) -> StatusReply:
+    async def raw_status(self) -> StatusReply:
         self.asked += 1
         if self.is_down:
             raise RequestRefused(503, "down", "The manager does not answer.")
@@ -324,7 +324,7 @@ def test_a_manager_that_hangs_is_told_in_time(monkeypatch: pytest.MonkeyPatch) -
     monkeypatch.setattr(sys.modules["quorate.console.metrics.routes"], "MANAGER_TIMEOUT_SECONDS", 0.01)
 
     class Hanging(FakeCluster):
-        async def reply(self) -> StatusReply:
+        async def raw_status(self) -> StatusReply:
             await asyncio.Event().wait()
             return HEALTHY
 

@@ -165,7 +165,7 @@ def test_who_comes_by_a_link_answers_the_question_of_its_incident() -> None:
     async def forgotten(who: Principal, name: str) -> TimeLine:
         raise RequestRefused(404, "nosuch", "It is not known")
 
-    cluster.incident = forgotten  # type: ignore[method-assign]
+    cluster.incident_timeline = forgotten  # type: ignore[method-assign]
     over = ask(app, "GET", answer.headers["location"])
     assert over.status == 200 and "It is done" in over.text and "does not list this incident any more" in over.text
     assert ask(app, "GET", path).status == 404
@@ -193,7 +193,7 @@ def test_a_time_beyond_the_calendar_makes_no_endless_page(at: int) -> None:
         )
 
     cluster = StandIn()
-    cluster.incident = told  # type: ignore[method-assign]
+    cluster.incident_timeline = told  # type: ignore[method-assign]
     assert len(page(cluster, f"/incidents/{samples.LOSS.id}").xpath("//*[@class='axis']/*")) < 10
 
 

@@ -30,7 +30,7 @@ import os, runpy
 from quorate.analysis.proof import proof
 os.sched_setscheduler = lambda *given: None
 prove = proof.prove
-proof.prove = lambda *given, **how: prove(*given, **{"select": lambda fault: fault.text == "n1 loses power", "seeds": 1, **how})
+proof.prove = lambda *given, **how: prove(*given, **{"is_selected": lambda fault: fault.text == "n1 loses power", "seeds_max": 1, **how})
 runpy.run_module("quorate.console.proving.worker", run_name="__main__")
 """
 

@@ -28,12 +28,15 @@ def other(pid: int, program: str, **more: Any) -> ServiceProcess:
 CASES = {
     "workers of a killed master": ([exited(10, "postgres"), other(11, "postgres")], {11}),
     "a wrapper's child in its session": (
-        [exited(10, "dash"), other(11, "java", session=10), other(12, "cat", parent=11)],
+        [exited(10, "dash"), other(11, "java", session=10), other(12, "cat", parent_pid=11)],
         {11, 12},
     ),
-    "a wrapper's child that was seen below it": ([exited(10, "dash"), other(11, "ssh", is_member=True)], {11}),
+    "a wrapper's child that was seen below it": (
+        [exited(10, "dash"), other(11, "ssh", is_known_service_process=True)],
+        {11},
+    ),
     "a supervisor": (
-        [main(10, "su"), other(11, "dash", parent=10), other(12, "mariadbd", parent=11, has_pid_file=True)],
+        [main(10, "su"), other(11, "dash", parent_pid=10), other(12, "mariadbd", parent_pid=11, has_pid_file=True)],
         {10, 11, 12},
     ),
     "a supervisor beside a stopped process": ([exited(9, "logger"), main(10, "dash", has_crashed_child=True)], {10}),
@@ -44,7 +47,7 @@ CASES = {
     ),
     "the configured program beside a stopped process": ([exited(9, "logger"), main(10, "haproxy")], {10}),
     "a helper of the same interpreter": (
-        [exited(10, "python3.11"), main(11, "python3.11"), other(12, "python3.11", parent=11)],
+        [exited(10, "python3.11"), main(11, "python3.11"), other(12, "python3.11", parent_pid=11)],
         set(),
     ),
     "a helper of the same program": ([exited(10, "redis-server"), main(11, "redis-server")], set()),
@@ -53,7 +56,7 @@ CASES = {
         set(),
     ),
     "a shared supervisor": (
-        [main(10, "python3.11", has_pid_file=True, has_crashed_child=True), other(11, "haproxy", parent=10)],
+        [main(10, "python3.11", has_pid_file=True, has_crashed_child=True), other(11, "haproxy", parent_pid=10)],
         set(),
     ),
     "daemons for the whole machine": (
@@ -61,12 +64,12 @@ CASES = {
         set(),
     ),
     "an ssh master in the service's session": ([exited(10, "dash"), other(11, "ssh", session=10)], set()),
-    "what an earlier stop has left": ([main(10, "perl", was_left=True)], set()),
+    "what an earlier stop has left": ([main(10, "perl", was_left_running=True)], set()),
     "unknown sessions and programs": (
         [ServiceProcess(pid=10, is_main=True, has_exited=True), ServiceProcess(pid=11)],
         set(),
     ),
-    "a cycle of parents": ([other(10, "a", parent=11), other(11, "b", parent=10)], set()),
+    "a cycle of parents": ([other(10, "a", parent_pid=11), other(11, "b", parent_pid=10)], set()),
 }
 
 

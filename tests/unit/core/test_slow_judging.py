@@ -48,11 +48,11 @@ def look(*processes: ProcessSample, **device: object) -> WaitSample:
     ("seen", "text"),
     [
         (
-            look(CAT, is_suspended=True, completed=0),
+            look(CAT, is_suspended=True, completed_requests=0),
             "cat (PID 2) waited for the disk /dev/mapper/data (/srv/x), which was suspended",
         ),
         (
-            look(changed(CAT, file="/mnt/x", file_system=NFS, functions=("rpc_wait_bit_killable",))),
+            look(changed(CAT, file="/mnt/x", file_system=NFS, kernel_stack=("rpc_wait_bit_killable",))),
             "cat (PID 2) waited for the file server 10.0.0.1:/srv/n, which is mounted on /mnt",
         ),
         (
@@ -71,12 +71,16 @@ def look(*processes: ProcessSample, **device: object) -> WaitSample:
             "psql (PID 2) waited for an answer from postgres (PID 9); postgres (PID 9) waited for a lock in the database",
         ),
         (
-            look(PSQL, changed(CAT, pid=9, parent=8, name="postgres", part="service", call="fsync"), completed=0),
+            look(
+                PSQL,
+                changed(CAT, pid=9, parent=8, name="postgres", belongs_to="service", call="fsync"),
+                completed_requests=0,
+            ),
             "psql (PID 2) waited for an answer from postgres (PID 9); "
             "postgres (PID 9) waited for the disk /dev/mapper/data (/srv/x), which completed no request within 1.0s",
         ),
         (
-            look(changed(CAT, functions=("do_swap_page",))),
+            look(changed(CAT, kernel_stack=("do_swap_page",))),
             "cat (PID 2) waited for memory that was swapped out to a disk",
         ),
     ],
@@ -101,7 +105,7 @@ def readers(*more: ProcessSample) -> WaitSample:
         )
         for pid in range(10, 30)
     ]
-    return look(first, *many, *more, is_suspended=True, completed=0)
+    return look(first, *many, *more, is_suspended=True, completed_requests=0)
 
 
 def test_processes_that_all_wait_for_each_other_are_judged_once() -> None:
@@ -128,8 +132,8 @@ def test_a_process_of_which_not_all_moments_are_known() -> None:
         look(CURL, SLEEP),  # which of them is waited for?
         look(changed(CURL, sockets=(*CURL.sockets, Socket(kind="tcp", state="open", peer="10.0.0.8:80")))),  # of whom?
         look(changed(CAT, states="DSDR")),  # it works
-        look(changed(CAT, functions=("rwsem_down_write_slowpath",))),  # another process has the file
-        look(changed(CAT, functions=("fuse_simple_request",))),  # the path led elsewhere
+        look(changed(CAT, kernel_stack=("rwsem_down_write_slowpath",))),  # another process has the file
+        look(changed(CAT, kernel_stack=("fuse_simple_request",))),  # the path led elsewhere
         look(changed(CAT, file_system=None)),
         look(changed(CURL, call="futex", sockets=())),
         look(changed(CURL, sockets=(Socket(kind="tcp", state="closing", peer="10.0.0.9:80"),))),
@@ -141,7 +145,7 @@ def test_no_cause_is_named_without_evidence(seen: WaitSample) -> None:
     assert diagnose_wait(seen) is None
 
 
-SERVER = changed(SLEEP, pid=9, parent=8, name="nslcd", part="other")
+SERVER = changed(SLEEP, pid=9, parent=8, name="nslcd", belongs_to="other")
 CLIENT_WAITS = "psql (PID 2) waited for an answer from nslcd (PID 9)"
 
 
@@ -151,14 +155,14 @@ CLIENT_WAITS = "psql (PID 2) waited for an answer from nslcd (PID 9)"
         (SERVER, "; nslcd (PID 9) slept, by its own wish for 60s"),
         (changed(SERVER, threads=6, active_threads=5), ""),
         (changed(SERVER, threads=6), ""),
-        (changed(SERVER, threads=6, active_threads=1, sleeps_s=0, call="poll", sockets=CURL.sockets), ""),
-        (changed(SERVER, threads=6, active_threads=1, sleeps_s=0, call="read", file="/dev/pts/1"), ""),
+        (changed(SERVER, threads=6, active_threads=1, requested_sleep_s=0, call="poll", sockets=CURL.sockets), ""),
+        (changed(SERVER, threads=6, active_threads=1, requested_sleep_s=0, call="read", file="/dev/pts/1"), ""),
         (
-            changed(SERVER, threads=6, sleeps_s=0, sockets=CURL.sockets),
+            changed(SERVER, threads=6, requested_sleep_s=0, sockets=CURL.sockets),
             "; nslcd (PID 9) waited for an answer from 10.0.0.9:80",
         ),
         (
-            changed(SERVER, threads=6, active_threads=5, is_lock=True, file="/a"),
+            changed(SERVER, threads=6, active_threads=5, waits_for_lock=True, file="/a"),
             "; nslcd (PID 9) waited for a lock on /a",
         ),
     ],
@@ -169,7 +173,7 @@ def test_a_wait_that_may_be_that_of_an_idle_thread_ends_the_sentence(server: Pro
 
 def test_the_sleeping_parent_of_workers_is_not_blamed() -> None:
     client = changed(PSQL, sockets=(msgspec.structs.replace(DATABASE, peer_pids=(9, 10)),))
-    worker = changed(SERVER, pid=10, parent=9, sleeps_s=0, call="futex")
+    worker = changed(SERVER, pid=10, parent=9, requested_sleep_s=0, call="futex")
     assert (
         in_words(diagnose_wait(look(client, SERVER, worker)).said) == "psql (PID 2) waited for an answer from /run/pg"
     )

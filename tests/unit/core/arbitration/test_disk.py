@@ -510,7 +510,7 @@ def test_times_that_do_not_add_up_are_named_with_the_remedy(times: DiskTimeouts,
 
 def test_a_letters_time_covers_the_slowest_way_to_the_end() -> None:
     """A node loses disk and peers in the same moment: it is content for `watch_ms` or until its manager has said that the
-    view is smaller, stale for the watchdog `STALE_MS` later, and then its watchdog runs."""
+    view is smaller, stale for the watchdog `LIVENESS_STALE_MS` later, and then its watchdog runs."""
     times = DiskTimeouts(token_ms=1_000, watchdog_ms=15_000)
     slowest = max(times.watch_ms, times.token_ms + disk_timing.VIEW_CHANGE_MS) + disk_timing.LIVENESS_STALE_MS + 15_000
     assert disk_timing.death_ms(times) > slowest

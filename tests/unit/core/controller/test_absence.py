@@ -119,7 +119,7 @@ def test_without_fencing_the_absent_lapse_with_a_warning() -> None:
 def test_without_fencing_nobody_is_taken_for_off_before_its_right_has_lapsed() -> None:
     rig = active(cib_with({"stonith-enabled": "false"}))
     rig.presence(n3="lost")
-    rig.situation(lapses=(("n3", 8_000),), lapsed_at=(("n3", rig.now + 8 * SECOND),))
+    rig.situation(self_fence_waits_ms=(("n3", 8_000),), self_fence_deadlines=(("n3", rig.now + 8 * SECOND),))
     rig.wait(7_900)
     assert rig.logged == []
     rig.wait(200)

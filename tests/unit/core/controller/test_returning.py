@@ -97,7 +97,7 @@ def lost() -> ControllerRig:
 
 def test_the_scheduler_is_told_of_whom_it_may_not_fence_yet_and_plans_anew_when_it_may() -> None:
     rig = lost()
-    rig.situation(postponed=("n3",))
+    rig.situation(postponed_nodes=("n3",))
     assert is_awaited(rig)
     rig.schedule(synapse(fencing(1, "n3")), synapse(operation(2, "stop", "unrelated", "n1")))
     assert [request.resource for request in rig.requests()] == ["unrelated"] and not is_fenced(rig)
@@ -134,7 +134,7 @@ def test_when_its_time_is_over_the_fencing_does_not_wait_for_the_new_plan() -> N
 
 def test_when_somebody_has_it_fenced_all_goes_on() -> None:
     rig = lost()
-    rig.situation(postponed=("n3",))
+    rig.situation(postponed_nodes=("n3",))
     rig.schedule(synapse(fencing(1, "n3")))
     asked = protocol.FenceNodeRequest(serial=1, request="q1", target="n3", action="off")
     rig.carry(rig.fencer.on_operator_request(asked, "root", rig.now, rig.state, 1_700_000_000))
@@ -159,5 +159,5 @@ def test_an_order_for_a_former_boot_changes_nothing() -> None:
         at=1,
     )
     rig.state.fences["late"] = FenceState(request=former)
-    rig.situation(postponed=("n3",))
+    rig.situation(postponed_nodes=("n3",))
     assert is_awaited(rig)

@@ -135,9 +135,9 @@ BITES: list[tuple[str, Severity, DoctorFacts]] = [
     ("watchdog-missing", U, facts(machine=machine("watchdog-missing"))),
     ("watchdog-unfit", U, facts(machine=machine("watchdog-unfit"))),
     ("no-fencing", U, facts(configuration=pair_cib(WEB))),
-    ("no-fencing", U, facts(cib=None, running=None, fencing_attempts=None)),
+    ("no-fencing", U, facts(cib=None, running_cluster=None, fencing_attempts=None)),
     ("fencing-disabled", U, facts(configuration=pair_cib(WEB, **UNFENCED))),
-    ("fencing-disabled", U, facts(three(), pair_cib(POWER, WEB, **UNFENCED), running=None)),
+    ("fencing-disabled", U, facts(three(), pair_cib(POWER, WEB, **UNFENCED), running_cluster=None)),
     ("no-watchdog", W, facts(ARBITRATED, pair_cib(WEB, **UNFENCED))),
     (
         "node-without-device",
@@ -193,8 +193,8 @@ BITES: list[tuple[str, Severity, DoctorFacts]] = [
         facts(configuration=pair_cib(POWER, priority_fencing_delay="500ms", status=started("power"))),
     ),
     ("shared-power", A, facts(configuration=pair_cib(*CONTROLLERS))),
-    ("policy-ignore", U, facts(three(), pair_cib(WEB, no_quorum_policy="ignore", **UNFENCED), running=None)),
-    ("policy-ignore", W, facts(three(), pair_cib(POWER, WEB, no_quorum_policy="ignore"), running=None)),
+    ("policy-ignore", U, facts(three(), pair_cib(WEB, no_quorum_policy="ignore", **UNFENCED), running_cluster=None)),
+    ("policy-ignore", W, facts(three(), pair_cib(POWER, WEB, no_quorum_policy="ignore"), running_cluster=None)),
     ("policy-ignore", A, facts(NO_ARBITER, pair_cib(POWER, WEB, no_quorum_policy="ignore", status=started("power")))),
     ("policy-overrides-arbiter", U, facts(ARBITRATED, pair_cib(WEB, no_quorum_policy="ignore", **UNFENCED))),
     ("no-deciding-arbiter", U, facts(SETTINGS + GATEWAY, pair_cib(WEB, **UNFENCED))),
@@ -204,10 +204,10 @@ BITES: list[tuple[str, Severity, DoctorFacts]] = [
     (
         "last-man-without-wait",
         W,
-        facts(three().replace("[quorum]", "[quorum]\nlast_man_standing = true"), running=None),
+        facts(three().replace("[quorum]", "[quorum]\nlast_man_standing = true"), running_cluster=None),
     ),
-    ("even-votes", A, facts(three().replace("id = 3", "id = 3\nvotes = 2"), running=None)),
-    ("one-node", A, facts('cluster = "demo"\nnode = "n1"\n[[nodes]]\nname = "n1"\nid = 1\n', running=None)),
+    ("even-votes", A, facts(three().replace("id = 3", "id = 3\nvotes = 2"), running_cluster=None)),
+    ("one-node", A, facts('cluster = "demo"\nnode = "n1"\n[[nodes]]\nname = "n1"\nid = 1\n', running_cluster=None)),
     ("one-path", W, facts(ONE_PATH)),
     ("store-nodes", W, facts(SETTINGS + '\n[store]\nnodes = ["n1", "former"]\n')),
     ("store-no-power", W, facts(SETTINGS + '\n[store]\nnodes = ["n1", "n2"]\n', pair_cib(WEB, **UNFENCED))),
@@ -240,7 +240,7 @@ BITES: list[tuple[str, Severity, DoctorFacts]] = [
     (
         "lease-long",
         A,
-        facts(three(ARBITRATED).replace('node = "n1"', 'node = "n1"\ntoken_ms = 30000', 1), running=None),
+        facts(three(ARBITRATED).replace('node = "n1"', 'node = "n1"\ntoken_ms = 30000', 1), running_cluster=None),
     ),
     ("lease-long", W, facts(ARBITRATED + DELAY)),
     ("disk-times", W, facts(NO_ARBITER + DISK + WATCHDOG, pair_cib(FENCE_DISK, WEB, status=started("fd")))),
@@ -260,7 +260,7 @@ BITES: list[tuple[str, Severity, DoctorFacts]] = [
         "node-absent",
         W,
         facts(
-            running=running(
+            running_cluster=running(
                 nodes=(
                     *status().nodes[:1],
                     NodeInfo(
@@ -281,31 +281,41 @@ BITES: list[tuple[str, Severity, DoctorFacts]] = [
         "waiting",
         U,
         facts(
-            running=running(
-                waiting=(WaitReason(code="nodes", text="WAITING FOR n2. Start it", blocks_all_starts=True),)
+            running_cluster=running(
+                wait_reasons=(WaitReason(code="nodes", text="WAITING FOR n2. Start it", blocks_all_starts=True),)
             )
         ),
     ),
-    ("waiting", W, facts(running=running(waiting=(WaitReason(code="engine", text="n2 answers"),)))),
+    ("waiting", W, facts(running_cluster=running(wait_reasons=(WaitReason(code="engine", text="n2 answers"),)))),
     (
         "left-running",
         W,
-        facts(running=running(banner_messages=tuple(left_running.status_messages("n2", '{"web": ["12 (perl)"]}')))),
+        facts(
+            running_cluster=running(banner_messages=tuple(left_running.status_messages("n2", '{"web": ["12 (perl)"]}')))
+        ),
     ),
-    ("changes-lost", W, facts(configuration=pair_cib(POWER, WEB, status=started("power") + LOSS), running=running())),
+    (
+        "changes-lost",
+        W,
+        facts(configuration=pair_cib(POWER, WEB, status=started("power") + LOSS), running_cluster=running()),
+    ),
     (
         "path-down",
         W,
-        facts(running=running(links=(LinkState(peer="n2", link="net1", kind="udp", address="", up=False),))),
+        facts(running_cluster=running(links=(LinkState(peer="n2", link="net1", kind="udp", address="", up=False),))),
     ),
-    ("settings-differ", W, facts(running=of_peer(digest="another"))),
-    ("versions-differ", A, facts(running=RunningClusterFacts(status=status(), peers={"n2": PeerFacts(version="2")}))),
+    ("settings-differ", W, facts(running_cluster=of_peer(settings_digest="another"))),
+    (
+        "versions-differ",
+        A,
+        facts(running_cluster=RunningClusterFacts(status=status(), peers={"n2": PeerFacts(version="2")})),
+    ),
     (
         "versions-differ",
         U,
         facts(
             configuration=pair_cib(POWER, WEB, FAR, status=started("power")),
-            running=running(nodes=(*status().nodes[:1], replace(status().nodes[1], supports_remotes=False))),
+            running_cluster=running(nodes=(*status().nodes[:1], replace(status().nodes[1], supports_remotes=False))),
         ),
     ),
     (
@@ -313,17 +323,18 @@ BITES: list[tuple[str, Severity, DoctorFacts]] = [
         U,
         facts(
             configuration=pair_cib(POWER, WEB, FAR, status=started("power")),
-            running=running(
+            running_cluster=running(
                 nodes=(*status().nodes[:1], replace(status().nodes[1], supports_remotes=False, synced=False))
             ),
         ),
     ),
-    ("clocks-differ", W, facts(running=of_peer(ahead_ms=-9000, within_ms=100))),
+    ("clocks-differ", W, facts(running_cluster=of_peer(clock_ahead_ms=-9000, clock_error_ms=100))),
     (
         "zones-differ",
         A,
         facts(
-            machine=MachineFacts(zone="UTC", utc_offsets=(0,)), running=of_peer(zone="Asia/Shanghai", offsets=(28_800,))
+            machine=MachineFacts(zone="UTC", utc_offsets=(0,)),
+            running_cluster=of_peer(zone="Asia/Shanghai", utc_offsets=(28_800,)),
         ),
     ),
     ("accepted-unknown", A, facts(SETTINGS + '[doctor]\naccepted = { no-such-thing = "because" }\n')),
@@ -354,8 +365,8 @@ def test_every_finding_has_a_case() -> None:
 
 SOUND = {
     "two nodes, power switch, running": facts(),
-    "stopped": facts(running=None),
-    "three nodes": facts(three(), running=None),
+    "stopped": facts(running_cluster=None),
+    "three nodes": facts(three(), running_cluster=None),
     "an arbiter and a power switch": facts(ARBITRATED),
     "an arbiter and watchdogs in place of a power switch": facts(ARBITRATED + WATCHDOG, pair_cib(WEB, **UNFENCED)),
     "the gateway beside fencing": facts(SETTINGS + GATEWAY),
@@ -376,20 +387,20 @@ SOUND = {
         configuration=delayed("0s", MATTERS, pcmk_delay_max="15s", priority_fencing_delay="30s"),
         fencing_attempts=TOOK_4_S,
     ),
-    "controllers with a second way": facts(configuration=pair_cib(*CONTROLLERS, POWER), running=None),
+    "controllers with a second way": facts(configuration=pair_cib(*CONTROLLERS, POWER), running_cluster=None),
     "one device for all controllers": facts(
         configuration=pair_cib(
             device("bmc", "fence_ipmilan", port_as_ip="1", pcmk_host_map="n1:10.9.0.1;n2:10.9.0.2"), POWER
         ),
-        running=None,
+        running_cluster=None,
     ),
     "a lock whose node goes down in time": facts(configuration=locked("60s", on_loss="reboot")),
     "a lock with time enough": facts(configuration=locked("60s", stop_ms="60000", lease_ms="70000")),
     "a trial on one machine": facts(
-        ARBITRATED.replace("10.0.0.", "127.0.0.").replace("192.0.2.9", "127.0.0.9"), running=None
+        ARBITRATED.replace("10.0.0.", "127.0.0.").replace("192.0.2.9", "127.0.0.9"), running_cluster=None
     ),
     "a quorum disk": facts(NO_ARBITER + DISK + WATCHDOG, pair_cib(POWER, WEB, status=started("power"))),
-    "a clock that may be right": facts(running=of_peer(ahead_ms=2500, within_ms=600)),
+    "a clock that may be right": facts(running_cluster=of_peer(clock_ahead_ms=2500, clock_error_ms=600)),
     "a failure that was mended": facts(
         fencing_attempts=tried(n2=FencingAttempts(succeeded_at=NOW - DAY, failed_at=NOW - 2 * DAY))
     ),
@@ -415,7 +426,7 @@ def test_a_sound_cluster_has_no_findings(name: str) -> None:
 
 
 def test_the_worst_stands_first() -> None:
-    given = facts(ONE_PATH, pair_cib(WEB, **UNFENCED), machine=machine("machine", fatal=True), running=None)
+    given = facts(ONE_PATH, pair_cib(WEB, **UNFENCED), machine=machine("machine", fatal=True), running_cluster=None)
     severities = [finding.severity for finding in diagnosed(given).findings]
     assert severities == sorted(severities, reverse=True) and severities[0] is B and len(severities) > 2
 
@@ -430,7 +441,7 @@ def test_an_accepted_finding_is_set_aside_with_its_reason_and_a_broken_node_is_n
 
 
 def test_nothing_is_said_of_a_configuration_that_could_not_be_read() -> None:
-    assert codes(facts(cib=None, is_cib_seen=False, running=None)) == []
+    assert codes(facts(cib=None, is_cib_readable=False, running_cluster=None)) == []
 
 
 def test_a_cause_takes_the_place_of_the_silent_path_and_ends_with_it() -> None:
@@ -440,10 +451,10 @@ def test_a_cause_takes_the_place_of_the_silent_path_and_ends_with_it() -> None:
     )
     key = NetworkProblem(code="wire-wrong-key", text="Not made with this key; copy the key file", at=NOW, link="net0")
     (found,) = diagnosed(
-        facts(running=RunningClusterFacts(status=status(links=(down,)), network_problems=(cause,)))
+        facts(running_cluster=RunningClusterFacts(status=status(links=(down,)), network_problems=(cause,)))
     ).findings
     assert (found.code, found.problem, found.remedy) == ("cause-blocked", "Something drops it", "Look at the firewalls")
-    assert codes(facts(running=RunningClusterFacts(status=status(), network_problems=(cause, key)))) == [
+    assert codes(facts(running_cluster=RunningClusterFacts(status=status(), network_problems=(cause, key)))) == [
         "wire-wrong-key"
     ]
 
@@ -463,7 +474,7 @@ def test_one_cause_is_told_once_for_all_peers() -> None:
     dead = tuple(
         NetworkProblem(code="cause-network-dead", text=text, at=NOW, peer=each.peer, link="net1") for each in down
     )
-    assert codes(facts(running=RunningClusterFacts(status=status(links=down), network_problems=dead))) == [
+    assert codes(facts(running_cluster=RunningClusterFacts(status=status(links=down), network_problems=dead))) == [
         "cause-network-dead"
     ]
 
@@ -497,11 +508,13 @@ def test_the_cause_of_a_one_way_fault_is_shown_as_long_as_the_engine_tells_the_f
         code="cause-one-way-blocked", text="Something drops it; look", at=NOW, peer="n2", link="net1"
     )
     fault = NetworkProblem(code="wire-one-way", text="It works one way only; check", at=NOW, peer="n2", link="net1")
-    assert codes(facts(running=RunningClusterFacts(status=status(), network_problems=(fault,)))) == ["wire-one-way"]
-    assert codes(facts(running=RunningClusterFacts(status=status(), network_problems=(cause, fault)))) == [
+    assert codes(facts(running_cluster=RunningClusterFacts(status=status(), network_problems=(fault,)))) == [
+        "wire-one-way"
+    ]
+    assert codes(facts(running_cluster=RunningClusterFacts(status=status(), network_problems=(cause, fault)))) == [
         "cause-one-way-blocked"
     ]
-    assert codes(facts(running=RunningClusterFacts(status=status(), network_problems=(cause,)))) == []
+    assert codes(facts(running_cluster=RunningClusterFacts(status=status(), network_problems=(cause,)))) == []
 
 
 def test_what_another_node_lacks_is_told_with_its_name() -> None:
@@ -513,7 +526,7 @@ def test_what_another_node_lacks_is_told_with_its_name() -> None:
         version="1", digest="", wall_ms=0, problems=(problem.with_english_texts(),)
     )
     sent = peer_requests.decode_examined(peer_requests.encode(examined))
-    (found,) = diagnosed(facts(running=of_peer(problems=sent.problems))).findings
+    (found,) = diagnosed(facts(running_cluster=of_peer(problems=sent.problems))).findings
     assert (
         found.severity is U
         and in_words(found.location) == "n2, quorate.toml: watchdog"
@@ -524,7 +537,7 @@ def test_what_another_node_lacks_is_told_with_its_name() -> None:
 
 def test_a_node_of_an_earlier_release_has_sent_a_text() -> None:
     problem = MachineProblem(place="quorate.toml: watchdog", text="/dev/watchdog: none; load it", is_fatal=False)
-    (found,) = diagnosed(facts(running=of_peer(problems=(problem,)))).findings
+    (found,) = diagnosed(facts(running_cluster=of_peer(problems=(problem,)))).findings
     assert (found.problem, found.remedy) == ("/dev/watchdog: none", "Load it")
 
 
@@ -534,13 +547,13 @@ def test_watchdogs_that_are_waited_for_must_be_said_to_be_there(watchdog: str) -
     configuration = pair_cib(WEB, have_watchdog="false", stonith_watchdog_timeout="40s")
     (found,) = (
         each
-        for each in diagnosed(facts(three() + watchdog, configuration, running=None)).findings
+        for each in diagnosed(facts(three() + watchdog, configuration, running_cluster=None)).findings
         if not each.is_intended
     )
     written = () if watchdog else tuple(WATCHDOG.splitlines())
     assert (found.code, found.remedy_lines) == ("no-fencing", (*written, "crm configure property have-watchdog=true"))
     mended = pair_cib(WEB, have_watchdog="true", stonith_watchdog_timeout="40s")
-    assert codes(facts(three() + WATCHDOG, mended, running=None)) == ["self-fencing"]
+    assert codes(facts(three() + WATCHDOG, mended, running_cluster=None)) == ["self-fencing"]
     (two,) = diagnosed(facts(configuration=configuration)).findings  # each may go on alone: no wait is long enough
     assert "primitive fence-n1" in two.remedy_lines[0]
 
@@ -582,7 +595,7 @@ def test_lines_for_the_file_can_be_written_into_it() -> None:
     ],
 )
 def test_the_remedy_for_a_node_without_device_follows_from_the_reason(configuration: Cib, line: str) -> None:
-    found = diagnosed(facts(configuration=configuration, running=None)).findings
+    found = diagnosed(facts(configuration=configuration, running_cluster=None)).findings
     (lines,) = (each.remedy_lines for each in found if each.code == "node-without-device")
     assert len(lines) == 1 and lines[0].endswith(f" {line}")
 
@@ -622,7 +635,11 @@ def test_a_node_that_is_off_is_one_finding_and_not_one_for_each_silent_path() ->
     )
     links = tuple(LinkState(peer="n2", link=name, kind="udp", address="", up=False) for name in ("net0", "net1"))
     found = diagnosed(
-        facts(running=RunningClusterFacts(status=status(nodes=away, links=links), network_problems=(silent, blocked)))
+        facts(
+            running_cluster=RunningClusterFacts(
+                status=status(nodes=away, links=links), network_problems=(silent, blocked)
+            )
+        )
     ).findings
     assert [each.code for each in found] == ["node-absent", "cause-blocked"]
     assert found[1].remedy == "n2 lives: look"  # a node's name is written as it is
@@ -650,7 +667,7 @@ def test_a_fence_device_that_is_just_starting_is_no_finding() -> None:
     def found(*records: str) -> list[str]:
         history = f'<lrm id="1"><lrm_resources><lrm_resource id="power">{"".join(records)}</lrm_resource></lrm_resources></lrm>'
         state = f'<node_state id="1" uname="n1">{history}</node_state>'
-        seen = facts(configuration=pair_cib(POWER, WEB, status=state), running=running(quorate=True))
+        seen = facts(configuration=pair_cib(POWER, WEB, status=state), running_cluster=running(quorate=True))
         return [each.code for each in diagnosed(seen).findings if each.code == "device-stopped"]
 
     assert (found(), found(begun), found(begun, failed)) == (["device-stopped"], [], ["device-stopped"])
@@ -658,20 +675,20 @@ def test_a_fence_device_that_is_just_starting_is_no_finding() -> None:
 
 def test_what_is_down_now_stands_before_what_could_be_safer() -> None:
     lost = WaitReason(code="fencing", text="n2 is alive, but not in the cluster. Look at the firewalls")
-    found = diagnosed(facts(configuration=pair_cib(WEB), running=running(waiting=(lost,)))).findings
+    found = diagnosed(facts(configuration=pair_cib(WEB), running_cluster=running(wait_reasons=(lost,)))).findings
     assert [each.code for each in found][:2] == ["waiting", "no-fencing"]
 
 
 def test_what_waits_for_a_person_is_to_be_decided_now() -> None:
     open_question = WaitReason(code="takeover", text="n2 was lost", command="quorate takeover now n2")
-    ((remedy, lines),) = remedies("waiting", facts(running=running(waiting=(open_question,))))
+    ((remedy, lines),) = remedies("waiting", facts(running_cluster=running(wait_reasons=(open_question,))))
     assert "Decide now" in remedy and lines == ("quorate takeover now n2",)
 
 
 def test_a_machine_without_power_is_switched_on_before_quorate_is_started_there() -> None:
     for presence, is_off in (("left", False), ("down", True), ("lost", True)):
         away = replace(status().nodes[1], in_view=False, has_manager=False, presence=presence)
-        ((remedy, lines),) = remedies("node-absent", facts(running=running(nodes=(status().nodes[0], away))))
+        ((remedy, lines),) = remedies("node-absent", facts(running_cluster=running(nodes=(status().nodes[0], away))))
         assert remedy.startswith("Power on n2") == is_off and lines == ("systemctl enable --now quorate",)
 
 
@@ -711,7 +728,7 @@ def test_two_nodes_without_any_defence_are_told_what_is_not_started() -> None:
 )
 def test_what_the_cluster_waits_for_has_its_remedy(said, what, remedy) -> None:
     (found,) = diagnosed(
-        facts(running=running(waiting=(WaitReason(code="votes", text="n9 IS AWAY. Start it", said=said),)))
+        facts(running_cluster=running(wait_reasons=(WaitReason(code="votes", text="n9 IS AWAY. Start it", said=said),)))
     ).findings
     assert in_words(found.problem) == what and in_words(found.remedy).startswith(remedy)
 

@@ -16,7 +16,7 @@ RED = {2: {"#health-disk": "red", "#health-cpu": "green", "shift": "red"}}
 
 def told(state: State) -> list[tuple[Severity, str, tuple[str, ...]]]:
     found = examine_cluster(
-        facts(configuration=state.cib, running=RunningClusterFacts(status=state.reply()), now=NOW)
+        facts(configuration=state.cib, running_cluster=RunningClusterFacts(status=state.reply()), now=NOW)
     ).findings
     return [
         (each.severity, in_words(each.problem), each.remedy_lines) for each in found if each.code == NODE_UNHEALTHY_CODE

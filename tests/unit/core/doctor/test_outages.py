@@ -33,7 +33,7 @@ U, W, A = Severity.UNSAFE, Severity.WARNING, Severity.ADVICE
 
 def of(name: str) -> DoctorFacts:
     state, more, _ = MATRIX[name]
-    return facts(configuration=state.cib, running=RunningClusterFacts(status=state.reply(**more)), now=NOW)
+    return facts(configuration=state.cib, running_cluster=RunningClusterFacts(status=state.reply(**more)), now=NOW)
 
 
 def first(name: str) -> Finding:
@@ -243,7 +243,7 @@ def test_a_ticket_at_the_other_site_is_told_and_calls_nobody() -> None:
 )
 def test_nobody_is_sent_to_the_wrong_machine(name: str, code: str, what: str, remedy: str) -> None:
     state, more, _ = MATRIX[name]
-    seen = facts(configuration=state.cib, running=RunningClusterFacts(status=state.reply(**more)), now=NOW)
+    seen = facts(configuration=state.cib, running_cluster=RunningClusterFacts(status=state.reply(**more)), now=NOW)
     (found,) = [each for each in examine_cluster(seen).findings if each.code == code]
     assert in_words(found.problem).startswith(what) and in_words(found.remedy).startswith(remedy)
 
@@ -264,7 +264,9 @@ def test_what_waits_for_a_lost_node_comes_before_what_only_failed() -> None:
         said=say("manager.takeover-open", node="n2"),
     )
     state, _, _ = MATRIX["the fence device is dead, and a node is lost"]
-    seen = facts(configuration=state.cib, running=RunningClusterFacts(status=state.reply(waiting=(waits,))))
+    seen = facts(
+        configuration=state.cib, running_cluster=RunningClusterFacts(status=state.reply(wait_reasons=(waits,)))
+    )
     codes = [each.code for each in examine_cluster(seen).findings]
     assert codes[0] == "waiting" and "device-stopped" in codes
 

@@ -31,13 +31,15 @@ AUTOMATIC = Promise(off_ms=7_000, has_watchdog=True, reason="auto")
 
 
 def unfenced(*resources: str, settings: str = GUARDED, **options: str) -> DoctorFacts:
-    return facts(settings, pair_cib(WEB, *resources, stonith_enabled="false", **options), running=None)
+    return facts(settings, pair_cib(WEB, *resources, stonith_enabled="false", **options), running_cluster=None)
 
 
 def fenced(
     *resources: str, settings: str = GUARDED, machine: MachineFacts | None = None, **options: str
 ) -> DoctorFacts:
-    return facts(settings, pair_cib(WEB, *resources, **options), running=None, machine=machine or MachineFacts())
+    return facts(
+        settings, pair_cib(WEB, *resources, **options), running_cluster=None, machine=machine or MachineFacts()
+    )
 
 
 def stated(of_n2: Promise = AUTOMATIC, peer: PeerFacts | None = None, **changes: object) -> DoctorFacts:
@@ -47,7 +49,7 @@ def stated(of_n2: Promise = AUTOMATIC, peer: PeerFacts | None = None, **changes:
         for node, promise in (("n1", AUTOMATIC), ("n2", of_n2))
     )
     running = RunningClusterFacts(status=status(promises=entries, **changes), peers={"n2": peer} if peer else {})
-    return facts(GUARDED, pair_cib(WEB, stonith_enabled="false", failover_time="auto"), running=running)
+    return facts(GUARDED, pair_cib(WEB, stonith_enabled="false", failover_time="auto"), running_cluster=running)
 
 
 def finding(code: str, given: DoctorFacts) -> Finding:

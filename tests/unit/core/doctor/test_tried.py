@@ -34,7 +34,7 @@ def with_n2(*, away: bool = False, **more: object) -> DoctorFacts:
     nodes = tuple(
         replace(node, in_view=False, has_manager=False) if away and node.name == "n1" else node for node in reply.nodes
     )
-    return facts(fencing_attempts={}, running=RunningClusterFacts(status=replace(reply, nodes=nodes)))
+    return facts(fencing_attempts={}, running_cluster=RunningClusterFacts(status=replace(reply, nodes=nodes)))
 
 
 def lines(seen: DoctorFacts) -> dict[str, tuple[str, ...]]:
@@ -63,13 +63,15 @@ def test_a_node_whose_own_cables_are_out_says_nothing_of_the_others() -> None:
     """They may be serving: whoever confirms that they are off makes two owners."""
     confirm = "stonith_admin --confirm n2"
     wait = WaitReason(code="fencing", text=f"n2 was lost. If its power is off for certain: {confirm}", command=confirm)
-    reply = status(waiting=(wait,))
+    reply = status(wait_reasons=(wait,))
     reply = replace(reply, links=tuple(replace(link, up=False) for link in reply.links))
     out = tuple(
         NetworkProblem(code="wire-send-error", text=f"{link}: eth0 has no carrier", at=NOW, link=link)
         for link in ("net0", "net1")
     )
-    first, *others = examine_cluster(facts(running=RunningClusterFacts(status=reply, network_problems=out))).findings
+    first, *others = examine_cluster(
+        facts(running_cluster=RunningClusterFacts(status=reply, network_problems=out))
+    ).findings
     assert first.code == "wire-send-error" and "n1 cannot send on net0 and net1" in in_words(first.problem)
     assert not any("--confirm" in f"{in_words(each.remedy)} {each.remedy_lines}" for each in others)
 

@@ -59,8 +59,8 @@ def test_an_action_for_a_remote_node_is_run_there() -> None:
     ("event", "rc", "status", "text"),
     [
         ({"timed_out": True}, 1, 2, "Resource agent did not complete within 20s"),
-        ({"timed_out": True, "alive": True}, 1, 2, "what it does is unknown"),
-        ({"missing": True, "reason": "no file"}, 5, 7, "no file"),
+        ({"timed_out": True, "is_still_alive": True}, 1, 2, "what it does is unknown"),
+        ({"is_not_installed": True, "reason": "no file"}, 5, 7, "no file"),
         ({"killed": True}, 1, 4, "before it was done"),
         ({"reason": "because"}, 9, 0, "because"),
     ],
@@ -70,7 +70,7 @@ def test_the_result_says_how_the_agent_ended(event: dict[str, object], rc: int, 
     assert (told.rc, told.status) == (rc, status) and text in told.reason
 
 
-@pytest.mark.parametrize("how", [{}, {"timed_out": True}, {"missing": True}, {"killed": True}])
+@pytest.mark.parametrize("how", [{}, {"timed_out": True}, {"is_not_installed": True}, {"killed": True}])
 def test_notify_never_fails(how: dict[str, object]) -> None:
     """What it tells of would be begun anew with the same notification, and so never."""
     told = result(ExecutorRig().done(request("notify"), rc=1, **how))
@@ -89,7 +89,7 @@ def test_nothing_follows_a_start_that_could_not_be_ended_before_it_is_gone() -> 
     """A mount that hangs in the kernel may succeed after the stop that found nothing."""
     rig = ExecutorRig()
     start = only(rig.commit(request()), fx.RunAgent)
-    told = rig.exit(start, 1, timed_out=True, alive=True)
+    told = rig.exit(start, 1, timed_out=True, is_still_alive=True)
     assert result(told).status == 2 and only(told, fx.Report).code == "agent-survives"
     assert not all_of(rig.commit(request("stop")), fx.RunAgent) and rig.executor.active_resources() == ("r",)
     assert only(rig.exit(start, 1, killed=True), fx.RunAgent).operation == "stop"
@@ -98,21 +98,21 @@ def test_nothing_follows_a_start_that_could_not_be_ended_before_it_is_gone() -> 
 def test_notifications_pass_what_could_not_be_ended() -> None:
     """The stop that the DC wants next waits for them: it must be asked for, so that it can fail."""
     rig = ExecutorRig()
-    rig.exit(only(rig.commit(request()), fx.RunAgent), 1, timed_out=True, alive=True)
+    rig.exit(only(rig.commit(request()), fx.RunAgent), 1, timed_out=True, is_still_alive=True)
     told = result(rig.commit(request("notify")))
     assert (told.rc, told.status) == (0, 0)
 
 
 def test_a_fence_agent_that_could_not_be_ended_holds_up_nothing() -> None:
     rig = ExecutorRig()
-    rig.exit(only(rig.commit(device("start")), fx.RunFenceAgent), 1, timed_out=True, alive=True)
+    rig.exit(only(rig.commit(device("start")), fx.RunFenceAgent), 1, timed_out=True, is_still_alive=True)
     assert result(rig.commit(device("stop"))).rc == 0
 
 
 def test_a_monitor_that_could_not_be_ended_keeps_nobody_from_stopping() -> None:
     rig = ExecutorRig()
     monitor = only(rig.commit(request("monitor", 10_000)), fx.RunAgent)
-    rig.exit(monitor, 1, timed_out=True, alive=True)
+    rig.exit(monitor, 1, timed_out=True, is_still_alive=True)
     assert only(rig.commit(request("stop")), fx.RunAgent)
     assert rig.exit(monitor, 1, killed=True) == []
 

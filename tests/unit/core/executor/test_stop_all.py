@@ -54,7 +54,7 @@ def test_stop_all_goes_on_past_what_could_not_be_ended() -> None:
     rig.done(request(resource="first"))
     stuck = only(rig.commit(request(resource="stuck")), fx.RunAgent)
     assert not all_of(rig.executor.stop_all(rig.now), fx.RunAgent)
-    stop = only(rig.exit(stuck, 1, timed_out=True, alive=True), fx.RunAgent)
+    stop = only(rig.exit(stuck, 1, timed_out=True, is_still_alive=True), fx.RunAgent)
     assert stop.resource == "first"
     reports = {report.code: report for report in all_of(rig.exit(stop), fx.Report)}
     assert reports["stop-all-failed"].fields == {"resources": "stuck"}

@@ -413,7 +413,7 @@ def test_an_agent_that_cannot_be_ended_is_no_success() -> None:
     rig = rig_with()
     lost(rig)
     want(rig)
-    rig.agent_exits(rc=0, alive=True)
+    rig.agent_exits(rc=0, is_still_alive=True)
     assert not results(rig)[0].confirmed
 
 

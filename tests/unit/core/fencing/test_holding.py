@@ -20,7 +20,7 @@ def test_nobody_counts_on_a_node_that_has_left_to_end_itself(resources: str, dev
     for presence in ("lost", "holding"):
         rig = rig_with(WATCHDOG if not resources else {}, resources=resources)
         rig.presence(n3=presence)
-        rig.situation(exclusive=True, **promise_of_n3(rig))
+        rig.situation(has_exclusive_fencing=True, **promise_of_n3(rig))
         want(rig)
         asked[presence] = [request.devices for request in requests(rig)]
         assert rig.state.presence("n3") is Presence(presence)

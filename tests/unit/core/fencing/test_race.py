@@ -310,7 +310,7 @@ def test_a_graph_that_counts_otherwise_does_not_let_both_wait() -> None:
 
 def test_there_is_no_race_where_only_one_side_can_have_the_right() -> None:
     rig = half("n2")
-    rig.situation(exclusive=True)
+    rig.situation(has_exclusive_fencing=True)
     assert first_shot_ms(rig) == 0
 
 

@@ -17,7 +17,7 @@ from .watchdog_fencing_helpers import WATCHDOG, promise_of_n3, rig_with
 
 def lost(rig: ControllerRig, **changes: object) -> None:
     rig.presence(n3="lost")
-    rig.situation(**({"exclusive": True} | promise_of_n3(rig) | changes))
+    rig.situation(**({"has_exclusive_fencing": True} | promise_of_n3(rig) | changes))
 
 
 def stops(rig: ControllerRig) -> list[str]:
@@ -63,7 +63,7 @@ def test_the_wait_begins_anew_when_the_view_changes() -> None:
 )
 def test_where_the_watchdog_is_not_counted_on(options: dict[str, str], has_promise: bool) -> None:
     rig = rig_with(options)
-    lost(rig, **({} if has_promise else {"lapses": (), "lapsed_at": ()}))
+    lost(rig, **({} if has_promise else {"self_fence_waits_ms": (), "self_fence_deadlines": ()}))
     want(rig)
     rig.wait(25_000)
     assert not any(result.confirmed and result.device == "watchdog" for result in results(rig))
@@ -72,7 +72,7 @@ def test_where_the_watchdog_is_not_counted_on(options: dict[str, str], has_promi
 
 def test_a_node_that_promised_only_to_stop_its_services_is_not_said_to_be_off() -> None:
     rig = rig_with(WATCHDOG)
-    lost(rig, watchdogs=("n1", "n2"))
+    lost(rig, watchdog_nodes=("n1", "n2"))
     want(rig)
     rig.wait(25_000)
     assert [result.device for result in results(rig) if result.confirmed] == ["(lapse)"]
@@ -101,7 +101,7 @@ def test_the_wait_is_worth_nothing_once_the_right_is_not_exclusive() -> None:
     lost(rig)
     want(rig)
     rig.wait(5_000)
-    rig.situation(exclusive=False)
+    rig.situation(has_exclusive_fencing=False)
     rig.wait(5_100)
     assert not any(result.confirmed for result in results(rig))
 
@@ -136,7 +136,7 @@ def test_a_device_may_stand_for_the_watchdogs_of_some_nodes() -> None:
     assert results(rig)[0].confirmed and rig.agents() == []
     assert rig.fencer.device_ids(rig.state, "n2") == ()
     rig = rig_with({}, resources=some)
-    lost(rig, lapses=(), lapsed_at=(), watchdogs=())
+    lost(rig, self_fence_waits_ms=(), self_fence_deadlines=(), watchdog_nodes=())
     want(rig)
     rig.wait(20_000)
     assert not any(result.confirmed for result in results(rig)), "nobody is known to have a watchdog"
@@ -163,7 +163,7 @@ def test_a_member_that_is_to_be_fenced_over_the_disk_does_not_wait_for_the_lette
 def test_a_member_that_may_not_hear_of_it_is_not_counted_off() -> None:
     rig = rig_with(WATCHDOG)
     rig.presence(n3="joining")
-    rig.situation(exclusive=True)
+    rig.situation(has_exclusive_fencing=True)
     want(rig)
     rig.wait(30_000)
     assert not any(result.confirmed for result in results(rig))
@@ -175,9 +175,9 @@ def test_who_is_coming_back_during_the_wait_is_no_failure() -> None:
     want(rig)
     rig.wait(8_000)
     rig.presence(n3="joining")
-    rig.situation(exclusive=True)
+    rig.situation(has_exclusive_fencing=True)
     rig.presence(n3="online")
-    rig.situation(exclusive=True)
+    rig.situation(has_exclusive_fencing=True)
     rig.wait(2_000)
     assert [(result.confirmed, result.void) for result in results(rig)] == [(False, True)]
 
@@ -206,7 +206,7 @@ def test_a_node_whose_right_lapsed_is_not_told_to_go_down() -> None:
 
 def test_a_node_that_is_here_does_not_lapse() -> None:
     rig = rig_with({})
-    rig.situation(exclusive=True, **promise_of_n3(rig))
+    rig.situation(has_exclusive_fencing=True, **promise_of_n3(rig))
     want(rig)
     rig.wait(9_000)
     assert not any(result.confirmed for result in results(rig))
@@ -214,7 +214,7 @@ def test_a_node_that_is_here_does_not_lapse() -> None:
 
 def test_nothing_is_asked_for_against_a_postponed_node_but_by_an_operator() -> None:
     rig = rig_with({}, resources=device("f", pcmk_host_list="n3"))
-    lost(rig, postponed=("n3",))
+    lost(rig, postponed_nodes=("n3",))
     want(rig)
     rig.wait(120_000)
     assert requests(rig) == [] and rig.codes().count("fencing-postponed") == 1
@@ -225,9 +225,9 @@ def test_nothing_is_asked_for_against_a_postponed_node_but_by_an_operator() -> N
 
 def test_what_was_postponed_is_done_when_that_ends() -> None:
     rig = rig_with({}, resources=device("f", pcmk_host_list="n3"))
-    lost(rig, postponed=("n3",))
+    lost(rig, postponed_nodes=("n3",))
     want(rig)
-    rig.situation(exclusive=True)
+    rig.situation(has_exclusive_fencing=True)
     assert len(rig.agents()) == 1
 
 
@@ -235,6 +235,6 @@ def test_a_fencing_that_still_waits_is_given_up_when_its_target_is_postponed() -
     rig = rig_with({}, resources=device("f", pcmk_host_list="n3", pcmk_delay_base="3s"))
     lost(rig)
     want(rig)
-    rig.situation(exclusive=True, postponed=("n3",))
+    rig.situation(has_exclusive_fencing=True, postponed_nodes=("n3",))
     rig.wait(4_000)
     assert rig.agents() == [] and results(rig)[0].void

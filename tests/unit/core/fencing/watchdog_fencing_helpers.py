@@ -12,14 +12,14 @@ def rig_with(options: dict[str, str], node: str = "n1", resources: str = "", top
     rig = ControllerRig(cib_with(options, resources=resources, topology=topology), node=node)
     rig.dc = "n1"
     rig.presence(n1="online", n2="online", n3="online")
-    rig.situation(exclusive=True, watchdogs=("n1", "n2", "n3"))
+    rig.situation(has_exclusive_fencing=True, watchdog_nodes=("n1", "n2", "n3"))
     return rig
 
 
 def promise_of_n3(rig: ControllerRig, wait_ms: int = 8_000) -> dict[str, object]:
     """Return what the situation says of n3 if the wait for its promise begins now."""
     return {
-        "lapses": (("n3", wait_ms),),
-        "lapsed_at": (("n3", rig.now + wait_ms * MILLISECOND),),
-        "watchdogs": ("n1", "n2", "n3"),
+        "self_fence_waits_ms": (("n3", wait_ms),),
+        "self_fence_deadlines": (("n3", rig.now + wait_ms * MILLISECOND),),
+        "watchdog_nodes": ("n1", "n2", "n3"),
     }

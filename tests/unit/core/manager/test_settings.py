@@ -237,7 +237,7 @@ def test_on_a_busy_machine_engines_start_late_and_nothing_is_stopped(there_s: in
 
 
 def test_without_fencing_the_others_wait_for_all_stops_of_a_node_that_does_not_come_back() -> None:
-    """It stops one service after the other. `OwnerChecker` looks whether one runs twice."""
+    """It stops one service after the other. `ExclusiveResourceChecker` looks whether one runs twice."""
     life = Life("n1")  # so all runs there, and stays
     for name in ("n2", "n3"):
         following = add_node(life.holds(), name, [node_address(name)])

@@ -140,7 +140,8 @@ def test_the_fast_count_is_the_real_one() -> None:
         Operation(
             kind="modify",
             section="crm_config",
-            xml=f'<crm_config><cluster_property_set id="{ELECTORATE_SET_ID}"><nvpair id="{ELECTORATE_SET_ID}-voters" name="{ELECTORATE_SET_ID}" value="9 n5"/>'
+            xml=f'<crm_config><cluster_property_set id="{ELECTORATE_SET_ID}"><nvpair id="{ELECTORATE_SET_ID}-voters" '
+            f'name="{ELECTORATE_SET_ID}" value="9 n5"/>'
             "</cluster_property_set></crm_config>".encode(),
         ),
         Operation(  # a pair of that name elsewhere

@@ -80,14 +80,14 @@ def record(tapes: Tapes) -> tuple[bytes, tuple[int, int], tuple[int, ...]]:
     """Return the longest recording that begins on a node that has just lost its peer, and the state at its end."""
     candidates = []
     for tape in tapes.all:
-        views = [restoring.restore_manager(start).situation.view for start, _ in tape.pieces]
+        views = [restoring.restore(start).situation.view for start, _ in tape.pieces]
         sizes = [len(view.members) if view is not None else 0 for view in views]
         if 2 in sizes and 1 in sizes[sizes.index(2) :]:
             first = sizes.index(1, sizes.index(2))
             candidates.append((tape, first, [event for _, heard in tape.pieces[first:] for event in heard][:EVENTS]))
     tape, first, heard = max(candidates, key=lambda candidate: len(candidate[2]))
     start, began = tape.pieces[first][0], tape.began[first]
-    manager = restoring.restore_manager(start)
+    manager = restoring.restore(start)
     for at, event, _effects in heard:
         manager.handle(event, at)
     opening = recording.RecordingHeader(
@@ -95,12 +95,12 @@ def record(tapes: Tapes) -> tuple[bytes, tuple[int, int], tuple[int, ...]]:
         cluster="simulated",
         node=tape.configuration.node,
         boot_id="",
-        boottime_ns=began,
+        at=began,
         wall_ns=WALL_NS,
         checkpoint=start,
     )
     frames, position, view = recording.FrameEncoder(), manager.state.position, manager.situation.view
-    data = frames.encode_header(opening) + frames.encode_frame(moments.encode_events(heard))
+    data = frames.begin(opening) + frames.encode_frame(moments.encode(heard))
     return data, msgspec.structs.astuple(position), view.members if view is not None else ()
 
 

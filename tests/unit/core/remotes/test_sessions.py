@@ -49,7 +49,7 @@ def test_one_that_says_more_than_the_log_takes_is_called_anew() -> None:
         message = remote.ActionOutcome(entry=msgspec.structs.replace(said, execution_ms=number + 10))
         heard = ev.RemoteHeard(node="far", call=near.call, message=message)
         codes.append([type(out).__name__ for out in near.hosts.handle(heard, EventContext(near.now))])
-    assert codes[:-1] == [["Log"]] * PENDING_RESULTS_MAX and "HangUp" in codes[-1] and "CallRemote" in codes[-1]
+    assert codes[:-1] == [["SubmitEntry"]] * PENDING_RESULTS_MAX and "HangUp" in codes[-1] and "CallRemote" in codes[-1]
 
 
 def test_its_wish_to_be_emptied_is_logged_once_a_second() -> None:

@@ -1,4 +1,4 @@
-"""A manager's `RemoteHosts` and a `RemoteNode`, joined without a network. Messages arrive at once, unless the cable is cut."""
+"""A manager's `RemoteConnections` and a `RemoteNode`, joined without a network. Messages arrive at once, unless the cable is cut."""
 
 from __future__ import annotations
 

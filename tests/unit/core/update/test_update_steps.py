@@ -81,7 +81,7 @@ def wished(run: UpdateRun | None, verb: Any, **seen: Any) -> Any:
 @pytest.mark.parametrize(
     ("step", "seen", "cause", "emptied"),
     [
-        (UpdateStep.FETCHING, {"waited_s": 91}, "the updater of n2 does not answer", ""),
+        (UpdateStep.FETCHING, {"step_elapsed_s": 91}, "the updater of n2 does not answer", ""),
         (UpdateStep.WAITING, {"failures": (("n1", "web"),)}, "web has failed on n1", ""),
         (
             UpdateStep.AWAITING_CLEARANCE,
@@ -90,7 +90,7 @@ def wished(run: UpdateRun | None, verb: Any, **seen: Any) -> Any:
             "",
         ),
         (UpdateStep.DRAINING, {"boot_ids": WITHOUT_N3}, "n3 is not in the cluster", ""),
-        (UpdateStep.DRAINING, {"active": {}}, "web did not start on any node other than n2", ""),
+        (UpdateStep.DRAINING, {"primitives_by_node": {}}, "web did not start on any node other than n2", ""),
         (UpdateStep.DRAINING, {"is_in_maintenance": True}, "maintenance mode", ""),
         (
             UpdateStep.INSTALLING,
@@ -98,7 +98,7 @@ def wished(run: UpdateRun | None, verb: Any, **seen: Any) -> Any:
             "the update of n2 has failed: a script",
             "n2",
         ),
-        (UpdateStep.INSTALLING, {"waited_s": 1801}, "n2 is not back after 1800 s", "n2"),
+        (UpdateStep.INSTALLING, {"step_elapsed_s": 1801}, "n2 is not back after 1800 s", "n2"),
         (UpdateStep.CHECKING, {"boot_ids": {**BOOTS, "n2": "new"}}, "n2 was lost after its update", "n2"),
         (UpdateStep.RETURNING, {"failures": (("n2", "web"),)}, "web has failed on n2 after its update", "n2"),
         (UpdateStep.WATCHING, {"boot_ids": {**BOOTS, "n3": "new"}}, "n3 has rebooted unexpectedly", ""),
@@ -153,22 +153,27 @@ def test_an_interrupted_installation_is_ordered_once_more() -> None:
     ],
 )
 def test_a_window_over_midnight(minute: int, has_begun: bool, step: UpdateStep | None) -> None:
-    run = after(at(UpdateStep.WAITING, options=UpdateOptions(window=(23 * 60, 60)), has_begun=has_begun), minute=minute)
+    run = after(
+        at(UpdateStep.WAITING, options=UpdateOptions(window=(23 * 60, 60)), has_completed_node=has_begun),
+        local_minute_of_day=minute,
+    )
     assert (run and run.step) is step
 
 
 def test_it_is_held_when_the_services_were_watched() -> None:
     run, active = at(UpdateStep.WATCHING, options=UpdateOptions(pause_after_nodes=1)), {"n2": ("web",)}
-    assert after(run, active=active, waited_s=29) is None
-    held = after(run, active=active, waited_s=30)
+    assert after(run, primitives_by_node=active, step_elapsed_s=29) is None
+    held = after(run, primitives_by_node=active, step_elapsed_s=30)
     assert held is not None and held.step is UpdateStep.HELD
     assert wished(held, "resume").run.step is UpdateStep.WAITING  # with the versions that the first node has got
 
 
 def test_a_complete_node_is_better_than_none() -> None:
     run = at(UpdateStep.STOPPED, drained_node="n2")
-    assert after(run, active={}) is None  # its packages may be half installed
-    freed = after(replace(run, turns=(NodeUpdateTurn(node="n2", is_installed=True, is_suspect=True),)), active={})
+    assert after(run, primitives_by_node={}) is None  # its packages may be half installed
+    freed = after(
+        replace(run, turns=(NodeUpdateTurn(node="n2", is_installed=True, is_suspect=True),)), primitives_by_node={}
+    )
     assert freed is not None and (freed.step, freed.drained_node) == (UpdateStep.STOPPED, "")
 
 
@@ -233,7 +238,7 @@ def test_the_updater_repeats_no_installation_by_itself(boot_id: str) -> None:
 
 
 @pytest.mark.parametrize(
-    "changes", [{"boot_ids": {"n2": "former"}}, {"pending_stop_reason": "n3 is lost"}, {"is_ending": True}]
+    "changes", [{"boot_ids": {"n2": "former"}}, {"pending_stop_reason": "n3 is lost"}, {"is_abandon_pending": True}]
 )
 def test_the_updater_skips_a_void_order(changes: dict[str, Any]) -> None:
     updater = Updater("n2", "b", SURVEYED)

@@ -17,11 +17,11 @@ def test_the_first_promotion_opens_the_volume_before_the_clients_come() -> None:
     assert front.front.state is ExportState.CLOSED
     assert front.ask("promote") == 0
     assert [step for step in front.steps if step != "FindLender"] == [
-        "Create",
+        "CreateExport",
         "LoadTable real",
         "PreferPath",
         "OpenSessions",
-        "Lend",
+        "LendVolume",
     ]
     assert front.ask("monitor") == 8
 
@@ -29,7 +29,14 @@ def test_the_first_promotion_opens_the_volume_before_the_clients_come() -> None:
 def test_a_controller_that_returns_is_the_remote_side() -> None:
     front = Driven()
     assert front.ask("start", owner="n2") == 0
-    assert front.steps == ["Create", "FindLender", "LogIn", "LoadTable remote", "PreferPath", "OpenSessions"]
+    assert front.steps == [
+        "CreateExport",
+        "FindLender",
+        "LogInToLender",
+        "LoadTable remote",
+        "PreferPath",
+        "OpenSessions",
+    ]
     assert front.ask("monitor") == 0
 
 
@@ -39,7 +46,7 @@ def test_giving_up_the_set_takes_the_lending_back_before_it_holds() -> None:
     assert front.ask("demote") == 0
     assert front.steps == ["StopLending", "LoadTable wait"]
     assert front.notify("post", "promote", "n2") == 0
-    assert front.steps[2:] == ["FindLender", "LogIn", "LoadTable remote", "PreferPath"]
+    assert front.steps[2:] == ["FindLender", "LogInToLender", "LoadTable remote", "PreferPath"]
 
 
 def test_while_both_hold_the_former_owner_logs_in_at_the_next_one() -> None:
@@ -47,7 +54,7 @@ def test_while_both_hold_the_former_owner_logs_in_at_the_next_one() -> None:
     former, following = Driven(REAL), Driven(REMOTE)
     assert following.notify("pre", "demote", "n2", successor="n1") == 0 and following.steps == [
         "LoadTable wait",
-        "Lend",
+        "LendVolume",
     ]
     former.fails["FindLender"] = "n2 does not lend yet"
     assert former.ask("demote", successor="n2") == 0
@@ -55,9 +62,10 @@ def test_while_both_hold_the_former_owner_logs_in_at_the_next_one() -> None:
     former.now += 300_000_000
     former.look()
     assert (
-        former.steps == ["StopLending", "LoadTable wait", "FindLender", "FindLender", "LogIn"] and former.reports == []
+        former.steps == ["StopLending", "LoadTable wait", "FindLender", "FindLender", "LogInToLender"]
+        and former.reports == []
     )
-    assert following.ask("promote") == 0 and following.steps[2:] == ["LoadTable real", "PreferPath", "LogOut"]
+    assert following.ask("promote") == 0 and following.steps[2:] == ["LoadTable real", "PreferPath", "LogOutOfLender"]
     assert former.notify("post", "promote", "n2") == 0 and former.steps[5:] == ["LoadTable remote", "PreferPath"]
 
 
@@ -65,14 +73,19 @@ def test_a_front_that_never_had_its_volume_is_not_lent() -> None:
     """The borrower would keep a disk of 1 MiB."""
     front = Driven(msgspec.structs.replace(REMOTE, is_sized=False))
     assert front.notify("pre", "demote", "n2", successor="n1") == 0 and front.steps == ["LoadTable wait"]
-    assert front.ask("promote") == 0 and front.steps[1:] == ["LoadTable real", "PreferPath", "Lend", "LogOut"]
+    assert front.ask("promote") == 0 and front.steps[1:] == [
+        "LoadTable real",
+        "PreferPath",
+        "LendVolume",
+        "LogOutOfLender",
+    ]
 
 
 def test_a_successor_that_does_not_get_the_set_takes_its_lending_back() -> None:
     front = Driven(REMOTE)
     front.notify("pre", "demote", "n2", successor="n1")
     assert front.notify("post", "promote", "n2") == 0
-    assert front.steps == ["LoadTable wait", "Lend", "StopLending", "LoadTable remote"]
+    assert front.steps == ["LoadTable wait", "LendVolume", "StopLending", "LoadTable remote"]
 
 
 def test_the_remote_side_holds_first_and_takes_over_without_closing_a_session() -> None:
@@ -80,7 +93,7 @@ def test_the_remote_side_holds_first_and_takes_over_without_closing_a_session() 
     assert front.notify("pre", "demote", "n2") == 0
     assert front.front.state is ExportState.HELD
     assert front.ask("promote") == 0
-    assert front.steps == ["LoadTable wait", "LoadTable real", "PreferPath", "Lend", "LogOut"]
+    assert front.steps == ["LoadTable wait", "LoadTable real", "PreferPath", "LendVolume", "LogOutOfLender"]
 
 
 def test_the_owner_dies_and_what_waits_is_sent_to_the_volume_here() -> None:
@@ -89,7 +102,7 @@ def test_the_owner_dies_and_what_waits_is_sent_to_the_volume_here() -> None:
     front.look(is_flowing=False)
     assert front.front.state is ExportState.HELD
     assert front.ask("promote") == 0
-    assert front.steps == ["FindLender", "LoadTable real", "PreferPath", "Lend", "LogOut"]
+    assert front.steps == ["FindLender", "LoadTable real", "PreferPath", "LendVolume", "LogOutOfLender"]
 
 
 def test_a_hold_of_the_remote_side_that_comes_to_nothing_goes_back() -> None:
@@ -202,7 +215,7 @@ def test_a_volume_with_errors_is_a_failed_promotion() -> None:
 def test_a_silent_borrower_loses_the_lending_and_gets_a_new_one() -> None:
     front = Driven(REAL)
     front.look(borrower_silent=True)
-    assert front.steps == ["StopLending", "Lend"]
+    assert front.steps == ["StopLending", "LendVolume"]
 
 
 def test_the_journal_writes_back_with_two_copies_only() -> None:
@@ -220,7 +233,7 @@ def test_a_failed_step_is_told_and_a_lost_way_is_only_a_warning() -> None:
     assert front.notify("post", "promote", "n2") == 0
     front.wait(3)
     assert front.ask("monitor") == 190
-    front.fails = {"Remove": "the device is in use"}
+    front.fails = {"RemoveExport": "the device is in use"}
     assert front.ask("stop") is None
     front.wait(20)
     assert front.answers[max(front.answers)] == 1
@@ -229,13 +242,13 @@ def test_a_failed_step_is_told_and_a_lost_way_is_only_a_warning() -> None:
 def test_a_stop_is_given_several_attempts() -> None:
     """If it fails, the controller is fenced."""
     front = Driven(REMOTE)
-    front.fails["LogOut"] = "iscsiadm has not ended in 20 s"
+    front.fails["LogOutOfLender"] = "iscsiadm has not ended in 20 s"
     assert front.ask("stop") is None
     front.fails.clear()
     front.wait(2)
     assert list(front.answers.values()) == [0]
     front = Driven(REMOTE)
-    front.fails["LogOut"] = "iscsiadm has not ended in 20 s"
+    front.fails["LogOutOfLender"] = "iscsiadm has not ended in 20 s"
     front.ask("stop")
     front.wait(20)
     assert list(front.answers.values()) == [1] and list(front.reasons.values()) == ["iscsiadm has not ended in 20 s"]
@@ -271,4 +284,4 @@ def test_a_session_in_which_no_disk_appears_is_made_anew() -> None:
     assert front.ask("start", owner="n2") == 0
     front.fails.clear()
     front.wait(2)
-    assert front.steps[3:8] == ["LoadTable remote", "FindLender", "LogOut", "LogIn", "LoadTable remote"]
+    assert front.steps[3:8] == ["LoadTable remote", "FindLender", "LogOutOfLender", "LogInToLender", "LoadTable remote"]
