@@ -289,7 +289,7 @@ def test_the_doctor_begins_with_what_everybody_says_first(name: str) -> None:
     )
     if point.rank is VerdictRank.OUTAGE and point.code not in by_manager:
         assert findings[0].is_down and in_words(point.message) in in_words(findings[0].problem)
-    elif "waiting" not in more:
+    elif "wait_reasons" not in more:
         assert codes.split()[0] in by_manager or not any(finding.is_down for finding in findings)
 
 
