@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 else:  # Import the modules without their package, which takes a third of the time.
     sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
     import kernel
-    from observer import be_punctual
+    from observer import use_realtime_priority
 
 ATTEMPT_TIMEOUT_NS = 300_000_000  # The timeout of one attempt.
 ATTEMPTS_MAX = 256
