@@ -12,6 +12,7 @@ import pytest
 from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack, web_server_files
 from quorate.lab.stacks.configuration import web_group_configuration
+from tests.messages import has_message
 from tests.waiting import PATIENCE_SECONDS
 
 pytestmark = pytest.mark.namespaces
@@ -112,7 +113,7 @@ def test_a_node_with_another_key_is_told_with_the_remedy(live: Live) -> None:
     lab.power_on("n2")
     live.stack.wait_until("the key is told", lambda: "wire-wrong-key" in live.doctor()[1], timeout=90, interval_s=1)
     (found,) = {each["remedy"] for each in json.loads(live.said)["findings"] if each["code"] == "wire-wrong-key"}
-    assert found.startswith("Copy the key file") and "`quorate key reload`" in found
+    assert found.startswith("Copy the key file") and has_message(found, "manager.mend-key")
     lab.run("n2", ["sh", "-c", "cat > /etc/quorate/authkey"], input=key)
     lab.power_off("n2")
     lab.power_on("n2")

@@ -6,6 +6,7 @@ import pytest
 
 from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
+from tests.messages import has_message
 
 pytestmark = pytest.mark.namespaces
 
@@ -64,11 +65,16 @@ def test_a_full_run_directory_fails_no_action() -> None:
         shell("crm resource stop job && crm_resource --wait && test ! -e /tmp/started")
         shell("crm resource start job && crm_resource --wait && test -e /tmp/started")
         stack.wait_until(
-            "the other node warns", lambda: "run directory /run/quorate of n1" in shell("crm status", "n2")
+            "the other node warns",
+            lambda: has_message(
+                shell("crm status", "n2"), "manager.run-directory-full", directory="/run/quorate", node="n1"
+            ),
         )
         assert "run-directory-full" in stack.logs(lab, "n1")
-        assert "run directory /run/quorate" in " ".join(
-            lab.run("n1", ["quorate", "doctor"], check=False).stdout.split()
+        assert has_message(
+            " ".join(lab.run("n1", ["quorate", "doctor"], check=False).stdout.split()),
+            "doctor.run-directory-full",
+            directory="/run/quorate",
         )
 
         starts = shell("cat /tmp/actions").split().count("start")

@@ -11,6 +11,7 @@ import pytest
 
 from quorate.lab.stacks.quorate import BIN_DIR
 from quorate.model.messages import protocol, visits
+from tests.messages import has_message
 from tests.waiting import PATIENCE_SECONDS
 
 from .people import PeopleCluster
@@ -159,4 +160,4 @@ def test_a_token_ends_with_its_user(live: Live) -> None:
     live.stack.wait_until(
         "it counts no more", lambda: live.status("-H", token, address) == "401", timeout=30, interval_s=0.2
     )
-    assert "This node has no user rita" in live.ok("curl", "-sS", "-H", token, address)
+    assert has_message(live.ok("curl", "-sS", "-H", token, address), "entry.no-user", user="rita")

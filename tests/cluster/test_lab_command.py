@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from quorate.lab.stacks import QuorateCorosyncStack
+from tests.messages import has_message
 
 pytestmark = pytest.mark.namespaces
 CIB = """<cib><configuration><crm_config><cluster_property_set id="o"><nvpair id="o1" name="stonith-action" value="off"/>
@@ -33,7 +34,7 @@ def test_laboratories_have_names_and_leave_each_other_alone(tmp_path: Path) -> N
         lab("up", names[0], f"--cib={tmp_path / 'web.xml'}")
         lab("up", names[1], "--nodes=n1")
         assert "is already running" in lab("up", names[0], code=1)
-        assert "there is no node n1" in lab("off", names[0], "n1", code=64)
+        assert has_message(lab("off", names[0], "n1", code=64), "detector.no-node", node="n1")
         assert "west has no power" in lab("off", names[0], "west")
         lab(
             "enter", names[1], "n1", "crm", "configure", "primitive", "web", "ocf:heartbeat:Dummy"

@@ -15,6 +15,7 @@ import pytest
 from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
 from quorate.lab.stacks.configuration import Configuration, fence_device_primitive, primitive
+from tests.messages import has_message
 
 pytestmark = pytest.mark.namespaces
 
@@ -265,7 +266,7 @@ def test_a_service_inside_a_bundle_of_rkt_is_refused_and_one_that_is_stored_dist
     bundle = f'<bundle id="box"><rkt image="x"/><network ip-range-start="10.0.0.9"/>{inside}</bundle>'
     create = ["cibadmin", "--create", "--scope", "resources", "--xml-text", bundle]
     refused = cluster.lab.run(dc, create, check=False)
-    assert refused.returncode and "not supported" in refused.stderr
+    assert refused.returncode and has_message(refused.stderr, "configuration.in-bundle")
     cluster.lab.run(dc, [*create, "--force"])
     cluster.lab.run(dc, ["crm_resource", "--wait", "--timeout", "120s"], timeout=150)  # it comes to rest
     assert cluster.stack.running_resources(cluster.lab, dc)["calm"]

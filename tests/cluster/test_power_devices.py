@@ -21,6 +21,7 @@ from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, StackError, web_server_
 from quorate.lab.stacks.configuration import Configuration, nginx_primitive, primitive, virtual_ip_primitive
 from tests.machines import ROOT
 from tests.machines.bmc import COMMANDS, LAN
+from tests.messages import has_message
 
 from .rounds import cuts, note
 
@@ -300,7 +301,7 @@ def test_s4_a_device_that_fails_takes_nothing_over_until_a_person_confirms(pair:
         )
         assert [each for each in pair.lab.address_holdings(VIRTUAL_IP)["n1"] if each.end is None] == []
         status = pair.lab.run("n1", ["crm_mon", "-1"]).stdout
-        assert "n2 was lost and is not fenced" in status
+        assert has_message(status, "manager.unfenced", node="n2")
         pair.lab.power_off("n2")  # the person pulls the plug
         done = pair.lab.run("n1", ["stonith_admin", "--confirm", "n2"])
         assert done.returncode == 0

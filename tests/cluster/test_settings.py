@@ -9,6 +9,7 @@ import pytest
 
 from quorate.lab.stacks.quorate import BIN_DIR
 from quorate.model.settings import Settings
+from tests.messages import has_message
 
 from .daily_cluster import ADDRESS, PATIENCE, SETTINGS, Daily, told
 
@@ -73,7 +74,7 @@ def test_a_file_that_differs_counts_for_nothing(pair: Daily) -> None:
             "both links are heard", lambda: pair.lab.run("n2", ["quorate", "status"], check=False).returncode == 0
         )
         status = pair.run("quorate", "status", node="n2")
-        assert "THE FILE OF n1 DIFFERS" in status and "node n1 differs in votes" in status, status
+        assert has_message(status, "manager.file-differs", node="n1") and "node n1 differs in votes" in status, status
         pair.run("sh", "-c", f"cat >{SETTINGS}", node="n1", stdin=text)
         pair.until("nothing differs", lambda: "DIFFERS" not in pair.run("quorate", "status", node="n2"))
 

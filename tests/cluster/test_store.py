@@ -7,6 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from tests.messages import has_message
 from tests.waiting import until
 
 from .store_helpers import WIN, Nodes, two_nodes
@@ -57,7 +58,7 @@ def test_a_running_command_keeps_its_claim_and_a_backup_comes_back(nodes: Nodes)
     nodes.on("n1", "sh", "-c", "quorate claim job -- sleep 600 >/dev/null 2>&1 &")
     until(lambda: nodes.on("n2", "quorate", "claim", "job", "--show")[1] == "n1 has the claim job\n", "n1 has it")
     code, said = nodes.on("n1", "quorate", "claim", "job", "--release")
-    assert code == 1 and "Stop the command instead" in said
+    assert code == 1 and has_message(said, "store.held-by-command")
     assert (
         nodes.on(
             "n1", "sh", "-c", """printf '{"format": "quorate-store-1", "values": {"a": "1"}}' > /tmp/values.json"""

@@ -7,6 +7,7 @@ import pytest
 from quorate.lab import Laboratory
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
 from quorate.lab.stacks.configuration import Configuration, virtual_ip_primitive
+from tests.messages import has_message
 
 pytestmark = pytest.mark.namespaces
 
@@ -23,7 +24,7 @@ def test_nothing_is_started_that_would_run_twice_until_the_operator_accepts_it()
         options = {"stonith-enabled": "false", "no-quorum-policy": "ignore"}
         stack.configure(lab, "n1", Configuration(properties=options, resources=(virtual_ip_primitive(),)))
         stack.wait_until(
-            "it is refused", lambda: "WITHOUT ANY DEFENCE would" in lab.run("n2", ["crm_mon", "-1"]).stdout
+            "it is refused", lambda: has_message(lab.run("n2", ["crm_mon", "-1"]).stdout, "manager.nodes-undefended")
         )
         lab.cut_network("n3")
         stack.wait_until("the cut is seen", lambda: stack.online_nodes(lab, "n1") == {"n1", "n2"})

@@ -25,6 +25,7 @@ from quorate.host.manager_client import ask
 from quorate.host.sockets.exchange import NotRunning
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
+from tests.messages import has_message
 from tests.ports import free_port
 from tests.unit.core.alerts.sinks import HttpSink, SmtpSink, running
 from tests.waiting import PATIENCE_SECONDS, wait_ns
@@ -346,7 +347,7 @@ def test_s9_the_alarm_comes_first_no_holds_the_takeover_and_now_begins_it(pairs:
         token = questions(smtp)[0][1]["no"].partition("t=")[2]
         assert command(pair, "answer", token) == (0, "the answer is taken\n")
         code, said = command(pair, "answer", token)
-        assert code == 107 and "used already" in said
+        assert code == 107 and has_message(said, "refusals.answer-used")
         wait_ns(asked + (ANSWERED_SECONDS + 2) * SECOND)
         assert not state.exists(), "the time of the takeover is over, and a person has said no"
         assert command(pair, "takeover", "now", "n2")[0] == 0
@@ -366,7 +367,7 @@ def test_s9_without_a_word_the_takeover_comes_at_its_time(pairs: Callable[..., P
         assert state.stat().st_mtime - struck > UNANSWERED_SECONDS - 0.1, "when it was started here"
         late = questions(smtp)[0][1]["no"]
         pair.until(lambda: use(late)[0] == 410)
-        assert "too late" in use(late)[1]
+        assert has_message(use(late)[1], "answers.late")
 
 
 def test_a_test_reaches_everybody_and_failures_are_in_the_log(pairs: Callable[..., Pair]) -> None:

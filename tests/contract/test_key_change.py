@@ -15,6 +15,7 @@ from quorate.cli.main import quorate
 from quorate.host.engine.seal import PacketCipher
 from quorate.model.engine import group, wire
 from quorate.model.files import authkey
+from tests.messages import has_message
 
 from .real_engines import RealCluster, RealNode
 
@@ -123,11 +124,11 @@ def test_a_file_that_cannot_be_used_leaves_the_running_keys(trio: RealCluster) -
     good = path.read_text()
     path.chmod(0o644)
     code, said = key(trio, 1, "reload")
-    assert code == 78 and "lets others at the key" in said and "the running keys stay in use" in said
+    assert code == 78 and has_message(said, "keys.mode-open") and "the running keys stay in use" in said
     path.chmod(0o600)
     path.write_text(good[:-20])
     code, said = key(trio, 1, "reload")
-    assert code == 78 and "this is not a key of quorate or it is damaged" in said
+    assert code == 78 and has_message(said, "keys.damaged")
     path.write_text(authkey.format_key_file([authkey.AuthKey(epoch=1, secret=os.urandom(32))]))
     code, said = key(trio, 1, "reload")
     assert code == 78 and "the key of epoch 1 differs from the one in use" in said

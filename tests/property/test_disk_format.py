@@ -13,6 +13,7 @@ from hypothesis import strategies as st
 from quorate.core.arbitration import disk_format as form
 from quorate.core.arbitration.disk_format import Fault, Header, LeaseHolder, Letter, Record
 from tests.examples import at_least
+from tests.messages import has_message
 
 KEY, OTHER_KEY = form.derive_key(b"k" * 32), form.derive_key(b"x" * 32)
 U32, U64, ID = st.integers(0, 2**32 - 1), st.integers(0, 2**64 - 1), st.binary(min_size=16, max_size=16)
@@ -81,7 +82,7 @@ def test_a_header_comes_back_as_it_was_from_either_copy(nodes: list[int], create
     assert form.read_header(damaged, "c", (KEY,), enough) == made
     short = form.read_header(both, "c", (KEY,), enough - 1)
     assert isinstance(short, Fault)
-    assert "is of the wrong size" in short.text
+    assert has_message(short.text, "disk.wrong-size")
 
 
 @at_least(150)
@@ -153,14 +154,14 @@ def test_another_format_is_named() -> None:
     data[508:512] = struct.pack("<I", zlib.crc32(bytes(data[:508])))
     found = form.read_record([bytes(data)] * 2, 0, 7, header())
     assert isinstance(found, Fault)
-    assert "has format 9" in found.text
+    assert has_message(found.text, "disk.other-format", version="9")
 
 
 def test_another_clusters_header_is_named() -> None:
     data = form.encode_header(header(cluster="harbour"), OTHER_KEY).ljust(8192, b"\0")
     found = form.read_header(data, "c", (KEY,), 10**9)
     assert isinstance(found, Fault)
-    assert "belongs to another cluster (harbour)" in found.text
+    assert has_message(found.text, "disk.of-cluster", cluster="harbour")
 
 
 def test_the_disks_own_key_is_had_with_the_clusters_only() -> None:
@@ -170,4 +171,4 @@ def test_the_disks_own_key_is_had_with_the_clusters_only() -> None:
     assert form.read_header(data, "c", (OTHER_KEY, KEY), 10**9) == header()
     found = form.read_header(data, "c", (OTHER_KEY,), 10**9)
     assert isinstance(found, Fault)
-    assert "was not written with this cluster's key" in found.text
+    assert has_message(found.text, "disk.other-key")

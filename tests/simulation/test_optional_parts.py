@@ -19,6 +19,7 @@ from quorate.simulation.engines.views_node import ViewsEngines
 from quorate.simulation.faults.nodes import PowerCut
 from quorate.simulation.observers import Observer
 from quorate.simulation.world import Violation, World
+from tests.messages import has_message
 
 ALERT = (
     b'<alerts><alert id="page" path="/bin/true"><recipient id="duty" value="duty"/></alert></alerts></configuration>'
@@ -103,7 +104,10 @@ def test_another_node_raises_the_alert_of_a_node_whose_alerts_are_disabled():
             private=True,
         )
     assert play.alerts == [("n2", "n1", "alerts")]
-    assert any('"alerts" of n1 is disabled' in banner for banner in play.ask("n3", protocol.StatusQuery).banners)
+    assert any(
+        has_message(banner, "manager.part-disabled", part="alerts", node="n1")
+        for banner in play.ask("n3", protocol.StatusQuery).banners
+    )
 
 
 def test_requests_to_a_disabled_part_are_refused_but_an_update_can_be_abandoned(monkeypatch):
@@ -115,7 +119,7 @@ def test_requests_to_a_disabled_part_are_refused_but_an_update_can_be_abandoned(
         play.ask("n1", protocol.UpdateChange, request="a", verb="plan"),
         play.ask("n1", protocol.RaiseAlertRequest),
     ):
-        assert answer.rc != 0 and "is disabled" in answer.message
+        assert answer.rc != 0 and has_message(answer.message, "manager.part-disabled")
     assert play.ask("n1", protocol.UpdateChange, request="b", verb="abandon").rc == 0
 
 

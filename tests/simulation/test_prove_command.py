@@ -14,6 +14,7 @@ from quorate.analysis.proof.pictures import draw_table
 from quorate.analysis.proof.proof import Proof
 from quorate.cli.main import quorate
 from quorate.model.cib import Cib
+from tests.messages import has_message
 
 from .proved import cib, devices, given, service
 
@@ -65,7 +66,7 @@ def test_json_has_every_fault(tmp_path: Path) -> None:
 
 def test_a_fault_is_shown_again(tmp_path: Path) -> None:
     done = prove(tmp_path, SOUND, "--show", "c1")
-    assert "db1 loses power" in done.output.splitlines()[0]
+    assert has_message(done.output.splitlines()[0], "proving.loses-power", node="db1")
     assert any(line.endswith("db2  web runs") for line in done.output.splitlines())
     assert done.return_value == 0
 
@@ -88,7 +89,7 @@ def test_what_a_change_makes_worse(tmp_path: Path) -> None:
     (tmp_path / "old.xml").write_bytes(SOUND.serialize())
     ban = '<rsc_location id="no" rsc="web" node="db2" score="-INFINITY"/>'
     done = prove(tmp_path, cib(devices(), service("web"), constraints=ban), "--against", str(tmp_path / "old.xml"))
-    (line,) = [line for line in done.output.splitlines() if "db1 loses power  " in line]
+    (line,) = [line for line in done.output.splitlines() if has_message(line, "proving.loses-power", node="db1")]
     assert line.startswith("worse") and "s -> STAYS DOWN: web: location constraint no" in line
     assert done.return_value == 2
 

@@ -11,6 +11,7 @@ from quorate.analysis.proof.remedies import find_remedies
 from quorate.analysis.proof.text import format_proof
 from quorate.analysis.proof.verdicts import FaultOutcome
 from quorate.cli.prove import format_json
+from tests.messages import has_message
 
 from .proved import NODES, cib, devices, given, service, settings
 
@@ -28,7 +29,7 @@ def test_the_outage_is_the_failover_time(time: str, seconds: int) -> None:
     (verdict,) = proof.verdicts
     assert verdict.outcome is FaultOutcome.OUTAGE and abs(verdict.outage_seconds - seconds) < 2
     (line,) = (line for line in format_proof(inputs, proof, {}) if line.startswith("PROMISE"))
-    assert "each node is reset by its watchdog" in line and "paused virtual machine" in line
+    assert "each node is reset by its watchdog" in line and has_message(line, "promise.with-pause")
     assert [entry["node"] for entry in json.loads(format_json(inputs, proof, {}, 0))["promises"]] == list(NODES)
 
 

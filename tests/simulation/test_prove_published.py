@@ -12,6 +12,7 @@ from quorate.analysis.proof.text import detail_message, format_proof
 from quorate.analysis.proof.verdicts import FaultOutcome, FaultVerdict
 from quorate.model.cib import Cib
 from quorate.model.words import in_words
+from tests.messages import has_message
 
 from .proved import cib, clone, device, devices, given, service, settings
 
@@ -174,7 +175,9 @@ def test_two_databases_that_may_not_be_promoted_on_one_node() -> None:
     clones = (clone(f"{name}s", inner, promotable="true") for name, inner in zip(("one", "two"), watched, strict=True))
     inputs = given(cib(devices(), *clones, constraints=apart))
     proof = played(inputs, "db1 loses power")
-    assert "colocation constraint apart with" in in_words(detail_message(only(proof, "db1 loses power"), proof))
+    assert has_message(
+        in_words(detail_message(only(proof, "db1 loses power"), proof)), "why.colocation", subject="apart"
+    )
     wish = "crm configure colocation apart -1: ones:Promoted twos:Promoted"
     assert remedy(inputs, proof, "db1 loses power") == ("crm configure delete apart", wish)
 
@@ -195,5 +198,5 @@ def test_of_two_reasons_both_are_told_and_the_first_has_its_remedy() -> None:
     )
     proof = played(inputs)
     told = in_words(detail_message(only(proof, NO_FAULT_KEY), proof))
-    assert "without fencing" in told and "pingd is not set" in told
+    assert has_message(told, "why.undefended") and "pingd is not set" in told
     assert remedy(inputs, proof, NO_FAULT_KEY)[-1] == "crm configure property stonith-enabled=true"

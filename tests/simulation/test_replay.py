@@ -25,6 +25,7 @@ from quorate.simulation.campaigns.random_faults.plan import SeedPlan
 from quorate.simulation.node import WALL_EPOCH
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.pacemaker_commands.crm_report import write_archive
+from tests.messages import has_message
 
 from .taped import Tapes
 
@@ -202,7 +203,7 @@ def test_events_that_are_none_end_it_with_a_sentence(report: Path, tmp_path: Pat
     nonsense = msgspec.msgpack.encode([(opening.boottime_ns, "Started", {"boot_id": 3}, 0)])
     path.write_bytes(again.encode_header(opening) + again.encode_frame(nonsense))
     done = CliRunner().invoke(replay.replay, [str(tmp_path)])
-    assert done.exit_code == Exit.DATAERR and "a Started in it cannot be read" in done.output
+    assert done.exit_code == Exit.DATAERR and has_message(done.output, "recordings.bad-event", kind="Started")
 
 
 @pytest.mark.parametrize(

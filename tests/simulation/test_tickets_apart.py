@@ -11,6 +11,7 @@ from quorate.simulation.campaigns.daily.run import SimulatedDay
 from quorate.simulation.campaigns.daily.scenarios import heal_network, isolate_node
 from quorate.simulation.cluster import FenceDevice
 from quorate.simulation.expected import is_ticket_granted
+from tests.messages import has_message
 
 GRANT, REVOKE = ("-t site-a -g --force -S owner -v1 -S term -v1", "-t site-a -r --force -S owner -v0 -S term -v1")
 
@@ -46,14 +47,14 @@ def test_a_grant_is_refused_and_changes_nothing(apart: SimulatedDay) -> None:
     assert run_crm(apart.cluster, "n1", REVOKE, "crm_ticket")[0] == 0
     parted(apart)
     code, said = run_crm(apart.cluster, "n3", GRANT, "crm_ticket")
-    assert code and "has no quorum" in said and not granted(apart, "n3")
+    assert code and has_message(said, "refusals.ticket-without-quorum") and not granted(apart, "n3")
     assert run_crm(apart.cluster, "n1", GRANT, "crm_ticket")[0] == 0
 
 
 def test_a_revocation_holds_there_and_is_told_to_the_others_when_they_meet(apart: SimulatedDay) -> None:
     parted(apart)
     code, said = run_crm(apart.cluster, "n3", REVOKE, "crm_ticket")
-    assert code and "only in this partition" in said
+    assert code and has_message(said, "refusals.ticket-taken-here")
     apart.world.run_until(apart.world.now + SECOND)
     assert not granted(apart, "n3") and granted(apart, "n1")
     meet(apart)

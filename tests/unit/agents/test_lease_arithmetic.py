@@ -12,6 +12,7 @@ from quorate.core.doctor.services import DEFAULT_LEASE_PLAN
 from quorate.model.arbiters.lease import LeasePlan, longest_use_ms, timing_problems, usable_ms
 from quorate.model.words import in_words
 from tests import REPO_ROOT
+from tests.messages import has_message
 
 AGENT = REPO_ROOT / "agents/resource/quorate/lock"
 
@@ -65,7 +66,7 @@ def test_what_does_not_fit_is_told_with_the_lease_that_would():
     (sentence,) = told(plan(stop_ms=6_000))
     assert "take 9500 ms; make the lease 9596 ms or more" in sentence
     assert told(plan(stop_ms=6_000, lease_ms=9_596))[0].startswith("one lost renewal stops the service")
-    assert "too short" in told(plan(stop_ms=6_000, lease_ms=9_595))[0]
+    assert has_message(told(plan(stop_ms=6_000, lease_ms=9_595))[0], "leases.too-short")
 
 
 @pytest.mark.parametrize("fields", [{"lease_ms": 0}, {"interval_ms": 0}, {"timeout_ms": -1}])
@@ -74,7 +75,7 @@ def test_what_is_no_time_is_told(fields: dict[str, int]):
 
 
 def test_a_drift_that_no_clock_has_is_told():
-    assert "is not realistic for a clock" in told(plan(drift_ppm=500_000))[0]
+    assert has_message(told(plan(drift_ppm=500_000))[0], "leases.drift")
 
 
 def test_tries_are_what_a_walk_through_time_finds():

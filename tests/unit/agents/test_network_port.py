@@ -15,6 +15,7 @@ from typing import TextIO
 import pytest
 
 from tests import REPO_ROOT
+from tests.messages import has_message
 
 AGENT = REPO_ROOT / "agents/resource/quorate/NetworkPort"
 
@@ -103,7 +104,7 @@ def test_a_port_that_one_node_lacks_does_not_stop_the_others(port: Port, capsys:
     port.links = [False]
     assert port("validate-all", "no-such-0") == 6 and not port.news()
     assert port("start", "no-such-0") == 0 and port.news() == ["port-no-such-0 --update 0"]
-    assert "no network interface no-such-0" in capsys.readouterr().err
+    assert has_message(capsys.readouterr().err, "drill.no-card", name="no-such-0")
 
 
 def test_a_cluster_that_takes_no_attribute_is_no_reason_to_stop_or_fence(

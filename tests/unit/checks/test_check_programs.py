@@ -13,6 +13,7 @@ from quorate.checks.programs import NotChecked, run
 from quorate.checks.trusted_paths import foreign_writer
 from quorate.model.words import in_words
 from tests import REPO_ROOT
+from tests.messages import has_message
 
 SOURCE = REPO_ROOT / "src/quorate"
 STARTS = re.compile(
@@ -136,7 +137,7 @@ def test_groups_and_acls_count(tmp_path: Path) -> None:
         "system.posix_acl_access",
         struct.pack("<I", 2) + b"".join(struct.pack("<HHI", *entry) for entry in entries),
     )
-    assert "an ACL" in writer(file)
+    assert has_message(writer(file), "drill.acl-writable")
     os.removexattr(file, "system.posix_acl_access")
     os.chown(file, 0, USER)
     assert f"the group {USER}" in writer(file)

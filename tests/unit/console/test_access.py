@@ -22,6 +22,7 @@ from quorate.peer_requests.visitors import sessions
 from quorate.peer_requests.visitors.judge import REVOKED_SESSIONS_FILE, ConsoleRequestRefused
 from quorate.peer_requests.visitors.sessions import RevokedSessions
 from tests import build
+from tests.messages import has_message, pattern_of
 
 from .asking import Answer, ask
 from .visiting import Courier
@@ -201,7 +202,9 @@ def test_who_has_no_account_any_more_has_no_rights(house: House) -> None:
     house.courier.users = {"berta": ()}
     house.now += 10
     for answer in (house.look(cookie), ask(house.app, "GET", "/", headers=token)):
-        assert (answer.status, answer.json["code"]) == (401, "no-user") and "no user anna" in answer.json["detail"]
+        assert (answer.status, answer.json["code"]) == (401, "no-user") and has_message(
+            answer.json["detail"], "entry.no-user", user="anna"
+        )
     house.courier.users["anna"] = ("ops",)
     assert house.look(cookie).text == ask(house.app, "GET", "/", headers=token).text == "anna read"
 
@@ -210,13 +213,13 @@ def test_without_tls_a_session_ends_with_the_socket(tmp_path: Path) -> None:
     """While nobody had the port, anybody on the machine could have been sent the cookie."""
     courier = Courier(tmp_path, lambda: 1_000, is_plain=True)
     courier.say(Book(key="k" * 64))
-    with pytest.raises(ConsoleRequestRefused, match="is not listening"):
+    with pytest.raises(ConsoleRequestRefused, match=pattern_of("entry.no-socket")):
         courier.judge.log_in(courier.judge.create_login_code("anna", "read", "root"))
     write_socket_id(tmp_path)
     proof = f"session {courier.judge.log_in(courier.judge.create_login_code('anna', 'read', 'root')).cookie}"
     assert asyncio.run(courier.judge.authenticate(proof)).user == "anna"
     write_socket_id(tmp_path)
-    with pytest.raises(ConsoleRequestRefused, match="no session"):
+    with pytest.raises(ConsoleRequestRefused, match=pattern_of("entry.no-session")):
         asyncio.run(courier.judge.authenticate(proof))
 
 

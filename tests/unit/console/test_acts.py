@@ -20,6 +20,7 @@ from quorate.model.cib import Cib
 from quorate.model.messages import protocol
 from quorate.model.zones import UTC, LocalTime
 from quorate.simulation.campaigns.life.cluster import initial_settings
+from tests.messages import has_message
 from tests.unit.core.manager.arbitration_inputs_helpers import PERSON
 
 from .acts_helpers import OPERATOR, post
@@ -406,7 +407,7 @@ def test_what_cannot_be_taken_back_wants_the_name_typed(tmp_path: Path) -> None:
         assert shown.status == 200
         for path in ("/nodes/n3/confirm", "/nodes/n3/fence"):
             refused = await post(found, path, {"confirm": "n1"})
-            assert refused.status == 409 and "Type the name" in refused.json["detail"]
+            assert refused.status == 409 and has_message(refused.json["detail"], "reasons.type-name")
         assert (await post(found, "/nodes/n3/confirm", {"confirm": "n3"})).status == 200
         assert {node.name: node.state for node in (await found.status(ROOT)).nodes}["n3"] == "off"
 

@@ -29,6 +29,7 @@ from quorate.model.sentences import say
 from quorate.model.words import in_words
 from tests.console import samples
 from tests.console.standin import TOKEN, Entrance, StandIn, application
+from tests.messages import has_message
 
 from .asking import ask
 from .pages_helpers import CHINESE, page
@@ -136,7 +137,7 @@ def test_who_may_only_read_sees_no_buttons() -> None:
     for path in PAGES[:5]:
         tree = page(StandIn(samples.LOST), path, who=guest)
         assert not tree.xpath("//main//form | //a[starts-with(@href, '/act/')]"), path
-    assert "You may view this, but not answer." in page(StandIn(samples.LOST), "/", who=guest).text_content()
+    assert has_message(page(StandIn(samples.LOST), "/", who=guest).text_content(), "pages.may-not-answer")
 
 
 def test_a_link_for_one_incident_leads_there_and_shows_nothing_else() -> None:
@@ -167,7 +168,7 @@ def test_who_comes_by_a_link_answers_the_question_of_its_incident() -> None:
 
     cluster.incident_timeline = forgotten  # type: ignore[method-assign]
     over = ask(app, "GET", answer.headers["location"])
-    assert over.status == 200 and "It is done" in over.text and "does not list this incident any more" in over.text
+    assert over.status == 200 and "It is done" in over.text and has_message(over.text, "pages.forgotten")
     assert ask(app, "GET", path).status == 404
 
 
@@ -205,7 +206,7 @@ def test_who_has_a_session_can_leave() -> None:
 def test_a_remote_node_says_what_it_is() -> None:
     remote = Node(name="far", id=0, votes=0, state="online", kind="remote")
     tree = page(StandIn(replace(samples.HEALTHY, nodes=(*samples.NODES, remote))), "/nodes/far")
-    assert "A remote node: it runs services and has no vote" in tree.text_content()
+    assert has_message(tree.text_content(), "pages.is-remote")
 
 
 def test_old_page_names_the_other_nodes() -> None:
@@ -287,7 +288,7 @@ def test_an_overtaken_act_does_nothing_and_shows_the_new_effects() -> None:
     answer = send(app, "/act/standby", given)
     tree = html.document_fromstring(answer.text)
     assert answer.status == 412 and not cluster.done
-    assert "Nothing was done: the cluster has changed meanwhile" in tree.text_content()
+    assert has_message(tree.text_content(), "pages.overtaken")
     assert fields(tree)["etag"] == "42-1"
 
 
@@ -363,7 +364,7 @@ def test_when_the_answer_was_lost_the_page_does_not_say_that_nothing_was_done() 
     answer = send(application(cluster), "/act/standby", {"node": "db1", "etag": "41-7"})
     tree = html.document_fromstring(answer.text)
     assert answer.status == 504 and texts(tree, "//h1") == ["It is not known yet whether this was done"]
-    assert "resubmit the form" in tree.text_content() and "Idempotency-Key" not in tree.text_content()
+    assert has_message(tree.text_content(), "pages.send-again") and "Idempotency-Key" not in tree.text_content()
 
 
 def test_a_remedy_is_a_command_or_a_sentence() -> None:
@@ -458,7 +459,7 @@ def test_a_change_is_proved_before_it_is_made() -> None:
 def test_a_proof_says_which_fencing_does_not_work_and_that_the_cluster_is_in_maintenance() -> None:
     told = " ".join(page(StandIn(), "/proof").text_content().split())
     assert "Fencing does not work: fence-db2 fences nobody: the start has failed on every node" in told
-    assert "The cluster is in maintenance: until that ends, it recovers from no fault" in told
+    assert has_message(told, "pages.proof-maintained")
 
 
 def test_how_a_fault_ended_without_the_change_is_told_in_the_readers_language(monkeypatch: pytest.MonkeyPatch) -> None:

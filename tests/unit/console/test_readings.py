@@ -17,6 +17,7 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
 from quorate.model.zones import UTC, LocalTime
 from tests import REPO_ROOT
+from tests.messages import has_message
 from tests.unit.core.doctor.states import NOW
 from tests.unit.core.doctor.verdict_helpers import MATRIX
 
@@ -204,7 +205,9 @@ def test_what_the_manager_warns_of_comes_with_its_code() -> None:
     found = read(
         reply(TAKEN_OVER, banners=(in_words(said), in_words(other), "OLD WORDS"), banner_messages=(said, other))
     )
-    assert found.verdict.code == "cluster.warned" and "THE SCHEDULER IS FAILING on n1" in found.verdict.text
+    assert found.verdict.code == "cluster.warned" and has_message(
+        found.verdict.text, "manager.scheduler-fails", node="n1"
+    )
     assert [(each.code, each.level) for each in found.notes] == [("manager.vetoed", "warning"), ("", "warning")]
     assert isinstance(found.notes[0].said, Sentence) and found.notes[1].text == "OLD WORDS"
     assert "hunter2" not in str(found)

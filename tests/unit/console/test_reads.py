@@ -22,6 +22,7 @@ from quorate.console.values import Standby
 from quorate.core import events as ev
 from quorate.model.engine import group
 from quorate.model.messages import protocol
+from tests.messages import has_message
 from tests.unit.core.manager.arbitration_inputs_helpers import LOCK, PERSON
 from tests.waiting import PATIENCE_SECONDS
 
@@ -187,7 +188,7 @@ def test_a_manager_that_is_down_is_told_as_such(tmp_path: Path) -> None:
         return await asked(app(LiveCluster(tmp_path / "manager.sock")), "GET", "/api/v1/status")
 
     answer = asyncio.run(work())
-    assert answer.status == 503 and answer.json["rc"] == 102 and "does not run on this node" in answer.json["detail"]
+    assert answer.status == 503 and answer.json["rc"] == 102 and has_message(answer.json["detail"], "reasons.not-here")
 
 
 def test_events_tell_of_each_change_and_of_a_manager_that_ends(tmp_path: Path) -> None:

@@ -22,6 +22,7 @@ from quorate.console.cluster import Principal, RequestRefused
 from quorate.console.live import workers as module
 from quorate.console.live.workers import Workers
 from quorate.tools.failure import CommandFailed
+from tests.messages import pattern_of
 from tests.waiting import PATIENCE_SECONDS
 
 from .reads_helpers import ROOT
@@ -76,7 +77,7 @@ def test_work_comes_back_from_its_process(tmp_path: Path) -> None:
         assert caught.value.code == 78
         with pytest.raises(RuntimeError, match="KeyError"):
             await workers.run_job(workers.action_queue, "anna", failed)
-        with pytest.raises(RequestRefused, match="too much memory"):
+        with pytest.raises(RequestRefused, match=pattern_of("reasons.too-heavy")):
             await workers.run_job(workers.action_queue, "anna", greedy)
 
     run(work)
@@ -104,7 +105,7 @@ def test_endless_work_holds_up_only_who_has_asked_for_it(tmp_path: Path) -> None
 def test_work_is_given_up_when_its_time_is_over(tmp_path: Path) -> None:
     async def work(workers: Workers) -> None:
         workers.upload_queue.timeout_s = 1
-        with pytest.raises(RequestRefused, match="more than 1 s") as caught:
+        with pytest.raises(RequestRefused, match=pattern_of("reasons.too-heavy", seconds="1")) as caught:
             await workers.run_job(workers.upload_queue, "anna", endless, str(tmp_path / "a"))
         assert caught.value.status == 503
         await until(lambda: not is_there(int((tmp_path / "a").read_text())))
@@ -121,7 +122,7 @@ def test_one_person_has_so_much_waiting_and_no_more(monkeypatch: pytest.MonkeyPa
             for _ in range(2)
         ]
         await asyncio.sleep(0)
-        with pytest.raises(RequestRefused, match="Too many"):
+        with pytest.raises(RequestRefused, match=pattern_of("reasons.questions")):
             await workers.run_job(workers.upload_queue, "anna", len, "")
         assert await workers.run_job(workers.action_queue, "berta", len, "") == 0
         for each in busy:
@@ -139,7 +140,7 @@ def test_acts_and_staged_changes_are_worked_out_there(tmp_path: Path) -> None:
             given = await found.configuration(ROOT)
             change = await found.stage_change(ROOT, given.replace(b'id="db" class', b'id="db" description="x" class'))
             assert await found.staged_change(ROOT, change.id) == change
-            with pytest.raises(RequestRefused, match="has this configuration already"):
+            with pytest.raises(RequestRefused, match=pattern_of("reasons.nothing-new")):
                 await found.stage_change(ROOT, given)
             with pytest.raises(RequestRefused) as caught:
                 await found.stage_change(

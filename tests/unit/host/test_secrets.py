@@ -11,6 +11,7 @@ import pytest
 from quorate.host.secrets import SecretError, SecretStore, with_secrets
 from quorate.model.secrets import Secret, validate_secret
 from quorate.model.sentences import Sentence, say
+from tests.messages import pattern_of
 
 
 def secret(value: str | None, at: int, *, resource: str = "fence1", parameter: str = "password") -> Secret:
@@ -46,7 +47,7 @@ def test_the_later_change_counts_in_whatever_order_they_come(store: SecretStore)
 def test_what_is_damaged_is_not_used_and_does_not_spread(store: SecretStore) -> None:
     store.merge([secret("hush", 5_000)])
     (store.directory / "fence1" / "password").write_text("hash")
-    with pytest.raises(SecretError, match="digest differs") as failure:
+    with pytest.raises(SecretError, match=pattern_of("secrets.altered")) as failure:
         store.get("fence1", "password")
     assert "hush" not in str(failure.value) and "hash" not in str(failure.value)
     assert store.all_secrets() == []
@@ -57,7 +58,7 @@ def test_names_that_leave_the_directory_are_refused(store: SecretStore, name: st
     for given in (secret("v", 1, resource=name), secret("v", 1, parameter=name)):
         with pytest.raises(SecretError, match="cannot be the name"):
             store.merge([given])
-    with pytest.raises(SecretError, match="cannot be the name"):
+    with pytest.raises(SecretError, match=pattern_of("configuration.secret-resource")):
         store.get(name, "password")
     assert not store.directory.exists()
 
@@ -65,7 +66,7 @@ def test_names_that_leave_the_directory_are_refused(store: SecretStore, name: st
 def test_no_parameter_is_called_like_what_is_known_of_another(store: SecretStore) -> None:
     store.merge([secret("hush", 5_000)])
     for name in ("password.sign", "password.gone", "password.new"):
-        with pytest.raises(SecretError, match="cannot be the name"):
+        with pytest.raises(SecretError, match=pattern_of("configuration.secret-parameter")):
             store.merge([secret("v", 9_000, parameter=name)])
     assert store.get("fence1", "password") == "hush"
 
@@ -94,7 +95,7 @@ def test_parameters_of_an_instance_get_the_resources_secret(store: SecretStore) 
     store.merge([secret("hush", 5_000)])
     given = {"ip": "10.0.0.1", "password": "lrm://"}
     assert with_secrets(store, "fence1:2", given) == {"ip": "10.0.0.1", "password": "hush"}
-    with pytest.raises(SecretError, match="cibsecret sync"):
+    with pytest.raises(SecretError, match=pattern_of("secrets.set-or-bring")):
         with_secrets(store, "fence2", given)
-    with pytest.raises(SecretError, match="no place"):
+    with pytest.raises(SecretError, match=pattern_of("secrets.no-place")):
         with_secrets(None, "fence1", given)

@@ -13,6 +13,7 @@ from quorate.model.messages import protocol
 from quorate.tools.backends.live import LiveBackend
 from quorate.tools.client import Connection, run_dir
 from quorate.tools.failure import CommandFailed, Exit
+from tests.messages import has_message
 from tests.waiting import PATIENCE_SECONDS
 
 from .fake_manager import FakeManager
@@ -35,7 +36,7 @@ def test_without_a_manager_the_exit_code_is_102(tmp_path: Path) -> None:
     with pytest.raises(CommandFailed) as caught:
         LiveBackend(str(tmp_path), client="test").status()
     assert caught.value.code == Exit.DISCONNECT
-    assert "not running" in caught.value.message
+    assert has_message(caught.value.message, "reasons.not-running")
 
 
 def test_a_manager_that_is_being_started_again_is_waited_for(tmp_path: Path) -> None:

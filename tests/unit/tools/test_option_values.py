@@ -10,6 +10,7 @@ from quorate.model.cib import Cib, options_at
 from quorate.tools.invocation import capturing_invocation
 from quorate.tools.pacemaker_commands import execute
 from quorate.tools.pacemaker_commands.crm_verify import verify_cib
+from tests.messages import has_message
 
 from .bad_input_helpers import A, a_with, option, two_nodes, verify
 from .fake_manager import FakeManager
@@ -34,7 +35,7 @@ def path(tmp_path: Path) -> Path:
 )
 def test_crm_attribute_sets_what_is_no_value_and_says_what_counts(path: Path, name: str, value: str) -> None:
     code, told = attribute(path, name, value)
-    assert code == 0 and f"{name}='{value}'" in told and "the default" in told
+    assert code == 0 and f"{name}='{value}'" in told and has_message(told, "values.default-holds")
     assert f'value="{value}"' in path.read_text()
 
 
@@ -45,7 +46,7 @@ def test_crm_attribute_takes_any_case(path: Path) -> None:
 
 def test_names_without_a_reader_are_set_with_a_warning(path: Path) -> None:
     code, told = attribute(path, "my-own", "x")
-    assert code == 0 and "'my-own' is not known" in told
+    assert code == 0 and has_message(told, "values.unknown", name="'my-own'")
     code, told = attribute(path, "stonith-max-attempts", "3")
     assert code == 0 and "no effect here" in told and "never given up" in told
     assert attribute(path, "last-lrm-refresh", "1")[1] == ""
@@ -77,7 +78,9 @@ def test_crm_mon_says_it_on_top(tmp_path: Path) -> None:
     shown = [
         line for line in out.getvalue().splitlines() if "NOT A VALID VALUE" in line
     ]  # what is down stands above it
-    assert shown[0].startswith("!! NOT A VALID VALUE: no-quorum-policy='frezee'") and "default stop applies" in shown[0]
+    assert shown[0].startswith("!! NOT A VALID VALUE: no-quorum-policy='frezee'") and has_message(
+        shown[0], "values.default-holds", default="stop"
+    )
     assert shown[1] == "!! NOT A VALID VALUE: resource a: is-managed='ture': must be true or false; it counts as false"
 
 
@@ -102,7 +105,9 @@ def test_the_shell_refuses_a_misspelt_option(path: Path) -> None:
     call, _, err = capturing_invocation(
         "crm", "configure", "property", "no-quorum-policy=frezee", environ={"CIB_file": str(path)}
     )
-    assert execute(call) == 1 and "no-quorum-policy='frezee': must be one of stop" in err.getvalue()
+    assert execute(call) == 1 and has_message(
+        err.getvalue(), "values.listed", name="no-quorum-policy", value="'frezee'", values="stop"
+    )
     assert path.read_bytes() == before
 
 
@@ -125,7 +130,9 @@ def test_a_misspelt_meta_attribute_is_set_and_told(path: Path) -> None:
 def test_an_option_that_another_name_overrules_is_told(path: Path) -> None:
     assert attribute(path, "fencing-enabled", "false") == (0, "")
     code, told = attribute(path, "stonith-enabled", "true")
-    assert code == 0 and "stonith-enabled=true has no effect: fencing-enabled=false is set" in told
+    assert code == 0 and has_message(
+        told, "values.overruled", name="stonith-enabled", value="true", winner="fencing-enabled", counts="false"
+    )
     assert "stonith-enabled=true has no effect" in verify(path.read_text(), "-V")[1]
     assert attribute(path, "stonith-enabled", "false") == (0, "")
 

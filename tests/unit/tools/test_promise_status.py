@@ -10,6 +10,7 @@ from quorate.model.cib import Cib
 from quorate.model.messages.protocol import CibChange, NodePromise, StatusQuery, StatusReply
 from quorate.model.promises import Promise
 from quorate.tools import overview
+from tests.messages import has_message
 from tests.unit.core.manager.rig import ManagerRig
 from tests.unit.tools.monitor.monitor_helpers import run
 
@@ -45,9 +46,9 @@ def test_different_promises_name_their_nodes() -> None:
 
 
 def test_a_watchdog_that_is_a_fence_device_resets_an_idle_node_too() -> None:
-    assert (
-        "even without a service"
-        in lines(Promise(off_ms=9_000, has_watchdog=True, resets_when_idle=True, reason="watchdog-timeout"))[0]
+    assert has_message(
+        lines(Promise(off_ms=9_000, has_watchdog=True, resets_when_idle=True, reason="watchdog-timeout"))[0],
+        "promise.by-watchdog-always",
     )
 
 

@@ -15,6 +15,7 @@ from quorate.model.messages import protocol
 from quorate.model.store.won import WonKeysReport
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import capturing_invocation
+from tests.messages import has_message
 from tests.unit.core.doctor.clusters import SETTINGS
 from tests.unit.host.arbiters.answering import Service
 
@@ -113,9 +114,9 @@ def test_a_primary_by_the_store_is_a_cost_and_a_claim_is_none(
     manager.won = (("node1", WonKeysReport(claims=1)), ("node2", WonKeysReport(won_keys=1)))
     assert stop.callback is not None
     assert stop.callback(config=None, node="node2", timeout_s=9, force=False) == 107
-    assert "patronictl switchover" in capsys.readouterr().err
+    assert has_message(capsys.readouterr().err, "store.primary-is-demoted")
     code, _, said = run(manager, "crm", "cluster", "stop", "node2")
-    assert code == 1 and "the primary on node2, elected through the store, is demoted" in said
+    assert code == 1 and has_message(said, "store.primary-is-demoted", node="node2")
     assert run(manager, "crm", "cluster", "stop", "node1")[0] == 0 and manager.stopped() == ["node1"]
 
 

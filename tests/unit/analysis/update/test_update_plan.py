@@ -19,6 +19,7 @@ from quorate.model.settings import Settings
 from quorate.model.update import NodeUpdateTurn, PackageSurvey, UpdateOptions, UpdateRun
 from quorate.model.words import in_words
 from tests import build
+from tests.messages import has_message
 
 NOW = 1_700_000_000
 NAMES = ("n1", "n2", "n3")
@@ -96,7 +97,12 @@ def test_idle_nodes_come_first_and_try_one_service_of_each_kind() -> None:
 
 def test_a_service_without_a_second_node() -> None:
     cib = cluster(service("one"), {"n1": {"one": "start"}}, ban("one", "n2", "n3"))
-    assert "one can run only on n1" in in_words(objection_to_leaving(cib, STATUS, SETTINGS, "n1", NOW, ()))
+    assert has_message(
+        in_words(objection_to_leaving(cib, STATUS, SETTINGS, "n1", NOW, ())),
+        "update.only-place",
+        services="one",
+        node="n1",
+    )
     assert not objection_to_leaving(cib, STATUS, SETTINGS, "n1", NOW, ("one",)) and not objection_to_leaving(
         cib, STATUS, SETTINGS, "n2", NOW, ()
     )
@@ -108,7 +114,9 @@ def test_a_database_whose_replica_is_not_ready(scores: tuple[str, ...], is_refus
     clone = f'<clone id="ms">{meta}{service("db")}</clone>'
     cib = cluster(clone, {"n1": {"db": "promote"}, "n2": {"db": "start"}, "n3": {"db": "start"}}, scores=scores)
     assert (
-        "ms can be promoted only on" in in_words(objection_to_leaving(cib, STATUS, SETTINGS, "n1", NOW, ()))
+        has_message(
+            in_words(objection_to_leaving(cib, STATUS, SETTINGS, "n1", NOW, ())), "update.no-successor", services="ms"
+        )
     ) == is_refused
 
 

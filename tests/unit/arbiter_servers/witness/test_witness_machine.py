@@ -9,6 +9,7 @@ import pytest
 from quorate.core.witness import RECENT_POWER_OFF_NS, NodeState, Partition, PowerOffOrder, Witness, rank_partitions
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.words import in_words
+from tests.messages import has_message
 
 SETTLE, SILENT = 600 * MILLISECOND, 3 * SECOND
 ONE, TWO = Partition(holder="n1", members=("n1",)), Partition(holder="n2", members=("n2",))
@@ -71,7 +72,7 @@ def test_a_contest_waits_for_the_other_side_and_the_one_that_serves_wins() -> No
     one.enter_contest(ONE, SECOND + 1)
     assert one.contest_result("n1", SECOND + 1).wins is True
     refused = one.contest_result("n2", SECOND + 1)
-    assert refused.wins is False and "n1 is preferred" in in_words(refused.reason)
+    assert refused.wins is False and has_message(in_words(refused.reason), "witness.preferred", holder="n1")
     one.enter_contest(TWO, SECOND + SETTLE)  # asks again at once: still refused
     assert one.contest_result("n2", SECOND + SETTLE).wins is False
 
@@ -109,7 +110,7 @@ def test_the_losers_power_is_cut_once_for_each_boot() -> None:
     together(one)
     one.record_report(state("n2", "n2"), 9 * SECOND)
     (cut,) = one.on_granted(ONE, 20 * SECOND, 10 * SECOND)
-    assert (cut.node, cut.boot_id) == ("n2", "b1") and "it says that it is with nobody else" in in_words(cut.reason)
+    assert (cut.node, cut.boot_id) == ("n2", "b1") and has_message(in_words(cut.reason), "witness.is-alone")
     assert one.on_granted(ONE, 21 * SECOND, 11 * SECOND) == ()  # under way
     one.on_power_off_finished("n2", "b1", False, 12 * SECOND)
     assert [c.node for c in one.on_granted(ONE, 22 * SECOND, 12 * SECOND)] == ["n2"]  # the switch failed: again
@@ -170,7 +171,7 @@ def test_of_two_that_shoot_at_each_other_one_is_refused() -> None:
     one.on_granted(ONE, 20 * SECOND, SECOND)
     assert one.power_off_permission("n1", "n2", 2 * SECOND, is_startup_wait_over=True).is_allowed
     refused = one.power_off_permission("n2", "n1", 2 * SECOND, is_startup_wait_over=True)
-    assert not refused.is_allowed and "the side of n1 holds the grant" in in_words(refused.reason)
+    assert not refused.is_allowed and has_message(in_words(refused.reason), "witness.not-of-side", holder="n1")
 
 
 def test_while_nobody_holds_the_grant() -> None:
@@ -185,11 +186,12 @@ def test_while_nobody_holds_the_grant() -> None:
     three.record_report(state("n1", "n1", "n3"), 1)
     assert three.power_off_permission("n1", "n2", 2, is_startup_wait_over=True).is_allowed  # two of three
     three.record_report(state("n1", "n1"), 2)
-    assert "must acquire it first" in in_words(
-        three.power_off_permission("n1", "n2", 3, is_startup_wait_over=True).reason
+    assert has_message(
+        in_words(three.power_off_permission("n1", "n2", 3, is_startup_wait_over=True).reason), "witness.no-grant"
     )
-    assert "has written nothing lately" in in_words(
-        three.power_off_permission("n1", "n2", SILENT + 3, is_startup_wait_over=True).reason
+    assert has_message(
+        in_words(three.power_off_permission("n1", "n2", SILENT + 3, is_startup_wait_over=True).reason),
+        "witness.side-unknown",
     )
     assert not three.power_off_permission("n1", "n1", 3, is_startup_wait_over=True).is_allowed
 

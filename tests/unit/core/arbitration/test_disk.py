@@ -14,6 +14,7 @@ from quorate.model.arbiters import Operation, Question, Verdict
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import say
 from quorate.model.words import in_words
+from tests.messages import has_message
 from tests.rig import Rig
 
 BOOT, FORMER = b"b" * 16, b"f" * 16
@@ -152,7 +153,7 @@ def test_an_operation_that_hangs_is_answered_in_time_and_nothing_else_is_begun()
     reply = machine.all_of(disk.DiskReply)[-1]
     assert isinstance(reply, disk.DiskReply)
     assert (reply.client, reply.answer.verdict) == (5, Verdict.SILENT)
-    assert "has not ended a write for 1001 ms" in reply.answer.detail
+    assert has_message(reply.answer.detail, "disk.write-hangs", since_ms="1001")
     machine.give(disk.TimerFired(name=disk.HEARTBEAT_TIMER))
     assert machine.pending is hanging
 
@@ -167,8 +168,8 @@ def test_a_question_of_another_node_and_a_second_question() -> None:
     replies = {
         effect.client: effect.answer for effect in machine.all_of(disk.DiskReply) if isinstance(effect, disk.DiskReply)
     }
-    assert "n2 must ask on its own node" in replies[1].detail
-    assert "a newer question took its place" in replies[2].detail
+    assert has_message(replies[1].detail, "disk.own-node", node="n2")
+    assert has_message(replies[2].detail, "disk.newer-question")
     assert (replies[3].verdict, replies[3].token) == (Verdict.GRANTED, 11)
 
 
@@ -316,7 +317,7 @@ def test_a_second_machine_in_the_slot_stops_the_writing_for_good() -> None:
     assert len(machine.all_of(disk.Write)) == count
     reply = machine.all_of(disk.DiskReply)[-1]
     assert isinstance(reply, disk.DiskReply)
-    assert "two nodes have the same id" in reply.answer.detail
+    assert has_message(reply.answer.detail, "disk.foreign")
 
 
 def test_a_disk_that_lags_is_found_by_what_it_reads() -> None:
@@ -416,7 +417,7 @@ def test_who_answers_and_writes_on_is_not_off() -> None:
             break
     assert outcome is not None
     assert not outcome.is_off
-    assert "does not obey" in outcome.text
+    assert has_message(outcome.text, "disk.disobeys")
 
 
 def test_silence_is_off_after_what_the_watchdog_needs_and_not_before() -> None:
@@ -447,7 +448,7 @@ def test_without_a_watchdog_silence_is_a_failure() -> None:
     outcome = look(made, msgspec.structs.replace(TARGET, death_ms=0), TO_TARGET, NO_WATCHDOG_WAIT_MS * MILLISECOND)
     assert outcome is not None
     assert not outcome.is_off
-    assert "silence proves nothing" in outcome.text
+    assert has_message(outcome.text, "disk.not-answered")
 
 
 @pytest.mark.parametrize(

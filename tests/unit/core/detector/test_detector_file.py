@@ -27,6 +27,7 @@ from quorate.host.detector.probes import ProbeRound, parse_addresses, parse_dc, 
 from quorate.host.probes import ProbeError
 from quorate.model.files import detector as detector_file
 from quorate.model.settings import SettingsError
+from tests.messages import pattern_of
 
 GOOD = """\
 [[addresses]]
@@ -83,7 +84,7 @@ def test_a_file_as_editors_save_it(encoding: str) -> None:
 
 
 def test_a_file_with_nothing_to_look_at_is_refused() -> None:
-    with pytest.raises(SettingsError, match="there is nothing to check"):
+    with pytest.raises(SettingsError, match=pattern_of("detector.nothing")):
         detector_file.parse(b'[[nodes]]\nname = "n1"\naddress = "192.0.2.1"\n', "x")
 
 

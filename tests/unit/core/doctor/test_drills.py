@@ -5,6 +5,7 @@ from __future__ import annotations
 from quorate.model.sentences import say
 from quorate.model.state.drills import Drill, DrillRecord, ReadinessProblem, ServiceReadinessCheck
 from quorate.model.words import in_words
+from tests.messages import has_message
 
 from .clusters import DAY, NOW, codes, diagnosed, facts
 
@@ -26,8 +27,8 @@ def record(*, checked_at: int = NOW, drilled_at: int = NOW, service: str = "web"
 def test_what_a_check_has_found_is_told_for_a_month() -> None:
     (finding,) = diagnosed(facts(drills=record())).findings
     assert finding.code == "cannot-take-over"
-    assert "web could not fail over to n1" in in_words(finding.problem) and "there is no user www" in in_words(
-        finding.problem
+    assert has_message(in_words(finding.problem), "doctor.cannot-take-over", service="web", node="n1") and has_message(
+        in_words(finding.problem), "drill.no-user", name="www"
     )
     assert codes(facts(drills=record(checked_at=NOW - 31 * DAY))) == []
 

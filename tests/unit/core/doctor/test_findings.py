@@ -32,6 +32,7 @@ from quorate.model.state import left_running
 from quorate.model.state.fencings import FencingAttempts
 from quorate.model.words import in_words
 from tests.build import device
+from tests.messages import has_message
 
 from .clusters import (
     ARBITRATED,
@@ -682,7 +683,7 @@ def test_what_is_down_now_stands_before_what_could_be_safer() -> None:
 def test_what_waits_for_a_person_is_to_be_decided_now() -> None:
     open_question = WaitReason(code="takeover", text="n2 was lost", command="quorate takeover now n2")
     ((remedy, lines),) = remedies("waiting", facts(running_cluster=running(wait_reasons=(open_question,))))
-    assert "Decide now" in remedy and lines == ("quorate takeover now n2",)
+    assert has_message(remedy, "doctor.decide") and lines == ("quorate takeover now n2",)
 
 
 def test_a_machine_without_power_is_switched_on_before_quorate_is_started_there() -> None:
@@ -710,7 +711,7 @@ def test_two_nodes_without_any_defence_are_told_what_is_not_started() -> None:
         )
         for word in ("refused", "accepted")
     }
-    assert "nothing that must not run twice is started" in found["refused"]
+    assert has_message(found["refused"], "doctor.fencing-disabled-refused")
     assert "nothing that" not in found["accepted"]
 
 

@@ -11,6 +11,7 @@ from quorate.model.cib import Cib
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
 from quorate.model.words import in_words
+from tests.messages import has_message
 
 from .clusters import LOCK, NOW, SETTINGS
 from .departure_helpers import FOUR, running, status
@@ -30,7 +31,7 @@ def test_a_healthy_cluster_does_without_one_node() -> None:
 
 
 def test_who_is_left_needs_quorum() -> None:
-    assert "without n1 the cluster has no quorum for a moment" in objection(status(up=("n1", "n2", "n3")))
+    assert has_message(objection(status(up=("n1", "n2", "n3"))), "doctor.reload-costs-quorum", node="n1")
 
 
 def test_the_others_of_a_pair_may_ask_an_arbiter() -> None:
@@ -50,7 +51,9 @@ def test_a_node_that_is_not_let_in_is_not_waited_for() -> None:
     here = msgspec.structs.replace(status(), node="n1")
     old = msgspec.structs.replace(here.nodes[3], synced=False, supports_remotes=False)
     here, cib = msgspec.structs.replace(here, nodes=(*here.nodes[:3], old)), running(count=4)
-    assert "n4 is still joining" in in_words(objection_to_reload(cib, here, Settings.parse(FOUR, "f"), NOW))
+    assert has_message(
+        in_words(objection_to_reload(cib, here, Settings.parse(FOUR, "f"), NOW)), "doctor.just-coming", nodes="n4"
+    )
     etree.SubElement(cib.configuration.find("resources"), "primitive", far)
     assert "n4" not in in_words(objection_to_reload(Cib.parse(cib.serialize()), here, Settings.parse(FOUR, "f"), NOW))
 

@@ -20,6 +20,7 @@ from quorate.tools.doctor import machine
 from quorate.tools.doctor.gathering import GatheredFacts
 from quorate.tools.doctor.text import format_report
 from tests.build import device, primitive
+from tests.messages import has_message
 
 from .clusters import ARBITRATED, POWER, SETTINGS, WATCHDOG, WEB, codes, diagnosed, facts, pair_cib, status, three
 
@@ -122,19 +123,27 @@ def test_a_sound_cluster_only_learns_its_promise(given: DoctorFacts) -> None:
 def test_the_promise_is_shown_with_its_time_and_price() -> None:
     what = in_words(finding("self-fencing", unfenced(failover_time="auto")).problem)
     assert (
-        "about 10 s" in what
+        has_message(what, "doctor.self-fencing", seconds="10")
         and "each node is reset by its watchdog if it is cut off for 7 s" in what
-        and "paused virtual" in what
+        and has_message(what, "promise.with-pause")
     )
     held = GUARDED.replace('kind = "lock"', 'kind = "lock"\nhold = true')
-    assert "about 18 s" in in_words(finding("self-fencing", unfenced(settings=held, failover_time="auto")).problem)
+    assert has_message(
+        in_words(finding("self-fencing", unfenced(settings=held, failover_time="auto")).problem),
+        "doctor.self-fencing",
+        seconds="18",
+    )
 
 
 def test_an_upgraded_cluster_gets_one_command_for_ten_seconds() -> None:
     found = finding("failover-slow", unfenced())
     assert found.remedy_lines == ("crm configure property failover-time=10s",) and found.is_intended
-    assert "about 40 s" in in_words(found.problem) and "cut off for 7 s" in in_words(found.remedy)
-    assert "about 10 s" in in_words(finding("self-fencing", unfenced(failover_time="10s")).problem)
+    assert has_message(in_words(found.problem), "doctor.failover-slow", seconds="40") and has_message(
+        in_words(found.remedy), "doctor.quicken-failover", off_s="7"
+    )
+    assert has_message(
+        in_words(finding("self-fencing", unfenced(failover_time="10s")).problem), "doctor.self-fencing", seconds="10"
+    )
 
 
 @pytest.mark.parametrize("name", ["failover_time", "stonith_watchdog_timeout"])

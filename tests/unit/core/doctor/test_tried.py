@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from quorate.core.doctor import DoctorFacts, RunningClusterFacts, examine_cluster
 from quorate.model.messages.protocol import FenceRecord, NetworkProblem, WaitReason
 from quorate.model.words import in_words
+from tests.messages import has_message
 
 from .clusters import NOW, facts, status
 
@@ -72,7 +73,9 @@ def test_a_node_whose_own_cables_are_out_says_nothing_of_the_others() -> None:
     first, *others = examine_cluster(
         facts(running_cluster=RunningClusterFacts(status=reply, network_problems=out))
     ).findings
-    assert first.code == "wire-send-error" and "n1 cannot send on net0 and net1" in in_words(first.problem)
+    assert first.code == "wire-send-error" and has_message(
+        in_words(first.problem), "doctor.own-cables", node="n1", links="net0 and net1"
+    )
     assert not any("--confirm" in f"{in_words(each.remedy)} {each.remedy_lines}" for each in others)
 
 

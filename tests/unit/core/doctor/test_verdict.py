@@ -19,6 +19,7 @@ from quorate.model.messages import protocol
 from quorate.model.sentences import say
 from quorate.model.words import in_words
 from quorate.model.zones import UTC, LocalTime
+from tests.messages import has_message
 from tests.unit.core.manager.arbitration_inputs_helpers import GATE
 
 from .states import (
@@ -389,7 +390,9 @@ def test_a_start_that_ran_out_of_time_gets_the_advice_of_a_longer_timeout(status
     failed = history("app", ran("app", "start", 1, status=status), ran("app", "stop", at=AT + 1))
     state = cluster(failed, failed, failed, **ONE)
     assert (
-        "longer timeout" in in_words(format_point(summarize_health(state.cib, NOW, state.reply())[0], NOW))
+        has_message(
+            in_words(format_point(summarize_health(state.cib, NOW, state.reply())[0], NOW)), "cluster.more-time"
+        )
     ) is is_advised
 
 

@@ -9,6 +9,7 @@ from quorate.core import events as ev
 from quorate.core.executor import Executor
 from quorate.core.parts import EventContext
 from quorate.model.entries import ActionRequest
+from tests.messages import has_message
 
 
 def request(resource: str, **more: str) -> ActionRequest:
@@ -45,5 +46,5 @@ def test_no_remote_node_is_connected_while_an_older_member_is_here() -> None:
     asked = msgspec.structs.replace(request("far"), provider="pacemaker", agent="remote")
     effects = executor.handle(ev.EntryCommitted(entry=asked, view_index=1, is_own=True), EventContext(0))
     [refused] = [effect for effect in effects if isinstance(effect, fx.Report) and effect.code == "action-refused"]
-    assert "n2 runs an older version" in refused.fields["why"]
+    assert has_message(refused.fields["why"], "reasons.older", why="n2")
     assert not any(isinstance(effect, fx.RunAgent) for effect in effects)

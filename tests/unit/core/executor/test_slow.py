@@ -10,6 +10,7 @@ from quorate.core import events as ev
 from quorate.model.agents.waits import ProcessSample, Socket, WaitSample
 from quorate.model.ids import SECOND
 from quorate.model.words import in_words
+from tests.messages import has_message
 from tests.rig import all_of, only
 
 from .rig import ExecutorRig, request, result
@@ -98,6 +99,10 @@ def test_a_service_that_is_only_slow_is_told(tells: bool, look: WaitSample, rc: 
     ended = result(late(rig, rig.again(), look))
     assert ended.rc == rc
     if rc == 190:
-        assert ended.status == 0 and "answers its clients" in ended.reason and "of a processor" in ended.reason
+        assert (
+            ended.status == 0
+            and has_message(ended.reason, "slowness.told")
+            and has_message(ended.reason, "slowness.no-processor")
+        )
         assert not all_of(late(rig, rig.again(), look), fx.SubmitEntry)  # no news
         assert result(rig.exit(rig.again())).rc == 0

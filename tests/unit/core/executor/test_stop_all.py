@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.core import effects as fx
+from tests.messages import has_message
 from tests.rig import all_of, only
 
 from .rig import ExecutorRig, device, request, result
@@ -75,7 +76,7 @@ def test_starts_are_refused_while_all_is_stopped() -> None:
     rig.done(request())
     rig.executor.stop_all(rig.now)
     told = result(rig.commit(request(resource="late")))
-    assert told.rc == 99 and "stops all" in told.reason
+    assert told.rc == 99 and has_message(told.reason, "reasons.stops-all")
 
 
 def test_adopted_services_are_stopped_too() -> None:

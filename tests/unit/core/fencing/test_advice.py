@@ -9,6 +9,7 @@ from quorate.model.fencing.advice import fencing_findings
 from quorate.model.words import in_words
 from quorate.tools.pacemaker_commands.crm_verify import verify_cib
 from tests.build import device
+from tests.messages import has_message
 from tests.unit.core.controller.rig import cib_with
 
 GOOD = device("f", pcmk_host_list="n1 n2 n3")
@@ -118,5 +119,5 @@ def test_crm_verify_says_it_and_calls_no_configuration_invalid_for_it() -> None:
     cib = cib_with(resources=device("f", pcmk_host_list="n1 n2"))
     cib = Cib.parse(cib.serialize())
     errors, warnings, notices = verify_cib(cib.serialize(), 0)
-    assert any("node n3 cannot be fenced" in text for text in notices)
+    assert any(has_message(text, "devices.unfenceable", node="n3") for text in notices)
     assert not any("cannot be fenced" in text for text in errors + warnings)

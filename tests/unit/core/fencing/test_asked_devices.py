@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.build import device
+from tests.messages import has_message
 from tests.unit.core.controller.rig import ControllerRig, cib_with
 
 from .fencer_helpers import DEVICE, lost, results, rig_with, want
@@ -39,7 +40,10 @@ def test_a_device_that_does_not_know_the_target_is_passed_over() -> None:
     for action in ("list", "list", "status", "status"):
         assert rig.agents()[-1].action == action
         rig.agent_exits(rc=1, errors="no connection")
-    assert "does not know n3" in results(rig)[0].reason and "no connection" in results(rig)[0].reason
+    assert (
+        has_message(results(rig)[0].reason, "reasons.not-on-list", node="n3")
+        and "no connection" in results(rig)[0].reason
+    )
 
 
 def test_a_list_that_fails_is_replaced_by_the_last_one() -> None:

@@ -11,6 +11,7 @@ from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
 from quorate.model.messages import protocol
 from tests.build import device
+from tests.messages import has_message
 from tests.unit.core.controller.rig import RIGHTS, ControllerRig, agent_metadata, cib_with
 
 from .fencer_helpers import DEVICE, lost, request_for, requests, results, rig_with, want
@@ -139,7 +140,7 @@ def test_a_node_that_is_back_before_anything_was_done_is_not_shot() -> None:
     rig.wait(3_000)
     assert rig.agents() == []
     (result,) = results(rig)
-    assert result.void and "not touched" in result.reason
+    assert result.void and has_message(result.reason, "reasons.member-again")
 
 
 def test_a_node_that_is_back_after_a_failed_try_is_not_tried_again() -> None:
@@ -404,8 +405,8 @@ def test_a_timeout_is_not_tried_again() -> None:
     rig.wait(10_000)
     rig.agent_exits(rc=1, timed_out=True)
     assert len(rig.agents()) == 1
-    assert (
-        "timed out after" in results(rig)[0].reason and "pcmk_reboot_timeout makes it longer" in results(rig)[0].reason
+    assert has_message(results(rig)[0].reason, "reasons.late-after") and has_message(
+        results(rig)[0].reason, "reasons.late-after", option="pcmk_reboot_timeout"
     )
 
 

@@ -12,6 +12,7 @@ from quorate.model.migration.configuration import configuration_differences
 from quorate.model.migration.members import ImportedNode
 from quorate.model.words import in_words
 from tests.build import device
+from tests.messages import has_message
 from tests.unit.core.controller.rig import ControllerRig, cib_with
 
 from .fencer_helpers import results, want
@@ -65,14 +66,14 @@ def test_what_only_checks_is_used_beside_a_device_that_ends_the_node() -> None:
     assert [run.device for run in lost(ControllerRig(cib)).agents()] == ["ping"]
     alone = cib_with(resources=both)  # each a level of its own: then its word alone would count
     assert [run.device for run in lost(ControllerRig(alone)).agents()] == ["power"]
-    assert "only checks" in in_words(fencing_findings(alone, 0)[0])
+    assert has_message(in_words(fencing_findings(alone, 0)[0]), "devices.only-checks")
 
 
 def test_kdump_is_believed_and_is_no_way_to_end_a_node_that_hangs() -> None:
     kdump = device("kdump", agent="fence_kdump", **ALL)
     alone = cib_with(resources=kdump)
     assert [run.device for run in lost(ControllerRig(alone)).agents()] == ["kdump"]
-    assert "only detects that a kernel has crashed" in in_words(fencing_findings(alone, 0)[0])
+    assert has_message(in_words(fencing_findings(alone, 0)[0]), "devices.only-crash")
     assert len(unfenceable_nodes(alone, 0, has_watchdogs=False)) == 3
     levels = LEVEL.format(1, "kdump") + LEVEL.format(2, "power")
     assert fencing_findings(cib_with(resources=kdump + device("power", **ALL), topology=levels), 0) == []
@@ -85,4 +86,6 @@ def test_what_takes_the_disks_away_counts_unless_the_node_says_that_nothing_ther
     status.set_attribute(rig.state.cib, "n3", UNGUARDED_DISK_AGENTS_ATTRIBUTE, "fence_scsi fence_mpath")
     assert lost(rig).agents() == []
     said = [in_words(each) for each in fencing_findings(rig.state.cib, 0)]
-    assert "link the agent's script fence_scsi_check" in said[0] and "node n3 cannot be fenced" in said[1]
+    assert has_message(said[0], "devices.only-disk", agent="fence_scsi") and has_message(
+        said[1], "devices.unfenceable", node="n3"
+    )

@@ -10,6 +10,7 @@ from quorate.model.ids import ViewId
 from quorate.model.messages import protocol
 from quorate.model.words import in_words
 from tests.build import device
+from tests.messages import has_message
 from tests.unit.core.controller.rig import WALL, ControllerRig
 
 from .fencer_helpers import DEVICE, lost, results, rig_with, want
@@ -51,7 +52,9 @@ def test_a_device_that_lied_fences_no_lost_node_until_it_has_proved_itself() -> 
         lost(rig, node)
         want(rig, node)
         assert len(rig.agents()) == 1
-        assert not results(rig)[-1].confirmed and "f is not trusted: it said that n3 is off" in results(rig)[-1].reason
+        assert not results(rig)[-1].confirmed and has_message(
+            results(rig)[-1].reason, "reasons.not-trusted", device="f", node="n3"
+        )
         rig.presence(**{node: "online"})
         rig.situation()
     asked = protocol.FenceNodeRequest(

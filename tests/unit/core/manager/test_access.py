@@ -16,6 +16,7 @@ from quorate.model.engine.group import EngineDied
 from quorate.model.entries import Position
 from quorate.model.messages import protocol
 from quorate.model.sentences import say
+from tests.messages import has_message
 
 from .requests_helpers import change
 from .rig import ManagerRig
@@ -110,7 +111,7 @@ def test_attributes_are_filtered_as_the_cib_is(node: ManagerRig) -> None:
     assert value("token", "operators") == ["t0p"]
     assert value("token", "operators", "trainees") == []
     refused = ask(node, protocol.AttributeQuery(serial=1, name="token"))
-    assert refused.rc == 105 and "may not read it" in refused.message
+    assert refused.rc == 105 and has_message(refused.message, "refusals.or-not-readable")
 
 
 def test_an_attribute_that_is_not_in_the_cib_yet_is_filtered_too(node: ManagerRig) -> None:
@@ -255,14 +256,14 @@ def test_attributes_cannot_come_in_small_groups_either(node: ManagerRig) -> None
     """One change may name an element many times, and a patch set each attribute by an element of its own."""
     sets = "".join(f'<cluster_property_set id="o" {crowd(100 * turn, 100 * turn + 100)}/>' for turn in range(5))
     refused = ask(node, change(51, f"<crm_config>{sets}</crm_config>".encode()), "operators")
-    assert refused.rc == 65 and "has more than 200 attributes" in refused.message
+    assert refused.rc == 65 and has_message(refused.message, "configuration.crowded", most="200")
     named = "".join(f'<change-attr name="a{number}" operation="set" value="1"/>' for number in range(500))
     place = "/cib/configuration/crm_config/cluster_property_set[@id='o']"
     patch = (
         f'<diff format="2"><change operation="modify" path="{place}"><change-list>{named}</change-list></change></diff>'
     )
     refused = node.ask(protocol.CibChange(serial=1, request="p", kind="patch", xml=patch.encode()))
-    assert refused.rc == 65 and "has more than 200 attributes" in refused.message
+    assert refused.rc == 65 and has_message(refused.message, "configuration.crowded", most="200")
 
 
 def test_a_patch_set_of_a_restricted_user_searches_rarely(node: ManagerRig) -> None:

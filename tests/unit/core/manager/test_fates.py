@@ -15,6 +15,7 @@ from quorate.model.engine import group
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.sentences import say
+from tests.messages import has_message
 
 from .fates_helpers import Several
 from .requests_helpers import OPTION, change
@@ -88,7 +89,7 @@ def test_a_fencing_whose_target_boots_meanwhile_is_answered(action: str, rc: int
     nodes.boot("n2", "b-n2-again")
     nodes.views((1, 2))
     (answer,) = nodes.answers["n1"]
-    assert answer.rc == rc and "n2 has rebooted since" in answer.message
+    assert answer.rc == rc and has_message(answer.message, "refusals.booted-since", node="n2")
 
 
 def test_a_fencing_that_is_given_up_is_not_told_as_a_boot():

@@ -3,6 +3,7 @@
 import pytest
 
 from quorate.model.messages import protocol
+from tests.messages import has_message
 
 from .rig import ManagerRig
 
@@ -35,4 +36,6 @@ def test_an_order_among_the_permanent_attributes_is_refused(pair, is_refused):
         assert change(node, section, xml).rc == 0
     xml = f'<nodes><node id="1" uname="n1"><instance_attributes id="s"><nvpair {pair}/></instance_attributes></node></nodes>'
     reply = change(node, "nodes", xml.encode(), "operator")
-    assert (reply.rc, "by hand" in reply.message) == ((4, True) if is_refused else (0, False))
+    assert (reply.rc, has_message(reply.message, "refusals.attribute-by-hand")) == (
+        (4, True) if is_refused else (0, False)
+    )

@@ -5,6 +5,7 @@ from quorate.core import events as ev
 from quorate.core.promises.table import decode_table
 from quorate.model.ids import MILLISECOND
 from quorate.model.promises import wait_ms
+from tests.messages import has_message
 
 from .arbitration_inputs_helpers import LOCK, WithArbiters
 from .requests_helpers import change
@@ -61,7 +62,7 @@ def test_a_lone_node_with_the_grant_says_why_it_may_not_end_the_maintenance():
     assert set_option(nodes, "maintenance-mode", "false") is None
     nodes.later(21_000)
     nodes.give("n1", ev.TimerFired(name="request-deadline"))
-    assert "stonith_admin --confirm n2" in nodes.answers["n1"][-1].message
+    assert has_message(nodes.answers["n1"][-1].message, "refusals.node-not-off", node="n2")
 
 
 def test_a_slow_watchdog_makes_the_promise_longer():

@@ -10,6 +10,7 @@ from quorate.model.arbiters import Verdict
 from quorate.model.engine import group
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
+from tests.messages import has_message
 
 from .arbitration_inputs_helpers import DELAY, LOCK, PERSON, WithArbiters
 from .fates_helpers import Several
@@ -71,7 +72,7 @@ def test_only_a_wait_that_ends_by_itself_is_called_one() -> None:
         serial=1, request="no", node="n3", decision="no", boot_id=question.boot_id, loss_number=question.loss_number
     )
     assert asked.ask("n1", word).rc == 0
-    assert "an operator has declined" in takeover(asked) and "takeover now n3" in takeover(asked)
+    assert has_message(takeover(asked), "manager.takeover-refused") and "takeover now n3" in takeover(asked)
 
 
 def test_a_takeover_that_comes_by_itself_says_when_and_always_the_same() -> None:
@@ -94,7 +95,7 @@ def test_whether_a_node_is_off_is_asked_when_the_cluster_has_waited_for_it() -> 
     nodes.now += REPORT_AFTER_NS
     nodes.give("n1", ev.TimerFired(name=WAIT_REPORT_TIMER))
     (question,) = status(nodes).pending_decisions
-    assert (question.node, question.choices) == ("n2", ("off",)) and "not fenced" in question.text
+    assert (question.node, question.choices) == ("n2", ("off",)) and has_message(question.text, "manager.unfenced-idle")
     assert nodes.ask("n1", protocol.ConfirmFencingRequest(serial=1, request="c", target="n2")).rc == 0
     assert status(nodes).pending_decisions == ()
 

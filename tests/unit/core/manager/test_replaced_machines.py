@@ -13,6 +13,7 @@ from quorate.model.messages import protocol
 from quorate.model.messages.settings import SettingsChange, SettingsReply
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.changes import rename_node, set_node_addresses
+from tests.messages import has_message
 
 from .engine_search_helpers import Life
 
@@ -64,7 +65,7 @@ def test_a_node_that_has_stopped_may_be_replaced_and_nothing_changes_by_that() -
 
 def test_a_member_is_not_replaced() -> None:
     told = replaced(Life("n1", "n2", "n3"))
-    assert told.rc == 107 and "quorate stop" in told.message
+    assert told.rc == 107 and has_message(told.message, "refusals.node-runs")
 
 
 @pytest.mark.parametrize("force", [False, True])
@@ -76,7 +77,7 @@ def test_a_lost_node_that_may_serve_is_not_replaced_by_any_force(force: bool) ->
     life.on_network_changed()
     life.until(lambda: presence(life) is Presence.LOST)
     told = replaced(life, force=force)
-    assert told.rc == 107 and "stonith_admin --confirm n3" in told.message
+    assert told.rc == 107 and has_message(told.message, "refusals.node-may-act", node="n3")
 
 
 @pytest.mark.parametrize("how", ["replaced", "replaced by one with another address", "renamed"])
@@ -90,7 +91,11 @@ def test_a_node_that_lives_outside_the_cluster_keeps_its_place(how: str) -> None
     name = "" if how == "renamed" else "n3"
     began = life.world.now
     told = asked(life, following, replaces=name)
-    assert told.rc == 107 and "n3 is alive" in told.message and "--force" in told.message
+    assert (
+        told.rc == 107
+        and has_message(told.message, "answers.alive-unless-forced", node="n3")
+        and "--force" in told.message
+    )
     assert life.world.now - began >= HOLD_NS
     assert asked(life, following, replaces=name, force=True).rc == 0
     assert msgspec.structs.replace(life.present_of("n1"), epoch=agreed.epoch).is_equivalent(following)
@@ -103,4 +108,4 @@ def test_a_living_node_is_not_given_another_id() -> None:
     present = life.present_of("n1")
     nodes = tuple(msgspec.structs.replace(node, id=9) if node.name == "n3" else node for node in present.nodes)
     told = asked(life, msgspec.structs.replace(present, nodes=nodes))
-    assert told.rc == 107 and "n3 is alive" in told.message
+    assert told.rc == 107 and has_message(told.message, "refusals.alive-no-removal", node="n3")

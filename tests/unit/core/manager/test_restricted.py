@@ -14,6 +14,7 @@ from quorate.model.messages import protocol
 from quorate.model.messages.permissions import REQUEST_RIGHTS, RequestRights
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import capturing_invocation
+from tests.messages import has_message
 
 from .request_rights_helpers import example
 from .restricted_helpers import UserWire
@@ -57,7 +58,9 @@ def run(node: ManagerRig, who: str, *words: str) -> tuple[int, str, str]:
 @pytest.mark.parametrize("words", [("crm_mon", "-1"), ("crm_mon", "-1", "--output-as=xml"), ("crm", "status")])
 def test_the_status_is_shown_to_who_may_read_it(node: ManagerRig, words: tuple[str, ...]) -> None:
     code, text, said = run(node, "monitor", *words)
-    assert code == 0 and "web" in text and "db" in text and "n2" in text and "FENCING IS DISABLED" in text, said
+    assert code == 0 and "web" in text and "db" in text and "n2" in text and has_message(text, "manager.fencing-off"), (
+        said
+    )
 
 
 @pytest.mark.parametrize(
@@ -72,7 +75,7 @@ def test_a_part_of_it_is_shown_as_well(node: ManagerRig, who: str, words: tuple[
 
 def test_who_may_read_nothing_is_told_so(node: ManagerRig) -> None:
     code, text, said = run(node, "mallory", "crm_mon", "-1")
-    assert code == 4 and not text and "mallory may not read anything in the CIB" in said
+    assert code == 4 and not text and has_message(said, "refusals.reads-nothing", user="mallory")
 
 
 def test_resources_are_looked_at_as_far_as_they_may_be_read(node: ManagerRig) -> None:
@@ -91,7 +94,7 @@ def test_resources_are_looked_at_as_far_as_they_may_be_read(node: ManagerRig) ->
         "--why",
     ):  # of the state of the nodes he sees nothing, so nobody tells him that it is stopped
         code, text, said = run(node, "webmaster", "crm_resource", "-r", "web", question)
-        assert code == 4 and "ACLs hide the state of the nodes" in said and "NOT" not in text
+        assert code == 4 and has_message(said, "cluster.nodes-hidden") and "NOT" not in text
 
 
 def test_the_values_themselves_are_reduced(node: ManagerRig) -> None:

@@ -17,6 +17,7 @@ from quorate.model.words import in_words
 from quorate.simulation import idle
 from quorate.simulation.campaigns.life.cluster import initial_settings, node_address
 from quorate.simulation.observers import Observer
+from tests.messages import has_message
 
 from .settings_helpers import Life
 
@@ -107,7 +108,7 @@ def test_a_file_that_was_edited_on_one_node_counts_for_nothing_and_is_told() -> 
         assert manager is not None and manager.configuration.token_ms == 1_000
         (banner,) = manager.settings.banners()
         assert banner.code == "manager.file-differs" and banner.fields["node"] == "n2"
-        assert "token_ms is 5000 instead of 1000" in in_words(banner)
+        assert has_message(in_words(banner), "settings.value", name="token_ms", value="5000", former="1000")
     assert life.tell("n2", msgspec.structs.replace(edited, epoch=1)).rc == 0  # quorate settings adopt
     told = life.tell("n2")
     assert told.agreed is not None and (told.agreed.epoch, told.agreed.token_ms) == (2, 5_000)
@@ -215,8 +216,8 @@ def test_where_one_cannot_start_the_new_engine_all_go_back(size: int) -> None:
     owner, stops = life.owners("vip"), stops_of(life)
     life.nodes["n2"].missing_engines.add("corosync")
     told = life.tell("n1", on(life, "corosync"))
-    assert (
-        told.rc == 107 and "the nodes did not form a cluster on corosync within 8 s; heartbeat is back" in told.message
+    assert told.rc == 107 and has_message(
+        told.message, "refusals.engine-not-met", engine="corosync", meet_ms="8 s", former="heartbeat"
     )
     life.until(
         lambda: engines(life) == {"heartbeat"} and not idle.busy_reason(life) and not idle.describe_wrong_service(life)
@@ -326,4 +327,4 @@ def test_a_member_cannot_take_the_name_of_a_remote_node() -> None:
     cib.configuration.replace(cib.configuration.find("resources"), etree.fromstring(remote))
     cib.invalidate_caches()
     told = life.tell("n1", add_node(life.holds(), "n3", [node_address("n3")]))
-    assert told.rc == 78 and "n3 is a remote node" in told.message
+    assert told.rc == 78 and has_message(told.message, "refusals.remote-has-name", node="n3")

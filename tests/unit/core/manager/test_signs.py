@@ -22,6 +22,7 @@ from quorate.core.quorum.conditions import Presence
 from quorate.model.arbiters import Verdict
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
+from tests.messages import has_message
 
 from .arbitration_inputs_helpers import LOCK, PERSON, WithArbiters
 from .fates_helpers import Several
@@ -85,7 +86,11 @@ def test_a_word_against_a_living_node_is_refused_with_the_cause_wherever_it_is_t
     sees(nodes, witness, KEY)
     refused = answer(nodes, "n1", word())
     assert refused.rc == 107
-    assert "n3 is alive" in refused.message and "a different key" in refused.message and "--force" in refused.message
+    assert (
+        "n3 is alive" in refused.message
+        and has_message(refused.message, "manager.life-key")
+        and "--force" in refused.message
+    )
     assert nodes.managers["n1"].state.presence("n3") is Presence.LOST
     assert answer(nodes, "n1", word(forced=True)).rc == 0
 
@@ -140,7 +145,11 @@ def test_no_force_removes_a_living_node_that_may_serve() -> None:
     nodes = lost()
     sees(nodes, "n1", ANSWERS)
     refused = answer(nodes, "n1", protocol.NodeRemovalRequest(serial=1, request="remove", node="n3"))
-    assert refused.rc == 107 and "stonith_admin --fence n3" in refused.message and "--force" not in refused.message
+    assert (
+        refused.rc == 107
+        and has_message(refused.message, "refusals.alive-fence-first", node="n3")
+        and "--force" not in refused.message
+    )
     assert (
         answer(nodes, "n1", protocol.NodeRemovalRequest(serial=1, request="by-force", node="n3", forced=True)).rc == 107
     )
@@ -196,8 +205,8 @@ def test_a_node_that_cannot_join_is_told_with_the_cause() -> None:
     sees(nodes, "n2", KEY)
     later(nodes, "n1", 10 * SECOND)
     (each,) = status(nodes).wait_reasons
-    assert (
-        each.text.startswith("The cluster software runs on n3, but it cannot join") and "a different key" in each.text
+    assert each.text.startswith("The cluster software runs on n3, but it cannot join") and has_message(
+        each.text, "manager.life-key"
     )
 
 

@@ -8,6 +8,7 @@ from quorate.model.cib import Cib
 from quorate.model.cib.private import set_private_attribute
 from quorate.model.store import won
 from quorate.model.words import in_words
+from tests.messages import has_message
 
 
 def test_a_closed_store_names_the_way_out_and_a_waiting_one_is_silent() -> None:
@@ -22,7 +23,11 @@ def test_a_closed_store_names_the_way_out_and_a_waiting_one_is_silent() -> None:
         won.format_attribute(won.WonKeysReport(won_keys=1, closed_reason="not-off", other_node="n1")),
     )
     said = [in_words(each) for each in status_page.store_banners(cib, ("n1", "n2", "n3"))]
-    assert len(said) == 1 and "The store of n1" in said[0] and "quorate store accept-loss n2" in said[0]
+    assert (
+        len(said) == 1
+        and has_message(said[0], "manager.store-closed", node="n1")
+        and has_message(said[0], "store.may-be-old", node="n2")
+    )
 
 
 def test_what_somebody_else_has_written_there_says_nothing() -> None:

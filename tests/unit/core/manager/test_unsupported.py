@@ -6,6 +6,7 @@ import msgspec
 import pytest
 
 from quorate.model import entries
+from tests.messages import has_message
 from tests.unit.core.manager.requests_helpers import change
 from tests.unit.core.manager.rig import ManagerRig
 
@@ -30,10 +31,10 @@ def test_it_is_refused_with_what_to_do() -> None:
     node = ManagerRig()
     node.form()
     answer = node.ask(change(1, resources(INSIDE), section="resources"))
-    assert answer.rc == 78 and "use podman" in answer.message and "--force" in answer.message
+    assert answer.rc == 78 and has_message(answer.message, "configuration.in-bundle") and "--force" in answer.message
     place = b'<change operation="create" path="/cib/configuration/resources" position="0">'
     created = b'<diff format="2">' + place + INSIDE + b"</change></diff>"
-    assert "use podman" in node.ask(change(2, created, section="resources")).message
+    assert has_message(node.ask(change(2, created, section="resources")).message, "configuration.in-bundle")
 
 
 @pytest.mark.parametrize("xml", [REMOTE, GUEST, PLAIN, FILLED])
@@ -56,7 +57,7 @@ def test_a_remote_node_has_a_name_of_its_own() -> None:
     node.form()
     for serial, xml in enumerate((REMOTE.replace(b'"far"', b'"n1"'), GUEST.replace(b'"inside"', b'"n1"')), start=1):
         answer = node.ask(change(serial, resources(xml), section="resources", forced=True))
-        assert answer.rc == 78 and "n1 is a member" in answer.message
+        assert answer.rc == 78 and has_message(answer.message, "refusals.name-taken", node="n1")
 
 
 def test_a_member_of_a_former_release_must_be_upgraded_before_the_first_remote_node() -> None:
@@ -66,7 +67,11 @@ def test_a_member_of_a_former_release_must_be_upgraded_before_the_first_remote_n
     hellos = node.manager._cluster.replica._hellos  # type: ignore[union-attr]
     hellos["n2"] = msgspec.structs.replace(hellos["n1"], node="n2", rules=0)
     answer = node.ask(change(2, resources(GUEST), section="resources", forced=True))
-    assert answer.rc == 78 and "n2 runs an older release" in answer.message and "upgrade it" in answer.message
+    assert (
+        answer.rc == 78
+        and has_message(answer.message, "refusals.knows-no-remote", nodes="n2")
+        and has_message(answer.message, "refusals.knows-no-remote")
+    )
     described = REMOTE.replace(b'id="far"', b'id="far" description="there already"')
     assert node.ask(change(3, resources(described), section="resources")).rc == 0
 

@@ -17,6 +17,7 @@ from quorate.model.messages import protocol
 from quorate.model.update import RESULT_ATTRIBUTE, NodeUpdateTurn, OrderResult, PackageSurvey, UpdateStep
 from quorate.model.words import LANGUAGES, in_words
 from quorate.tools.monitor.headlines import top_lines
+from tests.messages import has_message
 
 from .rig import ManagerRig
 
@@ -86,7 +87,7 @@ def test_none_begins_beside_an_earlier_release() -> None:
     node = ManagerRig()
     node.form()
     meet_an_earlier_release(node)
-    assert "The release of n0 is too old" in wish(node, "plan").message
+    assert has_message(wish(node, "plan").message, "update.too-old", nodes="n0")
 
 
 def test_a_run_waits_beside_an_earlier_release_and_can_be_abandoned() -> None:
@@ -97,7 +98,7 @@ def test_a_run_waits_beside_an_earlier_release_and_can_be_abandoned() -> None:
     assert (
         told.updates.run.step is UpdateStep.FETCHING
         and not told.is_update_committed
-        and "release of n0 is too old" in told.banners[0]
+        and has_message(told.banners[0], "update.awaits-release", nodes="n0")
     )
     assert wish(node, "abandon").rc == 0 and b'id="quorate-update"' not in node.manager.state.cib.serialize()
 

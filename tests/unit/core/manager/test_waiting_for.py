@@ -23,6 +23,7 @@ from quorate.model.ids import SECOND, NodeId
 from quorate.model.messages import protocol
 from quorate.model.words import in_words
 from quorate.simulation.campaigns.group.cluster import engine_configuration
+from tests.messages import has_message
 
 from .arbitration_inputs_helpers import LOCK, WithArbiters
 from .fates_helpers import Several
@@ -221,7 +222,7 @@ def test_a_member_that_cannot_be_fenced_is_named_with_the_resource_until_somebod
     assert each.text.startswith(
         "n2 needs fencing and is not fenced yet, so db is not started elsewhere. The cause: db could not be stopped there"
     )
-    assert "login failed" in each.text and "`crm resource cleanup db n2`" in each.text
+    assert "login failed" in each.text and has_message(each.text, "manager.unfenced-member", resource="db", node="n2")
     assert waiting(nodes) == [("fencing", "stonith_admin --confirm n2")]
     history = status.find_history(manager.state.cib, "n2", "db")
     assert history is not None

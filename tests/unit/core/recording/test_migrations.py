@@ -12,6 +12,7 @@ import pytest
 from quorate.core.recording import checkpoint, migrations, tags
 from quorate.core.recording.reading import CheckpointError
 from quorate.core.recording.restoring import restore_manager
+from tests.messages import pattern_of
 
 from .tags_helpers import STARTED, new_manager
 
@@ -59,7 +60,7 @@ def retired(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 
 
 def test_an_unknown_tag_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
-    with pytest.raises(CheckpointError, match="it names obsolete,"):
+    with pytest.raises(CheckpointError, match=pattern_of("recordings.unknown-class", name="obsolete")):
         restore_manager(record(monkeypatch, Obsolete()))
 
 

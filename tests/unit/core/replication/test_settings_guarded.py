@@ -12,6 +12,7 @@ from quorate.model.cib.patchset import create_patchset
 from quorate.model.settings import ConfiguredNode, Quorum, UdpLink
 from quorate.model.settings.agreed import SETTINGS_SET_ID, AgreedSettings, agreed_settings, is_configured_node
 from quorate.model.settings.changes import rename_node
+from tests.messages import has_message
 
 CIB = b"""<cib admin_epoch="0" epoch="3" num_updates="0" validate-with="pacemaker-3.9"><configuration><crm_config>
 <cluster_property_set id="cib-bootstrap-options"><nvpair id="a" name="maintenance-mode" value="false"/></cluster_property_set></crm_config>
@@ -90,13 +91,13 @@ def test_they_change_by_one_step_after_the_other(cib: Cib) -> None:
     wanted = msgspec.structs.replace(FIRST, token_ms=2000)
     first = agreement.begin_change(FIRST, wanted)
     late = agreement.begin_change(FIRST, msgspec.structs.replace(FIRST, token_ms=3000))
-    assert "nodes have not agreed" in step(Cib.parse(CIB), first)
-    assert "another cluster" in step(cib, msgspec.structs.replace(first, cluster_id="theirs"))
-    assert "other settings were agreed meanwhile" in step(cib, agreement.complete_change(first))
+    assert has_message(step(Cib.parse(CIB), first), "refusals.settings-too-early")
+    assert has_message(step(cib, msgspec.structs.replace(first, cluster_id="theirs")), "refusals.settings-foreign")
+    assert has_message(step(cib, agreement.complete_change(first)), "refusals.settings-old")
     assert step(cib, first) == ""
-    assert "not over yet" in step(cib, late)
+    assert has_message(step(cib, late), "refusals.settings-under-way")
     assert step(cib, agreement.complete_change(first)) == ""
-    assert "other settings were agreed meanwhile (epoch 2)" in step(cib, late)
+    assert has_message(step(cib, late), "refusals.settings-old", epoch="2")
     now = agreed_settings(cib)
     assert now is not None and (now.epoch, now.token_ms, now.previous_settings) == (2, 2000, None)
 

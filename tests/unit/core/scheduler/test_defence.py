@@ -11,6 +11,7 @@ from quorate.tools.explain.text import format_cause
 from quorate.tools.shell.agents import AgentRegistry
 from quorate.tools.shell.checks import check_configuration
 from tests.build import NOW, history, live_cib, primitive
+from tests.messages import has_message
 from tests.unit.core.doctor.clusters import WEB
 from tests.unit.core.doctor.clusters import pair_cib as document
 from tests.unit.core.scheduler.schedule_helpers import actions
@@ -106,7 +107,7 @@ def test_the_refusal_is_explained_and_its_end_was_tried() -> None:
     rsc = done.working_set.resource_by_id["a"]
     view = causes.explain_placement(done, rsc)
     assert [because.kind for because in view.not_running] == ["undefended"]
-    assert "without fencing and without an arbiter" in format_cause(view.not_running[0])
+    assert has_message(format_cause(view.not_running[0]), "why.undefended")
     moves = trials.find_moves(done, rsc, [view], NOW, None)
     assert f"{TWO_NODE_DEFENCE_OPTION}=accepted" in [trial.subject for trial in moves]
 

@@ -26,6 +26,7 @@ from quorate.model.update import (
     UpdateStep,
 )
 from quorate.model.words import LANGUAGES, in_words
+from tests.messages import has_message
 
 BOOTS = {"n1": "a", "n2": "b", "n3": "c"}
 WELL = UpdateFacts(nodes=tuple(BOOTS), boot_ids=BOOTS, primitives_by_node={"n1": ("web",)}, wall_clock_s=1000)
@@ -122,7 +123,9 @@ def test_a_node_that_is_out_comes_back_before_the_run_stops_for_another() -> Non
         run = after(run, updater_results=seen)
         assert run is not None and run.step is step
     assert (
-        not run.drained_node and not run.trial_placements and "n3 is not in the cluster" in in_words(format_status(run))
+        not run.drained_node
+        and not run.trial_placements
+        and has_message(in_words(format_status(run)), "update.missing", node="n3")
     )
 
 
@@ -178,10 +181,12 @@ def test_a_complete_node_is_better_than_none() -> None:
 
 
 def test_a_wish_is_taken_or_refused_by_the_step_of_the_update() -> None:
-    assert "Another update by root" in in_words(wished(at(UpdateStep.WAITING), "plan"))
+    assert has_message(in_words(wished(at(UpdateStep.WAITING), "plan")), "update.another", by="root")
     assert "no node n9" in in_words(wished(None, "plan"))
-    assert "has not stopped" in in_words(wished(at(UpdateStep.DRAINING), "resume"))
-    assert "crm resource cleanup web" in in_words(wished(at(UpdateStep.STOPPED), "resume", failures=(("n2", "web"),)))
+    assert has_message(in_words(wished(at(UpdateStep.DRAINING), "resume")), "update.not-stopped")
+    assert has_message(
+        in_words(wished(at(UpdateStep.STOPPED), "resume", failures=(("n2", "web"),))), "update.failed", service="web"
+    )
     assert wished(at(UpdateStep.STOPPED, drained_node="n2"), "resume").run.step is UpdateStep.SURVEYING
     assert wished(at(UpdateStep.INSTALLING), "abandon").run.drained_node == "n2"
     assert wished(at(UpdateStep.DRAINING), "abandon").run is None

@@ -16,6 +16,7 @@ from quorate.tools import pacemaker_commands
 from quorate.tools.commands import agents
 from quorate.tools.invocation import capturing_invocation
 from quorate.tools.shell.agents import AgentRegistry
+from tests.messages import pattern_of
 
 from .conftest import AgentRig, agent
 
@@ -80,7 +81,7 @@ def out_of(folder: str, root: Path) -> str:
     ],
 )
 def test_what_is_no_name_of_an_agent_has_no_program(agent_class: str, provider: str | None, name: str) -> None:
-    with pytest.raises(NoSuchAgent, match="is not the name of an agent"):
+    with pytest.raises(NoSuchAgent, match=pattern_of("reasons.no-agents-name")):
         programs.find_program(FOLDERS, agent_class, provider, name, lambda path: True)
 
 

@@ -13,6 +13,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host.agents import AgentRunner
 from quorate.host.agents import process as process_module
+from tests.messages import has_message
 from tests.waiting import growing, until
 
 from .conftest import AgentRig, agent
@@ -211,7 +212,7 @@ def test_fence_agent_that_never_reads(rig: AgentRig) -> None:
     effect = fx.RunFenceAgent(key="k", agent="fence_x", action="off", timeout_ms=9_000, parameters={"x": "y" * 50_000})
     assert rig.exited(effect).rc == 0
     effect = fx.RunFenceAgent(key="k", agent="fence_x", action="off", timeout_ms=9_000, parameters={"x": "y" * 70_000})
-    assert "longer than" in rig.exited(effect).reason
+    assert has_message(rig.exited(effect).reason, "reasons.long-parameters")
 
 
 def test_missing_fence_agent_names_the_places(rig: AgentRig) -> None:

@@ -8,6 +8,7 @@ import pytest
 from quorate.core import effects as fx
 from quorate.host.secrets import SecretStore
 from quorate.model.secrets import Secret
+from tests.messages import has_message
 
 from .conftest import AgentRig, agent
 
@@ -38,7 +39,7 @@ def test_without_it_nothing_is_started_but_everything_is_stopped(secretive: Agen
     secretive.ocf("echo ran")
     lost = {"parameters": {"other": "lrm://"}}
     refused = secretive.exited(agent("start", **lost))
-    assert (refused.rc, refused.output) == (6, "") and "cibsecret set" in refused.reason
+    assert (refused.rc, refused.output) == (6, "") and has_message(refused.reason, "secrets.set-or-bring")
     assert secretive.exited(agent("monitor", **lost)).rc == 6
     assert secretive.exited(agent("stop", **lost)).output == "ran\n"
     fence = fx.RunFenceAgent(

@@ -31,6 +31,7 @@ from quorate.model.alerts import answers
 from quorate.model.alerts.answers import AnswerError, SignedAnswer
 from quorate.model.files import authkey
 from quorate.model.messages import protocol
+from tests.messages import has_message
 from tests.waiting import PATIENCE_SECONDS
 
 KEY = authkey.AuthKey(epoch=1, secret=b"k" * 32)
@@ -221,7 +222,7 @@ def post(given: str) -> bytes:
 def test_looking_at_a_link_does_nothing_and_the_button_does_it_once(manager: Manager):
     given = token("now")
     [looked] = ask(manager, get(given))
-    assert looked[0] == 200 and "Nothing has been done yet" in looked[1] and "Fail over now: n2" in looked[1]
+    assert looked[0] == 200 and has_message(looked[1], "entry.nothing-yet") and "Fail over now: n2" in looked[1]
     assert manager.words == []
     first, second = ask(manager, post(given), post(given))
     assert (first[0], second[0]) == (200, 409)

@@ -34,6 +34,7 @@ from quorate.host.alerts.runner import (
 from quorate.model import alerts
 from quorate.model.alerts import answers
 from tests.conformance.shared import shared
+from tests.messages import has_message
 from tests.waiting import PATIENCE_SECONDS, come, growing, until
 
 VECTORS = shared() / "vectors/alert_samples.json"
@@ -204,11 +205,11 @@ def test_what_cannot_be_run_says_so(rig: AlertRunnerRig):
     assert "no such file" in rig.call("/no/such/agent", event("resource", RESOURCE)).reason
     rig.agent("exit 0")
     for path in (f"../{rig.root.name}/agent", "./agent", "..", "", "agent/../agent", "agent\0"):
-        assert "write its whole path, beginning with /" in rig.call(path, event("resource", RESOURCE)).reason
+        assert has_message(rig.call(path, event("resource", RESOURCE)).reason, "reasons.whole-path")
     plain = rig.agent("exit 0")
     plain.chmod(0o644)
     ended = rig.call(plain, event("resource", RESOURCE))
-    assert (ended.rc, "not executable" in ended.reason) == (69, True)
+    assert (ended.rc, has_message(ended.reason, "reasons.not-executable")) == (69, True)
     loud = rig.agent("echo one >&2; echo the reason >&2; exit 75")
     assert rig.call(loud, event("resource", RESOURCE)) == ev.AlertExited(key="k", rc=75, reason="the reason")
     assert list((rig.root / "run" / "ledger").iterdir()) == []

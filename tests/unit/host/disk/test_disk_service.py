@@ -32,6 +32,7 @@ from quorate.model import settings
 from quorate.model.arbiters import COMING, Arbiter, ArbiterAnswer, Operation, Question, Verdict
 from quorate.model.files import authkey
 from tests import REPO_ROOT
+from tests.messages import has_message
 from tests.waiting import PATIENCE_SECONDS, punctual, until
 
 DISK_BYTES = 1024 * 1024
@@ -273,7 +274,7 @@ def test_an_older_configuration_is_refused(house: House) -> None:
     assert house.asked("n1", Operation.RELEASE, epoch=7, lineage=2).verdict is Verdict.FREE
     stale = house.asked("n2", Operation.ACQUIRE, epoch=9, lineage=1)
     assert stale.verdict is Verdict.STALE
-    assert "newer than epoch 9 of lineage 1" in stale.detail
+    assert has_message(stale.detail, "disk.stale", asked_epoch="9", asked_lineage="1")
     assert house.asked("n2", Operation.ACQUIRE, epoch=7, lineage=2).verdict is Verdict.GRANTED
 
 
@@ -297,7 +298,7 @@ def test_no_disk_process_and_a_broken_disk_are_silence_with_the_cause(house: Hou
     house.granted("n1")
     with open(house.place / "disk", "r+b") as file:
         file.truncate(0)
-    house.until(lambda: "too small" in house.asked("n1", Operation.RENEW).detail)
+    house.until(lambda: has_message(house.asked("n1", Operation.RENEW).detail, "disk.too-small"))
     assert house.asked("n1", Operation.ACQUIRE).verdict is Verdict.SILENT
 
 
@@ -333,7 +334,7 @@ def test_another_machine_in_the_same_slot_is_found_and_nothing_is_granted(house:
     foreign = form.Record(node_id=1, boot=form.boot_digest("twin"), sequence=10**9)
     for copy in (0, 1):
         disk.write_record(0, copy, foreign)
-    house.until(lambda: "two nodes have the same id" in house.log("n1"))
+    house.until(lambda: has_message(house.log("n1"), "disk.foreign"))
     assert house.asked("n1", Operation.RENEW).verdict is Verdict.SILENT
     disk.file.close()
 
@@ -429,7 +430,7 @@ def test_a_letter_ends_the_node_and_the_writer_learns_it(house: House) -> None:
     house.until(lambda: house.asked("n2", Operation.LOOK).verdict is Verdict.FREE)
     done = evict(house, "--cause", "a test")
     assert done.return_value == 0, done.output
-    assert "n2 has answered and writes no more" in done.output
+    assert has_message(done.output, "disk.answered", node="n2")
     ended = house.place / "ended-n2"
     assert ended.read_text() == "off\n"
     assert "a poison pill on the quorum disk, written by node 1: a test" in house.log("n2")
@@ -455,7 +456,7 @@ def test_a_node_that_comes_to_the_disk_late_is_not_taken_for_off(house: House) -
     done = evict(house, "--boot", "n2-2")
     late.join()
     assert done.return_value == 0, done.output
-    assert "n2 has answered and writes no more" in done.output
+    assert has_message(done.output, "disk.answered", node="n2")
 
 
 def test_silence_of_a_node_without_an_armed_watchdog_proves_nothing(
@@ -468,7 +469,7 @@ def test_silence_of_a_node_without_an_armed_watchdog_proves_nothing(
     arguments = ["evict", "--config", str(house.place / "quorate-n1.toml"), "--node", "n2"]
     done = CliRunner().invoke(disk_command.disk, arguments, standalone_mode=False)
     assert done.return_value == 1
-    assert "fence it in another way" in done.output
+    assert has_message(done.output, "disk.writes-on")
 
 
 def test_content_is_stamped_while_the_letter_box_is_read_or_most_are_here(house: House) -> None:
@@ -538,8 +539,8 @@ def test_show_lists_the_slots_and_check_names_short_timeouts(house: House) -> No
     )
     done = CliRunner().invoke(disk_command.disk, arguments, standalone_mode=False)
     assert done.return_value == 1
-    assert "make lease_ms 1200 or more" in done.output
-    assert "timeout_ms = 300: a grant needs eight operations" in done.output
+    assert has_message(done.output, "disk.longer-lease", least_ms="1200")
+    assert has_message(done.output, "disk.timeout-short", timeout_ms="300")
 
 
 def test_the_fence_agent_keeps_its_contract(house: House) -> None:
@@ -567,7 +568,7 @@ def test_the_fence_agent_keeps_its_contract(house: House) -> None:
     assert call("action=list\n").stdout.splitlines() == ["n1,lives", "n2,never written"]
     refused = call("action=off\nport=n2\n")
     assert refused.returncode == 1
-    assert "n2 has never written to this disk" in refused.stderr
+    assert has_message(refused.stderr, "disk.never-written", node="n2")
 
 
 def test_init_refuses_what_is_not_its_own(house: House) -> None:

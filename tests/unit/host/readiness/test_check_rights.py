@@ -17,6 +17,7 @@ import pytest
 from quorate.host.readiness import look
 from quorate.model.readiness import Candidate, Look, PrimitiveReport, decode_readiness
 from quorate.model.words import in_words
+from tests.messages import has_message
 
 pytestmark = pytest.mark.namespaces
 
@@ -96,7 +97,7 @@ def test_an_agent_does_not_run_the_program_of_a_user_as_root(home: Path) -> None
     assert results(check(home, "custom", user=USER)) == {"agent-says": "0"}
     write_script(home / "agent", '[ "$(id -u)" = 0 ]')
     report = check(home, "custom", user=USER)
-    assert results(report) == {} and "was not run as root" in in_words(report.not_inspected[0])
+    assert results(report) == {} and has_message(in_words(report.not_inspected[0]), "drill.not-run", user="root")
 
 
 def test_the_database_reads_its_configuration_as_its_own_user(home: Path, monkeypatch: pytest.MonkeyPatch) -> None:

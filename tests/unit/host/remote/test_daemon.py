@@ -29,6 +29,7 @@ from quorate.model.files import authkey, remote_key
 from quorate.model.messages import protocol, remote
 from quorate.model.secrets import MARK, Secret
 from quorate.tools.client import Connection
+from tests.messages import has_message
 from tests.ports import free_port
 
 CLUSTER = (authkey.AuthKey(epoch=2, secret=bytes(range(32))), authkey.AuthKey(epoch=1, secret=bytes(32)))
@@ -235,7 +236,7 @@ def test_it_says_what_is_in_the_way(tmp_path: Path, monkeypatch: pytest.MonkeyPa
         done = CliRunner().invoke(run, [*command, *more], standalone_mode=False)
         return done.return_value, done.output
 
-    assert said()[0] == 78 and "quorate remote-key NAME" in said()[1]
+    assert said()[0] == 78 and has_message(said()[1], "keys.make-this-remote")
     key.write_text(remote_key.render(remote_key.derive_remote_key(CLUSTER, "shop", "far")))
     key.chmod(0o644)
     assert said()[0] == 78 and "chmod 600" in said()[1]

@@ -10,6 +10,7 @@ from quorate.core.update.updater import TaskResult, UpdateJob, UpdaterTask
 from quorate.host.update import reboots, service
 from quorate.model.update import Package, PackageSurvey, UpdateOptions
 from quorate.tools.doctor import machine as patching
+from tests.messages import has_message
 
 APT_LIST = """\
 The following packages have been kept back:
@@ -173,6 +174,6 @@ def test_the_doctor_names_what_is_not_wired_up(machine: Machine) -> None:
         "usr/lib/systemd/logind.conf.d/unattended-upgrades-logind-maxdelay.conf", "[Login]\nInhibitDelayMaxSec=30\n"
     )
     machine.file("etc/systemd/logind.conf.d/10-early.conf", "[Login]\nInhibitDelayMaxSec=1h\n")
-    assert "only 30 s" in str(list(patching.patching_problems())[-1])
+    assert has_message(str(list(patching.patching_problems())[-1]), "machine.reboots-at-once", seconds="30")
     machine.file(patching.LOGIND_DROP_IN[1:], "[Login]\nInhibitDelayMaxSec=30min\n")
     assert [each.place for each in patching.patching_problems()] == ["needrestart"]

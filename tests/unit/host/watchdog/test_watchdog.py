@@ -26,6 +26,7 @@ from quorate.model.settings import Settings
 from quorate.model.watchdog_driver import DriverLimits, nowayout_problem, timeout_problem
 from quorate.tools.setup import check
 from tests import build
+from tests.messages import pattern_of
 from tests.waiting import PATIENCE_SECONDS, until
 
 SETTINGS = build.settings_toml(
@@ -261,7 +262,7 @@ def test_what_a_driver_cannot_do_is_a_code() -> None:
 
 
 def test_a_driver_that_cannot_do_the_time_is_not_opened(tmp_path: Path) -> None:
-    with pytest.raises(WatchdogError, match="waits 10 s at least"):
+    with pytest.raises(WatchdogError, match=pattern_of("watchdog.time-short", least_s="10")):
         KernelWatchdog(tmp_path / "none", 5_000, DriverLimits(min_timeout_s=10))
 
 

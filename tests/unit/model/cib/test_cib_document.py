@@ -11,6 +11,7 @@ from quorate.model.cib import Cib, CibError, CibVersion, Edit, options_at, parse
 from quorate.model.cib.document import document_digest
 from quorate.model.reports import ExitCode
 from tests import REPO_ROOT
+from tests.messages import pattern_of
 
 RICH = (REPO_ROOT / "tests" / "golden" / "cib" / "rich.xml").read_bytes()
 LAUGHS = b"".join(
@@ -94,7 +95,7 @@ def test_sections_are_found_by_name() -> None:
         section = cib.section(name)
         assert section is not None and section.tag == name
     assert Cib.empty("3.20.1").section("tags") is None
-    with pytest.raises(ValueError, match="unknown section 'bogus'"):
+    with pytest.raises(ValueError, match=pattern_of("configuration.no-section", section="'bogus'")):
         cib.section("bogus")
 
 

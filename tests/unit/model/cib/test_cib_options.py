@@ -25,6 +25,7 @@ from quorate.model.options import (
 from quorate.model.options.__main__ import reference_page
 from quorate.model.reports import EXIT_DESCRIPTIONS, Diagnostic, ExitCode, Location, exit_description, exit_name
 from tests import REPO_ROOT
+from tests.messages import has_message
 
 TABLES = (CLUSTER_OPTIONS, RESOURCE_OPTIONS, OPERATION_OPTIONS, FENCING_OPTIONS)
 
@@ -72,7 +73,9 @@ def test_a_value_that_is_not_valid_falls_back_and_is_reported() -> None:
     assert options_at(cib, 0).stonith_enabled is True
     reports = check_cluster_options(cib.root)
     assert [report.code for report in reports] == ["option-value", "option-value", "option-unknown"]
-    assert "must be true or false" in str(reports[0]) and "default true" in str(reports[0])
+    assert has_message(str(reports[0]), "values.truth") and has_message(
+        str(reports[0]), "values.default-holds", default="true"
+    )
 
 
 @pytest.mark.parametrize(

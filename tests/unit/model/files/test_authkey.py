@@ -7,6 +7,7 @@ import stat
 import pytest
 
 from quorate.model.files.authkey import AuthKey, AuthKeyError, check_and_parse_key_file, format_key_file, parse_key_file
+from tests.messages import pattern_of
 
 KEY = AuthKey(epoch=3, secret=bytes(range(32)))
 TEXT = format_key_file([KEY])
@@ -44,15 +45,15 @@ def test_a_damaged_file_is_refused_without_showing_it(text: str) -> None:
 
 
 def test_a_file_without_a_key_is_refused() -> None:
-    with pytest.raises(AuthKeyError, match="there is no key in this file"):
+    with pytest.raises(AuthKeyError, match=pattern_of("keys.none")):
         parse_key_file("# nothing\n", "authkey")
 
 
 def test_too_many_keys_and_the_same_epoch_twice() -> None:
-    with pytest.raises(AuthKeyError, match="two keys have the epoch 3"):
+    with pytest.raises(AuthKeyError, match=pattern_of("keys.epoch-twice", epoch="3")):
         parse_key_file(TEXT + TEXT, "authkey")
     many = [AuthKey(epoch=epoch, secret=bytes(32)) for epoch in (1, 2, 3)]
-    with pytest.raises(AuthKeyError, match="3 keys are more than the 2"):
+    with pytest.raises(AuthKeyError, match=pattern_of("keys.too-many", count="3", most="2")):
         parse_key_file(format_key_file(many), "authkey")
 
 
@@ -78,5 +79,5 @@ def test_the_readers_own_and_roots_files_are_accepted() -> None:
 
 
 def test_a_huge_file_is_refused() -> None:
-    with pytest.raises(AuthKeyError, match="too long"):
+    with pytest.raises(AuthKeyError, match=pattern_of("keys.too-long")):
         check_and_parse_key_file(b"#" * 5000, mode=stat.S_IFREG | 0o600, owner_uid=0, reader_uid=0, source="authkey")

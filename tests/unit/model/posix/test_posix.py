@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 
 from quorate.model.posix import PatternError, compile_pattern
 from quorate.model.posix.program import STATES_MAX
+from tests.messages import pattern_of
 
 
 @pytest.mark.parametrize(
@@ -156,5 +157,5 @@ def test_groups_hold_what_they_do_in_re(groups: list[str], texts: list[str]) -> 
 
 
 def test_a_very_long_pattern_is_refused_before_it_is_parsed() -> None:
-    with pytest.raises(PatternError, match="longer than 32768 characters"):
+    with pytest.raises(PatternError, match=pattern_of("patterns.too-long", most="32768")):
         compile_pattern("(" + "a" * 500_000)

@@ -15,6 +15,7 @@ from quorate.model.settings.agreed import (
     describe_differences,
 )
 from quorate.model.words import in_words
+from tests.messages import pattern_of
 
 FILE = """
 cluster = "demo"
@@ -68,7 +69,7 @@ def test_settings_survive_the_way_through_the_cib():
 
 def test_a_link_keeps_its_number():
     assert [link.number for link in Settings.parse(FILE, "x").links] == [0, 7, 1]
-    with pytest.raises(SettingsError, match="two links have the number 0"):
+    with pytest.raises(SettingsError, match=pattern_of("mistakes.number-twice", number="0")):
         Settings.parse(
             FILE.replace("number = 7", "number = 0").replace('name = "net1"', 'name = "net1"\nnumber = 0'), "x"
         )

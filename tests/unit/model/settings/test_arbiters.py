@@ -6,6 +6,7 @@ import pytest
 
 from quorate.model.arbiters import KIND_OPTIONS, POWER_BY_KIND, Nature
 from quorate.model.settings import Settings, SettingsError
+from tests.messages import has_message
 
 HEAD = 'cluster = "demo"\nnode = "n1"\n'
 NODES = '[[nodes]]\nname = "n1"\nid = 1\n[[nodes]]\nname = "n2"\nid = 2\n'
@@ -86,7 +87,7 @@ def test_mistakes_are_told_with_the_remedy(text: str, words: str) -> None:
 
 def test_more_than_eight_arbiters_are_refused() -> None:
     many = "".join(LOCK.replace("office", f"a{i}").replace("votes", "votes") for i in range(9))
-    assert "9 arbiters are more than 8" in refused(WHOLE + many)
+    assert has_message(refused(WHOLE + many), "mistakes.many-arbiters", count="9", most="8")
 
 
 def test_the_digest_covers_them_and_is_the_former_one_without_them() -> None:
@@ -115,7 +116,7 @@ def test_who_breaks_a_tie() -> None:
 
 
 def test_a_lock_makes_two_nodes_a_fine_cluster() -> None:
-    assert any("two nodes without two_node" in each for each in read(WHOLE).warnings())
+    assert any(has_message(each, "advice.no-majority-of-two") for each in read(WHOLE).warnings())
     assert not any("two nodes without two_node" in each for each in read(WHOLE + LOCK).warnings())
 
 

@@ -11,6 +11,7 @@ from quorate.host.web.names import console_names
 from quorate.model.settings import Settings, SettingsError
 from quorate.tools.setup import check
 from tests import build
+from tests.messages import has_message
 
 
 def parsed(table: str) -> Settings:
@@ -54,5 +55,7 @@ def test_check_looks_whether_the_machine_fits(tmp_path: Path) -> None:
         chosen = build.settings(f'run_dir = "{tmp_path}"\n[console]\n{lines}')
         found = [str(each) for each in check.examine_console(chosen)]
     assert [each.startswith("warning: quorate.toml: console.") for each in found] == [True] * 4
-    assert f"port {port} is in use" in found[0] and "192.0.2.77 is not an address of this machine" in found[1]
-    assert "/no/c cannot be read" in found[2]
+    assert f"port {port} is in use" in found[0] and has_message(
+        found[1], "machine.strange-address", address="192.0.2.77"
+    )
+    assert has_message(found[2], "machine.certificate-unread", path="/no/c")

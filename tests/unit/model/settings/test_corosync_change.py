@@ -12,6 +12,7 @@ from quorate.model.sentences import say
 from quorate.model.settings import ConfiguredNode, Quorum, Settings, UdpLink
 from quorate.model.settings import corosync as corosync_conf
 from quorate.model.settings.corosync_change import plan_reloads, update_pings
+from tests.messages import pattern_of
 
 from .corosync_conf_helpers import parsed
 
@@ -92,7 +93,7 @@ def test_without_another_link_it_waits_for_the_next_start(following: Settings) -
 
 
 def test_link_0_cannot_go() -> None:
-    with pytest.raises(ValueError, match="cannot start without its link 0"):
+    with pytest.raises(ValueError, match=pattern_of("conf.no-first-link")):
         plan_reloads(FILE, parsed(), with_links(NET1))
 
 

@@ -12,6 +12,7 @@ from quorate.model.sentences import say, with_remedy
 from quorate.model.settings import Settings
 from quorate.model.settings import corosync as corosync_conf
 from quorate.model.words import SaidError, in_words
+from tests.messages import has_message
 
 from .corosync_conf_helpers import TOML, parsed
 
@@ -137,7 +138,7 @@ def test_corosyncs_own_defaults_are_slow_not_wrong() -> None:
     for line in ("    token: 454\n", "    token_coefficient: 0\n", "    consensus: 546\n"):
         text = text.replace(line, "")
     assert found(text) == []
-    assert "a peer is lost only after 8030 ms" in found(text, "warning")[0]
+    assert has_message(found(text, "warning")[0], "conf.token-long", together_ms="8030")
     for key in ("knet_ping_interval: 200", "knet_ping_timeout: 700", "knet_pong_count: 2"):
         text = text.replace(f"        {key}\n", "")
     assert codes(text) == ["conf.token-long", "conf.link-shaky", "conf.link-shaky"], (

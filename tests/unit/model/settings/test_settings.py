@@ -13,6 +13,7 @@ from quorate.model.settings import (
     SettingsError,
     UdpLink,
 )
+from tests.messages import has_message, pattern_of
 
 HEAD = 'cluster = "demo"\nnode = "n1"\n'
 NODES = '[[nodes]]\nname = "n1"\nid = 1\n[[nodes]]\nname = "n2"\nid = 2\n'
@@ -104,7 +105,7 @@ def test_a_misspelt_or_misplaced_name_gets_a_suggestion() -> None:
     assert "did you mean 'token_ms'?" in message("token = 1000\n" + WHOLE)
     renamed = WHOLE.replace('"n1"', '"alpha"').replace("n1 =", "alpha =")
     assert "did you mean 'alpha'?" in message(renamed.replace('node = "alpha"', 'node = "alhpa"'))
-    assert "it belongs under [nodes]" in message("votes = 1\n" + WHOLE)
+    assert has_message(message("votes = 1\n" + WHOLE), "mistakes.of-table", table="nodes")
 
 
 @pytest.mark.parametrize(
@@ -147,8 +148,9 @@ def test_each_mistake_is_named(old: str, new: str, words: str) -> None:
 
 
 def test_no_votes_at_all() -> None:
-    assert "no node has a vote" in message(
-        WHOLE.replace("id = 1", "id = 1\nvotes = 0").replace("id = 2", "id = 2\nvotes = 0")
+    assert has_message(
+        message(WHOLE.replace("id = 1", "id = 1\nvotes = 0").replace("id = 2", "id = 2\nvotes = 0")),
+        "mistakes.no-votes",
     )
 
 
@@ -160,15 +162,17 @@ def test_two_links_on_one_socket() -> None:
 def test_two_node_needs_two() -> None:
     third = '[[nodes]]\nname = "n3"\nid = 3\n'
     net = NET.replace("}", ', n3 = "10.0.0.3" }')
-    assert "two_node is set but there are 3 nodes" in message(
-        HEAD + NODES + third + net + "[quorum]\ntwo_node = true\n"
+    assert has_message(
+        message(HEAD + NODES + third + net + "[quorum]\ntwo_node = true\n"), "mistakes.two-node-of-many", count="3"
     )
 
 
 def test_every_pair_of_nodes_needs_a_path() -> None:
     third = '[[nodes]]\nname = "n3"\nid = 3\n'
     text = message(HEAD + NODES + third + SERIAL)
-    assert "n1 and n3 have no heartbeat path" in text and "n2 and n3 have no heartbeat path" in text
+    assert has_message(text, "mistakes.no-path-between", one="n1", other="n3") and has_message(
+        text, "mistakes.no-path-between", one="n2", other="n3"
+    )
 
 
 def test_a_serial_cable_of_two_others_is_not_mine() -> None:
@@ -207,7 +211,7 @@ def test_not_toml_names_the_line() -> None:
 def test_bytes_that_are_no_text() -> None:
     with pytest.raises(SettingsError, match="byte 2 is not UTF-8"):
         Settings.parse_bytes(b"a \xff", "f")
-    with pytest.raises(SettingsError, match="is longer than"):
+    with pytest.raises(SettingsError, match=pattern_of("mistakes.too-long")):
         Settings.parse_bytes(b"#" * (1024 * 1024 + 1), "f")
 
 
@@ -243,9 +247,9 @@ def test_risky_settings_give_warnings() -> None:
     def warned(text: str) -> str:
         return "\n".join(Settings.parse(text, "f").warnings())
 
-    assert "two nodes without two_node" in warned(WHOLE)
+    assert has_message(warned(WHOLE), "advice.no-majority-of-two")
     assert "one heartbeat link" in warned(HEAD + NODES + NET)
-    assert "without wait_for_all" in warned(WHOLE + "[quorum]\ntwo_node = true\nwait_for_all = false\n")
+    assert has_message(warned(WHOLE + "[quorum]\ntwo_node = true\nwait_for_all = false\n"), "advice.no-wait-for-all")
     assert warned(WHOLE + "[quorum]\ntwo_node = true\n") == ""
 
 
@@ -310,7 +314,7 @@ def test_a_wrong_shared_link_is_named_once_with_its_remedy(link: str, key: str, 
 
 def test_corosync_has_no_multicast_links() -> None:
     text = HEAD + 'engine = "corosync"\n' + NODES + MULTICAST
-    assert "multicast is a link of the embedded engine" in message(text)
+    assert has_message(message(text), "mistakes.link-of-heartbeat", kind="multicast")
 
 
 @pytest.mark.parametrize("first", [MULTICAST, BROADCAST])

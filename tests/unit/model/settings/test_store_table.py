@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.model.settings import Settings, SettingsError
+from tests.messages import pattern_of
 
 FILE = """
 cluster = "demo"
@@ -37,5 +38,5 @@ def test_a_node_that_was_renamed_is_advice() -> None:
 
 @pytest.mark.parametrize("nodes", ['["n1"]', '["n1", "n1"]', '["n1", "n2", "n3"]'])
 def test_any_other_number_is_a_mistake(nodes: str) -> None:
-    with pytest.raises(SettingsError, match="exactly two nodes"):
+    with pytest.raises(SettingsError, match=pattern_of("store.two-nodes")):
         parsed(nodes)

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from quorate.store.etcd import application
+from tests.messages import has_message
 from tests.unit.store.alone import ME, Alone, Client, coded, plain, served
 from tests.waiting import until
 
@@ -92,7 +93,7 @@ def test_a_closed_store_refuses_everything_also_its_version(tmp_path: Path) -> N
     with served(Alone(), tmp_path) as client:
         for path in ("/v3/cluster/member/list", "/v3/kv/range", "/v3/lease/grant", "/v3/auth/authenticate"):
             status, answer = client.ask(path, {"key": coded("/service/")} if path == "/v3/kv/range" else {})
-            assert (status, answer["code"]) == (503, 14) and "no store data yet" in answer["error"]
+            assert (status, answer["code"]) == (503, 14) and has_message(answer["error"], "store.never-met")
         assert client.ask("/version", method="GET")[0] == 503
 
 

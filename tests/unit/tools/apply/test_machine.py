@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.tools.node_files import read_settings
+from tests.messages import has_message
 from tests.ports import free_port
 
 from .desk import SETTINGS, WEB, Desk, document
@@ -59,7 +60,9 @@ def test_what_would_damage_a_member_is_refused(desk: Desk, settings: str) -> Non
 
 def test_a_new_machine_must_fit(desk: Desk, settings: str) -> None:
     assert "name its node with --node" in desk.refused(document(settings=settings), "--local")
-    assert "there is no node node3" in desk.refused(document(settings=settings), "--local", "--node", "node3")
+    assert has_message(
+        desk.refused(document(settings=settings), "--local", "--node", "node3"), "detector.no-node", node="node3"
+    )
     assert "no such agent; did you mean Dummy?" in desk.refused(
         document(WEB.replace("Dummy", "Dumy"), settings=settings), *LOCAL
     )

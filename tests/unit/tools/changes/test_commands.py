@@ -21,6 +21,7 @@ from quorate.tools.changes import cluster as tables
 from quorate.tools.changes import leave, proposal
 from quorate.tools.changes.cluster import SettingsCheckReports
 from quorate.tools.failure import CommandFailed, Exit
+from tests.messages import has_message
 
 CIB = b"""<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.8" epoch="1" num_updates="0" admin_epoch="0"><configuration>
 <crm_config><cluster_property_set id="o"><nvpair id="s" name="stonith-enabled" value="true"/></cluster_property_set></crm_config>
@@ -305,7 +306,11 @@ def test_this_node_leaves_for_good(cluster, monkeypatch):
     assert "leaves for good" in refused("leave --yes")
     assert quorate("leave --forget -n").return_value == 0 and not asked
     done = quorate("leave --forget --yes")
-    assert done.return_value == 0 and "node n1 is removed" in done.stdout and "n1 has left" in done.stdout
+    assert (
+        done.return_value == 0
+        and has_message(done.stdout, "changes.node-removed", node="n1")
+        and "n1 has left" in done.stdout
+    )
     assert "warning: fence device (pcmk_host_list) power still names n1" in done.stderr
     assert asked == [(RemoveNodeRequest(node="n1"), ("n2",))]
     assert not cluster.path.exists() and cluster.path.with_name("quorate.toml.left").exists()
@@ -320,7 +325,7 @@ def test_another_node_is_seen_out(cluster, monkeypatch):
     monkeypatch.setattr(leave, "SettingsClient", lambda config: cluster)
     assert leave.remove_leaving_node(cluster.path, "n2") == ""
     assert cluster.did == ["stop n2", "change"] and [node.name for node in cluster.shared_settings.nodes] == ["n1"]
-    assert "n1 is the last node" in leave.remove_leaving_node(cluster.path, "n1")
+    assert has_message(leave.remove_leaving_node(cluster.path, "n1"), "changes.last-node", node="n1")
 
 
 def test_what_the_other_node_has_against_it_is_told(cluster, monkeypatch):

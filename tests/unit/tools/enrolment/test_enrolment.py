@@ -35,6 +35,7 @@ from quorate.model.settings import corosync as corosync_conf
 from quorate.model.words import SaidError
 from quorate.tools.enrolment import channel, invite, keys
 from quorate.tools.failure import CommandFailed, Exit
+from tests.messages import pattern_of
 from tests.ports import free_port
 
 CODE = enrolment.new_code(secrets.choice)
@@ -84,7 +85,7 @@ def test_the_new_file_differs_in_its_own_lines_only(tmp_path: Path) -> None:
     one, other = Settings.parse(old, "old"), Settings.parse(new, "new")
     assert (other.node, other.state_dir, other.log_file) == ("n2", '/a"b', "/var/log/q")
     assert other.digest() == one.digest() and "# the only line that differs" in new
-    with pytest.raises(SaidError, match="is not of the form"):
+    with pytest.raises(SaidError, match=pattern_of("enrolment.other-form")):
         enrolment.rewrite_for_node(old.replace('node = "n1"', 'node = """n1"""'), {"node": "n2"})
     with pytest.raises(SaidError) as refused:
         enrolment.rewrite_for_node("cluster = 1\n", {"node": "n2"})

@@ -15,6 +15,7 @@ from quorate.tools.explain import causes, command, text
 from quorate.tools.failure import CommandFailed
 from tests import build
 from tests.build import NOW, meta, primitive
+from tests.messages import pattern_of
 
 from .explain_helpers import asked, attributes, scenario, told
 
@@ -338,7 +339,7 @@ def test_answers_as_text_and_values() -> None:
     assert values["primitives"][0]["nodes"][0]["because"][0]["subject"] == "never"
     with pytest.raises(CommandFailed, match="there is no resource 'x'; there are: a"):
         command.format_explanation(root, NOW, "x", None, False)
-    with pytest.raises(CommandFailed, match="there is no node 'x'"):
+    with pytest.raises(CommandFailed, match=pattern_of("detector.no-node", node="'x'")):
         command.format_explanation(root, NOW, "a", "x", False)
 
 

@@ -7,6 +7,7 @@ import pytest
 from quorate.model.cib import parse_fragment, unsupported
 from quorate.model.words import in_words
 from tests.build import parameters, primitive
+from tests.messages import has_message
 from tests.unit.core.manager.requests_helpers import change
 from tests.unit.core.manager.rig import ManagerRig
 
@@ -39,6 +40,6 @@ def test_its_daemon_is_refused_unless_it_is_forced_or_there_already() -> None:
     node = ManagerRig()
     node.form()
     answer = node.ask(change(1, resource("controld"), section="resources"))
-    assert answer.rc == 78 and "cannot have a lost node fenced" in answer.message and "inactive" not in answer.message
+    assert answer.rc == 78 and has_message(answer.message, "configuration.dlm") and "inactive" not in answer.message
     assert node.ask(change(2, resource("controld"), section="resources", forced=True)).rc == 0
     assert node.ask(change(3, resource("controld", args="-q0"), section="resources")).rc == 0

@@ -19,6 +19,7 @@ from quorate.tools.monitor.options import DisplayOptions, apply_section_option
 from quorate.tools.monitor.status import build_status, natural_sort_key
 from quorate.tools.pacemaker_commands import crm_mon
 from tests.build import primitive
+from tests.messages import has_message
 from tests.unit.tools.fake_manager import FakeManager
 
 from .monitor_helpers import history, lrm, run, state, two_nodes
@@ -390,7 +391,7 @@ def test_without_a_cluster_every_form_says_so(tmp_path: Path) -> None:
     for args, where in ((["-1"], "err"), (["--output-as=xml"], "out"), (["-s"], "out")):
         call, out, err = capturing_invocation("crm_mon", *args, environ={"QUORATE_RUN": str(tmp_path)})
         assert pacemaker_commands.execute(call) == 102
-        assert "not running" in (out if where == "out" else err).getvalue()
+        assert has_message((out if where == "out" else err).getvalue(), "reasons.not-running")
 
 
 def offline(path: Path, data: bytes, *args: str) -> str:

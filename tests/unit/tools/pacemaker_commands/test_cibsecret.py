@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from quorate.tools.pacemaker_commands import cibsecret
+from tests.messages import has_message
 
 from .cibsecret_helpers import CIB, Nodes
 
@@ -53,7 +54,7 @@ def test_a_damaged_value_is_found(nodes: Nodes) -> None:
     nodes.run("set", "f", "password", "hush")
     (nodes.stores["n1"].directory / "f" / "password").write_text("hash")
     code, out, err = nodes.run("check", "f", "password")
-    assert code == 104 and out == "" and "digest differs" in err and "hash" not in err
+    assert code == 104 and out == "" and has_message(err, "secrets.altered") and "hash" not in err
 
 
 def test_a_node_that_cannot_keep_it_leaves_the_cib_as_it_was(nodes: Nodes) -> None:

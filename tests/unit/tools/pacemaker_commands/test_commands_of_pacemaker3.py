@@ -9,6 +9,7 @@ from lxml import etree
 
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import capturing_invocation
+from tests.messages import has_message
 
 CIB = """<cib crm_feature_set="3.20.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0"><configuration>
 <crm_config><cluster_property_set id="o"><nvpair id="o-s" name="stonith-enabled" value="false"/></cluster_property_set></crm_config>
@@ -119,7 +120,7 @@ def test_cibadmin_without_a_command_asks_for_the_configuration() -> None:
 )
 def test_a_time_that_is_none_is_refused_by_every_command(words: tuple[str, ...]) -> None:
     code, _, err = run(*words)
-    assert code == 64 and "'abc' is not a time" in err
+    assert code == 64 and has_message(err, "values.no-time", text="abc")
 
 
 @pytest.mark.parametrize("words", [("crm_error", "-r", "--", "-1040"), ("crm_error", "-X", "114")])

@@ -19,6 +19,7 @@ from quorate.model.settings import Settings
 from quorate.model.settings.corosync_change import plan_reloads
 from quorate.model.words import in_words
 from quorate.tools.setup.corosync import examine_corosync
+from tests.messages import has_message
 
 
 @pytest.fixture
@@ -65,7 +66,7 @@ def test_an_existing_file_is_checked_and_kept(place: Path) -> None:
     conf.write_text(text.replace("aes256", "none"))
     refused = write(place)
     assert refused.return_value == 108
-    assert "there is no encryption" in refused.output
+    assert has_message(refused.output, "conf.no-encryption")
     assert not (place / "quorate.toml").exists()
 
 

@@ -15,6 +15,7 @@ from quorate.model.files import authkey
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
 from quorate.tools.installation import accounts
+from tests.messages import has_message
 from tests.ports import free_port
 
 
@@ -174,17 +175,17 @@ def test_check_of_the_key(home: Path, capsys: pytest.CaptureFixture[str]) -> Non
     assert "line 1: this is not a key of quorate" in findings(home, capsys)
     (home / "authkey").unlink()
     (home / "authkey").mkdir()
-    assert "is not a regular file" in findings(home, capsys)
+    assert has_message(findings(home, capsys), "keys.not-regular")
 
 
 def test_check_of_addresses_and_ports(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
     init(home, n1="192.0.2.77")
     quorate("keygen")
-    assert "192.0.2.77 is not an address of this machine" in findings(home, capsys)
+    assert has_message(findings(home, capsys), "machine.strange-address", address="192.0.2.77")
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as taken:
         taken.bind(("127.0.0.1", 0))
         init(home, "--force", "--port", str(taken.getsockname()[1]))
-        assert "is in use by another program" in findings(home, capsys)
+        assert has_message(findings(home, capsys), "machine.port-in-use")
 
 
 def test_check_finds_a_missing_serial_device(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -193,7 +194,7 @@ def test_check_finds_a_missing_serial_device(home: Path, capsys: pytest.CaptureF
     quorate("keygen")
     assert "No such file or directory" in findings(home, capsys)
     init(home, "--force", "--port", port, "--serial", f"n1={home}/authkey,n2=/dev/ttyS0")
-    assert "is not a serial device" in findings(home, capsys)
+    assert has_message(findings(home, capsys), "machine.not-serial")
     master, slave = os.openpty()
     try:
         init(home, "--force", "--port", port, "--serial", f"n1={os.ttyname(slave)},n2=/dev/ttyS0")
@@ -207,13 +208,13 @@ def test_check_finds_a_file_in_place_of_a_directory(home: Path, capsys: pytest.C
     (home / "lib").write_text("")
     init(home, "--port", str(free_port()))
     quorate("keygen")
-    assert "is not a directory" in findings(home, capsys)
+    assert has_message(findings(home, capsys), "machine.no-directory")
 
 
 def test_check_of_a_run_directory_too_long_for_sockets(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
     init(home, "--port", str(free_port()), "--run-dir", str(home / ("x" * 100)))
     quorate("keygen")
-    assert "too long for sockets" in findings(home, capsys)
+    assert has_message(findings(home, capsys), "machine.path-long")
 
 
 def test_check_of_the_self_fence_command(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -221,7 +222,7 @@ def test_check_of_the_self_fence_command(home: Path, capsys: pytest.CaptureFixtu
     quorate("keygen")
     path = home / "quorate.toml"
     path.write_text('self_fence_command = ["/nonexistent/off"]\n' + path.read_text())
-    assert "/nonexistent/off cannot be executed" in findings(home, capsys)
+    assert has_message(findings(home, capsys), "machine.no-program", program="/nonexistent/off")
 
 
 def test_check_of_who_may_write_the_file_and_what_it_names(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -282,12 +283,12 @@ def test_check_of_shared_links(home: Path, capsys: pytest.CaptureFixture[str]) -
     plain = path.read_text()
     assert 'kind = "udp"' in plain
     path.write_text(plain.replace('kind = "udp"', 'kind = "broadcast"\nbroadcast = "198.51.100.255"'))
-    assert "198.51.100.255 is not a broadcast address here" in findings(home, capsys)
+    assert has_message(findings(home, capsys), "machine.no-broadcast", address="198.51.100.255")
     for kind in ('kind = "broadcast"', 'kind = "multicast"\ngroup = "239.192.7.1"'):
         path.write_text(plain.replace('kind = "udp"', kind))
         assert quorate("check") == 0
     path.write_text(plain.replace('kind = "udp"', 'kind = "multicast"\ngroup = "127.0.0.3"'))
-    assert "127.0.0.3 is not a multicast address" in findings(home, capsys)
+    assert has_message(findings(home, capsys), "mistakes.no-multicast", address="127.0.0.3")
 
 
 def test_keygen_rotates_and_finishes(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -302,7 +303,7 @@ def test_keygen_rotates_and_finishes(home: Path, capsys: pytest.CaptureFixture[s
     assert older == first and newer.epoch == 2 and path.stat().st_mode & 0o777 == 0o600
     capsys.readouterr()
     assert quorate("check") == 0
-    assert "the key is being changed from epoch 1 to 2" in capsys.readouterr().out
+    assert has_message(capsys.readouterr().out, "machine.key-changes", older="1", newer="2")
     assert quorate("keygen", "--rotate") == 108
     assert quorate("keygen", "--finish") == 0
     assert authkey.parse_key_file(path.read_text(), "f") == (newer,)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from tests.messages import has_message
+
 from .shells import Shell
 
 
@@ -24,5 +26,9 @@ from .shells import Shell
 def test_an_action_that_the_agent_lacks_is_named(shell: Shell, lines: list[str], note: str) -> None:
     done = shell.configure(*lines)
     assert done.code == 0, done.err
-    said = [line for line in (done.err + done.out).splitlines() if "no action" in line or "allow-migrate" in line]
+    said = [
+        line
+        for line in (done.err + done.out).splitlines()
+        if has_message(line, "reasons.no-action") or "allow-migrate" in line
+    ]
     assert [note in line for line in said] == ([True] if note else [])

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from quorate.tools.pacemaker_commands import execute
+from tests.messages import has_message
 
 from .shells import CIB, Shell
 
@@ -400,7 +401,7 @@ def test_the_line_to_blame_is_named_at_the_commit(shell: Shell) -> None:
         "primitive x Dummy", "primitive y Dummy nosuch=1", "location l nosuch 1: node1", "commit", "refresh"
     )
     assert "ERROR: line 2: y: parameter 'nosuch' is not known" in done.err
-    assert "ERROR: line 3: " in done.err and "refers to nothing" in done.err
+    assert "ERROR: line 3: " in done.err and has_message(done.err, "configuration.reference")
     (shell.directory / "f").write_text("\n\nprimitive z Dummy nosuch=1\n")
     assert "ERROR: line 3: z: parameter" in shell.run("configure", "load", "update", "f").err
 
@@ -481,14 +482,14 @@ def test_the_shell_invites_and_joins(shell: Shell, tmp_path: Path) -> None:
         done = shell.run("cluster", "join", *words)
         assert done.code == 1 and "`crm cluster invite`" in done.err
     done = shell.run("cluster", "join", "127.0.0.1", "hello")
-    assert done.code == 1 and "type it as `quorate invite` shows it" in done.err
+    assert done.code == 1 and has_message(done.err, "enrolment.no-letter")
     done = shell.run("cluster", "invite", "--config", str(tmp_path / "none.toml"))
     assert done.code == 1 and "there is no such file" in done.err
 
 
 def test_only_ocf_agents_are_promoted(shell: Shell) -> None:
     done = shell.configure("primitive fence stonith:fence_dummy", "ms m fence")
-    assert done.code == 1 and "only OCF agents can be promoted" in done.err and done.text == CIB
+    assert done.code == 1 and has_message(done.err, "warnings.clone-promotable") and done.text == CIB
 
 
 def test_only_yes_and_no_are_answers(shell: Shell) -> None:

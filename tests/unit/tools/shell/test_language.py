@@ -11,6 +11,7 @@ from quorate.tools.shell.language.parse import parse, parsed_object_kind
 from quorate.tools.shell.language.render import render
 from quorate.tools.shell.language.render_sets import RenderOptions
 from quorate.tools.shell.language.sets import ParseContext, parse_score_attribute
+from tests.messages import pattern_of
 
 
 def agent(spec: str) -> tuple[str, str | None, str]:
@@ -246,7 +247,7 @@ def test_passwords_are_obscured_in_both_forms() -> None:
 
 
 def test_a_document_type_is_not_accepted() -> None:
-    with pytest.raises(LanguageError, match="document type"):
+    with pytest.raises(LanguageError, match=pattern_of("configuration.doctype")):
         parse(["xml", '<!DOCTYPE x [<!ENTITY e "y">]><primitive id="d"/>'], CONTEXT)
 
 

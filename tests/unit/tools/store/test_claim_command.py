@@ -19,6 +19,7 @@ from quorate import claims
 from quorate.cli.claim import claim
 from quorate.model.store import requests as rq
 from quorate.tools.store import holding
+from tests.messages import has_message
 from tests.waiting import until
 
 from .claim_command_helpers import Played, guardians
@@ -205,4 +206,4 @@ def test_a_time_that_is_no_number_is_refused(store: Played) -> None:
 def test_a_claim_is_not_given_back_under_a_running_command(store: Played) -> None:
     store.answer = lambda request: rq.RefusedReply(code="held-by-command", subject="backup")
     code, said = run("backup", "--release")
-    assert code == 1 and "Stop the command instead" in said
+    assert code == 1 and has_message(said, "store.held-by-command")

@@ -12,6 +12,7 @@ import pytest
 from quorate.model.settings import Settings, SettingsError
 from quorate.tools.failure import CommandFailed
 from quorate.tools.store import patroni
+from tests.messages import has_message, pattern_of
 from tests.unit.store.alone import Alone, served
 
 TOML = """
@@ -39,7 +40,7 @@ def with_store(more: str) -> Settings:
 def test_the_lines_name_the_address_of_the_store() -> None:
     assert "etcd3:\n  host: 127.0.0.1:2379\n" in patroni.format_config(with_store('listen = "127.0.0.1:2379"'))
     assert "host: [::1]:2379" in patroni.format_config(with_store('listen = "[::1]:2379"'))
-    with pytest.raises(CommandFailed, match="listen = "):
+    with pytest.raises(CommandFailed, match=pattern_of("store.no-listen")):
         patroni.format_config(with_store(""))
 
 
@@ -71,10 +72,12 @@ def test_it_is_said_who_else_has_the_port(tmp_path: Path) -> None:
     with HTTPServer(("127.0.0.1", 0), Etcd) as other:
         thread = threading.Thread(target=other.handle_request)
         thread.start()
-        assert "belongs to an etcd 3.5.9" in patroni.probe_endpoint(("127.0.0.1", other.server_port))
+        assert has_message(
+            patroni.probe_endpoint(("127.0.0.1", other.server_port)), "store.other-etcd", version="3.5.9"
+        )
         thread.join()
         port = other.server_port
-    assert "does not answer Patroni" in patroni.probe_endpoint(("127.0.0.1", port))
+    assert has_message(patroni.probe_endpoint(("127.0.0.1", port)), "store.no-answer")
     closed, store = Alone(), Alone()
     store.open()
     for each, words in ((closed, "no store data yet"), (store, "")):

@@ -14,6 +14,7 @@ from quorate.model.store import requests as rq
 from quorate.model.store.entries import Lease, Put, RestorePart, StoreSnapshot, Transaction, TransactionEntry
 from quorate.tools.failure import CommandFailed
 from quorate.tools.store import backups
+from tests.messages import pattern_of
 
 LEASE = Lease(7, 5000, "n1", "b1")
 
@@ -85,7 +86,7 @@ def test_two_restores_at_once_do_not_mix() -> None:
 
 def test_what_is_too_large_for_the_store_changes_nothing() -> None:
     store = Store()
-    with pytest.raises(CommandFailed, match="the store is full"):
+    with pytest.raises(CommandFailed, match=pattern_of("store.full")):
         backups.restore_values(store, {b"%04d" % number: bytes(50_000) for number in range(90)})  # type: ignore[arg-type]
     assert store.table.rows[b"config"].value == b"old"
 

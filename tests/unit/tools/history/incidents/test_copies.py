@@ -14,6 +14,7 @@ from quorate.model.cib import Cib
 from quorate.model.cib.copies import detect_multiple_active, multiple_active_findings
 from quorate.model.words import in_words
 from quorate.model.zones import UTC, LocalTime
+from tests.messages import has_message
 from tests.unit.core.controller.rig import ControllerRig, cib_with
 from tests.unit.core.doctor.clusters import facts
 from tests.unit.core.doctor.states import APP, AT, NOW, PING, POWER, State, cluster, history, ran, up
@@ -107,7 +108,9 @@ def test_the_doctor_asks_for_a_look_at_the_data() -> None:
 
     assert told(after()) == [("app was found running on n1 and n2 at once: its data may be damaged", Severity.WARNING)]
     ((still, severity),) = told(cluster(up("power", "app"), up("app"), resources=APP + POWER, attributes=ENDED))
-    assert "app runs on n1 and n2 at once" in still and severity is Severity.UNSAFE, "once is enough"
+    assert has_message(still, "cluster.found-twice", name="app", nodes="n1 and n2") and severity is Severity.UNSAFE, (
+        "once is enough"
+    )
 
 
 def test_the_console_has_an_incident() -> None:
