@@ -81,7 +81,7 @@ def main() -> int:
         print(problem, file=sys.stderr)
         return 1
     with cluster(stack, THREE, web_group_configuration(THREE), token_ms=chosen.token) as lab:
-        lab.start_client(VIRTUAL_IP, every_ms=5)
+        lab.client_start(VIRTUAL_IP, every_ms=5)
         serving(stack, lab)
         if chosen.token_min:
             lab.run("n1", ["quorate", "set", "--yes", f"token_min_ms={chosen.token_min}"])

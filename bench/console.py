@@ -13,7 +13,7 @@ from bench.nodes import THREE, cluster, usage
 from quorate.lab import Laboratory
 from quorate.lab.stacks import ClusterStack
 from quorate.lab.stacks.configuration import dummy_configuration
-from quorate.lab.stacks.quorate import BIN_DIR, QuorateStack
+from quorate.lab.stacks.quorate import BIN, QuorateStack
 from tests.machines import ROOT
 
 ADDRESS = "10.77.0.1:7480"
@@ -74,9 +74,9 @@ def console(stack: ClusterStack, repeat: int) -> list[Figure]:
 def _opened(stack: QuorateStack, lab: Laboratory) -> list[str]:
     """The console of n1 listens; tokens for it."""
     lab.run("n1", ["sh", "-c", f"printf '\\n[console]\\nlisten = \"0.0.0.0:7480\"\\n' >> {_SETTINGS}"])
-    opens = [f"{BIN_DIR}/quorate", "console", "open"]
+    opens = [f"{BIN}/quorate", "console", "open"]
     stack.wait_until("the console is open", lambda: lab.run("n1", opens, check=False).returncode == 0)
-    create = [f"{BIN_DIR}/quorate", "token", "create", "--user", "root"]
+    create = [f"{BIN}/quorate", "token", "create", "--user", "root"]
     return [lab.run("n1", [*create, f"bench{number}"]).stdout.strip() for number in range(TOKENS)]
 
 

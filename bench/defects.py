@@ -326,7 +326,7 @@ def main() -> int:
     }
     with Laboratory(stack.plan(TWO, two_node=True, files=files | certificates())) as lab:
         set_up(stack, lab)
-        lab.start_client(VIRTUAL_IP, every_ms=500)
+        lab.client_start(VIRTUAL_IP, every_ms=500)
         first, false_alarms = lab.await_answer(0, 60), findings(lab)
         found = sum(named(lab, defects) for defects in rounds if defects)
         false_alarms += findings(lab)

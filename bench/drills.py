@@ -42,7 +42,7 @@ class Site:
         self.settle()
         (self.home,) = stack.running_resources(lab, TWO[0])["server"]
         (self.other,) = set(TWO) - {self.home}
-        lab.start_client(VIRTUAL_IP)
+        lab.client_start(VIRTUAL_IP)
         lab.run(
             self.other, ["stonith_admin", "--reboot", self.home]
         )  # a hard drill wants a fence device that has worked

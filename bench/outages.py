@@ -39,7 +39,7 @@ def outage_seconds(lab: Laboratory, since: int) -> float:
 def killed_node(stack: ClusterStack, repeat: int) -> list[Figure]:
     outages, detections = [], []
     with cluster(stack, THREE, web_group_configuration(THREE)) as lab:
-        lab.start_client(VIRTUAL_IP, every_ms=5)
+        lab.client_start(VIRTUAL_IP, every_ms=5)
         for _ in range(repeat):
             victim = serving(stack, lab)
             struck = boottime_ns()
@@ -89,7 +89,7 @@ def killed_steady(stack: ClusterStack, repeat: int) -> list[Figure]:
 
 def _steady(stack: ClusterStack, nodes: Sequence[str], direct: tuple[str, ...]) -> float:
     with cluster(stack, nodes, web_group_configuration(nodes), two_node=len(nodes) == 2, direct=direct) as lab:
-        lab.start_client(VIRTUAL_IP, every_ms=5)
+        lab.client_start(VIRTUAL_IP, every_ms=5)
         victim = serving(stack, lab)
         lab.run("n1", ["quorate", "set", "--yes", f"token_min_ms={SHORTEST_MS}"])
         stack.wait_until("a short token", functools.partial(has_short_token, stack, lab), timeout=1000, interval_s=2)
@@ -127,18 +127,18 @@ def _cut(stack: ClusterStack, repeat: int, options: dict[str, str]) -> Iterator[
     configuration = web_group_configuration(TWO)
     configuration = msgspec.structs.replace(configuration, properties={**configuration.properties, **options})
     with cluster(stack, TWO, configuration, two_node=True) as lab:
-        lab.start_client(VIRTUAL_IP, every_ms=5)
+        lab.client_start(VIRTUAL_IP, every_ms=5)
         for _ in range(repeat):
             victim = serving(stack, lab)
             (other,) = [node for node in TWO if node != victim]
             struck = boottime_ns()
             lab.set_fence_device_reachable(victim, False)
-            lab.cut_network(victim)
+            lab.cut(victim)
             lab.await_answer(struck, 60, [other])
             time.sleep(0.2)
             yield outage_seconds(lab, struck)
             lab.power_off(victim)
-            lab.restore_network(victim)
+            lab.heal(victim)
             lab.set_fence_device_reachable(victim, True)
             lab.power_on(victim)
             stack.wait_until_online(lab)
@@ -147,7 +147,7 @@ def _cut(stack: ClusterStack, repeat: int, options: dict[str, str]) -> Iterator[
 def planned_move(stack: ClusterStack, repeat: int) -> list[Figure]:
     outages = []
     with cluster(stack, THREE, cloned_server_configuration(THREE)) as lab:
-        lab.start_client(VIRTUAL_IP, every_ms=5)
+        lab.client_start(VIRTUAL_IP, every_ms=5)
         for _ in range(repeat):
             source = serving(stack, lab)
             target = THREE[(THREE.index(source) + 1) % 3]

@@ -12,7 +12,7 @@ import pytest
 
 from quorate.lab import Laboratory
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
-from quorate.lab.stacks.quorate import BIN_DIR
+from quorate.lab.stacks.quorate import BIN
 from quorate.model import python
 from tests.machines import podman
 
@@ -53,7 +53,7 @@ class BundleCluster:
         if ARCHIVE:
             plan = dataclasses.replace(plan, keep_paths=(*plan.keep_paths, os.path.dirname(ARCHIVE)))
         else:
-            plan = dataclasses.replace(plan, sbin={**plan.sbin, "podman": STAND_IN, "quorate": f"{BIN_DIR}/quorate"})
+            plan = dataclasses.replace(plan, sbin={**plan.sbin, "podman": STAND_IN, "quorate": f"{BIN}/quorate"})
         self.lab = Laboratory(with_remote(plan, far) if far else plan)
         try:
             self.lab.power_on()

@@ -15,7 +15,7 @@ import pytest
 from quorate.lab import Laboratory, LaboratoryError
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP, QuorateCorosyncStack, QuorateStack, StackError
-from quorate.lab.stacks.quorate import BIN_DIR
+from quorate.lab.stacks.quorate import BIN
 
 NODES = ("n1", "n2", "n3")
 SETTINGS = "/etc/quorate/quorate.toml"
@@ -79,7 +79,7 @@ class Daily:
         self.until(f"nothing of it on {node}", lambda: not self.lab.pids(node, "quorate", "run"))
 
     def start(self, node: str) -> None:
-        command = f"exec {BIN_DIR}/quorate run --config /etc/quorate/quorate.toml >>/var/log/boot-0.log 2>&1"
+        command = f"exec {BIN}/quorate run --config /etc/quorate/quorate.toml >>/var/log/boot-0.log 2>&1"
         self.lab.run(node, ["sh", "-c", f"setsid sh -c '{command}' </dev/null >/dev/null 2>&1 &"])
 
     def until(self, what: str, ask: object, timeout: float = PATIENCE) -> None:

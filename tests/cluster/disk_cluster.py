@@ -26,7 +26,7 @@ from quorate.lab import Laboratory, LaboratoryError
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP, Configuration, QuorateStack, StackError, web_server_files
 from quorate.lab.stacks.configuration import nginx_primitive, primitive, virtual_ip_primitive
-from quorate.lab.stacks.quorate import BIN_DIR
+from quorate.lab.stacks.quorate import BIN
 from quorate.model.files import authkey
 from tests.machines import ROOT
 
@@ -155,7 +155,7 @@ class DiskCluster:
             self.start()
             self.stack.wait_until_online(self.lab, NODES)
             self.stack.configure(self.lab, "n1", configuration)
-            self.lab.start_client(VIRTUAL_IP)
+            self.lab.client_start(VIRTUAL_IP)
             self.stack.wait_until_running(self.lab, "n1", WEB)
         except BaseException as error:
             said = self.logs()
@@ -194,7 +194,7 @@ class DiskCluster:
     def settle(self) -> tuple[str, str]:
         """Everything whole and served: (who serves, the other)."""
         for node in NODES:
-            self.lab.restore_network(node)
+            self.lab.heal(node)
 
         def whole() -> bool:
             self.start()
@@ -215,15 +215,15 @@ class DiskCluster:
 
     def move(self, resource: str, node: str) -> None:
         """It is started there, and nothing binds it to the node."""
-        self.lab.run("n1", [f"{BIN_DIR}/crm_resource", "--move", "--resource", resource, "--node", node])
+        self.lab.run("n1", [f"{BIN}/crm_resource", "--move", "--resource", resource, "--node", node])
         self.stack.wait_until(
             "it serves there", lambda: self.lab.await_answer(boottime_ns(), 30).answer == node, timeout=60
         )
         self.stack.wait_until_running(self.lab, "n1", WEB)
-        self.lab.run("n1", [f"{BIN_DIR}/crm_resource", "--clear", "--resource", resource])
+        self.lab.run("n1", [f"{BIN}/crm_resource", "--clear", "--resource", resource])
 
     def _both_write(self) -> bool:
-        shown = self.lab.run("n1", [f"{BIN_DIR}/quorate", "disk", "show"], check=False).stdout
+        shown = self.lab.run("n1", [f"{BIN}/quorate", "disk", "show"], check=False).stdout
         return len(re.findall(r", lives, .*watchdog \d+ ms", shown)) == len(NODES)
 
     def spoil_disk(self) -> None:
@@ -238,7 +238,7 @@ class DiskCluster:
         """Who has the lock, as the disk says."""
         for node in NODES:
             if self.lives(node):
-                shown = self.lab.run(node, [f"{BIN_DIR}/quorate", "disk", "show"], check=False).stdout
+                shown = self.lab.run(node, [f"{BIN}/quorate", "disk", "show"], check=False).stdout
                 if found := re.search(r"lock: (\w+), held \(", shown):
                     return found[1]
         return ""

@@ -19,7 +19,7 @@ from quorate.lab import Laboratory, LaboratoryError
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP, Configuration, QuorateStack, StackError, web_server_files
 from quorate.lab.stacks.configuration import fence_device_primitive, nginx_primitive, primitive, virtual_ip_primitive
-from quorate.lab.stacks.quorate import BIN_DIR
+from quorate.lab.stacks.quorate import BIN
 from tests.contract.lock_service import write_certificate
 
 NODES = ("n1", "n2")
@@ -89,12 +89,12 @@ class LockCluster:
         text, mode = plan.files["/etc/quorate/quorate.toml"]
         shared, own = service_files(plan.address(ARBITER), store, longest_ms)
         files = {**plan.files, **shared, "/etc/quorate/quorate.toml": (text + arbiters, mode)}
-        serve = f"{BIN_DIR}/python -m quorate.cli.quorate_arbiter run"
+        serve = f"{BIN}/python -m quorate.cli.quorate_arbiter run"
         # etcd may not listen yet when the service starts, which then ends with a sentence; a service manager starts it again
         serve = f"{ETCD} & while :; do {serve}; sleep 0.3; done" if store == "etcd" else f"exec {serve}"
         start = (
             f"if [ $(uname -n) = {ARBITER} ]; then {serve}; "
-            f"else exec {BIN_DIR}/quorate run --config /etc/quorate/quorate.toml; fi"
+            f"else exec {BIN}/quorate run --config /etc/quorate/quorate.toml; fi"
         )
         hosts = ["127.0.0.1 localhost", f"{plan.address(ARBITER)} {HOST}"]
         hosts += [f"{plan.address(node)} {node}" for node in plan.nodes]
@@ -115,7 +115,7 @@ class LockCluster:
             self.lab.power_on()
             self.stack.wait_until_online(self.lab, NODES)
             self.stack.configure(self.lab, "n1", configuration)
-            self.lab.start_client(VIRTUAL_IP)
+            self.lab.client_start(VIRTUAL_IP)
             self.stack.wait_until_running(self.lab, "n1", runs)
         except BaseException as error:
             said = self.logs()
@@ -127,7 +127,7 @@ class LockCluster:
     def settle(self) -> tuple[str, str]:
         """Everything whole and served: (who serves, the other)."""
         for node in NODES:
-            self.lab.restore_network(node)
+            self.lab.heal(node)
         self.stack.wait_until_settled(self.lab, NODES, WEB)
         serving = self.lab.await_answer(boottime_ns(), 30).answer
         assert serving in NODES

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from quorate.lab.stacks.quorate import BIN_DIR
+from quorate.lab.stacks.quorate import BIN
 
 from .daily_cluster import SETTINGS
 
 TOP = Path(__file__).parents[2]
 START = "/etc/quorate/start"
-NEW_START = f'exec {BIN_DIR}/quorate run --config {SETTINGS} "$@"\n'
-OLD_START = f'PYTHONPATH={{old}}/src exec {BIN_DIR}/python -Pm quorate.command run --config {SETTINGS} "$@"\n'
+NEW_START = f'exec {BIN}/quorate run --config {SETTINGS} "$@"\n'
+OLD_START = f'PYTHONPATH={{old}}/src exec {BIN}/python -Pm quorate.command run --config {SETTINGS} "$@"\n'

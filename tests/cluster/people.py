@@ -20,7 +20,7 @@ from quorate.lab import Laboratory
 from quorate.lab.lab import MIN_TIMEOUT_SECONDS
 from quorate.lab.stacks import QuorateStack
 from quorate.lab.stacks.configuration import primitive
-from quorate.lab.stacks.quorate import BIN_DIR
+from quorate.lab.stacks.quorate import BIN
 from quorate.model.messages import protocol
 from tests.machines import ROOT
 
@@ -69,7 +69,7 @@ class PeopleCluster:
         found: list[str] = []
 
         def is_open() -> bool:
-            done = self.lab.run("n1", [f"{BIN_DIR}/quorate", "console", "open"], check=False)
+            done = self.lab.run("n1", [f"{BIN}/quorate", "console", "open"], check=False)
             found.append(done.stdout.strip())
             return done.returncode == 0
 
@@ -80,7 +80,7 @@ class PeopleCluster:
         """Each on a connection of its own, by a process of the user; None: not even connected."""
         asked = b"".join(struct.pack(">I", len(data)) + data for data in map(protocol.encode, requests))
         pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
-        process = self.lab.popen("n1", [f"{BIN_DIR}/python", ASKING, user], **pipes)
+        process = self.lab.popen("n1", [f"{BIN}/python", ASKING, user], **pipes)
         told, said = process.communicate(asked, timeout=MIN_TIMEOUT_SECONDS * 2)
         assert process.returncode == 0, said.decode()
         answers: list[protocol.Answer | None] = []

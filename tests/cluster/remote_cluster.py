@@ -11,7 +11,7 @@ from quorate.lab import Laboratory, LaboratoryError
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.plan import LabPlan
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
-from quorate.lab.stacks.quorate import BIN_DIR
+from quorate.lab.stacks.quorate import BIN
 from quorate.model.files import authkey, remote_key
 
 MEMBERS = ("n1", "n2")
@@ -36,7 +36,7 @@ def with_remote(plan: LabPlan, name: str = FAR) -> LabPlan:
     return dataclasses.replace(
         grown,
         node_files={**plan.node_files, name: {**nothing, KEY: (own, 0o600)}},
-        node_boot={name: ((f"{BIN_DIR}/quorate", "remote"),)},
+        node_boot={name: ((f"{BIN}/quorate", "remote"),)},
     )
 
 

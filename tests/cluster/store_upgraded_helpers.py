@@ -10,7 +10,7 @@ import pytest
 from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
-from quorate.lab.stacks.quorate import BIN_DIR
+from quorate.lab.stacks.quorate import BIN
 
 from .daily_cluster import ADDRESS, BASE, SETTINGS, Daily
 
@@ -18,7 +18,7 @@ TOP = Path(__file__).parents[2]
 NODES = ("n1", "n2")
 START = "/etc/quorate/start"
 
-OLD_START = f'PYTHONPATH={{old}}/src exec {BIN_DIR}/python -Pm quorate.command run --config {SETTINGS} "$@"\n'
+OLD_START = f'PYTHONPATH={{old}}/src exec {BIN}/python -Pm quorate.command run --config {SETTINGS} "$@"\n'
 
 
 class Pair(Daily):

@@ -206,10 +206,10 @@ def test_a_manager_killed_in_the_middle_loses_no_alert(told: Told) -> None:
         told.stack.wait_until_online(lab)
         lab.run(victim, ["crm_resource", "--wait", "--timeout", "60"], timeout=70)
         told.stack.wait_until("d runs", lambda: told.stack.running_resources(lab, others[0]).get("d") == {victim})
-    lab.cut_network(others[0], "net1")
+    lab.cut(others[0], "net1")
     link = told.until(others[0], "link", task="down")
     assert link["QUORATE_alert_link"] == "net1"
-    lab.restore_network(others[0], "net1")
+    lab.heal(others[0], "net1")
     told.until(others[0], "link", task="up")
     for node in NODES:
         told.stack.wait_until(f"{node} has told each one", lambda node=node: has_no_gap(told, node))  # type: ignore[misc]

@@ -16,7 +16,7 @@ from quorate.lab import Laboratory, LaboratoryError
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.plan import LabPlan
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, StackError
-from quorate.lab.stacks.quorate import BIN_DIR, new_key
+from quorate.lab.stacks.quorate import BIN, new_key
 
 BOOTH = os.environ.get("QUORATE_BOOTH", "")  # where its packages are unpacked
 pytestmark = [pytest.mark.namespaces, pytest.mark.skipif(not BOOTH, reason="needs booth: make booth")]
@@ -70,7 +70,7 @@ def two_sites(stack: QuorateStack) -> LabPlan:
         whole,
         node_files=own,
         keep_paths=(*whole.keep_paths, BOOTH),
-        boot=(("sh", "-c", WITH_AGENT, BOOTH, f"{BIN_DIR}/quorate", "run"),),
+        boot=(("sh", "-c", WITH_AGENT, BOOTH, f"{BIN}/quorate", "run"),),
         sbin={**whole.sbin, "booth": f"{BOOTH}/usr/sbin/boothd", "boothd": f"{BOOTH}/usr/sbin/boothd"},
         node_boot={ARBITRATOR: (("sh", "-c", f"{NO_IPV6}; exec boothd daemon -S"),)},
     )
@@ -139,12 +139,12 @@ def test_a_site_is_cut_off_and_gets_the_service_back_by_hand(policy: str) -> Non
         first = both.serves(EAST)
         assert both.is_granted(EAST) and not both.is_granted(WEST)
         for node in SITES[EAST]:
-            both.lab.cut_network(node, "net0")
+            both.lab.cut(node, "net0")
         second = both.serves(WEST)
         assert both.switched_off() == ([first] if policy == "fence" else [])
 
         for node in SITES[EAST]:
-            both.lab.restore_network(node, "net0")
+            both.lab.heal(node, "net0")
         both.stack.wait_until_online(both.lab, SITES[EAST])
         both.until(
             "the first site knows who has the ticket", lambda: f"leader: {WEST}" in both.booth("list", "-s", EAST)

@@ -17,14 +17,14 @@ import pytest
 
 from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
-from quorate.lab.stacks.quorate import BIN_DIR
+from quorate.lab.stacks.quorate import BIN
 from tests.waiting import PATIENCE_SECONDS
 
 pytestmark = pytest.mark.namespaces
 
 NODES = ("n1", "n2")
 TABLE = '\n[console]\nlisten = "0.0.0.0:7480"\nmetrics_listen = "0.0.0.0:9664"\n'
-QUORATE = f"{BIN_DIR}/quorate"
+QUORATE = f"{BIN}/quorate"
 COOKIES, AUTHORITY = "/tmp/cookies", "/tmp/authority.pem"
 
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from quorate.lab.stacks.quorate import BIN_DIR
+from quorate.lab.stacks.quorate import BIN
 
 from .web_cluster import NODES, Cluster, explained
 
@@ -27,7 +27,7 @@ class Api:
             node, ["sh", "-c", "grep -q '^\\[console\\]' $0 || cat >> $0", "/etc/quorate/quorate.toml"], input=TABLE
         )
         create = [
-            f"{BIN_DIR}/quorate",
+            f"{BIN}/quorate",
             "token",
             "create",
             f"test-{node}",

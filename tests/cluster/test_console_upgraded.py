@@ -13,12 +13,12 @@ import pytest
 
 from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
-from quorate.lab.stacks.quorate import BIN_DIR
+from quorate.lab.stacks.quorate import BIN
 
 pytestmark = pytest.mark.namespaces
 OLD = "8512d10f"
 TOP = Path(__file__).parents[2]
-CONSOLE, COOKIES, QUORATE = "http://127.0.0.1:7480", "/tmp/cookies", f"{BIN_DIR}/quorate"
+CONSOLE, COOKIES, QUORATE = "http://127.0.0.1:7480", "/tmp/cookies", f"{BIN}/quorate"
 SETTINGS = "/etc/quorate/quorate.toml"
 
 

@@ -38,7 +38,7 @@ class Live:
     def whole(self) -> None:
         """Both nodes up, whatever the test before has left; nobody is fenced from here on."""
         self.lab.power_on()
-        self.lab.restore_network("n2")
+        self.lab.heal("n2")
         self.lab.run("n1", ["crm_attribute", "-t", "crm_config", "-n", "stonith-enabled", "-v", "false"])
         self.stack.wait_until_online(self.lab)
 
@@ -90,12 +90,12 @@ def test_a_sound_cluster_is_told_so_and_what_is_taken_away_is_found(live: Live) 
     health = lab.run("n1", ["crm", "cluster", "health"], check=False, timeout=PATIENCE_SECONDS)
     assert "ok   safety" in health.stdout, health.stdout
 
-    lab.cut_network("n2", "net1")
+    lab.cut("n2", "net1")
     live.stack.wait_until(
         "the cut path is told", lambda: live.doctor()[1] & {"path-down", "cause-no-answer"}, timeout=60, interval_s=1
     )
     assert live.doctor()[0] == 1
-    lab.restore_network("n2")
+    lab.heal("n2")
     live.until(0)
 
     lab.run("n1", ["crm_attribute", "-t", "crm_config", "-n", "stonith-enabled", "-v", "false"])

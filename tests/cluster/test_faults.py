@@ -85,7 +85,7 @@ def test_every_link_of_the_active_node_is_cut_and_healed(cluster: Cluster, numbe
         victim = cluster.settle()
         struck = boottime_ns()
         cluster.cut_cables()
-        cluster.lab.cut_network(victim)
+        cluster.lab.cut(victim)
         assert faults_of_takeover(cluster, victim, struck) == []
         assert not cluster.lab.is_on(victim)
         served_by = cluster.lab.await_answer(boottime_ns(), 10).answer
@@ -99,7 +99,7 @@ def test_one_of_two_links_and_then_the_serial_line_are_cut(cluster: Cluster, num
     with explained(cluster):
         serving = cluster.settle()
         struck = boottime_ns()
-        cluster.lab.cut_network(serving, "net1")
+        cluster.lab.cut(serving, "net1")
         time.sleep(2)
         cluster.cut_cables()
         time.sleep(2)

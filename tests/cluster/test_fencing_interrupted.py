@@ -56,7 +56,7 @@ def lab() -> Iterator[Laboratory]:
         )
         stack.configure(lab, DC, configuration)
         stack.wait_until("all is in its place", lambda: stack.running_resources(lab, DC).get("power") == {EXECUTOR})
-        lab.start_client(VIRTUAL_IP)
+        lab.client_start(VIRTUAL_IP)
         lab.await_answer(boottime_ns(), 30, [VICTIM])
         yield lab
         assert lab.overlapping_holdings(VIRTUAL_IP) == []
@@ -70,7 +70,7 @@ def orders(lab: Laboratory, since: int) -> list[dict[str, object]]:
 def test_who_dies_in_the_middle_of_a_fencing_leaves_a_debt_that_is_paid(lab: Laboratory, who: str) -> None:
     stack = QuorateStack()
     struck = boottime_ns()
-    lab.cut_network(VICTIM)
+    lab.cut(VICTIM)
     stack.wait_until(
         "the switch has its order", lambda: orders(lab, struck), timeout=15, interval_s=0.02, backs_off=False
     )
@@ -82,7 +82,7 @@ def test_who_dies_in_the_middle_of_a_fencing_leaves_a_debt_that_is_paid(lab: Lab
     assert off < taken < answer.started_at + 10**9
     assert {order["plug"] for order in orders(lab, struck)} == {VICTIM}
     stack.wait_until_online(lab, [DC, EXECUTOR])
-    lab.restore_network(VICTIM)
+    lab.heal(VICTIM)
     lab.power_on(VICTIM)
     stack.wait_until_online(lab)
     back = boottime_ns()

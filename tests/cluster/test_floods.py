@@ -12,14 +12,14 @@ from pathlib import Path
 
 import pytest
 
-from quorate.lab.stacks.quorate import BIN_DIR
+from quorate.lab.stacks.quorate import BIN
 from quorate.model.alerts import answers
 
 from .people import PeopleCluster
 
 pytestmark = pytest.mark.namespaces
 
-CONSOLE, COOKIES, QUORATE = "http://127.0.0.1:7480", "/tmp/cookies", f"{BIN_DIR}/quorate"
+CONSOLE, COOKIES, QUORATE = "http://127.0.0.1:7480", "/tmp/cookies", f"{BIN}/quorate"
 PAUL = ("setpriv", "--reuid", "paul", "--regid", "paul", "--clear-groups")
 MANY_QUESTIONS = """
 import http.client

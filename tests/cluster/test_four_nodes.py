@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from quorate.lab.stacks.quorate import BIN_DIR
+from quorate.lab.stacks.quorate import BIN
 
 from .daily_cluster import PATIENCE, SETTINGS, Daily, told
 
@@ -44,7 +44,9 @@ def test_a_node_whose_clock_is_years_behind_costs_nobody_the_power(four: Daily) 
         four.until("n2 serves", lambda: four.holders() == ["n2"])
         four.stop("n4")
         four.run("sh", "-e", "-c", "rm -rf /var/lib/quorate; cat >/etc/sitecustomize.py", node="n4", stdin=BEHIND)
-        run = f"PYTHONPATH=/etc exec {BIN_DIR}/python -Pm quorate.command run --config {SETTINGS} >>/var/log/boot-0.log 2>&1"
+        run = (
+            f"PYTHONPATH=/etc exec {BIN}/python -Pm quorate.command run --config {SETTINGS} >>/var/log/boot-0.log 2>&1"
+        )
         four.lab.run("n4", ["sh", "-c", f"setsid sh -c '{run}' </dev/null >/dev/null 2>&1 &"])
         four.until("n4 is up", lambda: four.lab.run("n4", ["crm_mon", "-1"]).stdout, timeout=PATIENCE)
         time.sleep(PATIENT_S)

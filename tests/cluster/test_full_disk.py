@@ -15,7 +15,7 @@ from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, web_server_files
 from quorate.lab.stacks.configuration import WEB_RESOURCES, web_group_configuration
-from quorate.lab.stacks.quorate import BIN_DIR
+from quorate.lab.stacks.quorate import BIN
 
 from .web_cluster import OUTAGE_NS_MAX, interruptions
 
@@ -25,7 +25,7 @@ NODES = ("n1", "n2", "n3")
 STATE = "/var/lib/quorate"
 START = (
     f"mkdir -p {STATE} && mount -t tmpfs -o size=24m,mode=700 tmpfs {STATE} && "
-    f"exec {BIN_DIR}/quorate run --config /etc/quorate/quorate.toml"
+    f"exec {BIN}/quorate run --config /etc/quorate/quorate.toml"
 )
 
 
@@ -39,7 +39,7 @@ def lab() -> Iterator[Laboratory]:
         made.power_on()
         stack.wait_until_online(made)
         stack.configure(made, "n1", web_group_configuration(NODES))
-        made.start_client(VIRTUAL_IP)
+        made.client_start(VIRTUAL_IP)
         stack.wait_until_running(made, "n1", ["power", *WEB_RESOURCES])
         yield made
         assert made.overlapping_holdings(VIRTUAL_IP) == []

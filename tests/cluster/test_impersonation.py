@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from quorate.lab.stacks.quorate import BIN_DIR
+from quorate.lab.stacks.quorate import BIN
 from quorate.model.messages import protocol, visits
 from tests.messages import has_message
 from tests.waiting import PATIENCE_SECONDS
@@ -18,7 +18,7 @@ from .people import PeopleCluster
 
 pytestmark = pytest.mark.namespaces
 
-CONSOLE, COOKIES, QUORATE = "http://127.0.0.1:7480", "/tmp/cookies", f"{BIN_DIR}/quorate"
+CONSOLE, COOKIES, QUORATE = "http://127.0.0.1:7480", "/tmp/cookies", f"{BIN}/quorate"
 NEIGHBOUR = """
 import errno, os, socket
 print("begins", flush=True)

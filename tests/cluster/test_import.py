@@ -11,7 +11,7 @@ from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, web_server_files
 from quorate.lab.stacks.configuration import WEB_RESOURCES, web_group_configuration
-from quorate.lab.stacks.quorate import BIN_DIR
+from quorate.lab.stacks.quorate import BIN
 from tests.machines.peer_stack import PeerStack
 
 from .web_cluster import interruptions
@@ -25,7 +25,7 @@ def change_software(peer: PeerStack, lab: Laboratory, node: str, engine: str) ->
     for program in ("pacemakerd",) if engine == "corosync" else ("pacemakerd", "corosync"):
         lab.signal(node, signal.SIGTERM, program)
         peer.wait_until(f"{program} has ended on {node}", lambda name=program: not lab.pids(node, name))  # type: ignore[misc]
-    command = f"exec {BIN_DIR}/quorate run --config /etc/quorate/quorate.toml >>/var/log/boot-0.log 2>&1"
+    command = f"exec {BIN}/quorate run --config /etc/quorate/quorate.toml >>/var/log/boot-0.log 2>&1"
     lab.run(node, ["sh", "-c", f"setsid sh -c '{command}' </dev/null >/dev/null 2>&1 &"])
 
 
@@ -42,17 +42,17 @@ def test_a_service_runs_on_while_its_cluster_is_taken_over(engine: str) -> None:
             "n1", ["crm_attribute", "-n", "dc-deadtime", "-v", "2s"]
         )  # who is not heard of for so long would be fenced
         peer.wait_until_running(lab, "n1", ["power", *WEB_RESOURCES])
-        lab.start_client(VIRTUAL_IP)
+        lab.client_start(VIRTUAL_IP)
         began = boottime_ns()
         serving = lab.await_answer(began, 30).answer
         assert serving is not None
 
         def step(node: str, *words: str) -> str:
-            return lab.run(node, [f"{BIN_DIR}/quorate", "import", *words]).stdout
+            return lab.run(node, [f"{BIN}/quorate", "import", *words]).stdout
 
         for node in NODES:
             assert "Written: /etc/quorate/quorate.toml" in step(node, "--engine", engine)
-        refused = lab.run("n1", [f"{BIN_DIR}/quorate", "import", "switch"], check=False)
+        refused = lab.run("n1", [f"{BIN}/quorate", "import", "switch"], check=False)
         assert refused.returncode == 107 and "`quorate import hold` first" in refused.stderr
         step("n2", "hold")
         lab.plan = dataclasses.replace(lab.plan, environment=own.plan(NODES).environment)  # from here on our commands

@@ -111,20 +111,20 @@ def test_a_node_that_ends_itself_holds_nothing_from_then_on_and_boots_again(lab:
     assert lab.is_on("n3")
     held = lab.address_holdings(FLOATING)["n3"][-1]
     assert held.end is not None and held.end > killed
-    lab.restore_network("n3")
+    lab.heal("n3")
     lab.power_on()
     assert lab.run("n3", ["uname", "-n"]).stdout == "n3\n"
 
 
 def test_links_are_cut_and_healed_one_by_one(lab: Laboratory) -> None:
-    lab.cut_network("n1", "net0")
+    lab.cut("n1", "net0")
     assert not reaches(lab, "n1", lab.plan.address("n2", "net0"))
     assert reaches(lab, "n1", lab.plan.address("n2", "net1"))
     assert "DOWN" in lab.run("n1", ["ip", "-br", "link", "show", "eth0"]).stdout
     lab.power_off("n1")
     lab.power_on("n1")  # a cable that was pulled stays pulled
     assert not reaches(lab, "n1", lab.plan.address("n2", "net0"))
-    lab.restore_network("n1")
+    lab.heal("n1")
     until(lambda: reaches(lab, "n1", lab.plan.address("n2", "net0")))  # a link that comes up needs its moment
 
 
@@ -225,7 +225,7 @@ def test_the_client_measures_an_outage_and_the_observers_see_the_holders(lab: La
         lab.popen(node, [sys.executable, "-c", SERVER], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     lab.run("n1", ["ip", "addr", "add", f"{FLOATING}/24", "dev", "eth0"])
     began = boottime_ns()
-    lab.start_client(FLOATING)
+    lab.client_start(FLOATING)
     assert lab.await_answer(began, 5).answer == "n1"
     until(lambda: held_by(lab, "n1"))
 
@@ -250,7 +250,7 @@ def test_the_client_measures_an_outage_and_the_observers_see_the_holders(lab: La
     until(lambda: not held_by(lab, "n1"))
     ((first, second),) = lab.overlapping_holdings(FLOATING)
     assert {first.node, second.node} == {"n1", "n2"}
-    lab.stop_client()
+    lab.client_stop()
 
 
 def test_nothing_is_left_when_the_run_is_killed(tmp_path: Path) -> None:

@@ -12,7 +12,7 @@ import pytest
 
 from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
-from quorate.lab.stacks.quorate import BIN_DIR
+from quorate.lab.stacks.quorate import BIN
 
 from .mixed_versions_helpers import NEW_START, OLD_START, TOP
 from .mixed_versions_helpers import START as BOOT
@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.namespaces, pytest.mark.soak]  # `make soak-links`
 
 NODES = ("n1", "n2", "n3")
 CONFIG = "/etc/quorate/quorate.toml"
-START = f"setsid {BIN_DIR}/quorate run --config {CONFIG} </dev/null >/var/log/start.log 2>&1 &"
+START = f"setsid {BIN}/quorate run --config {CONFIG} </dev/null >/var/log/start.log 2>&1 &"
 ADDRESSES = {"eth0": "10.77.0.2/24", "eth1": "10.78.0.2/24"}  # of n2
 LAST_RELEASE = "f90bde2e"
 STACK = QuorateStack()
@@ -190,7 +190,7 @@ def test_tentative_addresses_and_the_late_address_of_the_metrics_are_waited_for(
             interval_s=0.5,
         )
         lab.run("n1", ["ip", "addr", "add", "10.79.0.1/24", "dev", "eth0"])
-        fetch = f"{BIN_DIR}/python -c \"import urllib.request as u; print(u.urlopen('http://10.79.0.1:9664/metrics', timeout=5).read())\""
+        fetch = f"{BIN}/python -c \"import urllib.request as u; print(u.urlopen('http://10.79.0.1:9664/metrics', timeout=5).read())\""
         STACK.wait_until(
             "the metrics are served",
             lambda: "quorate_" in shell(lab, "n1", f"no_proxy='*' {fetch}"),

@@ -60,11 +60,11 @@ def test_the_agents_lock_decides_who_serves_when_the_heartbeats_are_cut(
     with explained(cluster):
         serving, other = cluster.settle()
         struck = boottime_ns()
-        cluster.lab.cut_network(serving, "net1")
+        cluster.lab.cut(serving, "net1")
         time.sleep(4)
         assert interruptions(cluster.lab, serving, struck) == []
         cut = boottime_ns()
-        cluster.lab.cut_network(serving, "net0")
+        cluster.lab.cut(serving, "net0")
         cluster.lab.await_answer(cut, 3 * LEASE_MS / 1000, [other])
         released, taken = cluster.released_at(serving, cut), cluster.taken_at(other, cut)
         assert released < taken
@@ -117,7 +117,7 @@ def test_an_arbiter_takes_the_place_of_two_node_in_a_running_cluster_and_goes_ag
 
             cut = boottime_ns()
             cluster.lab.run(serving, ["ip", "route", "add", "unreachable", PLACE])
-            cluster.lab.cut_network(other, "net1")
+            cluster.lab.cut(other, "net1")
             assert set(cluster.orders_since(cut, timeout=60)) == {(other, serving)}
             cluster.lab.await_answer(cut, 60, [other])
 
@@ -133,7 +133,7 @@ def shots_after_a_cut(cluster: LockCluster) -> list[tuple[str, str]]:
     with explained(cluster):
         serving, _ = cluster.settle()
         struck = boottime_ns()
-        cluster.lab.cut_network(serving, "net1")
+        cluster.lab.cut(serving, "net1")
         orders = cluster.orders_since(struck, timeout=20)
         winner, loser = orders[0]
         cluster.lab.await_answer(boottime_ns(), 30, [winner])
@@ -153,7 +153,7 @@ def test_the_arbiters_grant_ends_the_other_sides_service_before_the_takeover(
     with explained(cluster):
         serving, other = cluster.settle()
         cut = boottime_ns()
-        cluster.lab.cut_network(serving)
+        cluster.lab.cut(serving)
         cluster.lab.await_answer(cut, 90, [other])
         released, taken = cluster.released_at(serving, cut), cluster.taken_at(other, cut)
         assert released < taken
@@ -167,14 +167,14 @@ def test_without_the_arbiter_and_the_heartbeats_nobody_takes_over(lapsing_cluste
         serving, other = cluster.settle()
         cut = boottime_ns()
         cluster.lab.power_off(ARBITER)
-        cluster.lab.cut_network(serving, "net1")
+        cluster.lab.cut(serving, "net1")
         cluster.stack.wait_until("who served stops", lambda: not cluster.has_address(serving))
         time.sleep(5)
         assert [
             each for each in cluster.lab.address_holdings(VIRTUAL_IP)[other] if each.end is None or each.end > cut
         ] == []
         cluster.lab.power_on(ARBITER)
-        cluster.lab.restore_network(serving, "net1")
+        cluster.lab.heal(serving, "net1")
         cluster.lab.await_answer(boottime_ns(), 60)
         assert cluster.lab.overlapping_holdings(VIRTUAL_IP) == []
 
@@ -188,7 +188,7 @@ def test_a_node_whose_manager_hangs_takes_itself_down_before_the_lease_has_run_o
             cluster.lab.signal(serving, signal.SIGSTOP, *words)
         cut = boottime_ns()
         init = cluster.lab.state(serving)["pid"]
-        cluster.lab.cut_network(serving)
+        cluster.lab.cut(serving)
         while os.path.exists(f"/proc/{init}/exe") and boottime_ns() < cut + LEASE_MS * 1_000_000:
             time.sleep(0.02)
         ended = boottime_ns()
@@ -208,7 +208,7 @@ def test_without_the_lock_service_nobody_takes_over(agents_cluster: LockCluster)
         serving, other = cluster.settle()
         cut = boottime_ns()
         cluster.lab.power_off(ARBITER)
-        cluster.lab.cut_network(serving, "net1")
+        cluster.lab.cut(serving, "net1")
         cluster.stack.wait_until("who served stops", lambda: not cluster.has_address(serving))
         time.sleep(LEASE_MS / 1000)
         assert [

@@ -42,7 +42,7 @@ class Growing:
             self.stack.wait_until_online(self.lab, ["n1"])
             self.stack.configure(self.lab, "n1", web_group_configuration(NODES))
             self.stack.wait_until_running(self.lab, "n1", WEB_RESOURCES)
-            self.lab.start_client(VIRTUAL_IP)
+            self.lab.client_start(VIRTUAL_IP)
             self.lab.await_answer(boottime_ns(), 60, ["n1"])
         except BaseException:
             self.lab.close()

@@ -34,10 +34,10 @@ def test_two_nodes_find_each_other_by_multicast_and_by_broadcast() -> None:
         assert len({re.findall(r"Current DC: (\w+)", each)[0] for each in shown}) == 1, shown
         for network in ("net0", "net1"):
             marks = {node: len(stack.logs(lab, node)) for node in NODES}
-            lab.cut_network("n2", network)
+            lab.cut("n2", network)
             _both_say(stack, lab, marks, f"link-down: {{peer}} is not heard on link {network} any more")
             assert stack.online_nodes(lab, "n1") == stack.online_nodes(lab, "n2") == set(NODES)
-            lab.restore_network("n2", network)
+            lab.heal("n2", network)
             _both_say(stack, lab, marks, f"link-up: {{peer}} is heard on link {network}")
             assert all("view-changed" not in stack.logs(lab, node)[mark:] for node, mark in marks.items())
 

@@ -23,7 +23,7 @@ import pytest
 from quorate.arbiter_servers.lock_service.access import new_token, token_hash
 from quorate.lab import Laboratory, LaboratoryError
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, StackError
-from quorate.lab.stacks.quorate import BIN_DIR
+from quorate.lab.stacks.quorate import BIN
 from tests.contract.lock_service import write_certificate
 
 pytestmark = pytest.mark.namespaces
@@ -52,9 +52,7 @@ case "$*" in
 esac
 """
 TIMEDATECTL = f"#!/bin/sh\nrm -f {OWN}/behind\n"  # set-ntp true
-QUORATE = (
-    f'#!/bin/sh\nexec {BIN_DIR}/python -Pm quorate.command "$@"\n'  # the installed one does not look at PYTHONPATH
-)
+QUORATE = f'#!/bin/sh\nexec {BIN}/python -Pm quorate.command "$@"\n'  # the installed one does not look at PYTHONPATH
 CLOCK = f"""\
 import os, time
 _time = time.time
@@ -62,7 +60,7 @@ time.time = lambda: _time() - 300 * os.path.exists("{OWN}/behind")
 """
 BOOT = f"""\
 mount -t tmpfs tmpfs /root
-case $(uname -n) in {LOCKS}) exec {BIN_DIR}/python -m quorate.cli.quorate_arbiter run;; esac
+case $(uname -n) in {LOCKS}) exec {BIN}/python -m quorate.cli.quorate_arbiter run;; esac
 i=$(uname -n | tr -d n)
 for k in 0 1; do ip address add 10.$k.0.$i/24 dev eth$k; done
 mkdir -p {DISKS}

@@ -14,7 +14,7 @@ import pytest
 from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import QuorateStack
-from quorate.lab.stacks.quorate import BIN_DIR
+from quorate.lab.stacks.quorate import BIN
 from quorate.tools.invocation import PACEMAKER_DAEMONS
 
 pytestmark = pytest.mark.namespaces
@@ -75,7 +75,7 @@ def pcs() -> Iterator[Pcs]:
     with Laboratory(dataclasses.replace(plan, sbin={**plan.sbin, "pcs": program})) as lab:
         lab.power_on()
         stack.wait_until_online(lab)
-        lab.run("n1", ["sh", "-c", LAYER.format(names=" ".join(PACEMAKER_DAEMONS), program=f"{BIN_DIR}/crm_attribute")])
+        lab.run("n1", ["sh", "-c", LAYER.format(names=" ".join(PACEMAKER_DAEMONS), program=f"{BIN}/crm_attribute")])
         yield Pcs(lab, stack)
 
 

@@ -14,7 +14,7 @@ import pytest
 
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP
-from quorate.lab.stacks.quorate import BIN_DIR
+from quorate.lab.stacks.quorate import BIN
 
 from .third_party import NODES, THIRD, ThirdPartyCluster, explained, with_switch
 
@@ -63,7 +63,7 @@ class Duty(ThirdPartyCluster):
         super().__init__(
             RECEIVER + arbiters,
             with_switch(),
-            f"{BIN_DIR}/python /etc/desk.py",
+            f"{BIN}/python /etc/desk.py",
             two_node=True,
             node_files={THIRD: desk},
         )
@@ -100,10 +100,10 @@ class Duty(ThirdPartyCluster):
 
     def press(self, link: str) -> int:
         """As a person who opens the link and presses the button."""
-        return int(self.lab.run(THIRD, [f"{BIN_DIR}/python", "/etc/press.py", link]).stdout)
+        return int(self.lab.run(THIRD, [f"{BIN}/python", "/etc/press.py", link]).stdout)
 
     def say(self, node: str, word: str, about: str) -> None:
-        self.lab.run(node, [f"{BIN_DIR}/quorate", "takeover", word, about])
+        self.lab.run(node, [f"{BIN}/quorate", "takeover", word, about])
 
 
 def _closed(cluster: Duty) -> Iterator[Duty]:
@@ -148,7 +148,7 @@ def test_s10_the_heartbeats_are_cut_and_a_command_decides(manual: Duty) -> None:
     with explained(cluster):
         serving, other = cluster.settle()
         mark, struck = cluster.mark(), boottime_ns()
-        cluster.lab.cut_network(serving, "net1")
+        cluster.lab.cut(serving, "net1")
         cluster.until("somebody is asked", lambda: bool(cluster.asked(mark, serving)))
         time.sleep(3)
         assert cluster.orders_since(struck) == []

@@ -91,7 +91,7 @@ class Pair:
             self.lab.power_on()
             self._start_devices()
             self.stack.wait_until_online(self.lab, NODES)
-            self.lab.start_client(VIRTUAL_IP)
+            self.lab.client_start(VIRTUAL_IP)
         except BaseException:
             self.lab.close()
             raise
@@ -203,7 +203,7 @@ def test_s2_the_lost_node_is_switched_off_before_anything_is_taken_over(pair: Pa
         struck = boottime_ns()
         if way == "serial":
             pair.lab.cut_cable("power2")  # the lost node's own way to the switch: it cannot shoot back
-        pair.lab.cut_network("n2")
+        pair.lab.cut("n2")
         pair.lab.await_answer(struck, 25, ["n1"])
         assert not pair.lab.is_on("n2") and pair.lab.is_on("n1")
         assert {(by, plug) for by, action, plug in pair.orders(struck) if action != "status"} == {(BOX, "n2")}
@@ -241,7 +241,7 @@ def test_s2_cut_and_healed_again_and_again(standing: Pair, number: int) -> None:
     with explained(pair):
         pair.lab.power_on()
         for node in NODES:
-            pair.lab.restore_network(node)
+            pair.lab.heal(node)
             pair.lab.restore_cable(CABLES[NODES.index(node)].name)
         pair.stack.wait_until_online(pair.lab, NODES)
         pair.stack.wait_until_running(pair.lab, "n1", ["address", "server", "switch"])
@@ -249,7 +249,7 @@ def test_s2_cut_and_healed_again_and_again(standing: Pair, number: int) -> None:
         other = next(node for node in NODES if node != serving)
         struck = boottime_ns()
         pair.lab.cut_cable(CABLES[NODES.index(serving)].name)
-        pair.lab.cut_network(serving)
+        pair.lab.cut(serving)
         pair.lab.await_answer(struck, 25, [other])
         assert {plug for _, action, plug in pair.orders(struck) if action != "status"} == {serving}
         assert pair.taken_at(other, struck) > pair.confirmed_at(serving, struck)
@@ -281,7 +281,7 @@ def test_s3_the_one_whose_cables_are_out_does_not_win_though_it_serves(pair: Pai
     with explained(pair):
         pair.configure(serial(pair.lab.plan))
         struck = boottime_ns()
-        pair.lab.cut_network("n2")
+        pair.lab.cut("n2")
         pair.lab.await_answer(struck, 25, ["n1"])
         assert [plug for _, action, plug in pair.orders(struck) if action == "off"] == ["n2"]
         assert pair.lab.is_on("n1") and not pair.lab.is_on("n2")
@@ -295,7 +295,7 @@ def test_s4_a_device_that_fails_takes_nothing_over_until_a_person_confirms(pair:
         pair.lab.set_fence_device_mode("fail", "n2")
         struck = boottime_ns()
         pair.lab.cut_cable("power2")
-        pair.lab.cut_network("n2")
+        pair.lab.cut("n2")
         pair.stack.wait_until(
             "it is told", lambda: pair.said("n1", "Fencing n2 (off") and pair.said("n1", ") failed:"), timeout=40
         )

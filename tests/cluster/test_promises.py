@@ -12,7 +12,7 @@ import pytest
 from quorate.lab import Laboratory, LaboratoryError
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, StackError
-from quorate.lab.stacks.quorate import BIN_DIR
+from quorate.lab.stacks.quorate import BIN
 from tests.machines.nemesis import machines
 from tests.machines.nemesis.machines import SERVICE, SETTINGS
 from tests.machines.nemesis.recipes import RECIPES
@@ -21,7 +21,7 @@ pytestmark = pytest.mark.namespaces
 OLD = "f90bde2e"  # the last release without promises
 NODES = ("n1", "n2")
 START = "/etc/quorate/start"
-NEW_START = f"exec {BIN_DIR}/quorate run --config {SETTINGS}\n"
+NEW_START = f"exec {BIN}/quorate run --config {SETTINGS}\n"
 PATIENCE_S = 240
 
 
@@ -89,7 +89,7 @@ def started(start=NEW_START, keep_paths=()):
             lab.power_on()
             stack.wait_until_online(lab, NODES)
             stack.configure(lab, "n1", machines.configuration(recipe))
-            lab.start_client(VIRTUAL_IP, every_ms=100)
+            lab.client_start(VIRTUAL_IP, every_ms=100)
             yield pair
         except (AssertionError, LaboratoryError, StackError) as error:
             logs = (
@@ -103,7 +103,7 @@ def test_a_node_that_was_lost_in_maintenance_is_never_taken_for_off():
     with started() as pair:
         active, standby = pair.settle()
         pair.set_option(active, "maintenance-mode", "true")
-        pair.lab.cut_network(active)
+        pair.lab.cut(active)
         pair.until(
             "the loss is noticed", lambda: f"OFFLINE: [ {active} ]" in pair.lab.run(standby, ["crm_mon", "-1"]).stdout
         )
@@ -114,7 +114,7 @@ def test_a_node_that_was_lost_in_maintenance_is_never_taken_for_off():
         pair.lab.run(standby, ["crm_attribute", "--name", "maintenance-mode", "--update", "false"], check=False)
         time.sleep(45)  # with the command's own wait, longer than any that the options give
         assert [node for node, _ in pair.instances()] == [active]
-        pair.lab.restore_network(active)
+        pair.lab.heal(active)
         assert pair.settle() == (active, standby)
         assert len(pair.instances()) == 1
 
@@ -139,7 +139,7 @@ def test_a_cluster_of_the_last_release_is_upgraded_node_by_node_and_goes_back(tm
     if archive.returncode:
         pytest.skip(f"the history of this checkout has no commit {OLD}: git fetch --unshallow")
     subprocess.run(["tar", "-x", "-C", str(tmp_path)], input=archive.stdout, check=True)
-    old_start = f"PYTHONPATH={tmp_path}/src exec {BIN_DIR}/python -Pm quorate.command run --config {SETTINGS}\n"
+    old_start = f"PYTHONPATH={tmp_path}/src exec {BIN}/python -Pm quorate.command run --config {SETTINGS}\n"
     with started(old_start, (str(tmp_path),)) as pair:
         first, second = reversed(pair.settle())
         pair.change_release(first, NEW_START)

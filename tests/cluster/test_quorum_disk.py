@@ -70,7 +70,7 @@ def test_the_heartbeats_are_cut_and_one_side_evicts_the_other(evicting: DiskClus
         serving, _ = evicting.settle()
         marks = {node: evicting.mark(node) for node in NODES}
         cut = boottime_ns()
-        evicting.lab.cut_network(serving, "net1")
+        evicting.lab.cut(serving, "net1")
         winner, loser = _one_is_left(evicting, cut, marks)
         told = f" fenced: {loser} is fenced (off, device evict, by {winner})"
         evicting.stack.wait_until(
@@ -103,7 +103,7 @@ def test_without_disk_and_heartbeats_nobody_serves(evicting: DiskCluster) -> Non
         evicting.spoil_disk()
         time.sleep(1)
         cut = boottime_ns()
-        evicting.lab.cut_network(serving, "net1")
+        evicting.lab.cut(serving, "net1")
         evicting.stack.wait_until("both have ended", lambda: not any(map(evicting.lives, NODES)), timeout=25)
         evicting.stack.wait_until(
             "its end is noted",
@@ -122,7 +122,7 @@ def test_who_is_cut_off_while_its_disk_process_hangs_is_ended_by_its_watchdog(ev
         serving, other = evicting.settle()
         hung = boottime_ns()
         evicting.lab.signal(serving, signal.SIGSTOP, "quorate.host.disk.service")
-        evicting.lab.cut_network(serving, "net1")
+        evicting.lab.cut(serving, "net1")
         evicting.lab.await_answer(hung, 40, [other])
         assert evicting.strikes(hung) == {serving}
         assert evicting.released_at(serving, hung) < evicting.taken_at(other, hung)
@@ -153,7 +153,7 @@ def test_the_plain_lock_is_with_the_node_that_serves_and_a_cut_moves_nothing(hol
         assert holding.dc() == other
         marks = {node: holding.mark(node) for node in NODES}
         cut = boottime_ns()
-        holding.lab.cut_network(serving, "net1")
+        holding.lab.cut(serving, "net1")
         winner, _ = _one_is_left(holding, cut, marks)
         assert winner == serving
         assert interruptions(holding.lab, serving, cut) == []
@@ -177,7 +177,7 @@ def test_without_fencing_the_loser_lets_go_before_the_winner_takes_over(lapsing:
     with explained(lapsing):
         serving, other = lapsing.settle()
         cut = boottime_ns()
-        lapsing.lab.cut_network(serving, "net1")
+        lapsing.lab.cut(serving, "net1")
         lapsing.stack.wait_until("somebody has the lock", lambda: lapsing.holder(), timeout=20)
         time.sleep(5)
         lapsing.lab.await_answer(boottime_ns(), 120)

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.lab.stacks.quorate import BIN_DIR
+from quorate.lab.stacks.quorate import BIN
 
 from .people import ASKING, PeopleCluster
 
@@ -105,14 +105,14 @@ def test_nobody_gets_further_by_asking_at_random(cluster: PeopleCluster) -> None
     program = Path(ASKING).with_name("random_requests.py")
     pipes = dict.fromkeys(("stdout", "stderr"), subprocess.PIPE)
     people = {
-        name: lab.popen(node, [f"{BIN_DIR}/python", str(program), name, SEED, str(MINUTES * 60)], **pipes)
+        name: lab.popen(node, [f"{BIN}/python", str(program), name, SEED, str(MINUTES * 60)], **pipes)
         for name, node in ASKS.items()
     }
     token = lab.run(
         "n1", ["quorate", "token", "create", "visits", "--user", "rita", "--scope", "configure"]
     ).stdout.strip()
     for name in VISITS:
-        words = [f"{BIN_DIR}/python", str(program.with_name("random_visits.py")), name, SEED, str(MINUTES * 60)]
+        words = [f"{BIN}/python", str(program.with_name("random_visits.py")), name, SEED, str(MINUTES * 60)]
         people[f"{name} at the console"] = lab.popen("n1", [*words, *([token] if name == "rita" else [])], **pipes)
     waited: list[float] = []
     while any(each.poll() is None for each in people.values()):

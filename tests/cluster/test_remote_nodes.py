@@ -9,7 +9,7 @@ import pytest
 
 from quorate.lab import LaboratoryError
 from quorate.lab.stacks import VIRTUAL_IP, StackError
-from quorate.lab.stacks.quorate import BIN_DIR
+from quorate.lab.stacks.quorate import BIN
 
 from .remote_cluster import FAR, MEMBERS, RemoteCluster
 
@@ -129,10 +129,10 @@ def test_the_address_stays_when_its_connection_moves_or_loses_its_host(cluster: 
 def test_who_is_out_of_reach_is_fenced_before_the_address_goes_elsewhere(cluster: RemoteCluster) -> None:
     def case() -> None:
         cluster.until("the remote node serves", lambda: serves(cluster))
-        cluster.lab.cut_network(FAR)
+        cluster.lab.cut(FAR)
         cluster.until("a member has it", lambda: cluster.on("address") and cluster.on("address") <= set(MEMBERS))
         assert cluster.powered()[0] is False
-        cluster.lab.restore_network(FAR)
+        cluster.lab.heal(FAR)
         cluster.until("the remote node is back", lambda: serves(cluster))
 
     judged(cluster, case)
@@ -156,7 +156,7 @@ def test_a_guest_comes_back_with_its_services(cluster: RemoteCluster) -> None:
     def case() -> None:
         for node in MEMBERS:
             cluster.lab.run(node, ["sh", "-c", "umask 077; quorate remote-key inside >/etc/quorate/guestkey"])
-        command = f"{BIN_DIR}/quorate remote --key /etc/quorate/guestkey --run-dir /run/guest --port 3122"
+        command = f"{BIN}/quorate remote --key /etc/quorate/guestkey --run-dir /run/guest --port 3122"
         cluster.configure(GUEST.format(command=command))
         cluster.until("the guest serves", lambda: cluster.on("inner") == {"inside"})
         (host,) = cluster.on("vm")

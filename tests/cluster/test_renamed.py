@@ -23,7 +23,7 @@ def test_a_renamed_node_is_fenced_when_it_dies() -> None:
         stack.wait_until_online(lab)
         stack.configure(lab, "n1", web_group_configuration(NODES))
         stack.wait_until_running(lab, "n1", WEB_RESOURCES)
-        lab.start_client(VIRTUAL_IP)
+        lab.client_start(VIRTUAL_IP)
         lab.run("n1", ["crm", "configure", "location", "there", "web", "1000:", "n2"])
         lab.await_answer(boottime_ns(), 60, ["n2"])
 

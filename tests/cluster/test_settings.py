@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from quorate.lab.stacks.quorate import BIN_DIR
+from quorate.lab.stacks.quorate import BIN
 from quorate.model.settings import Settings
 from tests.messages import has_message
 
@@ -48,7 +48,7 @@ def test_a_change_is_active_everywhere_and_stands_in_every_file(pair: Daily) -> 
         pair.begin(ADDRESS)
         pair.until("n2 serves", lambda: pair.holders() == ["n2"])
         assert "quorate-settings" not in pair.run("cibadmin", "-Q") + pair.crm("configure", "show")
-        assert pair.run(f"{BIN_DIR}/python", "-c", CHANGE, "token_ms=2000").strip() == "0"
+        assert pair.run(f"{BIN}/python", "-c", CHANGE, "token_ms=2000").strip() == "0"
         for node in NODES:
             pair.until(f"the file of {node}", lambda node=node: file_of(pair, node).token_ms == 2_000)
         assert pair.holders() == ["n2"] and pair.fenced() == []
@@ -62,13 +62,13 @@ def test_a_file_that_differs_counts_for_nothing(pair: Daily) -> None:
         text = pair.run("cat", SETTINGS, node="n1")
         heavy = text.replace("two_node = true", "two_node = false").replace("id = 1\n", "id = 1\nvotes = 3\n")
         pair.stop("n1")
-        pair.lab.cut_network("n1")
+        pair.lab.cut("n1")
         pair.run("sh", "-c", f"cat >{SETTINGS}", node="n1", stdin=heavy)
         pair.start("n1")
         pair.until("n1 is up alone", lambda: pair.stack.online_nodes(pair.lab, "n1") == {"n1"})
         time.sleep(PATIENT_S)
         assert pair.holders() == ["n2"] and pair.fenced() == []
-        pair.lab.restore_network("n1")
+        pair.lab.heal("n1")
         pair.stack.wait_until_online(pair.lab, timeout=PATIENCE)
         pair.until(
             "both links are heard", lambda: pair.lab.run("n2", ["quorate", "status"], check=False).returncode == 0
@@ -85,7 +85,7 @@ def test_a_state_of_another_cluster_is_not_started_on(pair: Daily) -> None:
         pair.stop("n1")
         text = pair.run("cat", SETTINGS, node="n1")
         pair.run("sh", "-c", f"cat >{SETTINGS}", node="n1", stdin=text.replace('"laboratory"', '"shop"'))
-        refused = pair.lab.run("n1", [f"{BIN_DIR}/quorate", "run", "--config", SETTINGS], check=False)
+        refused = pair.lab.run("n1", [f"{BIN}/quorate", "run", "--config", SETTINGS], check=False)
         assert refused.returncode == 78 and 'belongs to the cluster "laboratory"' in refused.stderr, refused
         pair.run("sh", "-c", f"cat >{SETTINGS}", node="n1", stdin=text)
         pair.start("n1")

@@ -40,7 +40,7 @@ class Edited:
             self.stack.wait_until_online(self.lab)
             self.stack.configure(self.lab, "n1", web_group_configuration(NODES))
             self.stack.wait_until_running(self.lab, "n1", WEB_RESOURCES)
-            self.lab.start_client(VIRTUAL_IP)
+            self.lab.client_start(VIRTUAL_IP)
             self.lab.run("n1", ["crm", "configure", "location", "there", "web", "1000:", "n1"])
             self.lab.await_answer(boottime_ns(), 60, ["n1"])
         except BaseException:

@@ -117,7 +117,7 @@ def live() -> Iterator[Live]:
     with Laboratory(plan) as lab:
         lab.power_on()
         stack.wait_until_online(lab)
-        lab.start_client(VIRTUAL_IP)
+        lab.client_start(VIRTUAL_IP)
         yield Live(lab, stack)
 
 
@@ -366,7 +366,7 @@ def test_r6_an_address_is_shared_by_the_nodes(live: Live, notify: bool) -> None:
     )
     holders = live.until("two instances", lambda: found if len(found := _instances(live)) == 2 else None)
     assert holders is not None and len(set(holders.values())) == 2
-    live.lab.start_client(VIRTUAL_IP)  # a new client: it has not seen the address on a card of its own
+    live.lab.client_start(VIRTUAL_IP)  # a new client: it has not seen the address on a card of its own
     live.until("both answer", lambda: set(live.answers(boottime_ns(), 40)) == set(holders.values()), timeout=15)
     victim = holders["ClusterIP:1"]
     survivors = [node for node in NODES if node != victim]

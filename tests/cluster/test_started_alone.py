@@ -28,7 +28,7 @@ class Pair(Daily):
     def serve_on(self, node: str) -> None:
         """Whole, by the settings of the first day, and the address is on `node`."""
         for each in NODES:
-            self.lab.restore_network(each)
+            self.lab.heal(each)
         self.begin(ADDRESS.replace("n2", node))
         self.until(f"{node} serves", lambda: self.holders() == [node])
 
@@ -58,13 +58,13 @@ def test_stopped_unplugged_and_started_it_leaves_the_other_alone(pair: Pair) -> 
     def case() -> None:
         pair.serve_on("n2")
         pair.stop("n1")
-        pair.lab.cut_network("n1")
+        pair.lab.cut("n1")
         pair.start("n1")
         pair.until("n1 waits", lambda: pair.waits("n1"))
         time.sleep(PATIENT_S)
         assert pair.waits("n1")
         assert pair.holders() == ["n2"]
-        pair.lab.restore_network("n1")
+        pair.lab.heal("n1")
         pair.stack.wait_until_online(pair.lab, timeout=PATIENCE)
 
     judged(pair, case)

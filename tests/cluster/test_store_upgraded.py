@@ -8,14 +8,14 @@ from pathlib import Path
 
 import pytest
 
-from quorate.lab.stacks.quorate import BIN_DIR
+from quorate.lab.stacks.quorate import BIN
 
 from .daily_cluster import SETTINGS, told
 from .store_upgraded_helpers import NODES, TOP, Pair
 
 pytestmark = pytest.mark.namespaces
 OLD = "6d994e32"
-NEW_START = f'exec {BIN_DIR}/quorate run --config {SETTINGS} "$@"\n'
+NEW_START = f'exec {BIN}/quorate run --config {SETTINGS} "$@"\n'
 WITH_STORE = f'printf \'\\n[store]\\nnodes = ["n1", "n2"]\\n\' >> {SETTINGS}'
 WITHOUT = f"sed -i '/^\\[store\\]/,$d' {SETTINGS}"
 

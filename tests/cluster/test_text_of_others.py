@@ -11,7 +11,7 @@ from xml.sax.saxutils import quoteattr
 
 import pytest
 
-from quorate.lab.stacks.quorate import BIN_DIR
+from quorate.lab.stacks.quorate import BIN
 from quorate.model.escaping import UNSAFE_CHARACTERS
 from quorate.model.messages import protocol
 
@@ -111,9 +111,9 @@ def cluster() -> Iterator[PeopleCluster]:
 def told(cluster: PeopleCluster, command: str, *, at_a_terminal: bool) -> str:
     words = shlex.split(command)
     if words[0] == "quorate":
-        words[0] = f"{BIN_DIR}/quorate"
+        words[0] = f"{BIN}/quorate"
     if "ENTRY" in words:
-        listed = cluster.lab.run("n1", [f"{BIN_DIR}/quorate", "history"]).stdout
+        listed = cluster.lab.run("n1", [f"{BIN}/quorate", "history"]).stdout
         words[words.index("ENTRY")] = re.findall(r"^ *([\d.~]+)  ", listed, re.MULTILINE)[-1]
     if at_a_terminal:
         words = ["env", "TERM=xterm", "script", "-qec", shlex.join(words), "/dev/null"]

@@ -58,7 +58,7 @@ class Pair:
                     defaults={"resource-stickiness": "200"},
                 ),
             )
-            self.lab.start_client(VIRTUAL_IP)
+            self.lab.client_start(VIRTUAL_IP)
         except BaseException:
             self.lab.close()
             raise
@@ -66,7 +66,7 @@ class Pair:
     def settle(self) -> str:
         """Everything whole again: the node that serves."""
         for node in NODES:
-            self.lab.restore_network(node)
+            self.lab.heal(node)
         since, self.silenced_at = self.silenced_at, 0
         rebooted = {each["node"] for each in self.since("power", since)}  # such a node speaks again by itself
         for node in (node for node in NODES if since and node not in rebooted):
@@ -78,7 +78,7 @@ class Pair:
     def cut_all(self, number: int) -> str:
         if number % 2:
             for node in NODES if number % 4 == 1 else reversed(NODES):
-                self.lab.cut_network(node)
+                self.lab.cut(node)
             return "every cable pulled"
         self.silenced_at = boottime_ns()
         for network in self.lab.plan.networks:
@@ -154,7 +154,7 @@ def test_on_corosync_the_node_whose_cables_are_out_does_not_win_though_it_serves
     with pair.lab:
         serving = pair.settle()
         struck = boottime_ns()
-        pair.lab.cut_network(serving)
+        pair.lab.cut(serving)
         pair.stack.wait_until("one is switched off", lambda: pair.since("switch-confirmed", struck), timeout=120)
         assert [each["plug"] for each in pair.since("switch-order", struck)] == [serving], pair.logs()
         assert "is its cable plugged in?" in pair.stack.logs(pair.lab, serving)

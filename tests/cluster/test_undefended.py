@@ -26,11 +26,11 @@ def test_nothing_is_started_that_would_run_twice_until_the_operator_accepts_it()
         stack.wait_until(
             "it is refused", lambda: has_message(lab.run("n2", ["crm_mon", "-1"]).stdout, "manager.nodes-undefended")
         )
-        lab.cut_network("n3")
+        lab.cut("n3")
         stack.wait_until("the cut is seen", lambda: stack.online_nodes(lab, "n1") == {"n1", "n2"})
         stack.wait_until("the other side sees it", lambda: stack.online_nodes(lab, "n3") == {"n3"})
         assert lab.address_holdings(VIRTUAL_IP) == {node: [] for node in NODES}
-        lab.restore_network("n3")
+        lab.heal("n3")
         stack.wait_until_online(lab)
         lab.run("n1", ["crm", "configure", "property", "two-nodes-without-defence=accepted"])
         stack.wait_until_running(lab, "n1", ["address"])

@@ -9,7 +9,7 @@ import pytest
 
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP
-from quorate.lab.stacks.quorate import BIN_DIR
+from quorate.lab.stacks.quorate import BIN
 
 from .third_party import THIRD, WITNESS, ThirdPartyCluster, explained, with_witness_switches, witness_files
 
@@ -26,7 +26,7 @@ def cluster() -> Iterator[ThirdPartyCluster]:
     made = ThirdPartyCluster(
         WITNESS,
         with_witness_switches(),
-        f"{BIN_DIR}/python -m quorate.cli.quorate_witness run",
+        f"{BIN}/python -m quorate.cli.quorate_witness run",
         files=shared,
         node_files=own,
     )
@@ -52,7 +52,7 @@ def test_who_is_cut_off_from_everything_loses_its_power_and_the_other_serves(clu
         serving, other = served_by(cluster, "n1")
         time.sleep(REPORTED_SECONDS)
         struck = boottime_ns()
-        cluster.lab.cut_network(serving)
+        cluster.lab.cut(serving)
         cluster.lab.await_answer(struck, 60, [other])
         assert cluster.taken_at(other, struck) > cluster.confirmed_at(serving, struck)
         assert {by for by, _ in cluster.orders_since(struck)} == {THIRD}
@@ -67,7 +67,7 @@ def test_the_side_that_serves_is_granted_and_the_losers_power_is_cut(cluster: Th
         time.sleep(REPORTED_SECONDS)
         struck = boottime_ns()
         for node in (serving, other):  # both cards are without a cable: that decides nothing
-            cluster.lab.cut_network(node, "net1")
+            cluster.lab.cut(node, "net1")
         cluster.until("the loser's power is cut", lambda: not cluster.lab.is_on(other))
         time.sleep(3)
         assert cluster.lab.is_on(serving) and cluster.has_address(serving)
@@ -82,7 +82,7 @@ def test_without_the_witness_and_the_heartbeats_nobody_takes_over(cluster: Third
         serving, other = cluster.settle()
         struck = boottime_ns()
         cluster.lab.power_off(THIRD)
-        cluster.lab.cut_network(serving, "net1")
+        cluster.lab.cut(serving, "net1")
         cluster.until("who served stops", lambda: not cluster.has_address(serving))
         time.sleep(3)
         assert not cluster.has_address(other) and cluster.orders_since(struck) == []

@@ -16,7 +16,7 @@ from quorate.lab import Laboratory, LaboratoryError
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP, Configuration, QuorateStack, StackError, web_server_files
 from quorate.lab.stacks.configuration import fence_device_primitive, nginx_primitive, primitive, virtual_ip_primitive
-from quorate.lab.stacks.quorate import BIN_DIR
+from quorate.lab.stacks.quorate import BIN
 from tests.machines import ROOT
 from tests.waiting import until
 
@@ -54,7 +54,7 @@ class ThirdPartyCluster:
         text, mode = plan.files["/etc/quorate/quorate.toml"]
         start = (
             f"if [ $(uname -n) = {THIRD} ]; then exec {command}; "
-            f"else exec {BIN_DIR}/quorate run --config /etc/quorate/quorate.toml; fi"
+            f"else exec {BIN}/quorate run --config /etc/quorate/quorate.toml; fi"
         )
         plan = dataclasses.replace(
             plan,
@@ -69,7 +69,7 @@ class ThirdPartyCluster:
             self.lab.power_on()
             self.stack.wait_until_online(self.lab, NODES)
             self.stack.configure(self.lab, "n1", configuration)
-            self.lab.start_client(VIRTUAL_IP)
+            self.lab.client_start(VIRTUAL_IP)
             self.stack.wait_until_running(self.lab, "n1", WEB)
         except BaseException as error:
             said = self.logs()
@@ -82,7 +82,7 @@ class ThirdPartyCluster:
         """Everything whole and served: (who serves, the other)."""
         self.lab.set_fence_device_mode("ok")
         for node in NODES:
-            self.lab.restore_network(node)
+            self.lab.heal(node)
         self.stack.wait_until_settled(self.lab, NODES, WEB)
         serving = self.lab.await_answer(boottime_ns(), 30).answer
         assert serving in NODES

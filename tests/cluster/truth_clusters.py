@@ -51,7 +51,7 @@ class Pair:
             self.lab.power_on()
             self.stack.wait_until_online(self.lab, NODES)
             self.stack.configure(self.lab, "n1", configuration)
-            self.lab.start_client(VIRTUAL_IP)
+            self.lab.client_start(VIRTUAL_IP)
         except BaseException:
             self.lab.close()
             raise
@@ -59,7 +59,7 @@ class Pair:
     def settle(self) -> str:
         """Everything whole again: the node that serves."""
         for node in NODES:
-            self.lab.restore_network(node)
+            self.lab.heal(node)
         self.lab.power_on()
         self.stack.wait_until_online(self.lab, NODES)
         for node in NODES:

@@ -40,7 +40,7 @@ class Cluster:
             self.lab.power_on()
             self.stack.wait_until_online(self.lab)
             self.stack.configure(self.lab, "n1", web_group_configuration(NODES))
-            self.lab.start_client(VIRTUAL_IP)
+            self.lab.client_start(VIRTUAL_IP)
         except BaseException:
             self.lab.close()
             raise
@@ -61,7 +61,7 @@ class Cluster:
         for cable in self._cables:
             self.lab.restore_cable(cable.name)
         for node in NODES:
-            self.lab.restore_network(node)
+            self.lab.heal(node)
             self.lab.set_fence_device_reachable(node, True)
         self.stack.wait_until_settled(self.lab, NODES, ["power", *WEB_RESOURCES])
         answer = self.lab.await_answer(boottime_ns(), 30).answer

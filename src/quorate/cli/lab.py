@@ -258,7 +258,7 @@ def list_() -> None:
     fail_on_problem(missing_prerequisite())
     running_labs = running_lab_names()  # the names of the labs that are running
     for name in running_labs:
-        laboratory = _call_or_fail(lambda name=name: Laboratory.connect_by_name(name))  # type: ignore[misc]
+        laboratory = _call_or_fail(lambda name=name: Laboratory.named(name))  # type: ignore[misc]
         states = laboratory.send_command("state")["nodes"]
         click.echo(
             f"{name}: " + ", ".join(f"{node} {_format_state(state, laboratory.plan)}" for node, state in states.items())
@@ -322,13 +322,13 @@ _add_node_command(
     "cut",
     "Unplug all network cables of each NODE.",
     "The network cables of {node} are unplugged.",
-    Laboratory.cut_network,
+    Laboratory.cut,
 )
 _add_node_command(
     "heal",
     "Plug the network cables of each NODE in again.",
     "The network cables of {node} are plugged in.",
-    Laboratory.restore_network,
+    Laboratory.heal,
 )
 
 
@@ -345,7 +345,7 @@ def _open_laboratory(name: str, *nodes: str) -> Laboratory:
     running_labs = running_lab_names()
     if nodes and name == DEFAULT_LAB_NAME and len(running_labs) == 1:
         name = running_labs[0]  # only one lab is running, so the user must mean that one
-    laboratory = _call_or_fail(lambda: Laboratory.connect_by_name(name))
+    laboratory = _call_or_fail(lambda: Laboratory.named(name))
     if unknown_node := next((node for node in nodes if node not in laboratory.plan.nodes), None):
         raise click.UsageError(
             f"there is no node {unknown_node} in the laboratory {name}, but {', '.join(laboratory.plan.nodes)}"

@@ -32,7 +32,7 @@ from .machine import LaboratoryError
 from .relay import CONSOLE_PORT
 from .stacks import VIRTUAL_IP, QuorateCorosyncStack, QuorateStack, StackError, web_server_files
 from .stacks.configuration import WEB_RESOURCES, python_server_files, python_server_primitive, web_group_configuration
-from .stacks.quorate import BIN_DIR
+from .stacks.quorate import BIN
 from .timeline import AddressHolding, Outage
 
 # Pure functions that build the timeline of a fault from the records of the lab, the nodes' logs, the observers and the
@@ -162,7 +162,7 @@ def start_cluster(stack: QuorateStack, lab: Laboratory) -> str:
     stack.configure(lab, NODES[0], web_group_configuration(NODES, server))
     # Wait until the fence device and the web resources are running.
     stack.wait_until_running(lab, NODES[0], ["power", *WEB_RESOURCES])
-    lab.start_client(VIRTUAL_IP, every_ms=5)
+    lab.client_start(VIRTUAL_IP, every_ms=5)
     answer = lab.await_answer(boottime_ns(), 15).answer
     if answer not in NODES:
         raise DemoError(f"the page says {answer!r}, not a node's name")
@@ -266,7 +266,7 @@ def console_link(stack: QuorateStack, lab: Laboratory, node: str) -> str:
     links: list[str] = []
 
     def is_open() -> bool:
-        result = lab.run(node, [f"{BIN_DIR}/quorate", "console", "open"], check=False)
+        result = lab.run(node, [f"{BIN}/quorate", "console", "open"], check=False)
         links.append(result.stdout.strip())
         return result.returncode == 0
 
@@ -303,7 +303,7 @@ def run_demo(engine: str, keep: bool, console: bool = False) -> int:
             text, mode = plan.files[SETTINGS_FILE]
             plan.files[SETTINGS_FILE] = f'{text}[console]\nlisten = "127.0.0.1:{CONSOLE_PORT}"\n', mode
         if keep and LAB_NAME in running_lab_names():
-            Laboratory.connect_by_name(LAB_NAME).close()  # Left over from an earlier demonstration.
+            Laboratory.named(LAB_NAME).close()  # Left over from an earlier demonstration.
         lab = Laboratory(plan, detached=keep, name=LAB_NAME if keep else None)
         summary = kill_active_node(stack, lab, start_cluster(stack, lab))
     except (LaboratoryError, StackError, DemoError) as error:

@@ -164,7 +164,7 @@ class Laboratory:
         return cls(plan, directory=directory, detached=True)
 
     @classmethod
-    def connect_by_name(cls, name: str) -> Laboratory:
+    def named(cls, name: str) -> Laboratory:
         """Connect to the running lab with this name."""
         if name not in (running_labs := running_lab_names()):
             hint = (
@@ -312,11 +312,11 @@ class Laboratory:
         state: dict[str, Any] = self.send_command("state")["nodes"][node]
         return state
 
-    def cut_network(self, node: str, *networks: str) -> None:
+    def cut(self, node: str, *networks: str) -> None:
         """Unplug a node's network cables, on the given networks or on all."""
         self.send_command("link", node=node, networks=list(networks or self.plan.networks), up=False)
 
-    def restore_network(self, node: str, *networks: str) -> None:
+    def heal(self, node: str, *networks: str) -> None:
         """Plug a node's network cables back in, on the given networks or on all."""
         self.send_command("link", node=node, networks=list(networks or self.plan.networks), up=True)
 
@@ -444,7 +444,7 @@ class Laboratory:
                     return file.read()
         raise LaboratoryError(f"{path} is not on a node's disk")
 
-    def start_client(self, address: str, port: int = 80, path: str = "/", every_ms: float = 50) -> None:
+    def client_start(self, address: str, port: int = 80, path: str = "/", every_ms: float = 50) -> None:
         """Start an external client that sends an HTTP request to `address` every `every_ms`.
 
         That interval is the resolution with which outages are measured. Each request costs the host about a third of a
@@ -452,7 +452,7 @@ class Laboratory:
         """
         self.send_command("client_start", address=address, port=port, path=path, every_ms=every_ms)
 
-    def stop_client(self) -> None:
+    def client_stop(self) -> None:
         self.send_command("client_stop")
 
     def client_requests(self) -> list[ClientRequest]:

@@ -77,7 +77,7 @@ class Cluster:
         lab.power_on()
         self._stack.wait_until_online(lab, self.recipe.nodes)
         self._stack.configure(lab, self.recipe.nodes[0], machines.configuration(self.recipe))
-        lab.start_client(VIRTUAL_IP, every_ms=CLIENT_EVERY_MS)
+        lab.client_start(VIRTUAL_IP, every_ms=CLIENT_EVERY_MS)
         self._await_service()
 
     def close(self) -> None:

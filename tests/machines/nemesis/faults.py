@@ -45,7 +45,7 @@ class Injector:
             case Kind.ARBITER_CRASH:
                 self._lab.unplug_power(THIRD)
             case Kind.CABLES_PULLED:
-                self._lab.cut_network(fault.node)
+                self._lab.cut(fault.node)
             case Kind.PAUSE:
                 self._lab.pause(fault.node)
             case Kind.KILL | Kind.FREEZE:
@@ -66,7 +66,7 @@ class Injector:
             case Kind.ARBITER_CRASH:
                 self._lab.power_on(THIRD)
             case Kind.CABLES_PULLED:
-                self._lab.restore_network(fault.node)
+                self._lab.heal(fault.node)
             case Kind.PAUSE if self._lab.state(fault.node)["runs"]:
                 self._lab.resume(fault.node)
             case Kind.FREEZE:

@@ -17,7 +17,7 @@ from quorate.host.disk.setup import create_disk
 from quorate.lab import Laboratory, LabPlan
 from quorate.lab.stacks import VIRTUAL_IP, Configuration, QuorateStack
 from quorate.lab.stacks.configuration import fence_device_primitive, primitive
-from quorate.lab.stacks.quorate import BIN_DIR
+from quorate.lab.stacks.quorate import BIN
 from quorate.model import python
 from quorate.model.arbiters import Arbiter
 from quorate.model.files import authkey
@@ -68,7 +68,7 @@ def plan_lab(recipe: Recipe, mutant: str = "") -> LabPlan:
     elif recipe.voter == "witness":
         _, node_files = third_party.witness_files()
         third_boot.append(python.module("quorate.cli.quorate_witness", "run"))
-    quorate = (f"{BIN_DIR}/python", "-EP", str(INSIDE / "mutated.py"), mutant) if mutant else (f"{BIN_DIR}/quorate",)
+    quorate = (f"{BIN}/python", "-EP", str(INSIDE / "mutated.py"), mutant) if mutant else (f"{BIN}/quorate",)
     return dataclasses.replace(
         plan,
         nodes=(*recipe.nodes, THIRD) if recipe.has_third_machine else recipe.nodes,

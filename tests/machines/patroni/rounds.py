@@ -156,7 +156,7 @@ class Databases:
         if fault in (PRIMARY, STANDBY):
             self._lab.power_off(victim)
         else:
-            self._lab.cut_network(victim, *(("net0",) if fault == REPLICATION else ()))
+            self._lab.cut(victim, *(("net0",) if fault == REPLICATION else ()))
         if fencing in (FAILING, CONFIRMED):
             time.sleep(FAILING_SECONDS)
             if fencing == CONFIRMED:
@@ -168,7 +168,7 @@ class Databases:
         self._await_commits(struck)
         self._lab.set_fence_device_mode("ok")
         if fault in (CABLES, REPLICATION):
-            self._lab.restore_network(victim)
+            self._lab.heal(victim)
         self._lab.power_on()  # whoever is off, or was fenced and not started again
         now, server_now = self.settle()
         recent = self.commits()[known:]

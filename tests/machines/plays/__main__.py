@@ -92,11 +92,11 @@ class Story:
     def serves(self, address: str) -> str:
         """The node that answers a client outside the cluster."""
         began = boottime_ns()
-        self.lab.start_client(address)
+        self.lab.client_start(address)
         try:
             return self.lab.await_answer(began, 60).answer or ""
         finally:
-            self.lab.stop_client()
+            self.lab.client_stop()
 
     def is_resting(self) -> bool:
         status = self.stack.status(self.lab, "n1")

@@ -89,7 +89,7 @@ class _Connection(msgspec.Struct):
     # "new" until the first message, then "manager", "program" or "operator"; "closing" while the final message is sent
     state: str = "new"
     event_mask: int = select.EPOLLIN  # the registered epoll events
-    held_bytes: bool = False  # for flow control
+    is_reading_paused: bool = False  # for flow control
     drop_at: int = 0  # when a closing connection is dropped
     # random ID of the client as a member of application groups
     member_id: int = msgspec.field(default_factory=lambda: int.from_bytes(os.urandom(8), "big") >> 1)
@@ -177,7 +177,7 @@ class LocalSocket:
             # message
             if frames.read_available(connection.socket) == b"":
                 self._drop(connection)
-        elif not connection.held_bytes:
+        elif not connection.is_reading_paused:
             self._receive(connection, now)
         # a paused connection is not read, so its hang-up would be reported again and again
         elif _has_peer_hung_up(descriptor):
@@ -322,7 +322,7 @@ class LocalSocket:
         The manager has none, because its liveness timestamp is checked instead. A paused connection has none, because
         it cannot make progress.
         """
-        if connection.state in ("new", "program", "operator") and not connection.held_bytes:
+        if connection.state in ("new", "program", "operator") and not connection.is_reading_paused:
             self._read_deadlines.heard(connection.descriptor, connection.reader, now)
         else:
             self._read_deadlines.gone(connection.descriptor)
@@ -390,7 +390,7 @@ class LocalSocket:
         connection.state = "closed"
 
     def _update_event_mask(self, connection: _Connection) -> None:
-        event_mask = 0 if connection.held_bytes else select.EPOLLIN
+        event_mask = 0 if connection.is_reading_paused else select.EPOLLIN
         if connection.writer.pending:
             event_mask |= select.EPOLLOUT
         if event_mask != connection.event_mask:
@@ -462,7 +462,7 @@ class LocalSocket:
         connection.state = "closing"
         self._read_deadlines.gone(connection.descriptor)
         connection.drop_at = now + _FINAL_MESSAGE_TIMEOUT_NS
-        connection.held_bytes = False
+        connection.is_reading_paused = False
         self._programs.pop(connection.number, None)
         if was_program:
             self._log.write("notice", "program-ended", {"uid": str(connection.uid), "cause": cause})
@@ -484,7 +484,7 @@ class LocalSocket:
                         self._close_with_cause(self._programs[number], cause, now)
                 case interface.PauseClient(client=number, is_paused=is_paused):
                     if number in self._programs:
-                        self._programs[number].held_bytes = is_paused
+                        self._programs[number].is_reading_paused = is_paused
                         self._update_event_mask(self._programs[number])
                         self._update_deadline(self._programs[number], now)
 

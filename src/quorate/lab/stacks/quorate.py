@@ -23,7 +23,7 @@ from ..lab import PATH, Laboratory
 from ..plan import LabPlan, SerialCable
 from .stack import FENCE_AGENT, ClusterStack, StackError
 
-BIN_DIR = os.path.dirname(sys.executable)
+BIN = os.path.dirname(sys.executable)
 PACKAGES_DIR = Path(__file__).resolve().parents[3]
 SOURCE_DIR = (
     PACKAGES_DIR.parent if PACKAGES_DIR.name == "src" else PACKAGES_DIR
@@ -43,8 +43,8 @@ class QuorateStack(ClusterStack):
 
     def missing_prerequisite(self) -> str | None:
         """Return a sentence that says what must be installed for this stack, or None."""
-        if not os.path.exists(f"{BIN_DIR}/quorate"):
-            return f"There is no command quorate in {BIN_DIR}: install quorate, or call `make demo` or `make test` in a checkout."
+        if not os.path.exists(f"{BIN}/quorate"):
+            return f"There is no command quorate in {BIN}: install quorate, or call `make demo` or `make test` in a checkout."
         return None
 
     def plan(
@@ -112,7 +112,7 @@ class QuorateStack(ClusterStack):
             cables=tuple(cables),
             observe=tuple(observe),
             boot=(
-                (f"{BIN_DIR}/quorate", "run", "--config", "/etc/quorate/quorate.toml"),
+                (f"{BIN}/quorate", "run", "--config", "/etc/quorate/quorate.toml"),
                 *((tuple(python.script_argv(SYSLOG_SCRIPT)),) if like_production else ()),
             ),
             files={
@@ -126,7 +126,7 @@ class QuorateStack(ClusterStack):
             # Agents call some commands by the distribution's absolute path.
             sbin={
                 "fence_laboratory": FENCE_AGENT,
-                **{name: f"{BIN_DIR}/{name}" for name in commands},
+                **{name: f"{BIN}/{name}" for name in commands},
                 **({"systemctl": SYSTEMCTL} if like_production else {}),
             },
         )
@@ -144,7 +144,7 @@ def _production_files() -> dict[str, tuple[str, int]]:
 def new_key() -> str:
     with tempfile.TemporaryDirectory() as directory:
         result = subprocess.run(
-            [f"{BIN_DIR}/quorate", "keygen", f"{directory}/authkey"], capture_output=True, text=True, check=False
+            [f"{BIN}/quorate", "keygen", f"{directory}/authkey"], capture_output=True, text=True, check=False
         )
         if result.returncode:
             raise StackError(f"quorate keygen: {result.stderr.strip()}")
