@@ -97,12 +97,21 @@ def _fault_of_verdict(verdict: FaultVerdict, proof: Proof, remedy: tuple[str, ..
     )
 
 
+def _rebuild_struct(struct_type: type[msgspec.Struct], values: dict[str, object]) -> msgspec.Struct:
+    """Build a struct from its pickled fields. A renamed field may arrive under its old name, which is its encoded name."""
+    attribute_by_old_name = dict(zip(struct_type.__struct_encode_fields__, struct_type.__struct_fields__, strict=True))
+    attribute_by_name = attribute_by_old_name | {name: name for name in struct_type.__struct_fields__}
+    return struct_type(**{attribute_by_name.get(name, name): value for name, value in values.items()})
+
+
 class TaskUnpickler(pickle.Unpickler):
     """Reads a task. Between an upgrade and the reload, the sender is a console of the previous release, which uses the
-    old class names.
+    old names of classes and fields.
     """
 
     def find_class(self, module: str, name: str) -> object:
+        if (module, name) == ("msgspec._utils", "rebuild"):  # msgspec pickles keyword-only structs as calls of this
+            return _rebuild_struct
         tag = format_1.CLASS_TAGS.get(module, {}).get(name, "")
         return tags.CLASSES.get(tag) or super().find_class(module, name)
 
