@@ -34,7 +34,7 @@ _MAIN_SCRIPT = """\
 import os, runpy, sys
 from quorate import _build
 
-if os.access(os.path.join(sys.path[0], _build.LOCK), os.R_OK):  # an unprivileged process relies on its parent's lock
+if os.access(os.path.join(sys.path[0], _build.LOCK_FILE), os.R_OK):  # An unprivileged process relies on its parent's lock.
     _build.lock_copy(sys.path[0])
 runpy.run_module(sys.argv.pop(1), run_name="__main__", alter_sys=True)
 """

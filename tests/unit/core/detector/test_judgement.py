@@ -67,7 +67,7 @@ def test_two_cards_and_strangers() -> None:
 
 
 def test_a_virtual_mac_is_no_stranger_and_does_not_say_who_holds_the_address() -> None:
-    virtual, yes, no = "00:00:5e:00:01:33", {"holds": {VIP: YES}}, {"holds": {VIP: NO}}
+    virtual, yes, no = "00:00:5e:00:01:33", {"held_addresses": {VIP: YES}}, {"held_addresses": {VIP: NO}}
     assert codes(virtual, first=yes, second=no) == []
     assert codes(virtual, first=yes, second=yes) == ["two-holders", "split-brain"]
     assert codes(virtual, first=yes) == codes(virtual) == ["look-failed"]
@@ -82,7 +82,7 @@ def test_two_cards_of_one_machine_are_no_duplicate() -> None:
 
 def test_nobody_holds_it_when_nobody_answers_or_all_say_so() -> None:
     assert codes() == ["nobody-holds"]
-    both = {"holds": {VIP: NO}}
+    both = {"held_addresses": {VIP: NO}}
     unasked = AddressObservation(address=VIP, was_probed=False)
     all_say = ClusterObservation(
         nodes=(node("n1", ExpectedNodeRole.PRIMARY, MAC1, **both), node("n2", ExpectedNodeRole.STANDBY, MAC2, **both)),  # type: ignore[arg-type]
@@ -121,8 +121,8 @@ def test_every_combination_of_two_nodes() -> None:
     count = 0
     for alive, web, mine, theirs, other_alive in itertools.product(truths, repeat=5):
         for macs in ((), (MAC1,), (MAC2,), (MAC1, MAC2)):
-            first = {"alive": alive, "web": web, "holds": {VIP: mine}}
-            found = codes(*macs, first=first, second={"alive": other_alive, "holds": {VIP: theirs}})
+            first = {"alive": alive, "web": web, "held_addresses": {VIP: mine}}
+            found = codes(*macs, first=first, second={"alive": other_alive, "held_addresses": {VIP: theirs}})
             n1_has, n2_has = mine is YES or MAC1 in macs, theirs is YES or MAC2 in macs
             expected = (n1_has and n2_has) or (n2_has and alive is YES and web is YES)
             is_split = bool({"split-brain", "two-holders", "duplicate-address"} & set(found))

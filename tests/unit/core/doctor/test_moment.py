@@ -38,7 +38,7 @@ def test_the_others_of_a_pair_may_ask_an_arbiter() -> None:
     assert objection(status(2, ("n1", "n2"), arbiters=1), SETTINGS.replace("two_node = true", "") + LOCK, count=2) == ""
 
 
-@pytest.mark.parametrize(("name", "value"), [("manager", False), ("synced", False)])
+@pytest.mark.parametrize(("name", "value"), [("has_manager", False), ("synced", False)])
 def test_a_node_that_is_coming_is_waited_for(name: str, value: bool) -> None:
     here = status()
     nodes = (*here.nodes[:3], msgspec.structs.replace(here.nodes[3], **{name: value}))

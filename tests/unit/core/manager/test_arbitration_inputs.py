@@ -347,7 +347,7 @@ def test_a_manager_that_is_started_again_takes_the_answer_to_the_question_of_bef
     nodes.views((1,), (2,))
     record = nodes.managers["n1"].state.nodes["n2"]
     nodes.restart("n1", 1)
-    asked = {"node": "n2", "decision": "now", "boot_id": record.boot_id, "once": True}
+    asked = {"node": "n2", "decision": "now", "boot_id": record.boot_id, "refuse_repeat": True}
     assert (
         nodes.ask(
             "n1", protocol.FailoverDecisionRequest(serial=1, request="w", loss_number=record.loss_count, **asked)
@@ -376,7 +376,7 @@ def test_an_answer_about_an_earlier_loss_is_refused() -> None:
         nodes.views((1,), (2,))
     record = nodes.managers["n1"].state.nodes["n2"]
     assert record.loss_count == 2
-    asked = {"node": "n2", "decision": "now", "boot_id": record.boot_id, "once": True}
+    asked = {"node": "n2", "decision": "now", "boot_id": record.boot_id, "refuse_repeat": True}
     old = nodes.ask("n1", protocol.FailoverDecisionRequest(serial=1, request="old", loss_number=1, **asked))
     assert (old.rc, old.said) == (107, say("refusals.lost-again", node="n2"))
     assert nodes.ask("n1", protocol.FailoverDecisionRequest(serial=2, request="new", loss_number=2, **asked)).rc == 0

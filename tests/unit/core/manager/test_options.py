@@ -98,9 +98,9 @@ def test_whatever_is_written_is_a_value_or_the_default(option: Option, text: str
     [
         ("stonith-enabled", "ture", "stonith_enabled", True),
         ("stonith-enabled", "No", "stonith_enabled", False),
-        ("no-quorum-policy", "Freeze", "policy", "freeze"),
-        ("no-quorum-policy", "Suicide", "policy", "suicide"),
-        ("no-quorum-policy", "frezee", "policy", "stop"),
+        ("no-quorum-policy", "Freeze", "effective_no_quorum_policy", "freeze"),
+        ("no-quorum-policy", "Suicide", "effective_no_quorum_policy", "suicide"),
+        ("no-quorum-policy", "frezee", "effective_no_quorum_policy", "stop"),
         ("maintenance-mode", "ON", "maintenance_mode", True),
         ("cluster-recheck-interval", "soon", "cluster_recheck_interval_ms", 900_000),
     ],

@@ -84,6 +84,6 @@ def test_explain_and_doctor_name_it(node: ManagerRig) -> None:
             cib, 0, "web", None, as_json, waiting
         )  # without running the scheduler itself
     (finding,) = live.waiting_findings(
-        facts(running=RunningClusterFacts(status=node.ask(protocol.StatusQuery(serial=9))))
+        facts(running_cluster=RunningClusterFacts(status=node.ask(protocol.StatusQuery(serial=9))))
     )
     assert in_words(finding.problem).startswith("THE SCHEDULER IS FAILING on n1") and INPUT in in_words(finding.remedy)

@@ -82,8 +82,8 @@ def test_the_next_feeder_keeps_the_deadline():
 
 
 def test_services_that_are_found_without_a_renewal_get_the_whole_time_to_stop():
-    assert enforcer_at(500, terms(services_found_at=500 * SECOND), answers(n2=100)).deadline == 507 * SECOND
-    assert enforcer_at(101, terms(services_found_at=101 * SECOND), answers(n2=100)).deadline == 107 * SECOND
+    assert enforcer_at(500, terms(found_at=500 * SECOND), answers(n2=100)).deadline == 507 * SECOND
+    assert enforcer_at(101, terms(found_at=101 * SECOND), answers(n2=100)).deadline == 107 * SECOND
 
 
 def test_a_node_whose_renewal_is_late_does_not_take_on_a_shorter_promise():

@@ -20,7 +20,7 @@ def test_each_kind_that_is_asked_has_a_driver(kind: str) -> None:
     module = f"{arbiters.__name__}.{kind}"
     assert find_spec(module), f"write src/quorate/host/arbiters/{kind}.py with a class Driver (docs/extending.md)"
     driver = import_module(module).Driver
-    assert list(inspect.signature(driver).parameters) == ["arbiter", "surroundings"]
+    assert list(inspect.signature(driver).parameters) == ["arbiter", "local_node"]
     assert all(inspect.iscoroutinefunction(getattr(driver, name)) for name in ("ask", "close"))
 
 

@@ -34,7 +34,7 @@ def rich() -> Cib:
 
 def test_stamps_go_with_configuration_changes_only() -> None:
     document = rich()
-    stamp = {"written": "now", "origin": "n2", "client": "crm", "user": "root"}
+    stamp = {"written_at": "now", "origin": "n2", "client": "crm", "user": "root"}
     apply(document, Operation(kind="modify", section="status", xml=b'<node_state id="1" crmd="x"/>', **stamp))
     assert document.root.get("update-client") == "cibadmin"
     outcome = apply(document, Operation(kind="modify", xml=b'<primitive id="w1" description="d"/>', **stamp))
