@@ -59,7 +59,7 @@ class SimulatedConnection:
     ) -> AnswerT:
         replies: list[protocol.Answer] = []
         world, process = self._cluster.world, self._cluster.nodes[self._node].manager_process
-        # `process.run` changes when the manager restarts
+        # `process.run_id` changes when the manager restarts
         deadline, incarnation = world.now + int(timeout * SECOND), process.run_id
         self._cluster.ask(self._node, request, replies.append)
         while not replies:

@@ -146,8 +146,8 @@ def _disk_state(context: _DiskContext, quorum_disk: QuorumDisk) -> dict[str, Any
     live_slots = disk_setup.active_slots(quorum_disk)
     records = quorum_disk.read_records()
     intact_records = [record for record in records if isinstance(record, Record)]
-    # `decided` is the highest term whose holder the record's node knows. The pair (`lineage`, `epoch`) is the version
-    # of that holder's cluster configuration.
+    # `decided_term` is the highest term whose holder the record's node knows. The pair (`lineage`, `epoch`) is the
+    # version of that holder's cluster configuration.
     newest_record = max(
         intact_records, key=lambda record: (record.decided_term, record.holder.lineage, record.holder.epoch)
     )
@@ -173,7 +173,7 @@ def _lock_state(
     holder_record = records[slot]
     state = "held"
     if isinstance(holder_record, Record):
-        # `released` is the highest term that the holder has released
+        # `released_term` is the highest term that the holder has released
         if holder_record.released_term >= newest_record.decided_term:
             state = "given back"
         elif holder_record.boot != newest_record.holder.boot:  # the holder has rebooted since it took the lock

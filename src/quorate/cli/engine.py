@@ -20,7 +20,7 @@ from quorate.tools.setup import corosync
 # `options` holds the common options, such as --dry-run and --force
 def engine(cluster: SettingsClient, options: ChangeOptions, name: str, files: bool) -> int:
     """Change between quorate's own heartbeats and Corosync on all nodes, while services run."""
-    # `cluster.agreed` is the part of quorate.toml that all nodes share
+    # `cluster.shared_settings` is the part of quorate.toml that all nodes share
     new_settings = change.change_engine(cluster.shared_settings, name)
     if files:
         if name != "corosync":

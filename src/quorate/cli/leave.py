@@ -4,7 +4,7 @@ A node that has left can no longer change the settings, so it asks another node 
 node's resources away, stops this node, and then deletes it from the settings. The reply cannot reach a stopped node, so
 this command only knows that the local node has stopped.
 
-`cluster.agreed` is the part of quorate.toml that all nodes share.
+`cluster.shared_settings` is the part of quorate.toml that all nodes share.
 """
 
 from __future__ import annotations

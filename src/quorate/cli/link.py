@@ -1,7 +1,7 @@
 """`quorate link`: list, add, change or remove heartbeat links while the cluster runs.
 
-Each change builds a modified copy of `cluster.agreed`, the part of quorate.toml that all nodes share, and `propose_settings`
-asks the cluster to commit it. `options` holds the common options, such as --dry-run and --force.
+Each change builds a modified copy of `cluster.shared_settings`, the part of quorate.toml that all nodes share, and
+`propose_settings` asks the cluster to commit it. `options` holds the common options, such as --dry-run and --force.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 Terms:
 - manager: a node's main daemon, a deterministic state machine that turns events into effects.
-- segment: one file of a recording. Its header (`opening`) has a saved state of the manager, from which a `SegmentPlayer`
+- segment: one file of a recording. Its `header` has a saved state of the manager, from which a `SegmentPlayer`
   replays the events.
 - engine: the membership and messaging layer. A *view* is one membership that it reports.
 - arbiter: a third party that helps to decide which partition may continue.

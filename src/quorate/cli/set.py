@@ -1,7 +1,7 @@
 """`quorate set`: change an option that all nodes share.
 
-The command builds a changed copy of `cluster.agreed`, the shared part of quorate.toml, and `propose_settings` asks the cluster
-to commit it. `options` holds the common options, such as --dry-run and --force.
+The command builds a changed copy of `cluster.shared_settings`, the shared part of quorate.toml, and `propose_settings`
+asks the cluster to commit it. `options` holds the common options, such as --dry-run and --force.
 """
 
 from __future__ import annotations

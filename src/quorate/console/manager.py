@@ -1,7 +1,10 @@
-"""The implementation of the web console's `Cluster` interface that talks to this node's manager, its main daemon.
+"""Implements the web console's `Cluster` interface by talking to the manager, which is this node's main daemon.
 
 The work itself is done in the packages `live`, `reading` and `actions`. A *staged change* is an uploaded configuration
-that is not committed yet, and a `Proof` is the result of a fault simulation.
+that is not committed yet, and a `Proof` is the result of a fault simulation. `Why` explains a resource's
+placement, `Effects` describes what an action would do, and `Done` is the result of an executed action.
+
+`principal.incident` is set if the user came through the signed link in an alert, and names that alert's incident.
 """
 
 from __future__ import annotations
@@ -35,9 +38,9 @@ class LiveCluster:
 
     `socket` belongs to the peer RPC service, which forwards the requests that a user may make to the manager.
 
-    `consoles` has the URL of each node's console.
+    `console_urls` has the URL of each node's console.
 
-    `settings` are this node's, and are used to run the doctor's checks on a change.
+    `settings` are this node's settings. They are used to run the checks of `quorate doctor` on a change.
 
     `store` persists staged changes. Without it they are lost when the process exits.
     """
@@ -118,6 +121,7 @@ class LiveCluster:
     async def run_action(
         self, principal: Principal, action: ConsoleAction, *, etag: str = "", request: str = "", wait_s: float = 0
     ) -> Done:
+        """Execute an action. `request` is the idempotency key."""
         return await self._actions.run_action(principal, action, etag=etag, idempotency_key=request, wait_s=wait_s)
 
     async def stage_change(self, principal: Principal, configuration: bytes) -> Change:

@@ -131,7 +131,7 @@ class SaveFork(msgspec.Struct, frozen=True, kw_only=True):
 
 class SaveRestartFacts(msgspec.Struct, frozen=True, kw_only=True):
     """Store what a restarted manager must know in the run directory, which a reboot clears. It is returned in
-    `Started.facts`.
+    `ManagerStarted.facts`.
     """
 
     data: bytes

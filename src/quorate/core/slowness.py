@@ -6,7 +6,7 @@ fits.
 
 These fields of a `ProcessSample` are used throughout:
 - `states`: one letter per sample, as in /proc (R, S, D, T), or "-" if the process did not exist at that time.
-- `part`: what the process belongs to: the "operation" (the agent), the "service" that it manages, or "other".
+- `belongs_to`: what the process belongs to: the "operation" (the agent), the "service" that it manages, or "other".
 - `call`: the system call that the process was in for the whole window, or "".
 - `requested_sleep_s`: the duration of the sleep that it requested.
 

@@ -199,7 +199,7 @@ class IpcClient:
 
 
 class IpcServer:
-    """The manager's socket for clients. `post` delivers events to the manager."""
+    """The manager's socket for clients. `post_event` delivers events to the manager."""
 
     def __init__(self, path: Path, post_event: Callable[[events.Event], None], log: Log) -> None:
         self._post_event = post_event

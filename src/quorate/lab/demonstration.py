@@ -297,7 +297,8 @@ def run_demo(engine: str, keep: bool, console: bool = False) -> int:
         if problem := missing_prerequisite() or stack.missing_prerequisite() or missing_agents_message():
             raise DemoError(problem)
         files = web_server_files() if has_nginx() else python_server_files()
-        # With `as_real`, the nodes get the settings that `quorate init` would write, a system log and a systemctl.
+        # With `like_production`, the nodes get the settings that `quorate init` would write, a system log and a
+        # systemctl.
         plan = stack.plan(NODES, observe=[VIRTUAL_IP], files=files, like_production=keep)
         if console:
             text, mode = plan.files[SETTINGS_FILE]

@@ -331,7 +331,7 @@ class Laboratory:
         """Drop the frames on exactly these paths, as a failing network switch does.
 
         The interfaces keep their carrier, the sender gets no error, and a reboot changes nothing. A path is (source,
-        target, network), where source and target are nodes or `plan.CLIENT`.
+        target, network), where source and target are nodes or `plan.CLIENT_NAME`.
         """
         self.send_command("drop", paths=sorted(paths))
 

@@ -1,12 +1,17 @@
 """A node's self-fencing promise, and the data that the node's processes share in order to keep it.
 
-A node is *renewed* whenever a majority of the votes answers it. Its *promise* is the guarantee that it runs no service
-a stated time after its last renewal. The other nodes wait for that time before they fail its services over. The votes
-come from the nodes of the current membership (the *view*), or from an *arbiter*: a third party, such as a quorum
-device, that *grants* its votes to one node.
+A node's *promise* is its guarantee that it runs no service once a stated time has passed since its last renewal. The
+other nodes wait for that time before they fail its services over. A *renewal* happens whenever voters with a majority
+of the votes answer the node.
 
-The *engine* exchanges heartbeats with the other nodes. The *manager* is quorate's main daemon. The *feeder* feeds the
-watchdog and enforces the promise.
+There are two kinds of voters:
+- The nodes of the current membership, which is called the *view*.
+- *Arbiters*. An arbiter is a third party, such as a quorum device, that *grants* its votes to one node.
+
+Three processes on each node take part:
+- The *engine* exchanges heartbeats with the other nodes.
+- The *manager* is quorate's main daemon.
+- The *feeder* feeds the watchdog and enforces the promise.
 
 Source: docs/decisions/0500-self-fencing-promises.md.
 """
@@ -26,17 +31,21 @@ AUTO, CLEAN_STOP, COMPATIBLE = "auto", "clean-stop", "compatible"  # the values 
 
 DRIFT_PPM = 10_000  # how much slower than ours the lost node's clock may run, unless an arbiter declares more
 MARGIN_MS = 1_000  # A safety margin for a reset that begins late.
-# A standby node asks an arbiter for its grant this much later than the node that runs the services.
+# The node that runs the services asks an arbiter for its votes first. A standby node asks after this delay.
 GRANT_MS = 500
 
 
 def has_feeder(watchdog_ms: int, arbiters: Iterable[Arbiter]) -> bool:
-    """Return whether nodes with these settings run a feeder. That takes a watchdog, or an arbiter that votes or may object."""
+    """Return whether nodes with these settings run a feeder.
+
+    They do if they have a watchdog, or an arbiter that can vote or veto. An arbiter that only postpones the actions
+    against a lost node needs no feeder.
+    """
     return watchdog_ms > 0 or any(arbiter.nature is not Nature.POSTPONE for arbiter in arbiters)
 
 
 class Promise(msgspec.Struct, frozen=True, kw_only=True):
-    """What a node guarantees when it is not renewed. The default promises nothing."""
+    """What a node guarantees when its renewals stop. The default promises nothing."""
 
     off_ms: int = 0  # the node runs no service this long after its last renewal; 0: no promise
     has_watchdog: bool = False  # a watchdog enforces it, and not only the feeder process
@@ -59,7 +68,10 @@ NOTHING = Promise()
 
 
 def strongest(first: Promise, second: Promise) -> Promise:
-    """Return the weakest promise that covers both. If they cover each other, this is the first."""
+    """Combine two promises into one that guarantees everything that either of them does, and no more.
+
+    If they guarantee the same, return `first`.
+    """
     if first.covers(second):
         return first
     if second.covers(first):
@@ -113,7 +125,9 @@ class PromiseRecord(msgspec.Struct, frozen=True, kw_only=True):
         0,
         0,
     )
-    is_assumed: bool = False  # not announced by the node, but derived from the options while it was a member
+    # True if the node did not announce this promise. It was derived from the cluster options while the node was a
+    # member of the cluster.
+    is_assumed: bool = False
     is_older_release: bool = False  # the node ran a release that announces no promises
 
 
@@ -132,7 +146,8 @@ class VoteRule(msgspec.Struct, frozen=True, kw_only=True):
     votes: tuple[tuple[int, int], ...]  # node id and votes
     needed: int
     tie_breaker: int = 0  # exactly half of the nodes' votes are enough if they include this node's
-    # This many node votes are also enough, because they leave the other nodes without quorum. 0 disables this.
+    # Answers from nodes with this many votes also count as a majority, because the remaining nodes then cannot have
+    # quorum. 0 disables this rule.
     blocking: int = 0
     # For each grant: when the arbiter was asked (BOOTTIME ns), its votes, and the id of the node that asked.
     grants: tuple[tuple[int, int, int], ...] = ()
@@ -149,7 +164,8 @@ class FeederTerms(msgspec.Struct, frozen=True, kw_only=True):
     needs_watchdog: bool  # without a watchdog, `requested` would be of no use to the other nodes
     fresh_ms: int  # the watchdog is always fed for this long after a renewal
     is_serving: bool  # a service may be running here
-    # when the node was found running services that the cluster did not start under this promise; 0: none were found
+    # The time at which services were found running on this node that the cluster had not started under this promise.
+    # It is 0 if none were found.
     found_at: int = 0
     rules: tuple[VoteRule, ...] = ()  # There are two rules while the settings change.
     # the manager's view; set if the engine receives the answers and reports them in `Renewals`

@@ -1,7 +1,8 @@
 """Checks whether this node could start certain services, for `quorate drill` (a failover rehearsal).
 
 It assembles the parameters and environment that each primitive's agent would get. It then passes them to a separate
-program, which runs the checks.
+program, which runs the checks. The request is a `CouldStart`. The program's input is a `Look`: a plan of the checks,
+with one `Candidate` for each primitive.
 """
 
 from __future__ import annotations
@@ -46,7 +47,8 @@ def could_start(request: CouldStart, settings: Settings, store: SecretStore) -> 
         status = connection.ask(protocol.StatusQuery(serial=connection.next_serial()), protocol.StatusReply)
     cib_xml = status.cib or b""
     own_identifiers = _node_identifiers(settings, cib_xml.decode(errors="replace"))
-    if request.also:  # a follow-up request, only for facts that another node has found
+    # In a follow-up request, `also` lists facts that another node found and this one did not. Only those are checked.
+    if request.also:
         return _run_check(
             Look(node=settings.node, candidates=(), salt=request.salt, also=request.also, marks=own_identifiers)
         )

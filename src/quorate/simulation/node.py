@@ -377,7 +377,7 @@ class SimulatedNode(SimulatedSupervisor):
             self.kill_manager()
         elif effect.mode == "left":
             self.has_departed = True
-            self.feeder.terminate(disarms=effect.is_drained)  # `is_emptied`: no service runs here any more.
+            self.feeder.terminate(disarms=effect.is_drained)
             self.machine.has_seen_all_nodes = False
             self._terminate_process(self.manager_process)
             self.manager = None

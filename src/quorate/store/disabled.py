@@ -39,7 +39,6 @@ class DisabledStoreService(StoreService):
         # Delete the marker that says that this node has missed no change. The other node may continue alone as soon as
         # it hears from this one.
         self._write_unbroken_mark(None)
-        # `crew` is the in-sync replica set.
         self._store = DisabledStore(self._node, self._peer, clock.boot_id(), fault.disk, fault.replica_set, clock.now())
         reporter = FaultReporter(self._paths.manager_socket, self._node, self._peer, fault.cause)
         await asyncio.gather(

@@ -40,7 +40,8 @@ UNREAD_BYTES_MAX = 32 * 1024 * 1024  # a client with more unread replies is disc
 RETRY_SECONDS = 0.01  # the delay before watches with a full connection are retried
 _REQUEST_FRAME_BYTES_MAX = 2 * REQUEST_BYTES_MAX
 Answer = requests.StoreReply | requests.StoreState | requests.WatchStarted | requests.WatchEvents | requests.WatchEnded
-# `AcceptLossRequest` is an operator's acceptance of the loss of the other node's values. `Part` makes this node leave the store.
+# `AcceptLossRequest` is an operator's acceptance of the loss of the other node's values. `LeaveStoreRequest` makes this
+# node leave the store.
 ClientRequest = (
     requests.StoreRequest | requests.StoreStateRequest | requests.AcceptLossRequest | requests.LeaveStoreRequest
 )

@@ -65,7 +65,7 @@ def check_readiness(
     """Ask the nodes whether they could start the services. Raises CommandFailed."""
     started_at, now = _now(), int(time.time())
     services = find_services(cib, now, service_names)
-    # the nodes whose cluster daemon (`manager`) runs and has the cluster's replicated state (`synced`)
+    # the nodes whose cluster daemon runs (`has_manager`) and has the cluster's replicated state (`synced`)
     online_nodes = [node for node in status.nodes if node.has_manager and node.synced]
     unchecked = [
         f"{node.name}: its release is too old to answer; upgrade it"

@@ -443,7 +443,6 @@ def _state_hash(cluster: SimulatedUserCluster) -> str:
         (node.manager for node in cluster.active_nodes() if node.manager is not None and node.manager.situation.synced),
         None,
     )
-    # `ahead_s`: the node's clock is ahead of the others
     if has_other_faults or manager is None or any(node.clock_ahead_s or node.machine.disk.is_full for node in nodes):
         return ""
     cib = manager.state.cib

@@ -37,7 +37,7 @@ NAMES_MAX = 8
 REASONS_MAX = 3
 NOTHING_SIMULATED_TEXT = "no fault was simulated, because no service runs: fix that first, then prove again"
 SAME_REMEDY_TEXT = "the same as above"
-NEVER_SIMULATED_TEXT = "what agents do inside"  # always listed under "Not simulated"
+NEVER_SIMULATED_TEXT = "what agents do inside"  # "Not simulated" always lists the internals of the agents.
 # The scheduler's reasons (*causes*) why a service does not run, by kind. These are shown before others. "undefended"
 # means that the service could run on two nodes at once, because there is neither fencing nor an arbiter (a third party
 # that decides between partitions).
@@ -62,6 +62,7 @@ _DERIVED_CAUSES = frozenset(
 
 
 def format_proof(inputs: ProofInputs, proof: Proof, remedies: dict[str, Remedy], *, verbose: bool = False) -> list[str]:
+    # `NO_FAULT_KEY` is also the text of the verdict on the cluster without any fault.
     faults = [verdict for verdict in proof.verdicts if verdict.text != NO_FAULT_KEY]
     output = [
         _format_header(inputs, proof, len(faults)),
@@ -93,7 +94,8 @@ def format_proof(inputs: ProofInputs, proof: Proof, remedies: dict[str, Remedy],
             (verdict for verdict in proof.verdicts if verdict.outcome is outcome),
             key=lambda verdict: (verdict.fault_count, verdict.id not in remedies),
         ):
-            # If many services lack a monitor, the remedy is not simulated for each of them.
+            # Only a limited number of remedies is simulated. A service without a monitor therefore counts as having
+            # a remedy even if none was simulated for it.
             has_remedy = verdict.id in remedies or is_unmonitored(verdict, proof)
             verdicts_by_cause.setdefault((verdict.fault_count > 1, has_remedy, cause_key(verdict, proof)), []).append(
                 verdict
@@ -427,7 +429,10 @@ def _format_footer(
 
 
 def _longest_per_kind(outages: Sequence[FaultVerdict]) -> list[FaultVerdict]:
-    """Return the longest outage for each kind of fault. The plain death of a service counts as a kind of its own."""
+    """Return the longest outage for each kind of fault.
+
+    Service faults count as two kinds: the service only dies, or it dies and an action then fails or times out.
+    """
     by_kind: dict[str, FaultVerdict] = {}
     for verdict in outages:
         by_kind.setdefault(

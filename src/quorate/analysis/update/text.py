@@ -3,7 +3,7 @@
 Terms:
 - run: one update of all nodes.
 - turn: one node's part of a run. A turn is *suspect* if the node was modified and has not passed all checks since.
-- `PackageSurvey`: the packages that a node would install. Its `manager` is the name of the package manager.
+- `PackageSurvey`: the packages that a node would install. Its `package_manager` is the name of the package manager.
 - trial: a service that is moved to an updated node to show that it still works.
 """
 

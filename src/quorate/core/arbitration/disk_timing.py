@@ -202,8 +202,8 @@ class PoisonPillEviction:
     true when the pill must be written again.
 
     `pill_timeout_ms` is how long to wait for an acknowledgement, if that is longer than the target's watchdog needs; 0
-    means automatic. `is_named` is true if the cluster itself named the boot to fence. That boot is then the target,
-    whatever the slot shows.
+    means automatic. `is_boot_named` is true if the cluster itself named the boot to fence. That boot is then the
+    target, whatever the slot shows.
     """
 
     def __init__(

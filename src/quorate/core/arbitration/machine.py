@@ -643,7 +643,7 @@ class Arbitration:
         self._set_timer(now)
 
     def _send_next_request(self, state: ArbiterState, now: int) -> None:
-        """Send the next request to this arbiter, if one is needed. `state.next_at` is due."""
+        """Send the next request to this arbiter, if one is needed. `state.next_request_at` is due."""
         interval = state.arbiter.interval_ms * MILLISECOND
         if not state.is_voter:
             self._send_request(state, Operation.LOOK, now)  # Only queries the arbiter.

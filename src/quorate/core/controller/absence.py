@@ -52,7 +52,6 @@ class AbsentNodeWaits:
     def on_situation(self, situation: ev.ClusterSituation, now: int) -> None:
         if self.started_at is None:
             self.started_at = now
-        # `deliberating` means that the permissions are not decided yet
         if situation.synced and not situation.rights.is_decision_pending:
             if situation.rights.may_fence and not self._could_fence:
                 self._fence_permitted_at = now
@@ -197,7 +196,7 @@ class ManagerGrace:
     def on_situation(self, situation: ev.ClusterSituation, now: int) -> None:
         if not situation.synced:
             return
-        # `graced` has the nodes that are up without a manager
+        # `nodes_in_grace_period` has the nodes that are up without a manager
         for name in sorted(set(self._grace_started_at) - set(situation.nodes_in_grace_period)):
             del self._grace_started_at[name]
             self._effects.cancel_timer(GRACE_TIMER + name)

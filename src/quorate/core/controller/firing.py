@@ -4,8 +4,8 @@ the DC.
 Terms:
 - executor: the cluster node whose manager (main cluster process) runs an action. For a remote node, that is its
   connection host.
-- `ClusterSituation`: an event with the current membership and the partition's permissions. `rights.take_over` is the
-  permission to start resources that an absent node may have been running.
+- `ClusterSituation`: an event with the current membership and the partition's permissions. `rights.may_take_over` is
+  the permission to start resources that an absent node may have been running.
 - lapse: a node lapses when it comes to count as stopped without having been fenced.
 - adopted: an action that is already in flight is adopted. The transition waits for its result instead of requesting it
   again.

@@ -671,9 +671,9 @@ class Controller(ManagerPart):
     def _may_act(self, situation: ev.ClusterSituation, state: ReplicatedState) -> bool:
         """Return whether the controller may start actions.
 
-        It may not while the partition's permissions are undecided (`deliberating`), for example because an arbiter's
-        answer is awaited. It may not during a manager's grace period either, unless another node is lost and must be
-        dealt with.
+        It may not while the partition's permissions are undecided (`is_decision_pending`), for example because an
+        arbiter's answer is awaited. It may not during a manager's grace period either, unless another node is lost and
+        must be dealt with.
         """
         if situation.rights.is_decision_pending:
             return False

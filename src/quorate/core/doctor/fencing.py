@@ -434,8 +434,8 @@ def _merge_cluster_history(
 
 
 def _has_booted_since(facts: DoctorFacts, node: str) -> bool:
-    """Return whether a node has booted since its last failed fencing, by the same test as `verdict`. If so, the fencing
-    may have worked after all.
+    """Return whether a node has booted since its last failed fencing, by the same test as `next_loss`. If so, the
+    fencing may have worked after all.
     """
     reply = facts.running_cluster.status if facts.running_cluster is not None else None
     failed_fencings = (

@@ -4,9 +4,9 @@ The executor records the resources that are known to be active and those whose s
 to stop all resources, to decide whether a resource may be restarted in place, and to hand over to the next manager (the
 node's main cluster process) in the same boot. A resource's key is a pair (node, resource id).
 
-Two permissions of the partition matter here (`core/quorum`). `take_over` lets it start any resource. `keep` only lets
-it continue to run the resources that it already has. The current permissions arrive in a `ClusterSituation` event, as
-`rights`.
+Two permissions of the partition matter here (`core/quorum`). `may_take_over` lets it start any resource.
+`may_keep_services` only lets it continue to run the resources that it already has. The current permissions arrive in a
+`ClusterSituation` event, as `rights`.
 """
 
 from __future__ import annotations
@@ -26,18 +26,18 @@ from . import results
 from .queue import ResourceKey
 
 # Permission is checked again when an action is about to run. Stops and monitors are always allowed. A start or a
-# promote needs the `take_over` permission, with three exceptions. (1) `keep` is enough if the resource has been here
-# since this node last had `take_over`, because no other node can be running it. This allows a restart in place under
-# no-quorum-policy=freeze, or while a lost node is still to be fenced. (2) A fence device may start with the permission
-# to fence or to keep, because it is needed to obtain `take_over`. (3) A resource with `requires=quorum` or
-# `requires=nothing` needs less (`model/cib/start_requirements`).
+# promote needs the `may_take_over` permission, with three exceptions. (1) `may_keep_services` is enough if the resource
+# has been here since this node last had `may_take_over`, because no other node can be running it. This allows a restart
+# in place under no-quorum-policy=freeze, or while a lost node is still to be fenced. (2) A fence device may start with
+# the permission to fence or to keep, because it is needed to obtain `may_take_over`. (3) A resource with
+# `requires=quorum` or `requires=nothing` needs less (`model/cib/start_requirements`).
 
 STARTING_OPERATIONS = frozenset({"start", "migrate_from"})
 ACTIVATING_OPERATIONS = STARTING_OPERATIONS | {"promote"}
 
 
 class HeldResources:
-    """The resources that this node has held without interruption since it last had the `take_over` permission."""
+    """The resources that this node has held without interruption since it last had the `may_take_over` permission."""
 
     def __init__(self) -> None:
         self.situation: ClusterSituation | None = None
@@ -47,7 +47,7 @@ class HeldResources:
     def on_situation_changed(
         self, situation: ClusterSituation, is_promoted_by_key: dict[tuple[str, str], bool]
     ) -> None:
-        """Store the new situation and, while this node has `take_over`, record which resources it holds.
+        """Store the new situation and, while this node has `may_take_over`, record which resources it holds.
 
         `is_promoted_by_key` has an entry for each resource that is active here.
         """
@@ -64,7 +64,8 @@ class HeldResources:
     def release(self, resource_key: tuple[str, str], *, demoted_only: bool = False, has_migrated: bool = False) -> None:
         """Record that a resource was stopped, demoted (`demoted_only`) or migrated away (`has_migrated`).
 
-        Without `take_over`, a stopped or demoted resource still counts as held, so that it can be restarted in place.
+        Without `may_take_over`, a stopped or demoted resource still counts as held, so that it can be restarted in
+        place.
         """
         if has_migrated or self._may_take_over():
             self._promoted.pop(resource_key, None)

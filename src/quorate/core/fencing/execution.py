@@ -216,7 +216,7 @@ class FenceExecution:
         configured is always kept.
         """
         has_configured_delay = options_at(state.cib, self._wall.local_time).priority_fencing_delay_ms is not None
-        # `exclusive` means that no other partition can have permission to fence.
+        # `has_exclusive_fencing` means that no other partition can have permission to fence.
         is_race = self._situation is not None and not self._situation.has_exclusive_fencing and not has_configured_delay
         if not is_race or not job.was_absent or job.request.client != CONTROLLER_CLIENT:
             return
@@ -649,7 +649,7 @@ class FenceExecution:
     def _has_time(job: FenceJob, timeout_ms: int, event: ev.AgentExited, now: int) -> bool:
         """Return whether a failed action may be retried within its timeout."""
         used_fraction = (now - job.step_began_at) / MILLISECOND / max(1, timeout_ms)
-        # `alive` means that the agent could not be killed.
+        # `is_still_alive` means that the agent could not be killed.
         return used_fraction < RETRY_TIME_FRACTION and not event.is_not_installed and not event.is_still_alive
 
     def _on_step_done(self, job: FenceJob, now: int, state: ReplicatedState) -> None:

@@ -4,9 +4,9 @@ This module decides which devices are tried in which order, when a reboot is spl
 step and of the whole request, the delays, and which node executes the request. All are pure functions of the replicated
 state and the request, so every node computes the same plan.
 
-A *virtual device* runs no agent, and only waits `wait_ms` until the target has certainly self-fenced. One such device
-waits for the watchdog, and another for the expiry of the target's promise to self-fence. A device is *distrusted* if it
-has reported a node as off that kept running.
+A *virtual device* runs no agent, and only waits `self_fence_wait_ms` until the target has certainly self-fenced. One
+such device waits for the watchdog, and another for the expiry of the target's promise to self-fence. A device is
+*distrusted* if it has reported a node as off that kept running.
 """
 
 from __future__ import annotations

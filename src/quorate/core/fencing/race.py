@@ -273,7 +273,7 @@ def race_position(
     If this node's manager (main cluster process) has never been in a membership with the target, it does not know what
     the target runs. The target may be about to fence, so this node waits as if it had a fault.
     """
-    # `exclusive` means that no other partition can have permission to fence.
+    # `has_exclusive_fencing` means that no other partition can have permission to fence.
     if situation.has_exclusive_fencing or is_present(state.presence(target)):
         return None
     if situation.view is not None and node_id(state, target) in situation.view.nodes:

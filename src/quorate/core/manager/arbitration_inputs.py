@@ -386,7 +386,7 @@ class ArbitrationInputs(ManagerPart):
             self._may_keep_services,
             rights.may_keep_services or self._may_keep_demoted(situation, now),
         )
-        # `self_fences` is true if the nodes of this cluster promise to self-fence
+        # `can_self_fence` is true if the nodes of this cluster promise to self-fence
         if self._may_keep_services or not (
             could_keep_services and previous.synced and situation.synced and self._cluster.configuration.can_self_fence
         ):

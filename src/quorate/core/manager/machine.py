@@ -338,7 +338,7 @@ class Manager:
             nodes=_node_ids(configuration),
         )
         replica = ReplicationMachine(
-            # `promised` is the highest epoch (membership number) that this node has agreed to take part in
+            # `promised_epoch` is the highest epoch (membership number) that this node has agreed to take part in
             identity,
             configuration.electorate,
             self._cluster.state,

@@ -230,7 +230,7 @@ class WaitReporter(ManagerPart):
         situation = self._cluster.situation
         if situation.synced and situation.rights.are_voters_disputed:
             return (self._differing_files_wait(),)
-        # `deliberating`: a decision is pending, such as an arbiter's
+        # `is_decision_pending`: a decision is pending, such as an arbiter's
         if not situation.synced or situation.rights.is_decision_pending:
             return ()
         member_waits = member_fencing_waits(self._cluster.state, self._fencer)

@@ -104,7 +104,7 @@ class WatchdogWaits(ManagerPart):
         is the operator's statement that a lost node is off.
         """
         cluster, options = self._cluster, self._cluster.options
-        # `shares_quorum`: two partitions can be quorate at the same time
+        # `allows_dual_quorum`: two partitions can be quorate at the same time
         if options.stonith_enabled or not cluster.configuration.can_self_fence or cluster.electorate.allows_dual_quorum:
             return ()
         is_accepted = options.two_nodes_without_defence == ACCEPTED and relies_on_fencing(

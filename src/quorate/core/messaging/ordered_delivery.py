@@ -11,9 +11,9 @@ lost.
 
 A round, one attempt to agree on the next view, goes through these steps:
 1. `freeze` suspends the view, and `state_packet` reports what this node has.
-2. An `InstallView` packet names the *cut*, the last block number of the old view. `prepare` fetches the missing blocks up
-   to it. No other block is delivered, numbered or accepted meanwhile.
-3. `complete` installs the next view.
+2. An `InstallView` packet names the *cut*, the last block number of the old view. `prepare_install` fetches the missing
+   blocks up to it. No other block is delivered, numbered or accepted meanwhile.
+3. `complete_install` installs the next view.
 
 A run is one incarnation of a node's engine, and its mark is the number of its last delivered submission. Constants that
 end in `_TOKENS` are multiples of the token timeout (the failure detection timeout).

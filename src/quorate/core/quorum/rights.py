@@ -30,8 +30,8 @@ Otherwise it is only reported. A vetoing arbiter that has not answered yet remov
 * If no settings have been agreed and the nodes' files differ in who votes (`file_comparison`), only *keep* remains:
 nothing is started or stopped.
 
-Invariant: two partitions of one cluster never both have `take_over` by majority. With `two_node` or the policy ignore,
-a partition must first know that the other is stopped, so at most one is left alive to use the permission.
+Invariant: two partitions of one cluster never both have `may_take_over` by majority. With `two_node` or the policy
+ignore, a partition must first know that the other is stopped, so at most one is left alive to use the permission.
 
 Source: Corosync's votequorum(5) for the names and meaning of two_node and wait_for_all; Pacemaker Explained,
 no-quorum-policy.

@@ -7,8 +7,8 @@ Terms:
 - session: an established connection to the remote daemon, `quorate remote`.
 - log: the cluster's replicated log, which carries the requests for actions and their results.
 
-A connection is a resource (`ocf:pacemaker:remote`) without an agent program: `run` executes its actions inside the
-manager.
+A connection is a resource (`ocf:pacemaker:remote`) without an agent program: `run_operation` executes its actions
+inside the manager.
 
 This module decides when to reconnect, when a remote node counts as lost, and what result an action gets whose outcome
 is unknown. It also ensures that each log entry reaches the remote node once, and each result comes back once. The

@@ -26,7 +26,8 @@ from .state import ReplicatedState
 def settings_step_refusal(state: ReplicatedState, step: AgreedSettings) -> LocalizedText:
     """Return why the state of the nodes forbids this step of a settings change, or "" if it is allowed.
 
-    `step` has the proposed settings. During a change, its field `former` has the previous settings, which still count.
+    `step` has the proposed settings. During a change, its field `previous_settings` has the previous settings, which
+    still count.
 
     A step that only records that an added node has joined for the first time is always allowed, because it changes
     nothing for an absent node. The new node may get its vote at once, and the former settings keep counting until the
@@ -46,7 +47,7 @@ def settings_step_refusal(state: ReplicatedState, step: AgreedSettings) -> Local
         # `IN_GRACE_PERIOD`: the node is up, but its manager process is gone
         if presence in (Presence.JOINING, Presence.IN_GRACE_PERIOD):
             return say("refusals.node-joins", node=name)
-        # `awaited` lists the nodes that were added but have not joined yet
+        # `awaited_nodes` lists the nodes that were added but have not joined yet
         is_new = name in step.awaited_nodes or name in former_settings.awaited_nodes
         if (
             not is_present(presence)
@@ -63,7 +64,7 @@ def apply_with_membership(state: ReplicatedState, entry: entries.Entry, rules: A
     """
     if not isinstance(entry, entries.Change):
         return apply_entry(state, entry, rules)
-    # `lineage_reached`: this view may commit changes. `fates`: the recorded outcomes of earlier requests.
+    # `can_commit_configuration` refers to this view.
     if (
         rules.can_commit_configuration
         and entry.request not in state.request_outcomes

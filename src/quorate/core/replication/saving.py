@@ -52,7 +52,7 @@ class DiskSaver:
         self._saved_digest = ""  # The digest of the configuration on disk, or "" if it is unknown.
         self._saved_position = state.position
         self._journal_bytes = 0  # Bytes appended since the last generation.
-        self._holders_checked_at = -1  # The replica's `changes` counter when the holders were last checked.
+        self._holders_checked_at = -1  # The replica's `change_counter` when the holders were last checked.
 
     def restore(self, *, dirty: bool, forked: str) -> dict[str, str]:
         """Restore the flags that were read from disk. Return the nodes that left with resources running, with their

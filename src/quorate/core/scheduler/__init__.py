@@ -121,7 +121,7 @@ def resources_refused_without_protection(cib: etree._Element, now: int) -> tuple
 
     ws = WorkingSet(now=now, cib=cib)
     unpack_configuration(ws)
-    if not ws.lacks_split_brain_protection:  # `undefended`: the cluster has no protection against split brain
+    if not ws.lacks_split_brain_protection:
         return ()
     ws.can_create_actions = True
     unpack_constraints(ws)

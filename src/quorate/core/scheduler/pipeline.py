@@ -224,8 +224,8 @@ def schedule_actions(ws: WorkingSet) -> None:
 
 
 # One entry per variant, in the order of `ResourceVariant`. Every stage dispatches on a resource's variant through this
-# table. `follow` applies a colocation in which the resource is the dependent, and `attract` one in which it is the
-# primary.
+# table. `apply_colocation_as_dependent` applies a colocation in which the resource is the dependent, and
+# `apply_colocation_as_primary` one in which it is the primary.
 
 VARIANT_METHODS[:] = [
     VariantMethods(  # primitive

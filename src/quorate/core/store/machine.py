@@ -107,8 +107,8 @@ class Store:
     - `disk` is the ID of this node's disk.
     - `image` is the state on disk, and `mark` the `ContinuityMarker` in the run directory.
     - `seed` is a random number below 2**40 that differs for each process.
-    - `broken` is the code of a `store` message if the files cannot be read. The node still joins the group, so that the
-      other node need not wait.
+    - `load_error_code` is the code of a `store` message if the files cannot be read. The node still joins the group, so
+      that the other node need not wait.
     """
 
     def __init__(

@@ -12,7 +12,7 @@ state alone.
 A problem with the node being updated stops the run at once, and that node stays drained: it may run no services. After
 any other problem (`run.pending_stop_reason`), no further node is drained. A node that is already drained is brought
 back first, because the cluster needs it. The run also waits for its node to come back if an operator abandons it
-meanwhile (`run.is_ending`).
+meanwhile (`run.is_abandon_pending`).
 
 A node is "suspect" if it has been modified and has not passed all checks since. During a node's "trial"
 (`NodeUpdateTurn.is_trial_started`), chosen services prefer the updated node.

@@ -27,8 +27,8 @@ class _Client(msgspec.Struct):
 class ClientConnectionTracker:
     """Tracks the client connections of one volume export.
 
-    A connection that has been silent for `silent_ns` is lost. That time must be longer than the clients' ping interval,
-    and shorter than the time after which they fail over to another path.
+    A connection that has been silent for `silence_limit_ns` is lost. That time must be longer than the clients' ping
+    interval, and shorter than the time after which they fail over to another path.
     """
 
     def __init__(self, silence_limit_ns: int) -> None:

@@ -2,9 +2,9 @@
 
 The manager's state machine (the core) requests work with *effects* (`fx`), and gets the results as *events* (`ev`).
 This module executes the effects `RunAgent`, `RunFenceAgent`, `KillAgent` and `LoadMetadata`. Each agent run is answered
-by one `AgentExited`. If the process could not be killed, that event has `alive` set, and a second one follows when the
-process finally exits. Every `LoadMetadata` is answered by one `MetadataLoaded`. No answer is delivered from inside the
-call.
+by one `AgentExited`. If the process could not be killed, that event has `is_still_alive` set, and a second one follows
+when the process finally exits. Every `LoadMetadata` is answered by one `MetadataLoaded`. No answer is delivered from
+inside the call.
 
 Terms:
 - service: a resource on this node, with the processes that its agent has started. `ServiceTracker` watches them.

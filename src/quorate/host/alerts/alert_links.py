@@ -72,9 +72,9 @@ def mark(token: str, key: str) -> str:
 class Links:
     """Creates and verifies the tokens and links with which operators answer alerts.
 
-    `base` is the URL of the answer receiver (see `receiver`). If it is empty, the console receives the answers, and its
-    URL is in the registry file at `registry_path`. With neither, there are no links, and tokens can only be used with
-    `quorate answer`.
+    `receiver_url` is the URL of the answer receiver (see `receiver`). If it is empty, the console receives the answers,
+    and its URL is in the registry file at `registry_path`. With neither, there are no links, and tokens can only be
+    used with `quorate answer`.
     """
 
     def __init__(self, cluster: str, key_file: Path, receiver_url: str = "", registry_path: Path | None = None) -> None:

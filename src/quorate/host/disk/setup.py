@@ -118,7 +118,7 @@ def reset_slot(
             raise DiskError(f"{path}: has no slot for node {node}; give it one with `quorate disk init --add`")
         if slot in active_slots(disk, sleep):
             raise DiskError(f"{path}: the slot of node {node} is being written: stop quorate there first")
-        highest_decided_term = max(  # `decided` is the highest term whose lease holder is known
+        highest_decided_term = max(  # `decided_term` is the highest term whose lease holder is known
             (record.decided_term for record in disk.read_records() if isinstance(record, Record)), default=0
         )
         _write_slots(disk.file, disk.header, [slot], highest_decided_term)

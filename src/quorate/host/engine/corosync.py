@@ -73,7 +73,7 @@ _LOGGED_BY_MANAGER = frozenset({"view", "paused"})
 class CorosyncEngine:
     """One node's engine on Corosync. Each loop iteration waits until the next timer at most, and then does what is due.
 
-    `first_number` keeps the view numbers after a restart above those of the previous run.
+    `first_view_number` keeps the view numbers after a restart above those of the previous run.
     """
 
     def __init__(

@@ -535,7 +535,7 @@ class Daemon:
         if effect.mode != "left" and not self._stop_signal_count:
             self._finish(EXIT_RESTART)
         else:
-            # `is_emptied` means that the node's services were stopped
+            # `is_drained` means that the node's services were stopped
             self._finish(EXIT_LEFT_CLUSTER if effect.is_drained else EXIT_NOT_DRAINED)
 
     def _finish(self, exit_code: int) -> None:

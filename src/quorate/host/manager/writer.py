@@ -1,12 +1,14 @@
 """The manager's storage thread. It does all durable writes, in the order of the requests and outside the event loop.
 
 Requests that arrive during a flush are written together, and consecutive journal records share one fsync. Each request
-is answered with its own `Saved` event, which contains the error if the write failed. The same thread also writes the
-long-term history of the configuration.
+is answered with its own `SaveFinished` event, which contains the error if the write failed. The same thread also writes
+the long-term history of the configuration.
 
-A promise is this node's commitment to accept nothing from an older epoch (like Raft's current term). A lineage is a
-stretch of the replicated log, and a fork is a configuration that the cluster did not choose after a split. See
-`storage` for details.
+Two kinds of promises are stored. `save_promise` stores the promised epoch, which is this node's commitment to accept
+nothing from an older epoch (like Raft's current term). `save_promise_table` stores the nodes' self-fencing promises.
+
+A lineage is the part of the replicated log that one epoch identifies. A fork is a configuration that the cluster did
+not choose after a split. See `storage` for details.
 """
 
 from __future__ import annotations
@@ -61,7 +63,7 @@ class HistoryStore(Protocol):
 
 
 class _SaveStateJob(msgspec.Struct, frozen=True):
-    key: int  # identifies the request in its `Saved` event
+    key: int  # identifies the request in its `SaveFinished` event
     promised_epoch: int = msgspec.field(name="promised")
     position: Position
     xml: bytes
@@ -72,7 +74,7 @@ class _SaveForkJob(msgspec.Struct, frozen=True):
     name: str
     xml: bytes
     has_lost_changes: bool = msgspec.field(name="lost")  # the fork contains changes that would otherwise be lost
-    base: Position | None
+    base: Position | None  # the last position that the fork shares with the cluster's configuration, if known
 
 
 _Job = (
@@ -154,8 +156,8 @@ class StorageWriter:
         except Exception as failure:  # whatever the cause, the data is not durable, and the manager must know
             error = str(failure) or type(failure).__name__
             self._report("error", "storage-failed", {"what": _describe_job(group[0]), "error": error})
-        # Post the oldest job's event last, so that all jobs of the group take effect together and one acknowledgement
-        # covers them.
+        # Post the events in reverse order. The later jobs take effect only once the oldest one has finished, so the
+        # whole group takes effect with the last event, and one acknowledgement covers all of its jobs.
         for job in reversed(group):
             if isinstance(
                 job, (_SaveStateJob, effects.AppendJournal, effects.SavePromisedEpoch, effects.SaveSelfFencePromises)
@@ -167,7 +169,7 @@ class StorageWriter:
     def _add_to_history(self, group: list[_Job], history: HistoryStore) -> None:
         """Add what was stored to the history.
 
-        This runs after the `Saved` events, so nothing waits for the history, and a failure affects nothing else.
+        This runs after the `SaveFinished` events, so nothing waits for the history, and a failure affects nothing else.
         """
         job = group[0]
         error = ""

@@ -42,8 +42,8 @@ class CleanupResult(msgspec.Struct, frozen=True, kw_only=True):
 class ProcessCleanup:
     """Kills the remaining processes of one service, and calls `on_done` once.
 
-    - `find` returns the service's live processes by PID, given those that were seen earlier.
-    - `describe` returns the facts that decide whether those processes belong to the service.
+    - `find_processes` returns the service's live processes by PID, given those that were seen earlier.
+    - `describe_processes` returns the facts that decide whether those processes belong to the service.
     - `own_programs` are the names of the service's own programs.
     - `worker_programs` are the programs of main processes that had died before the stop. A remaining process that runs
       one of them is taken to have nothing to save.

@@ -32,8 +32,8 @@ from .survey import (
 
 
 class KnownProcesses:
-    """The known processes of each service that was started on this node. `left_file` stores the processes that stops
-    have left running.
+    """The known processes of each service that was started on this node. `left_running_file` stores the processes that
+    stops have left running.
     """
 
     def __init__(self, loop: Loop, cgroups: Groups, records: KeeperRecords, left_running_file: Path) -> None:

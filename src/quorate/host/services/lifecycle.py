@@ -46,8 +46,8 @@ SETTLE_DELAY_S = 3.0  # settling time after a start: some agents exit before the
 class ServiceTracker:
     """The services that run on this node.
 
-    `report` is called when a service may have stopped. Watching kernel events is optional: `guard` catches an internal
-    error in that code and then disables it.
+    `report_stop_hint` is called when a service may have stopped. Watching kernel events is optional: `guard` catches an
+    internal error in that code and then disables it.
     """
 
     def __init__(

@@ -97,8 +97,8 @@ _POWER_OFF_KINDS = ("poweroff", "halt")
 
 
 class RebootInhibitor:
-    """Holds the logind lock that delays a reboot. `report` is called with the reason if the lock cannot be taken, once
-    per reason.
+    """Holds the logind lock that delays a reboot. `report_error` is called with the reason if the lock cannot be taken,
+    once per reason.
     """
 
     def __init__(self, report_error: Callable[[str], None]) -> None:

@@ -74,7 +74,7 @@ class ConnectionMonitor:
         self._clients = ClientConnectionTracker(silence_ns)
         self._lock = threading.Lock()
         self._client_ports = frozenset(port_of(portal, CLIENT_PORT) for portal in volume.portals.get(node, ()))
-        # `inner` maps each node to the ADDRESS:PORT at which the other controllers reach it.
+        # `peer_portals` maps each node to the ADDRESS:PORT at which the other controllers reach it.
         self._peer_port = port_of(volume.peer_portals.get(node, ""), 0)
 
     def poll(self, now: int, *, is_flowing: bool) -> tuple[bool, bool]:
@@ -115,8 +115,8 @@ MainThreadScheduler = Callable[[Callable[[], None]], None]  # Schedules a call i
 class ExportDriver:
     """Drives the state machine of one export.
 
-    Everything except the steps runs in the holder's main thread, and `post` schedules a call there. The attribute
-    `access` says which initiators may log in; it is None if the kernel has not accepted the setting.
+    Everything except the steps runs in the holder's main thread, and `call_in_main_thread` schedules a call there. The
+    attribute `access` says which initiators may log in; it is None if the kernel has not accepted the setting.
     """
 
     def __init__(

@@ -291,8 +291,8 @@ class ExportHolder:
 
 
 def _confirm_access(reply: Callable[[HolderReply], None]) -> Callable[[HolderReply], None]:
-    """Wrap `reply` so that the answer sets `admits`. That field confirms that the holder has understood the request's
-    `access` (the initiators that may log in).
+    """Wrap `reply` so that the answer sets `confirms_access`. That field confirms that the holder has understood the
+    request's `access` (the initiators that may log in).
     """
     return lambda answer: reply(msgspec.structs.replace(answer, confirms_access=True))
 

@@ -161,8 +161,8 @@ TICKS_PER_SECOND = 10  # The rate at which uvicorn calls `on_tick`.
 class WebServer(uvicorn.Server):
     """A web server that reloads renewed certificates.
 
-    `files` are the certificate and key files to watch. `report_error` is called with the reason if renewed files cannot
-    be used. `checks_time` says whether their validity period is checked.
+    `tls_files` are the certificate and key files to watch. `report_error` is called with the reason if renewed files
+    cannot be used. `checks_time` says whether their validity period is checked.
     """
 
     def __init__(

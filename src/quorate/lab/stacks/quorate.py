@@ -136,7 +136,7 @@ class QuorateStack(ClusterStack):
 
 
 def _production_files() -> dict[str, tuple[str, int]]:
-    """Return the additional files of a plan with `as_real`: a stand-in for systemctl, and root's home."""
+    """Return the additional files of a plan with `like_production`: a stand-in for systemctl, and root's home."""
     systemctl = Path(__file__).parents[1] / "systemctl.sh"
     return {SYSTEMCTL: (systemctl.read_text(), 0o755), f"{HOME}/.hushlogin": ("", 0o644)}
 

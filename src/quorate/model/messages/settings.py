@@ -48,7 +48,7 @@ class NodeSettings(msgspec.Struct, frozen=True, kw_only=True):
         # Its manager (quorate's main daemon) has joined the cluster. Otherwise nothing more is known about the node.
     )
     epoch: int = 0  # The epoch of the settings that it uses.
-    # The settings in its quorate.toml, if they differ (`model.settings.agreed.differences` lists how).
+    # The settings in its quorate.toml, if they differ (`model.settings.agreed.describe_differences` lists how).
     file_settings: AgreedSettings | None = msgspec.field(default=None, name="file")
 
 

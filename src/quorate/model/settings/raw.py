@@ -86,8 +86,8 @@ def validate_raw(agreed: AgreedSettings, raw: RawTable) -> AgreedSettings:
 
 
 def _with_change_state(agreed: AgreedSettings, settings: Settings) -> AgreedSettings:
-    """Return the cluster-wide part of `settings`. The fields `epoch`, `identity` and `former` track changes and are in
-    no file, so they are taken from `agreed`.
+    """Return the cluster-wide part of `settings`. The fields `epoch`, `cluster_id` and `previous_settings` track
+    changes and are in no file, so they are taken from `agreed`.
     """
     return msgspec.structs.replace(
         AgreedSettings.from_settings(settings),

@@ -70,7 +70,7 @@ class Datagram:
 class HeartbeatEngines:
     """The engines of a cluster, and the transport between them.
 
-    Each node's `settings.file` (the parsed quorate.toml) must be set.
+    Each node's `settings.file_settings` (the parsed quorate.toml) must be set.
     """
 
     def __init__(self, world: World, network: Network, settings: ManagerConfiguration) -> None:

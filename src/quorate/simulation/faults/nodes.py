@@ -1,7 +1,7 @@
 """Simulated faults on the nodes themselves: of their machines, their processes, their services and Corosync.
 
 Each node runs a manager (the cluster resource manager), an engine (membership and messaging), and a supervisor that
-restarts them. `ns` is the duration of a fault. See the base class `Fault` for the methods.
+restarts them. `duration_ns` is the duration of a fault. See the base class `Fault` for the methods.
 """
 
 from __future__ import annotations
@@ -103,7 +103,7 @@ class SlowDisk(Fault, frozen=True, kw_only=True):
 
 
 class MachinePause(NodeFault, frozen=True, kw_only=True):
-    """A whole machine is frozen for `ns`, including the process that feeds its watchdog.
+    """A whole machine is frozen for `duration_ns`, including the process that feeds its watchdog.
 
     In a paused virtual machine the watchdog is frozen too, and possibly the clock.
     """
@@ -184,7 +184,9 @@ class KillRemoteDaemon(NodeFault, frozen=True, kw_only=True):
 
 
 class StopProcess(NodeFault, frozen=True, kw_only=True):
-    """A process gets SIGSTOP, and SIGCONT after `ns`. `process_name` is "engine", "manager", or "both" for a paused machine."""
+    """A process gets SIGSTOP, and SIGCONT after `duration_ns`. `process_name` is "engine", "manager", or "both" for a
+    paused machine.
+    """
 
     process_name: str = msgspec.field(default="both", name="which")
     # False if the manager is blocked on a device, so that the supervisor cannot kill it.

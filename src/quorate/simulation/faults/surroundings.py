@@ -1,6 +1,6 @@
 """Simulated faults outside the nodes: of the network, the fence devices and the arbiters (external tie-breakers).
 
-`ns` is the duration of a fault. See the base class `Fault` for the methods.
+`duration_ns` is the duration of a fault. See the base class `Fault` for the methods.
 """
 
 from __future__ import annotations
@@ -155,7 +155,9 @@ class LossyLinks(Fault, frozen=True, kw_only=True):
 
 
 class SlowLink(NodeFault, frozen=True, kw_only=True):
-    """A node's link is so slow that its manager's messages are delayed for `ns`. This needs the fast engine model."""
+    """A node's link is so slow that its manager's messages are delayed for `duration_ns`. This needs the fast engine
+    model.
+    """
 
     def begin(self, cluster: SimulatedCluster) -> None:
         assert self.duration_ns is not None

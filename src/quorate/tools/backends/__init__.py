@@ -167,7 +167,7 @@ def open_backend(call: Invocation) -> Backend:
 
     user = _acting_user(call)
     groups = () if user in ("", *_ADMINISTRATORS) else groups_of(user)
-    # `wire` is an existing connection to the manager.
+    # `manager_transport` is an existing connection to the manager.
     directory = "" if call.manager_transport is not None else run_dir(call.environ)
     return LiveBackend(
         directory, client=call.name, user=user, groups=groups, transport=call.manager_transport, argv=call.args

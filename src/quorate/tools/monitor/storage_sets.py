@@ -3,9 +3,9 @@
 A storage set is a RAID set with its volumes. It runs on one storage controller (a cluster node) at a time, normally its
 home node.
 
-Clients reach a volume through an NFS share or through its export, a promotable resource whose ID is `volume.front`.
-Each controller that runs an instance of the export is a path to the volume, and the promoted instance is the direct
-path.
+Clients reach a volume through an NFS share or through its export, a promotable resource whose ID is
+`volume.export_resource`. Each controller that runs an instance of the export is a path to the volume, and the promoted
+instance is the direct path.
 
 A node is lost if it is offline and not fenced yet. What may still run on a lost node is never reported as stopped.
 """
@@ -177,7 +177,7 @@ def _is_lost(node: Node) -> bool:
 
 def _may_run_on_lost_controller(ws: WorkingSet, rsc: Resource | None) -> bool:
     """Return whether a resource may still be running on a lost controller."""
-    # `unseen` means that the status section has no entry for the node, so anything may be running there
+    # `lacks_status_entry` means that the status section has no entry for the node, so anything may be running there
     return rsc is not None and any(
         _is_lost(node) and (node.lacks_status_entry or node in rsc.running_on) for node in controllers(ws)
     )

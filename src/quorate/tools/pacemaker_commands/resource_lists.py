@@ -95,7 +95,7 @@ def _print_cts_resource(output: CommandOutput, rsc: Resource) -> None:
         flags |= 0x80
     if rsc.is_remote_connection:
         flags |= 0x4000 if is_bundle_connection(rsc) else 0x800000
-    # `fillers` are the resources inside this one, so this tests whether it is a container
+    # A resource that contains other resources is a container.
     if rsc.contained_resources or (
         rsc.parent is not None and any(rsc is replica.container for replica in replicas_of(rsc.parent))
     ):
@@ -374,7 +374,7 @@ def show_state_reasons(output: CommandOutput, ws: WorkingSet, name: str, node: s
         raise NotFound(f"Node '{node}' not found")
     selected_resources = [resources.require_resource(ws, name)] if name else list(ws.resources)
     # Two nodes with neither fencing nor an arbiter (a quorum tie-breaker) could both run a resource after losing
-    # contact, so the scheduler refuses to start it. `ws.undefended` is set for such a cluster.
+    # contact, so the scheduler refuses to start it. `ws.lacks_split_brain_protection` is set for such a cluster.
     refused_ids = resources_refused_without_protection(ws.cib, int(ws.now)) if ws.lacks_split_brain_protection else ()
     parent = output.add_element("reason") if output.is_xml else None
     container = etree.SubElement(parent, "resources") if parent is not None and not name else parent

@@ -4,7 +4,7 @@ It covers file permissions, accounts, the key, heartbeat links, directories, the
 help to decide quorum) and the web console.
 
 Each check yields `MachineProblem` objects with these fields:
-- `fatal`: the node cannot run.
+- `is_fatal`: the node cannot run.
 - `place`: where the problem is.
 - `said`: the problem and its remedy, as a localizable message. `say(code, ...)` builds one from the message catalog.
 - `lines`: the commands that fix the problem.

@@ -116,7 +116,7 @@ def check_volume_names(storage: StorageLayout, set_name: str, volumes: Sequence[
                 Exit.EXISTS,
             )
         for other_set in storage.sets:
-            # `known_as` is the name in a volume's iSCSI targets
+            # `target_name` is the name in a volume's iSCSI targets
             existing_name = next(
                 (existing.name for existing in other_set.volumes if existing.target_name == iscsi_target_name), None
             )

@@ -52,7 +52,7 @@ def storage_set_commands(
     `nodes` are the two controllers. `serials` holds a globally unique serial number for each iSCSI volume. `fsid` is
     the first free NFS export id.
     """
-    # node -> id of its claim resource; `storage.controllers` holds the claims that exist already
+    # node -> id of its claim resource; `storage.disk_claim_resources` holds the claims that exist already
     claims = {node: storage.disk_claim_resources.get(node) or f"c{number}" for number, node in enumerate(nodes, 1)}
     monitors = {port.interface: port for port in storage.monitored_ports}
     commands = [

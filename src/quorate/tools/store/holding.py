@@ -21,8 +21,8 @@ RETRY_PAUSE_SECONDS = 0.5
 BRIEF_OUTAGE_SECONDS = 3.0
 # How long the release of a job's claim is retried. This is longer than fencing or a start of quorate takes.
 RELEASE_TIMEOUT_SECONDS = 120.0
-# Reasons for an `Unavailable` reply that soon pass: the store is joining the other node ("meeting"), is starting, has
-# too many changes at once ("too-many"), or has too many clients ("many-programs").
+# Reasons for an `UnavailableReply` that soon pass: the store is joining the other node ("meeting"), is starting,
+# has too many changes at once ("too-many"), or has too many clients ("many-programs").
 _TRANSIENT_CODES = ("meeting", "starting", "too-many", "many-programs")
 
 

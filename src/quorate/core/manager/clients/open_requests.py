@@ -198,7 +198,7 @@ class LoggedRequests:
         If `entry` is None, the kind of request is unknown, and it is treated like a configuration change.
         """
         replica = self._cluster.replica
-        outcome = self._cluster.state.request_outcomes.get(key)  # `fates` has the outcome of each applied request
+        outcome = self._cluster.state.request_outcomes.get(key)
         if outcome is None or replica is None:
             return None
         if entry is not None and not isinstance(entry, entries.Change):

@@ -4,8 +4,8 @@ This module decides which requests are refused before they are logged, and which
 `changes` module checks the content of a configuration change, and `open_requests` tracks an entry until the client gets
 its reply.
 
-Each request has an id (`request.request`). `state.fates` has the exit code and message of each request that was already
-applied, so a request that is found there is a retry.
+Each request has an id (`request.request`). `state.request_outcomes` has the exit code and message of each request that
+was already applied, so a request that is found there is a retry.
 """
 
 from __future__ import annotations
@@ -190,8 +190,8 @@ class ClientWrites:
         ):
             return []
         outputs, message = outcome
-        # There are no outputs only if the command grants a ticket. If it was already submitted, the other nodes may
-        # have received it, so its outcome is unknown.
+        # Empty `outputs` mean that the command grants a ticket, which is refused without quorum. If the command was
+        # already submitted, however, the other nodes may have received it, so its outcome is unknown.
         if not outputs and (open_request.is_submitted or key in self._cluster.state.request_outcomes):
             return [self._logged_requests.expire(key, open_request)]
         return [*outputs, self._open_requests.close(key, rc=RC_QUORUM, message=message)]
@@ -291,7 +291,7 @@ class ClientWrites:
             return [reply_to_request(event, rc=RC_USAGE, message=say("refusals.no-word", word=request.decision))]
         if request.node not in state.nodes:
             return [reply_to_request(event, rc=RC_NO_SUCH, message=say("refusals.no-node", node=request.node))]
-        # `once` marks an answer that may be used only once
+        # `refuse_repeat` marks an answer that may be used only once.
         recorded_outcome = state.request_outcomes.get(request.request) if request.refuse_repeat else None
         if recorded_outcome is not None or (request.refuse_repeat and request.request in self._open_requests):
             message = say("refusals.answer-used", node=request.node)

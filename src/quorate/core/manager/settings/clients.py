@@ -7,8 +7,8 @@ A change is logged in two steps: the first begins it, and the second finishes or
 increases with each change. The engine is the membership and messaging layer (quorate's own, or Corosync).
 
 In every method, `agreed` is the settings currently in effect, or None if the nodes have not agreed on any. While a
-change is in progress, `agreed.former` holds the previous settings. `LocalizedText` is the type of a message for the user, and
-`say` builds one from its code.
+change is in progress, `agreed.previous_settings` holds the previous settings. `LocalizedText` is the type of a message
+for the user, and `say` builds one from its code.
 """
 
 from __future__ import annotations
@@ -77,7 +77,7 @@ class SettingsRequests:
             return [self._reply(event.client, request.serial, agreed)]
         assert isinstance(request, SettingsChange)
         pending = _PendingChange(event.client, request.serial, request, event.user, now + CHANGE_TIMEOUT_NS)
-        # `fates` has the (exit code, message) of each request that the log has decided
+        # `request_outcomes` has the (exit code, message) of each request that the log has decided
         recorded_outcome = self._cluster.state.request_outcomes.get(request.request)
         if recorded_outcome is None:
             if len(self._pending_changes) >= MAX_PENDING_CHANGES:

@@ -73,7 +73,7 @@ def quorum_loss_refusal(
     """Return a refusal if the present nodes would have no quorum during or after the change, or else "".
 
     An arbiter that the change adds or alters has not granted its vote yet. The votes of arbiters that the change
-    removes (`leaving`) count only during the change.
+    removes (`leaving_votes`) count only during the change.
     """
     verdicts_during = arbitration.status(now, agreement.leaving_arbiters(step))
     verdicts_after = msgspec.structs.replace(
@@ -129,7 +129,7 @@ class SettingsSteps:
         situation, rights = cluster.situation, cluster.situation.rights
         if replica is None or cluster.configuration.file_settings is None or situation.dc != cluster.node:
             return []
-        # `deliberating`: the partition waits for a decision, such as an arbiter's, and does nothing meanwhile
+        # `is_decision_pending`: the partition waits for a decision, such as an arbiter's, and does nothing meanwhile
         if (
             not (rights.quorate and rights.may_write)
             or rights.is_decision_pending
@@ -187,7 +187,7 @@ class SettingsSteps:
                 if finish_obstacle(cluster.state, cluster.situation.view, agreed)
                 else agreement.complete_change(agreed)
             )
-        # `awaited` lists the nodes that were added but have not joined yet
+        # `awaited_nodes` lists the nodes that were added but have not joined yet
         if arrived_nodes := set(agreed.awaited_nodes) & set(cluster.situation.online):
             return agreement.begin_granting_votes(agreed, arrived_nodes)
         # all nodes have switched to a new engine and met there, so the settings must follow

@@ -1,7 +1,7 @@
 """Applies what the operation histories show: where a resource counts as active, which nodes are banned, and what must
 be stopped or fenced.
 
-`status.py` puts three sets of node indexes into `ws.extra`:
+`status.py` puts three sets of node indexes into `ws.stage_cache`:
 - "holding" nodes left the cluster while resources were running there.
 - "awaited" nodes are holding nodes that may be about to return.
 - "joining" nodes are rejoining the cluster right now.
@@ -50,11 +50,13 @@ def apply_history(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail) ->
             rsc.mark_failed()
             fence_node(ws, node, reason)
         elif node.index in ws.stage_cache.get("awaited", ()):
-            # Fence devices are blocked too, because any node can use a device wherever its resource runs.
+            # The node may be about to return, so the resource is not moved. This includes fence devices, because any
+            # node can use a fence device no matter where the device's resource runs.
             rsc.mark_blocked()
         elif ws.fencing_enabled:
             connection = node.remote_resource
             if node.is_remote and connection is not None and not connection.failed:
+                # The fencing is revoked if the remote connection can be re-established on another node.
                 node.lacks_status_entry = True
                 reason = say("reasons.active-revocable", resource=rsc.id)
             fence_node(ws, node, reason)

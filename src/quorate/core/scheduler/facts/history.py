@@ -8,7 +8,7 @@ outcome in the working set.
 A resource is "unseen" on a node if its agent has only failed there since the node booted (`unseen.py`). A "filler" is a
 resource that runs inside a container resource.
 
-Keys of `ws.extra` used here:
+Keys of `ws.stage_cache` used here:
 - "doubts": the histories of unseen resources, until they are unpacked.
 - "doubted": the resources that await a probe, because they may be running although their history was cleared.
 - "holding": the nodes that left the cluster while resources were running there.

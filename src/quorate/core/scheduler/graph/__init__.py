@@ -144,7 +144,6 @@ class _GraphBuilder:
     def _is_invalid_ordering(self, action: Action, relation: Relation) -> bool:
         first = relation.action
         host = action.rsc
-        # `fillers` are the resources that run inside this one
         if (
             host is not None
             and host.contained_resources

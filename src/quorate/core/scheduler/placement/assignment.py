@@ -244,7 +244,7 @@ def _apply_this_with(ws: WorkingSet, constraint: Colocation, rsc: Resource) -> N
     primary = constraint.primary
     if primary.provisional:
         assign_resource(ws, primary)
-    # `ws.ledger` records the cause of each score change, if that was requested
+    # `ws.score_ledger` records the cause of each score change, if that was requested
     previous_scores = None if ws.score_ledger is None else dict(rsc.allowed_node_scores)
     apply_colocation(ws, rsc, primary, constraint, True)
     if saved_scores is not None and not has_available_node(ws, rsc.allowed_node_scores):

@@ -62,8 +62,8 @@ class ScoreLedger:
         self._entries: dict[int, dict[tuple[Cause, Any, int], Reason]] = {}
 
     def record_changes(self, rsc: _ScoredResource, cause: Cause, subject: Any, previous_scores: dict[int, int]) -> None:
-        """Attribute to `subject` every difference between `previous_scores` and `rsc.allowed`. If an assignment is
-        retried, the last record wins.
+        """Attribute to `subject` every difference between `previous_scores` and `rsc.allowed_node_scores`. If an
+        assignment is retried, the last record wins.
         """
         entries = self._entries.setdefault(rsc.index, {})
         for index, score in rsc.allowed_node_scores.items():

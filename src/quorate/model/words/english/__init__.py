@@ -14,7 +14,7 @@ def format_list(names: Sequence[str]) -> str:
 
 
 def format_short_list(names: Sequence[str]) -> str:
-    """Join names like `listed`, but name at most `NAMED_MAX` and count the rest."""
+    """Join names like `format_list`, but name at most `LISTED_NAMES_MAX` and count the rest."""
     return format_list(
         [
             *names[:LISTED_NAMES_MAX],

@@ -1,7 +1,7 @@
 """Descriptions of the cluster's state, its problems and its incidents, for the status summary and the console.
 
 `core/doctor` creates most of them. {name} and {names} are resources, and {node} and {nodes} are nodes. {others} are
-further nodes or resources. {runs} says that all services are running, if they are.
+further nodes or resources. {runs} is filled with a note such as "All services are running" when that is true.
 
 A key with "twice" is about a resource that runs on several nodes although it must run on one. An arbiter is a third
 party, such as a lock service, that helps to decide which partition may continue. A promise is a node's guarantee to
@@ -81,7 +81,7 @@ SENTENCES: Mapping[str, str] = {
         "{nodes:It has|They have} left the cluster and not rejoined. If the maintenance is finished, start "
         "{nodes:it|them} again. If a start has failed, `quorate doctor` there says why"
     ),
-    "bring-back-seen": (  # a node that starts might fence this one
+    "bring-back-seen": (  # a starting node might fence {node} if it cannot see it
         "First check that the network of {node} works: a node that starts and does not see {node} may fence it. "
         "Then power on {nodes:several}, or start quorate there"
     ),

@@ -2,7 +2,7 @@
 
 Each change is made while one node is stopped, lost or online ("here"). The cluster may have a tie-breaker, or an
 arbiter (a third party that decides a split). No fault is injected during the change. So no online node may lose its
-permission to run resources (`rights.keep`), and no node may self-fence later.
+permission to run resources (`rights.may_keep_services`), and no node may self-fence later.
 
 A node's manager is its main daemon.
 """

@@ -3,8 +3,9 @@ fault.
 
 After each scenario all faults are healed, and the cluster must become idle and consistent.
 
-`AgreedSettings` holds the cluster-wide settings. Their epoch is their version number, and `awaited` lists the nodes that were
-added but have not joined yet. A change takes two steps. Between them, `AgreedSettings.previous_settings` holds the old settings.
+`AgreedSettings` holds the cluster-wide settings. Their epoch is their version number, and `awaited_nodes` lists the
+nodes that were added but have not joined yet. A change takes two steps. Between them,
+`AgreedSettings.previous_settings` holds the old settings.
 
 A node's manager is its main daemon, and its engine is its membership layer. A view is an agreed membership.
 """

@@ -181,7 +181,6 @@ class ArbiterChecker(Observer):
         ):
             self._unpermitted_since.pop(name, None)
             return
-        # `why` gives the reason for each missing permission
         if not manager.situation.synced or dict(manager.situation.rights.denial_reasons).get("fence") != "votes":
             self._unpermitted_since.pop(name, None)
             return

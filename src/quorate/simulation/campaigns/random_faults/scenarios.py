@@ -1,8 +1,8 @@
 """The scenarios of a run with random faults, and the registry that joins them with the single faults in `FAULTS`.
 
 A scenario is a short script of faults and commands. It creates a situation that would almost never arise by chance.
-Each scenario returns a description of what it did, or "" if it could do nothing. `cluster.excuse()` tells the checkers
-that a node was affected by a fault and so may be fenced.
+Each scenario returns a description of what it did, or "" if it could do nothing. `cluster.allow_fencing()` tells the
+checkers that a node was affected by a fault and so may be fenced.
 
 A node's manager corresponds to Pacemaker, and its engine to Corosync. A view is an agreed membership. An arbiter is a
 third party that grants its vote to one partition.

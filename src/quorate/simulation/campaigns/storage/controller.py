@@ -7,8 +7,8 @@ Terms:
 - step: one change to the kernel's state that the state machine asks for. Only one step runs at a time.
 - lend: the controller that owns the disks exports the volume to its peer (the borrower). The borrower forwards its own
   clients' requests there.
-- table: the device-mapper table. It decides whether the kernel fails a request (`FAIL`), queues it (`WAIT`), executes
-  it (`REAL`) or forwards it to the peer (`REMOTE`).
+- table: the device-mapper table. It decides whether the kernel fails a request (`FAIL`), queues it (`QUEUE`), executes
+  it (`LOCAL`) or forwards it to the peer (`REMOTE`).
 
 The kernel keeps working without the holder. A frozen controller buffers the requests that arrive, and executes them
 when it resumes. That is the source of ghost writes: stale writes that overwrite newer data.
@@ -305,8 +305,8 @@ class Controller:
                 )
                 return
             error, takes_effect = "requests that are under way do not end", False
-        # A `checked` table change is skipped if a client was lost, because that client may have retried its requests
-        # elsewhere.
+        # An `only_if_no_client_lost` table change is skipped if a client was lost, because that client may have retried
+        # its requests elsewhere.
         elif isinstance(step, interface.LoadTable) and step.only_if_no_client_lost and self.has_lost_client():
             client_lost, takes_effect = True, False
         if takes_effect and self.steps_to_fail:

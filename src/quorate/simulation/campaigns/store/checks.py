@@ -133,7 +133,7 @@ class StoreChecker:
         if store.is_replicating:
             self.barred_disks.discard(store.disk)
         peer_store = node.peer.store
-        # `is_released`: the node was notified that it has left the store.
+        # `is_withdrawal_confirmed`: the node was notified that it has left the store.
         if store.is_withdrawal_confirmed and peer_store is not None and store.disk in peer_store.log.replica_set.disks:
             raise Violation(
                 "released",

@@ -4,7 +4,7 @@ Each function returns the patches of one mutant, and its name is the mutant's na
 gives a description and the names of the scenarios that expose it (see `scenarios`). Terms:
 
 - replica set: the disks that must have every acknowledged change. Its generation grows with each change of the set. The
-  joint replica set has both disks. `crew` is the module `core.store.replica_set`.
+  joint replica set has both disks. `replica_rules` is the module `core.store.replica_set`.
 - continue alone: to serve requests without the peer.
 - joiner, source: when the nodes synchronise, they exchange hellos, which describe their disks. Then the joiner copies
   the state of the source. Scenario names call this a meeting.

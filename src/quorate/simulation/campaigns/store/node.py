@@ -128,7 +128,7 @@ class Node:
     """One node with its store process.
 
     `arrival_count`, `first_held_arrival`, `held_events`, `last_arrival_at`, `view` and `has_peer_in_view` are
-    maintained by `group.Group`, and described in `interfaces.Node`.
+    maintained by `group.GroupLayer`, and described in `interfaces.Node`.
     """
 
     def __init__(self, name: str, pair: StorePair) -> None:

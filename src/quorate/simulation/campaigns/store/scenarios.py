@@ -401,7 +401,10 @@ def hang_cut(pair: StorePair, node: Node) -> str:
 
 
 def hang_leave(pair: StorePair, node: Node) -> str:
-    """Hang a node's disk and let the node leave. Its commands have kept running under their claims meanwhile."""
+    """Hang a node's disk, and let the node leave the cluster 22 seconds later.
+
+    Until then, the node's jobs keep running under their claims.
+    """
     summary = hang(pair, node, 35)
     _run_for_seconds(pair, 22)
     return f"{summary}; it {leave(pair, node)}"

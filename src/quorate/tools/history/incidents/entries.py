@@ -180,9 +180,9 @@ class Fact(msgspec.Struct, frozen=True, kw_only=True):
     nodes: tuple[str, ...] = ()  # The nodes on which a service that may run only once was found.
     configuration: ConfigurationSummary | None = msgspec.field(
         default=None, name="configured"
-    )  # Set in a fact of the kind `CONFIGURED`.
+    )  # Set in a fact of the kind `CONFIGURATION`.
     onset: Fact | None = None  # The event with which the failure of a monitor began.
-    event: entries.ServiceEvent | None = None  # Set in a fact of the kind `REPORTED`.
+    event: entries.ServiceEvent | None = None  # Set in a fact of the kind `SERVICE_EVENT`.
     signal: entries.StopSignal | None = None  # The signal that made a node leave.
 
     @property
