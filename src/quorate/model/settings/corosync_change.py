@@ -96,8 +96,8 @@ def _is_moved(root: corosync_conf.Section, number: int, link: UdpLink) -> bool:
     old_addresses = _addresses(root, number)
     if not old_addresses:
         return False
-    port = int(corosync_conf.interface_values(root, number).get("mcastport", corosync_conf.PORT_DEFAULT + number))
-    return port != link.port or any(
+    port = corosync_conf.interface_values(root, number).get("mcastport") or str(corosync_conf.PORT_DEFAULT + number)
+    return port != str(link.port) or any(
         old_addresses[name] != link.addresses[name] for name in old_addresses if name in link.addresses
     )
 

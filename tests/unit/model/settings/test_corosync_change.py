@@ -42,6 +42,13 @@ def test_what_is_so_already_is_left_alone() -> None:
     assert plan_reloads(FILE, parsed(), parsed()).steps == ()
 
 
+@pytest.mark.parametrize("port", ["high", "9" * 5000], ids=["word", "huge"])
+def test_a_port_that_is_not_a_number_is_corrected(port: str) -> None:
+    damaged = FILE.replace(f"mcastport: {NET1.port}", f"mcastport: {port}")
+    assert damaged != FILE
+    assert corosync_conf.check(plan_reloads(damaged, parsed(), parsed()).final, parsed()) == []
+
+
 def test_nodes_links_and_times_are_written_and_the_rest_stays() -> None:
     four = msgspec.structs.replace(
         parsed(2000),
