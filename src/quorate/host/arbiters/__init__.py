@@ -1,7 +1,7 @@
 """Drivers for arbiters, one per kind, behind a common interface.
 
 An arbiter is a third party, such as a quorum disk, a lock service or a witness, that helps to decide whether a
-partition may run resources. The driver for a kind is the class `Driver(arbiter, surroundings)` in the module named
+partition may run resources. The driver for a kind is the class `Driver(arbiter, local_node)` in the module named
 after the kind. It is imported when such an arbiter is configured. Kinds that only postpone a decision are never queried
 and have no driver.
 

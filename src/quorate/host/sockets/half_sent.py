@@ -65,7 +65,16 @@ class RequestConnection(Protocol):
 _SenderT = TypeVar("_SenderT", bound=RequestConnection)
 
 
-def heaviest_user(senders: Iterable[_SenderT], newest: _SenderT, amount: Callable[[_SenderT], int]) -> int:
+class UserConnection(Protocol):
+    """Any connection with a known user at its other end."""
+
+    uid: int
+
+
+_ConnectionT = TypeVar("_ConnectionT", bound=UserConnection)
+
+
+def heaviest_user(senders: Iterable[_ConnectionT], newest: _ConnectionT, amount: Callable[[_ConnectionT], int]) -> int:
     """Return the UID whose connections hold the most. A tie goes against the user of `newest`, who is asking for more."""
     by_user: Counter[int] = Counter()
     for sender in senders:

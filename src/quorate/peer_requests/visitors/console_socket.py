@@ -253,7 +253,7 @@ class ConsoleSocket:
 
     async def _dispatch(self, request: visits.Request, writer: asyncio.StreamWriter) -> None:
         if not CONSOLE_BACKEND.allows(Role.SERVICE, request):
-            raise ConsoleRequestRefused("not-signed-in", "This request requires a signed-in user")
+            raise ConsoleRequestRefused("not-signed-in", say("entry.needs-user"))
         match request:
             case visits.ForwardedRequest():  # a request to the manager on behalf of a user
                 await self._serve_user_request(request, writer)
@@ -337,7 +337,7 @@ class ConsoleSocket:
             await self._ask_manager(protocol.CibQuery(serial=1, user=CONSOLE_USER, client=CLIENT_NAME))
         )
         if not isinstance(answer, protocol.Reply) or answer.rc or not isinstance(answer.data, bytes):
-            raise ConsoleRequestRefused("disconnect", "The manager did not return the configuration", RC_DISCONNECTED)
+            raise ConsoleRequestRefused("disconnect", say("entry.no-configuration"), RC_DISCONNECTED)
         rc, problem = await asyncio.to_thread(_check_operate_patch, answer.data, patch, clock.wall())
         if rc:
             raise ConsoleRequestRefused("scope", problem, rc)

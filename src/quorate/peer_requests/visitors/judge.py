@@ -178,9 +178,9 @@ class Authenticator:
             None,
         )
         if token is None:
-            raise ConsoleRequestRefused("unknown-token", "This token is not known here, or it was revoked.")
+            raise ConsoleRequestRefused("unknown-token", say("entry.unknown-token"))
         if token.expires_at <= self.now():
-            raise ConsoleRequestRefused("old-token", f"The token {token.name} has expired. Create another one.")
+            raise ConsoleRequestRefused("old-token", say("entry.expired-token", name=token.name))
         groups = await self._groups_of(token.user)
         return AuthenticatedUser(
             user=token.user, groups=groups, scope=token.scope, rate_limit_key=f"token {token.name}"
