@@ -47,7 +47,7 @@ def test_what_is_so_already_is_left_alone() -> None:
 def test_a_port_that_is_not_a_number_is_corrected(port: str) -> None:
     damaged = FILE.replace(f"mcastport: {NET1.port}", f"mcastport: {port}")
     assert damaged != FILE
-    assert corosync_conf.check_conf(plan_reloads(damaged, parsed(), parsed()).final, parsed()) == []
+    assert corosync_conf.check_conf(plan_reloads(damaged, parsed(), parsed()).final_text, parsed()) == []
 
 
 def test_nodes_links_and_times_are_written_and_the_rest_stays() -> None:
