@@ -390,7 +390,7 @@ SAME = """
 from quorate.analysis.proof.proof import prove
 from tests.simulation.proved import cib, devices, service
 from tests.simulation.proved import settings
-proof = prove(settings(), cib(devices(), service("web")), jobs=1, select=lambda fault: fault.text in ("db1 hangs", "web dies"))
+proof = prove(settings(), cib(devices(), service("web")), jobs=1, is_selected=lambda fault: fault.text in ("db1 hangs", "web dies"))
 print([(each.text, each.worst_run.digest, each.outage_seconds) for each in proof.verdicts])
 """
 

@@ -12,6 +12,8 @@ import os
 import shlex
 from pathlib import Path
 
+import msgspec
+
 from quorate.core.arbitration import disk_format
 from quorate.host.disk.setup import create_disk
 from quorate.lab import Laboratory, LabPlan
@@ -134,14 +136,12 @@ def _arbiter_table(arbiter: Arbiter) -> str:
     """Return the arbiter for quorate.toml, with the keys in which it differs from the defaults."""
     if arbiter.kind == "witness":
         return third_party.WITNESS
-    default = Arbiter(name="", kind="")
+    values, defaults = msgspec.to_builtins(arbiter), msgspec.to_builtins(Arbiter(name="", kind=""))
     keys = [
-        key
-        for key in ("name", "kind", "hold", "interval_ms", "timeout_ms")
-        if getattr(arbiter, key) != getattr(default, key)
+        key for key in ("name", "kind", "hold", "interval_ms", "timeout_ms") if values.get(key) != defaults.get(key)
     ]
     options = {**arbiter.options, **_OPTIONS.get(arbiter.kind, {})}
-    lines = ["[[arbiters]]", *(f"{key} = {json.dumps(getattr(arbiter, key))}" for key in keys), "[arbiters.options]"]
+    lines = ["[[arbiters]]", *(f"{key} = {json.dumps(values[key])}" for key in keys), "[arbiters.options]"]
     return "\n".join([*lines, *(f"{key} = {json.dumps(value)}" for key, value in options.items())]) + "\n"
 
 

@@ -3,7 +3,7 @@
 tomllib does not report the line of a key, so lines are found by pattern matching. If the line is not found, the error
 is reported without one.
 
-`say` builds a localized message (a `Sentence`) from its code. `LocalizedText` is such a message or plain text, and `in_words`
+`say` builds a localized message (a `Sentence`) from its code. `Sentence | str` is such a message or plain text, and `in_words`
 renders either as text.
 """
 
@@ -14,7 +14,7 @@ from collections.abc import Mapping, Sequence
 import msgspec
 
 from quorate.model.patterns import lazy_pattern
-from quorate.model.sentences import LocalizedText, Sentence, say, with_remedy
+from quorate.model.sentences import Sentence, say, with_remedy
 from quorate.model.words import in_words
 
 KeyPath = tuple[str | int, ...]  # The path of a key, such as ("nodes", 0, "address").
@@ -30,8 +30,8 @@ class Mistake(msgspec.Struct, frozen=True, kw_only=True):
     source: str  # The name of the file.
     line: int  # 0 if unknown.
     key: str
-    what: LocalizedText
-    remedy: LocalizedText
+    what: Sentence | str
+    remedy: Sentence | str
 
     def __str__(self) -> str:
         return in_words(self.said)
@@ -49,7 +49,7 @@ class Mistake(msgspec.Struct, frozen=True, kw_only=True):
         )
 
     @property
-    def problem_and_remedy(self) -> LocalizedText:
+    def problem_and_remedy(self) -> Sentence | str:
         """Return the problem and the remedy, without the location."""
         return with_remedy(self.what, self.remedy)
 

@@ -30,12 +30,12 @@ _TOML_TOKEN = lazy_pattern(  # Matches TOML's four kinds of strings, and comment
 CONFIGURATION_BYTES_MAX = 1024 * 1024
 # The characters that are stripped from both ends of a secret; the same as in agents/alert/alerting.py.
 SECRET_STRIP_CHARACTERS = "\ufeff\r\n"
-SAVE_AS_UTF8_REMEDY = say("mistakes.save-as-utf8")
+REMEDY = say("mistakes.save-as-utf8")
 
 
 class NotText(SaidError):
     """A file is not valid text. The message completes a sentence that begins with the file's name; the remedy is
-    `SAVE_AS_UTF8_REMEDY`.
+    `REMEDY`.
     """
 
 

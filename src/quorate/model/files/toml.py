@@ -5,7 +5,7 @@ function `validate` for the conditions between fields. That function yields (pat
 a path such as ("nodes", 0, "address"). quorate.toml uses a table of keys instead of a Struct
 (`model/settings/parser.py`).
 
-Problems and remedies are `LocalizedText`: a localized message, which `say` builds from its code, or plain text.
+A problem or a remedy is a localized message, which `say` builds from its code, or plain text.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from msgspec import inspect
 
 from quorate.model.files.problems import Mistake, SettingsError
 from quorate.model.patterns import lazy_pattern
-from quorate.model.sentences import LocalizedText, Sentence, say
+from quorate.model.sentences import Sentence, say
 
 from . import saved_text
 from .problems import KeyPath, format_key_path, key_line_numbers, line_of
@@ -32,7 +32,7 @@ ERRORS_MAX = 100  # A file of the maximum size can have so many errors that list
 CORRECT_IT = say("mistakes.correct-it")
 WRONG_FILE_REMEDY = say("mistakes.name-file")
 
-Finding = tuple[KeyPath, LocalizedText, LocalizedText]  # (key path, problem, remedy)
+Finding = tuple[KeyPath, Sentence | str, Sentence | str]  # (key path, problem, remedy)
 _T = TypeVar("_T")
 
 
@@ -50,14 +50,14 @@ class TomlTooDeepError(TomlSyntaxError):
 
 # Do not rename this function. After an upgrade, a long-running process of an earlier release (the volume export keeper)
 # loads this file and calls it.
-def text_of(data: bytes, source: str, too_long_remedy: LocalizedText = WRONG_FILE_REMEDY) -> str:
+def text_of(data: bytes, source: str, too_long_remedy: Sentence | str = WRONG_FILE_REMEDY) -> str:
     """Decode the content of a file, of which the caller has read up to FILE_BYTES_MAX + 1 bytes. Raises SettingsError."""
     if len(data) > FILE_BYTES_MAX:
         raise SettingsError([_file_error(source, say("mistakes.too-long", most=FILE_BYTES_MAX), too_long_remedy)])
     try:
         return saved_text.text_of(data)
     except saved_text.NotText as error:
-        raise SettingsError([_file_error(source, error.said, saved_text.SAVE_AS_UTF8_REMEDY)]) from None
+        raise SettingsError([_file_error(source, error.said, saved_text.REMEDY)]) from None
 
 
 def values_of(text: str, source: str = "") -> dict[str, Any]:
@@ -79,7 +79,7 @@ def read(
     schema: type[_T],
     validate: Callable[[_T], Iterable[Finding]],
     *,
-    remedy: LocalizedText = CORRECT_IT,
+    remedy: Sentence | str = CORRECT_IT,
 ) -> _T:
     """Read a TOML file into a value of type `schema`. Raises SettingsError with the first `ERRORS_MAX` errors.
 
@@ -88,7 +88,7 @@ def read(
     text = text_of(data, source)
     lines = key_line_numbers(text)
 
-    def make_error(path: KeyPath, problem: LocalizedText, advice: LocalizedText) -> Mistake:
+    def make_error(path: KeyPath, problem: Sentence | str, advice: Sentence | str) -> Mistake:
         return Mistake(source=source, line=line_of(path, lines), key=format_key_path(path), what=problem, remedy=advice)
 
     try:
@@ -111,7 +111,7 @@ def read(
     return value
 
 
-def _file_error(source: str, problem: LocalizedText, remedy: LocalizedText, line: int = 0) -> Mistake:
+def _file_error(source: str, problem: Sentence | str, remedy: Sentence | str, line: int = 0) -> Mistake:
     return Mistake(source=source, line=line, key="", what=problem, remedy=remedy)
 
 
@@ -133,7 +133,7 @@ _BOUND_REMEDIES = {
 }
 
 
-def _explain_error(error: str, schema: Any, remedy: LocalizedText) -> Finding:
+def _explain_error(error: str, schema: Any, remedy: Sentence | str) -> Finding:
     """Translate a msgspec validation error into a message for users, with the values that would be allowed."""
     problem, _, path_text = error.partition(" - at `$")
     path: KeyPath = tuple(int(part) if part.isdecimal() else part for part in re.findall(r"[A-Za-z0-9_-]+", path_text))
