@@ -148,7 +148,7 @@ def _play(played: Played, row: str, after: contextlib.ExitStack) -> tuple[Ending
         return played.holders(), cluster.fenced(struck) - hit
 
     with contextlib.suppress(StackError):  # then the caller compares the two
-        cluster.stack.until(f"it ends with {told_ending}", lambda: ending() == told_ending, timeout=120)
+        cluster.stack.wait_until(f"it ends with {told_ending}", lambda: ending() == told_ending, timeout=120)
     seen = ending()
     if seen == told_ending and ends and not any(each in row for each in CUTS_CLIENTS):
         cluster.lab.await_answer(boottime_ns(), 60)
