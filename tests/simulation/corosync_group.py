@@ -70,7 +70,7 @@ class CorosyncNode:
         self._corosync.on_exited(self.id, orderly)
         self.world.note(self.computer.name, how)
 
-    def request(self, request: group.EngineRequest) -> None:
+    def send_request(self, request: group.EngineRequest) -> None:
         life = self.computer.boot_count
 
         def arrive() -> None:

@@ -32,8 +32,8 @@ QUICK_BUGS = (
 ONE_DAY = """
 from quorate.analysis.shell import run_crm
 from quorate.simulation.campaigns.daily.campaign import run_day
-from quorate.simulation.campaigns.daily.run import Day
-print([(seed, outcome.digest, outcome.event_count) for seed in (3, 8, 117) for outcome in [run_day(Day(seed, run_crm))]])
+from quorate.simulation.campaigns.daily.run import SimulatedDay
+print([(seed, outcome.digest, outcome.event_count) for seed in (3, 8, 117) for outcome in [run_day(SimulatedDay(seed, run_crm))]])
 """
 
 
