@@ -236,7 +236,7 @@ def decode_text(data: bytes, source: str) -> str:
     try:
         return saved_text.decode_text(data, errors="surrogateescape")
     except saved_text.NotText as error:
-        raise CommandFailed(Exit.DATAERR, f"{source}: {error}; {in_words(saved_text.SAVE_AS_UTF8_REMEDY)}") from None
+        raise CommandFailed(Exit.DATAERR, f"{source}: {error}; {in_words(saved_text.REMEDY)}") from None
 
 
 def ask_at_terminal(question: str) -> str:
