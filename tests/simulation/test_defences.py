@@ -55,6 +55,7 @@ def test_no_violation(name: str) -> None:
 def test_planted_bug_is_caught(name: str) -> None:
     run = find_failing_seed(name, range(1, 9), MUTANTS[name].cluster_sizes, 1)
     assert run is not None, f"{name} escaped: {MUTANTS[name].description}"
+    assert not run.violation.startswith("exception: "), f"{name} no longer fits the code that it patches"
 
 
 @pytest.mark.parametrize(

@@ -94,8 +94,8 @@ def refusal_is_grant() -> list[Any]:
 def objection_ignored() -> list[Any]:
     original = Arbitration.status
 
-    def patched_status(self: Any, now: int, *leaving: Any) -> Any:
-        return msgspec.structs.replace(original(self, now, *leaving), objections=(), unanswered_vetoers=())
+    def patched_status(self: Any, *args: Any, **kwargs: Any) -> Any:
+        return msgspec.structs.replace(original(self, *args, **kwargs), objections=(), unanswered_vetoers=())
 
     return [mock.patch.object(Arbitration, "status", patched_status)]
 
@@ -108,8 +108,8 @@ def objection_ignored() -> list[Any]:
 def silence_is_consent() -> list[Any]:
     original = Arbitration.status
 
-    def patched_status(self: Any, now: int, *leaving: Any) -> Any:
-        status = original(self, now, *leaving)
+    def patched_status(self: Any, *args: Any, **kwargs: Any) -> Any:
+        status = original(self, *args, **kwargs)
         explicit_objections = tuple(objection for objection in status.objections if not objection.endswith(":silent"))
         return msgspec.structs.replace(status, objections=explicit_objections, unanswered_vetoers=())
 
@@ -125,8 +125,8 @@ def thinks_for_ever() -> list[Any]:
     """Never end the grace period in which a node waits for an arbiter's decision."""
     original = Arbitration.status
 
-    def patched_status(self: Any, now: int, *leaving: Any) -> Any:
-        status = original(self, now, *leaving)
+    def patched_status(self: Any, *args: Any, **kwargs: Any) -> Any:
+        status = original(self, *args, **kwargs)
         return msgspec.structs.replace(status, is_in_grace_period=self._grace_until > 0)
 
     return [mock.patch.object(Arbitration, "status", patched_status)]
