@@ -32,7 +32,7 @@ from .exits import ServiceExitWatcher
 from .groups import CgroupsUnavailable, Groups, cgroup_directory
 from .keeper_copy import KeeperInstaller
 from .known import KnownProcesses
-from .processes import Process, children, read_process, topmost_processes
+from .processes import Process, children, merge_processes, read_process, topmost_processes
 from .records import KeeperRecord, KeeperRecords
 from .survey import Survey, survey
 from .usage import ServiceLocation
@@ -124,7 +124,7 @@ class ServiceTracker:
         live_mains = self._known_processes.live_main_processes(service)
         self._known_processes.set_main_processes(
             service,
-            tuple(dict.fromkeys((*live_mains, *new_mains)))
+            merge_processes(live_mains, new_mains)
             if new_mains or is_start
             else self._known_processes.main_processes(service),
         )
@@ -154,7 +154,7 @@ class ServiceTracker:
             self._known_processes.main_processes(service),
             self._known_processes.live_main_processes(service),
         )
-        if mains := tuple(dict.fromkeys((*live_mains, *topmost_processes(self.groups.pids_of(service))))):
+        if mains := merge_processes(live_mains, topmost_processes(self.groups.pids_of(service))):
             if service not in self._unconfirmed_services and {process.key for process in mains} == {
                 process.key for process in live_mains
             }:
@@ -271,7 +271,7 @@ class ServiceTracker:
             return
         if all(main.is_alive() for main in mains):
             self._known_processes.set_main_processes(
-                service, tuple(dict.fromkeys((*mains, *topmost_processes(self.groups.pids_of(service)))))
+                service, merge_processes(mains, topmost_processes(self.groups.pids_of(service)))
             )
         else:
             self._unconfirmed_services.add(service)

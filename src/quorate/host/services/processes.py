@@ -111,6 +111,11 @@ def only_child_chain(root: Process) -> tuple[Process, ...]:
     return tuple(chain)
 
 
+def merge_processes(earlier: Iterable[Process], later: Iterable[Process]) -> tuple[Process, ...]:
+    """Return each process once. One that has executed another program in between is described as in `later`."""
+    return tuple({process.key: process for process in (*earlier, *later)}.values())
+
+
 def children(pid: int) -> list[int]:
     """Return the PIDs of a process's children, at most `_CHILDREN_MAX`."""
     pids: list[int] = []

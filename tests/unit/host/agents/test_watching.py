@@ -126,6 +126,27 @@ def test_a_failed_monitor_says_whether_a_supervisor_has_a_new_child(rig: AgentRi
     on_node(rig, act)
 
 
+def test_a_main_process_that_executes_another_program_is_listed_once(
+    rig: AgentRig, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(lifecycle, "SETTLE_DELAY_S", 0)
+    os.mkfifo(rig.root / "go")
+    rig.ocf("case $1 in start) (read line <go; exec sleep 600) >/dev/null 2>&1 & echo $! >above;; esac")
+
+    async def act(node: Node) -> None:
+        await node.starts()
+        pid = int((rig.root / "above").read_text())
+        (rig.root / "go").write_text("\n")
+        await come(lambda: os.readlink(f"/proc/{pid}/exe").endswith("sleep"))
+        rig.ocf("exit 0")
+        for operation in ("monitor", "start"):
+            assert (await node.does(agent(operation))).rc == 0
+            assert node.runner.services.main_pids("r") == (pid,)
+        node.kill("above")
+
+    on_node(rig, act)
+
+
 def test_a_service_with_very_many_first_processes_does_not_use_up_the_descriptors(rig: AgentRig) -> None:
     rig.ocf(
         "case $1 in start) setsid sleep 600 & echo $! >above; sleep 0.05; for i in $(seq 100); do sleep 600 & done;; esac"

@@ -49,7 +49,9 @@ class Node:
 def on_node(rig: AgentRig, act: Callable[[Node], object]) -> None:
     async def main() -> None:
         node = Node(rig)
-        await act(node)  # type: ignore[misc]
-        node.runner.close()
+        try:
+            await act(node)  # type: ignore[misc]
+        finally:
+            node.runner.close()  # Else a later test fails too, when the open sockets are collected.
 
     asyncio.run(main())
