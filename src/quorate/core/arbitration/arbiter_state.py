@@ -80,7 +80,7 @@ class ArbiterState(msgspec.Struct):
     )  # An epoch of this lineage that the arbiter has recorded. Requests use at least this epoch.
     last_answer: ArbiterAnswer | None = msgspec.field(default=None, name="last")
     last_answer_at: int = msgspec.field(default=0, name="last_at")
-    # An entry is kept until the grant is delivered through the log.
+    # When each grant expires, by the key of its request. An entry is kept until the log delivers that grant.
     grant_expiry_by_request: dict[int, int] = msgspec.field(name="until", default_factory=dict)
     # The highest lineage that the arbiter is known to have recorded from this partition.
     accepted_lineage: int = 0

@@ -38,8 +38,9 @@ class QuorumContinuity:
         return 0 if self.exclusive_until is None else max(0, min(lease_ns, self.exclusive_until + lease_ns - now))
 
     def adopt_remaining_time(self, remaining_ns: int, lease_ns: int) -> None:
-        """Adopt another member's `remaining_ns`, counted from the start of this view (membership), if it is longer than
-        this node's.
+        """Adopt another member's `remaining_ns` if it lasts longer than this node's own.
+
+        That time is counted from the start of this view (membership).
         """
         until = self.view_began_at + remaining_ns - lease_ns
         if remaining_ns > 0 and (self.exclusive_until is None or until > self.exclusive_until):

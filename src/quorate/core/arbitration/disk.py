@@ -17,10 +17,11 @@ exactly as it was written.
 
 The watchdog is fed only while the node is *healthy*. A node is healthy if it has read its mailbox within `watch_ms`. It
 is also healthy while its view has a majority of the nodes' votes, because then no node may send it a poison pill
-without its knowledge. If neither holds, feeding stops, so even a poison pill that is never read takes effect in time.
+without its knowledge. If neither holds, feeding stops. So a node that cannot read a poison pill is still reset in time,
+by its watchdog.
 
-If another writer uses this node's slot, whatever its boot id, this node stops writing for good: two machines with the
-same node id must not take turns in one slot.
+If another machine writes to this node's slot, whatever its boot id, this node stops writing permanently. Two machines
+with the same node id must not take turns in one slot.
 """
 
 from __future__ import annotations
@@ -98,7 +99,7 @@ class ManagerStatus(msgspec.Struct, frozen=True, kw_only=True):
     sees: int = 0  # The nodes in its view, one bit per slot.
     majority: bool = False  # Those nodes have a majority of the nodes' votes.
     at: int = 0  # The time of the report in BOOTTIME ns; 0 if there is no report.
-    armed: bool = False
+    armed: bool = False  # This node's watchdog is armed.
     wall_ms: int = 0  # The wall clock, for display only.
 
     def is_majority(self, now: int) -> bool:
@@ -194,9 +195,8 @@ class DiskNode:
         self._unverified_record: Record | None = None
         # Which of the slot's two copies was last verified. The next write goes to the other.
         self._good_copy = 0
-        self._has_read_own_slot = (
-            False  # The slot is read before it is written, so that no Paxos promise in it is lost.
-        )
+        # The slot is read before it is written, so that no Paxos promise in it is lost.
+        self._has_read_own_slot = False
         self._issued_at = 0  # When the latest I/O operation was issued.
         self._heartbeat_base_time = 0  # The time from which the interval to the next heartbeat is counted.
         self._beat_at_once = False  # Start the next heartbeat without waiting for its timer.

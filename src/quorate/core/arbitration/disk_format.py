@@ -123,7 +123,7 @@ class Record(msgspec.Struct, frozen=True, kw_only=True):
     complete: bool = False  # Those nodes have a majority of the votes.
     manager: bool = False  # The node's manager has reported recently.
     ending: bool = False  # The node has read a poison pill and is self-fencing.
-    end_failed: bool = False
+    end_failed: bool = False  # That self-fencing has failed, so only the watchdog will reset the node.
     answered: int = 0  # The number of the last poison pill that it obeyed.
     end_ms: int = 0  # How long it may take to self-fence after that.
     decided_term: int = msgspec.field(default=0, name="decided")  # The highest term whose holder is known.
@@ -149,7 +149,7 @@ class Letter(msgspec.Struct, frozen=True, kw_only=True):
     boot: bytes
     number: int
     how: str  # "off" or "reboot".
-    by: int  # A node id.
+    by: int  # The id of the sending node.
     wall_ms: int
     cause: str = ""  # For display only.
 

@@ -201,7 +201,7 @@ class Lease:
                 ):
                     self._ballot_wait_count = 1  # If that node is alive, it will see the claim and abandon its ballot.
                     return LeaseStep(
-                        # "disk.asks": the named node has begun a ballot.
+                        # "disk.asks" in `waits` says that the named node has begun a ballot.
                         me=own_record,
                         waits=say("disk.asks", node=self._names[slot]),
                         look_at=scan.done + _REREAD_NS,

@@ -172,12 +172,16 @@ def timing_problems(times: DiskTimeouts) -> tuple[TimingProblem, ...]:
 
 
 # Eviction is fencing by poison pill. A pill is aimed at one boot of the target node. The cluster normally names that
-# boot. If it does not, the pill is aimed at the boot that last wrote the target's slot. The sender concludes that the
-# target is off in three cases. (1) The target acknowledges the pill, and its slot then stays unchanged for longer than
-# self-fencing may take. (2) Another boot writes the slot, so the targeted boot is over. If the cluster did not name the
-# boot, this is valid only if the targeted boot has written the slot since the eviction began. (3) The target stays
-# silent, with the pill in its mailbox, for as long as its watchdog needs to reset it. The target publishes that time in
-# its slot, and the sender adds the clock drift. Silence proves nothing about a node whose watchdog is not armed.
+# boot. If it does not, the pill is aimed at the boot that last wrote the target's slot.
+#
+# The sender concludes that the target is off in three cases:
+# - The target acknowledges the pill, and its slot then stays unchanged for longer than self-fencing may take.
+# - Another boot writes the slot, so the targeted boot is over. If the cluster did not name the boot, this is valid
+#   only if the targeted boot has written the slot since the eviction began.
+# - The target stays silent, with the pill in its mailbox, for as long as its watchdog needs to reset it. The target
+#   publishes that time in its slot, and the sender adds the clock drift. Silence proves nothing about a node whose
+#   watchdog is not armed.
+#
 # Anything else is inconclusive, and the fencing eventually fails.
 
 NO_WATCHDOG_WAIT_MS = 10_000  # How long to wait for an acknowledgement when silence proves nothing.

@@ -5,8 +5,8 @@ one of these waits runs. The exception is the promise expiry, which does not del
 at once, the one that ends last applies.
 
 The *manager* is a node's main cluster process, and the *engine* is its messaging layer (quorate's own, or Corosync). A
-*promise* is a node's guarantee to self-fence within a given time. A *late order* is a fencing request for an earlier
-boot of the node.
+*promise* is a node's guarantee to self-fence within a given time. A *late order* is a fencing request that was issued
+for an earlier boot of the node and is still being executed, so it may power off the new boot.
 
 | Wait                  | Begins when                                          | Lasts                                             |
 |-----------------------|------------------------------------------------------|---------------------------------------------------|
@@ -67,8 +67,9 @@ def manager_grace_until(manager_gone_at: int, grace_ms: int) -> int:
 # The longest wait for an engine to restart. After this time, the affected node's manager, which has no membership,
 # begins to stop its resources.
 ENGINE_GRACE_MS = 5_000
-# How long a sign of life from a lost node's machine is valid. Such a sign is a packet that its kernel rejects. A kernel
-# may reject only one packet per second, and the new engine then still has to join.
+# How long a sign of life from a lost node's machine is valid. The sign is that the machine's kernel rejects a packet,
+# which shows that the machine is up. The time allows for a kernel that rejects only one packet per second, and for the
+# restarted engine to join.
 SIGN_OF_LIFE_NS = 3 * SECOND
 STABLE_UPTIME_NS = 60 * SECOND  # A node that has been back for this long gets the full wait again.
 # After more losses than this, with no stable period between them, a node gets no wait, even in an engine change.

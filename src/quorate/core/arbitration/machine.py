@@ -28,13 +28,14 @@ the grant does not request it. A grant is renewed every `interval_ms`, and relea
 holder leaves.
 
 For how long: a grant is valid for the lease minus the declared drift, counted by the holder's clock from the moment of
-the *request*. The other members count from the moment they apply the log entry, and subtract one token timeout. The
-entry cannot be delayed for longer than that, because a member that receives nothing for a token timeout has lost the
-view. With a long token timeout, a longer lease is therefore requested. A `CLEAR` verdict is valid equally long. On
-expiry the votes are gone, without any message.
+the *request*. The other members count from the moment they apply the log entry, and subtract one token timeout to allow
+for the entry's delay. The delay cannot be longer, because a member that receives nothing for a token timeout has lost
+the view. To make up for that subtraction, a longer lease is requested if the token timeout is long. A `CLEAR` verdict
+is valid for as long as a grant. When a grant expires, its votes stop counting, without any log entry.
 
-An unanswered request may still be executed later. So after an unanswered release, nothing is acquired under the same
-epoch. Under a newer epoch that is safe, because the arbiter then rejects the late release.
+An unanswered request may still be executed later, so a late release could cancel a grant that was acquired after it.
+After an unanswered release, nothing is therefore acquired under the same epoch. Under a newer epoch that is safe,
+because the arbiter then rejects the late release.
 """
 
 from __future__ import annotations
@@ -172,9 +173,8 @@ class Arbitration:
         self._request_key = 0  # The number of the latest request.
         self._has_left = False
         self._is_new_view = False
-        self._is_grace_available = (
-            False  # The partition had quorum, so the next loss of a member starts a grace period.
-        )
+        # The partition had quorum, so the next loss of a member starts a grace period.
+        self._is_grace_available = False
         self._grace_until = 0
         # When the next verdict, grace period or failover delay expires, in BOOTTIME ns.
         self._next_change_at = 0
@@ -195,9 +195,9 @@ class Arbitration:
     ) -> None:
         """Apply newly agreed settings. The verdicts of an arbiter that stays remain valid, even if its timeouts change.
 
-        While the change is in progress, `leaving_arbiters` names those of `arbiters` that count only under the old settings. The
-        arbiters in `incoming_arbiters` are asked too, and count only under the new settings. An arbiter that is in both changes
-        its votes; it is asked once, under its current name.
+        While the change is in progress, `leaving_arbiters` names those of `arbiters` that count only under the old
+        settings. The arbiters in `incoming_arbiters` are asked too, and count only under the new settings. An arbiter
+        appears in both if the change only alters its number of votes. It is then asked once, under its current name.
         """
         self.arbiters, self.electorate, self.leaving_arbiters = arbiters, electorate, leaving_arbiters
         current_names = {
@@ -244,8 +244,8 @@ class Arbitration:
     ) -> ArbiterAnswers:
         """Return the arbiters' combined verdicts, from which the partition's permissions follow.
 
-        With `leaving_arbiters`, compute them as if these arbiters were about to be removed. With `lineage`, count only grants
-        with which the arbiter has recorded that lineage.
+        If `leaving_arbiters` is given, compute the result as if these arbiters were about to be removed. If `lineage`
+        is given, count a grant only if the arbiter recorded that lineage with it.
         """
         leaving_arbiters = self.leaving_arbiters if leaving_arbiters is None else leaving_arbiters
         in_grace = now < self._grace_until
@@ -685,7 +685,7 @@ class Arbitration:
                 or now >= state.last_answer_at + idle_interval
             ):
                 self._send_request(state, Operation.LOOK, now)  # Only queries the arbiter.
-            # The services may move to this node in the meantime.
+            # With a permanent grant, check again soon: if the services move here, this node must take the grant.
             state.next_request_at = now + (interval if state.arbiter.always_holds_grant else idle_interval)
 
     def _awaits_old_arbiters(self, state: ArbiterState, now: int) -> bool:
