@@ -2,12 +2,15 @@
 
 The controller uses this module to start four of the waits in `arbitration/lost_node_waits`: for nodes never seen, after
 quorum is regained, for a manager (a node's main cluster process) that has exited, and for a node that left with running
-services. A lost node is *spared* while its fencing is held back.
+services.
 
-With fencing disabled, an absent node *lapses*: it comes to count as stopped. That happens when its *promise* (its
-guarantee to self-fence within a known time) has expired. In a cluster without promises, only `stonith-enabled=false`
-justifies a lapse, and each such lapse is reported. A lost node is *unproven* if fencing is disabled and no wait can
-prove that it has stopped.
+Terms:
+- spared: a lost node is spared while its fencing is held back.
+- promise: a node's guarantee to self-fence within a known time.
+- lapse: with fencing disabled, an absent node lapses when the cluster begins to count it as stopped. That happens when
+  its promise has expired. If the cluster uses no promises, the node is merely assumed to be off because of
+  `stonith-enabled=false`, and a warning says so.
+- unproven: a lost node is unproven if fencing is disabled and no wait can prove that it has stopped.
 
 `ClusterSituation` is an event with the current membership and the partition's permissions (`rights`).
 """
@@ -160,7 +163,7 @@ class AbsentNodeWaits:
                 self._effects.set_timer(LAPSE_TIMER, lapsed_at)
                 continue
             if lapsed_at is None and situation.presumed_off is not None and name not in situation.presumed_off:
-                self.awaits_lapse = True  # the next Situation event will say what this node has promised
+                self.awaits_lapse = True  # the next ClusterSituation says what the absent node promised
                 continue
             self._lapse_entries_in_flight.add(node_boot)
             # the node self-fences in time, so this is proof and not a mere assumption
@@ -230,12 +233,13 @@ class ManagerGrace:
         self._lapse_entries_in_flight.clear()
 
 
-# The wait for a node that left the cluster with services still running on it (`Presence.LEFT_WITH_SERVICES`). If those services
-# become managed again while the node is offline, the scheduler wants to fence it. The operator may be giving the node
-# up. But the node may also be starting after an upgrade, and the operator made the services managed a little early. So
-# the node gets `dc-deadtime` to come back before it is fenced. Nothing is urgent, because the services keep running.
-# Meanwhile the node is left alone and everything else continues. An operator who wants it fenced at once can request
-# that.
+# The wait for a node that left the cluster with unmanaged services still running on it (`Presence.LEFT_WITH_SERVICES`).
+#
+# If those services become managed again while the node is offline, the scheduler wants to fence it. That is right if
+# the operator has abandoned the node. But the node may just be starting after an upgrade, and the operator may have
+# made the services managed a little early. So the node gets `dc-deadtime` to come back before it is fenced. Nothing is
+# urgent, because the services keep running. Meanwhile the node is left alone and everything else continues. An operator
+# who wants it fenced at once can request that.
 
 
 class RejoinWait:

@@ -7,8 +7,8 @@ Actions that stop something are never delayed.
 
 A resource that runs on only one node is also counted across all nodes, because it would otherwise move from node to
 node at full speed. Its first attempt on each node is still not delayed. A numbered clone instance gets fewer attempts
-across all nodes. Each scheduler run assigns the instance numbers again, so such an instance can move for no reason of
-its own.
+across all nodes than other resources. The reason is that each scheduler run assigns the instance numbers again, so such
+an instance can move without having failed.
 
 A configuration change may have fixed anything, so each action is then tried once immediately, and the count continues.
 This does not apply to a resource whose agent was running at the time, because that agent may have made the change

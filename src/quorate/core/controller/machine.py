@@ -5,7 +5,7 @@ Terms:
 - manager: the node's main cluster process. The controller is one of its *parts* (components).
 - log: the replicated log, through which all nodes apply the same entries. `_effects.log` submits an entry to it.
 - `ClusterSituation`: an event with the current membership (*view*) and the partition's permissions (`rights`).
-- graced: a node that is up, but whose manager has exited and still has time to come back.
+- grace period: the time that a node's manager has to come back after it has exited, while the node is up.
 - lapse: an absent node lapses when it comes to count as stopped without fencing.
 - spared: a lost node whose fencing is held back for now.
 - arbiter: a third party that helps to decide quorum. Its *grant* is a lease on its votes.
@@ -332,7 +332,7 @@ class Controller(ManagerPart):
             case entries.PromiseStated() | entries.PromisesStored() | entries.LineageOpened():
                 pass  # bookkeeping for self-fencing and arbiters, which does not affect the schedule
             case entries.IdleAsked() | entries.Noted() | entries.ArbiterGrant() | entries.TakeoverWord():
-                pass  # their consequences arrive with the next Situation event
+                pass  # their consequences arrive with the next `ClusterSituation` event
             case _:
                 assert_never(entry)
 
@@ -349,9 +349,8 @@ class Controller(ManagerPart):
                     for request in state.pending_actions.values()
                     if request.executor == event.entry.origin
                 }
-                self._backoff.skip_next_pauses(
-                    excluded_resources=possible_writers
-                )  # the change may have fixed the problem
+                # the change may have fixed the problem
+                self._backoff.skip_next_pauses(excluded_resources=possible_writers)
             case entries.HistoryCleared(failcounts=True, history=True, fences=False) if (
                 not requests.is_internal_cleanup(event.entry)
             ):
@@ -741,9 +740,9 @@ class Controller(ManagerPart):
                 actions=str(self.transition.unfired_count),
             )
         if self._schedule_reason:
-            # Too many results in a row were stale, so this stale graph is used: its first actions are better than none.
-            # They are not started if an operation has finished that the graph does not know of, because they might undo
-            # it.
+            # Too many results in a row were stale, so this stale graph is used: starting its first actions is better
+            # than starting none. They are not started if an operation has finished that the graph does not know of,
+            # because they might undo that operation.
             if is_graph_current and self._may_act(situation, state):
                 within_deadtime = self._absent_node_waits.is_within_deadtime(situation, self.options(state), now, state)
                 self._dispatcher.start_ready_actions(self.transition, situation, now, state, within_deadtime)

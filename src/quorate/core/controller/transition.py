@@ -60,9 +60,8 @@ class Transition:
         self.abort_priority = 0
         self.abort_reason = ""
         self.in_flight_actions: dict[int, InFlightAction] = {}  # by action id
-        self.external_operations: dict[
-            str, ActionRequest
-        ] = {}  # operations in flight that are not in the graph, by key
+        # operations in flight that are not in the graph, by key
+        self.external_operations: dict[str, ActionRequest] = {}
         # the external operations by (node, resource), without notifications
         self._external_by_resource: dict[tuple[str, str], ActionRequest] = {}
         self.failed_count = 0
