@@ -26,11 +26,12 @@ from . import results
 from .queue import ResourceKey
 
 # Permission is checked again when an action is about to run. Stops and monitors are always allowed. A start or a
-# promote needs the `may_take_over` permission, with three exceptions. (1) `may_keep_services` is enough if the resource
-# has been here since this node last had `may_take_over`, because no other node can be running it. This allows a restart
-# in place under no-quorum-policy=freeze, or while a lost node is still to be fenced. (2) A fence device may start with
-# the permission to fence or to keep, because it is needed to obtain `may_take_over`. (3) A resource with
-# `requires=quorum` or `requires=nothing` needs less (`model/cib/start_requirements`).
+# promote needs the `may_take_over` permission, with three exceptions:
+# - `may_keep_services` is enough if the resource has been here since this node last had `may_take_over`, because no
+#   other node can be running it. This allows a restart in place under no-quorum-policy=freeze, or while a lost node
+#   is still to be fenced.
+# - A fence device may start with the permission to fence or to keep, because it is needed to obtain `may_take_over`.
+# - A resource with `requires=quorum` or `requires=nothing` needs less (`model/cib/start_requirements`).
 
 STARTING_OPERATIONS = frozenset({"start", "migrate_from"})
 ACTIVATING_OPERATIONS = STARTING_OPERATIONS | {"promote"}
@@ -82,9 +83,8 @@ class HeldResources:
         rights = self.situation.rights
         if requires == start_requirements.REQUIRES_NOTHING and self.situation.synced:
             return ""
-        if requires == start_requirements.REQUIRES_QUORUM and (
-            rights.may_fence or rights.quorate
-        ):  # a remote node never has the right to fence
+        # `quorate` is for remote nodes, which never have the permission to fence
+        if requires == start_requirements.REQUIRES_QUORUM and (rights.may_fence or rights.quorate):
             return ""
         if request.agent_class == "stonith" and (rights.may_fence or rights.may_keep_services):
             return ""
@@ -234,14 +234,12 @@ class ResourceActivity:
         self.active: dict[ResourceKey, ActionRequest] = {}
         self.change_count = 0
         self._promoted: dict[ResourceKey, None] = {}
-        self._uncertain: dict[
-            ResourceKey, ActionRequest
-        ] = {}  # may be active here: the previous manager ran them, or no result was conclusive
+        # resources that may be active here: the previous manager ran them, or no result was conclusive
+        self._uncertain: dict[ResourceKey, ActionRequest] = {}
         # the activating requests of resources whose history was cleared
         self._cleared_requests: dict[ResourceKey, ActionRequest] = {}
-        self._last_requests: OrderedDict[ResourceKey, ActionRequest] = (
-            OrderedDict()
-        )  # the request with which each resource was last monitored, started or reloaded here
+        # the request with which each resource was last monitored, started or reloaded here
+        self._last_requests: OrderedDict[ResourceKey, ActionRequest] = OrderedDict()
         self._held_resources = HeldResources()
 
     def possibly_active(self, starting: Mapping[ResourceKey, ActionRequest]) -> dict[ResourceKey, ActionRequest]:
@@ -314,7 +312,7 @@ class ResourceActivity:
         In that case the resource still runs with its start parameters, whereas the probe carries the new ones.
         """
         active_request = self._cleared_requests.pop(resource_key, None)
-        # this mark says that the configuration has changed since the cleanup
+        # `AS_STARTED` says that the configuration has changed since the cleanup
         if active_request is not None and probe.meta.get(AS_STARTED) == "true":
             for requests in (self.active, self._uncertain):
                 if resource_key in requests:

@@ -34,9 +34,8 @@ class EarlyMonitors:
     def __init__(self) -> None:
         self._run_times: dict[ResourceKey, deque[int]] = {}  # the times of each service's recent early monitors
         self._started_at: dict[ResourceKey, int] = {}
-        self.polled_only_services: dict[
-            ResourceKey, None
-        ] = {}  # running services for whose failure this node would get no event
+        # running services for whose failure this node would get no event
+        self.polled_only_services: dict[ResourceKey, None] = {}
 
     def record_start(self, resource_key: ResourceKey, now: int) -> None:
         """Record the time at which a service's start finished."""
@@ -59,9 +58,8 @@ class EarlyMonitors:
         failure.
         """
         current_job = queue.current_job
-        if (
-            event.subject_kind == "service" and not event.is_supervised
-        ):  # the supervisor has exited too, so nothing will restart the service
+        # if the supervisor has exited too, nothing will restart the service
+        if event.subject_kind == "service" and not event.is_supervised:
             for earlier_check in filter(None, (monitor.early_check, monitor.deferred_check)):
                 earlier_check.is_supervised = False
         is_running = current_job is not None and current_job.recurring_monitor is monitor

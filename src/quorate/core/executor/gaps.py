@@ -11,9 +11,12 @@ restart by an administrator or a package upgrade. Therefore, from an event until
 - probes the service for a while after it was stopped here, because the person or script that stopped it may yet start
   it again.
 
-A `RecoveryKind` says how the cluster would recover from a failure. "restart" restarts the service on its node, and "move"
-moves it. "lasting" cannot be undone, as with a promotion elsewhere, a fenced node or a blocked service. "polled" means
-that monitoring on events is turned off.
+A `RecoveryKind` says how the cluster would recover from a failure:
+- "restart": it restarts the service on its node.
+- "move": it moves the service to another node.
+- "lasting": it does something that cannot be undone, such as promoting another instance, fencing the node or blocking
+  the service.
+- "polled": events are ignored for this service, so only its regular monitor detects a failure.
 
 The reasons are in docs/decisions/0301.
 """
@@ -57,7 +60,7 @@ _SOFT_CODES = frozenset({results.OCF_ERROR, results.OCF_NOT_RUNNING})
 class ServiceGap(msgspec.Struct, kw_only=True):
     """The period from an event until the service is seen running again. Times are in ns."""
 
-    # None if the service had no event itself and is only restarted along with one that had
+    # the service's monitor; None if the service had no event itself, but is restarted because another one had
     monitor: ActionRequest | None
     began_at: int = msgspec.field(name="began")
     monitor_due_at: int = msgspec.field(
@@ -125,9 +128,9 @@ class ServiceGapTracker:
     def can_monitor_early(self, monitor: ActionRequest, recovery: RecoveryKind) -> bool:
         """Return whether the monitor may run early.
 
-        It may not if the recovery cannot be undone, unless the service has crashed. The agent of a promoted service
-        deletes its promotion score when it finds the service down, so merely running the monitor would start a
-        failover.
+        It may not if the recovery cannot be undone, unless the service has crashed. Holding the result back would not
+        be enough: the agent of a promoted service deletes its promotion score when it finds the service down, so merely
+        running the monitor would start a failover.
         """
         return recovery != "lasting" or self._gaps[monitor.resource].cause == "crash"
 

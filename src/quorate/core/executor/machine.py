@@ -109,8 +109,9 @@ class Executor(ManagerPart):
         self._awaiting_metadata = MetadataWaitQueue(self._log_result, self._effects)
         self._queues: dict[ResourceKey, ResourceQueue] = {}
         self._queues_by_run_key: dict[str, ResourceQueue] = {}  # by the key of a running agent
-        self._limited_runs: dict[str, None] = {}  # runs that PARALLEL_MAX limits
-        self._waiting_queues: OrderedDict[ResourceKey, None] = OrderedDict()  # queues that wait because of PARALLEL_MAX
+        self._limited_runs: dict[str, None] = {}  # runs that count towards PARALLEL_AGENTS_MAX
+        # queues that wait because of PARALLEL_AGENTS_MAX
+        self._waiting_queues: OrderedDict[ResourceKey, None] = OrderedDict()
         # By timer name: the resource, and the monitor that is due. The monitor is None if the timer is for a delayed
         # job at the head of the queue.
         self._timers: dict[str, tuple[ResourceKey, RecurringMonitor | None]] = {}
@@ -461,7 +462,7 @@ class Executor(ManagerPart):
             self._queues.pop(resource_queue.resource_key, None)
 
     def _advance_queue(self, resource_queue: ResourceQueue, now: int) -> None:
-        """Begin the resource's next action, if none is running and PARALLEL_MAX allows it."""
+        """Begin the resource's next action, if none is running and PARALLEL_AGENTS_MAX allows it."""
         if resource_queue.current_job is not None and resource_queue.current_job.is_unkillable:
             self._skip_blocked_jobs(resource_queue, now)
         while resource_queue.current_job is None and resource_queue.jobs:

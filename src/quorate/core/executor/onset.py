@@ -17,11 +17,9 @@ from quorate.model.ids import MILLISECOND
 
 from .queue import AgentJob, ResourceKey
 
-TRIGGER_WINDOW_NS = (
-    1_500 * MILLISECOND
-    # Events bring a monitor forward at most once a second, so a monitor that is queued later than this after an event was
-    # not caused by it.
-)
+# Events bring a monitor forward at most once a second. A monitor that is queued more than this long after an event was
+# therefore not caused by it.
+TRIGGER_WINDOW_NS = 1_500 * MILLISECOND
 PENDING_MAX = 16  # per service; beyond that, a new event replaces the newest one
 # The class `service` stands for a systemd unit or for an init script.
 _EVENT_KIND_BY_AGENT_CLASS = {"systemd": "unit", "service": "service"}
@@ -35,8 +33,9 @@ class PendingEvent(msgspec.Struct, frozen=True):
 
 
 class FailureOnset(msgspec.Struct, frozen=True):
-    """The event that preceded the first failed monitor result. `is_confirmed` is true if that monitor followed it at
-    once.
+    """The event that preceded the first failed monitor result.
+
+    `is_confirmed` is true if that monitor ran right after the event.
     """
 
     event: PendingEvent

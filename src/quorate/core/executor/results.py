@@ -104,7 +104,7 @@ def agent_name(request: ActionRequest) -> str:
 
 def exit_outcome(event: AgentExited, request: ActionRequest) -> ActionOutcome:
     """Return the rc, op-status and exit reason of a finished action."""
-    # always a success, because the action that it announces must not depend on it
+    # a notification always counts as a success, because the action that it announces must not depend on it
     if request.operation == "notify":
         return OCF_OK, COMPLETE, ""
     exit_reason = event.said or event.reason
@@ -176,9 +176,8 @@ def with_failure_details(
         or event.timed_out
         or event.killed
     )
-    errors = (
-        "" if request.agent_class == "stonith" and not event.timed_out else event.errors
-    )  # a fence agent's reason already comes from its standard error
+    # a fence agent's reason already comes from its standard error
+    errors = "" if request.agent_class == "stonith" and not event.timed_out else event.errors
     if request.agent_class in _SCRIPT_CLASSES and not errors.strip():
         errors = event.output[-OUTPUT_CHARACTERS_MAX:]  # init scripts print their errors to standard output
     return rc, status, full_reason(reason, None if is_code_evident else exit_code, errors)
@@ -227,9 +226,8 @@ def action_result(action: FinishedAction, parameter_metadata: ParameterMetadata 
     parameter_metadata = (
         parameter_metadata if parameter_metadata is not None and needs_metadata(request) else NO_PARAMETER_METADATA
     )
-    restart_parameters = (
-        parameter_metadata.restart_parameters if not request.interval_ms else None
-    )  # monitors are never reloaded
+    # monitors are never reloaded
+    restart_parameters = parameter_metadata.restart_parameters if not request.interval_ms else None
     return ActionResult(
         key=request.key,
         node=request.node,
