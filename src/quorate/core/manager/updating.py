@@ -1,12 +1,13 @@
-"""Drives a rolling update (`quorate update`) in the manager: the DC writes each step to the replicated log, and every
-member reports it.
+"""Drives a rolling update (`quorate update`) in the manager, the node's main daemon.
 
-The state of the updates (`Updates`) is a property set in the CIB. Its serial increases with each write, and a "run" is
-one rolling update.
+The DC writes each step of the update to the replicated log, and every member reports it. `core/update` computes the
+steps. This module decides when to ask for the next one.
 
-`core/update` computes the steps. This module decides when to ask for the next step. It writes none while a member's
-release is too old to store that state. While no update runs and no node waits for a reboot, it sets no timer and logs
-no entry.
+The update state is one `Updates` object, stored as a property set in the CIB. Its `serial` increases with each write,
+and its `run` is the rolling update in progress.
+
+No step is written while any member runs a quorate release that is too old to store the update state. While no update
+runs and no node waits for a reboot, this module sets no timer and writes nothing to the replicated log.
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ from .cluster import ClusterKnowledge
 UPDATE_CHECK_TIMER = "update-look"
 CHECK_INTERVAL_NS = SECOND  # the interval between checks
 SLOW_CHECK_INTERVAL_NS = 10 * SECOND  # the interval while the update waits for an operator or its time window
-RETRY_NS = 5 * SECOND  # a step that the log has not applied after this time is written again
+RETRY_NS = 5 * SECOND  # a step is submitted again if it has not been applied after this time
 _SEVERITY_AND_CODE_BY_STEP = {
     UpdateStep.STOPPED: ("error", "update-stopped"),
     UpdateStep.HELD: ("notice", "update-held"),
@@ -52,7 +53,7 @@ class RollingUpdateCoordinator(ManagerPart):
 
     EVENTS = (ev.EntryApplied, ev.EntryCommitted, ev.QueueDrained)
     TIMERS = (UPDATE_CHECK_TIMER,)
-    OPTIONAL = "updates"  # the name under which this part can be disabled
+    OPTIONAL = "updates"  # this part of the manager is optional, and can be disabled under this name
 
     def __init__(self, cluster: ClusterKnowledge, controller: Controller) -> None:
         self._cluster = cluster
@@ -69,12 +70,12 @@ class RollingUpdateCoordinator(ManagerPart):
 
     @property
     def updates(self) -> Updates | None:
-        """The state of the updates in the CIB, or None if a later release has written it and it cannot be read."""
+        """The update state in the CIB, or None if a later release has written it and it cannot be read."""
         return read_update_state(self._cluster.state.cib)
 
     @property
     def is_actionable(self) -> bool:
-        """Whether the state of the updates is committed and usable by all members, so that a node may act on it."""
+        """Whether the update state is committed and usable by all members, so that a node may act on it."""
         cluster, updates = self._cluster, self.updates
         if cluster.replica is None or updates is None or self._outdated_members():
             return False
@@ -94,7 +95,8 @@ class RollingUpdateCoordinator(ManagerPart):
     def on_request(self, request: UpdateChange, user: str) -> entries.Change | LocalizedText:
         """Return the log entry for a user's update command, or the reason to refuse it.
 
-        A run can be abandoned even while this part is disabled.
+        A run can be abandoned even while this part is disabled. Any other command is then refused. `request.request` is
+        the ID of the request.
         """
         answer = self._cluster.optional_parts.call("updates", None, self._evaluate_request, request, user)
         if answer is not None:
@@ -127,6 +129,7 @@ class RollingUpdateCoordinator(ManagerPart):
     def _check(self, now: int) -> list[ManagerOutput]:
         """If anything relevant has changed, report a new step, and on the DC take the next one."""
         cluster, situation = self._cluster, self._cluster.situation
+        # `situation` is this node's current knowledge of the members, the DC and the partition's permissions
         inputs = (cluster.state.cib.configuration_changes, situation)
         if inputs == self._last_inputs and not self._is_check_due:
             return []
@@ -173,7 +176,11 @@ class RollingUpdateCoordinator(ManagerPart):
         return outputs if next_state is None else [*outputs, *self._write(updates, next_state, now)]
 
     def _write(self, updates: Updates, next_state: Updates | None, now: int) -> list[ManagerOutput]:
-        """Submit the next state to the log, unless a successor of the same state was submitted within `RETRY_NS`."""
+        """Submit `next_state` to the replicated log as the replacement for `updates`.
+
+        Do nothing if a replacement for `updates` was submitted less than `RETRY_NS` ago, because it may still be
+        applied.
+        """
         serial, written_at = self._last_write
         if serial == updates.serial and now < written_at + RETRY_NS:
             return []
@@ -189,10 +196,11 @@ class RollingUpdateCoordinator(ManagerPart):
         ]
 
     def _drop_history(self, updates: Updates, now: int) -> list[ManagerOutput]:
-        """Delete the history of earlier runs while a member's release is too old for it. An active run waits instead.
+        """Delete the update state from the CIB, because a member's release is too old to store it.
 
         Such a member would lose the property set the next time the configuration is replaced, and the replicas would
-        differ. The first online member with a new enough release writes the deletion.
+        differ. The first online member with a new enough release writes the deletion. This loses only the history of
+        finished runs: while a run is active, nothing is deleted and the run waits.
         """
         cluster = self._cluster
         writer = next((name for name in cluster.situation.online if name not in self._outdated_members()), "")
