@@ -4,10 +4,10 @@ A view is an agreed member list, and a round is one attempt to agree on a view. 
 submissions, which are ordered into numbered blocks. A run is one incarnation of a node's engine (the membership and
 messaging process), and its *mark* is its highest submission that has been ordered.
 
-The members may come from several old views. For each old view, this module computes a *section* (`ViewCut`). It holds
-the *cut*, the highest number up to which those members together hold every block. It also says which member can supply
-which blocks, and which members go through the change together. Finally, the marks are merged and the protocol version
-is chosen.
+The members may come from several old views. For each old view, this module computes a `ViewCut`, which the code calls a
+*section* of the result. It holds the *cut*, the highest number up to which the members from that view together hold
+every block. It also says which member can supply which blocks, and which members go through the change together.
+Finally, the marks are merged and the protocol version is chosen.
 
 A member installs the new view only after it has delivered its old view exactly up to the cut. Two members that move
 from the same view to the same next view have therefore delivered the same messages. A submission that any member
@@ -58,7 +58,7 @@ def is_in_largest_section(install: InstallView, views: Collection[ViewKey]) -> b
     """Return whether the members that come from one of `views` form the core of the new view, which the others join.
 
     `views` are a node's own view and those that it agreed to but never saw installed. The core is the largest section
-    or, in a tie, the one from the older view. Only its members keep their seniority (`since` in a `Heartbeat`).
+    or, in a tie, the one from the older view. Only its members keep their seniority (`seniority` in a `Heartbeat`).
     """
     largest = max(
         install.cuts, key=lambda section: (len(section.sources), (-section.view[0], -section.view[1])), default=None

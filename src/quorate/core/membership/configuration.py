@@ -7,7 +7,8 @@ stability.
 Terms:
 - view: an agreed member list. To form one, a node sends a proposal, and then an install packet with the result. Members
   fetch the blocks that they lack.
-- block: a numbered unit of the total message order. Messages are split into blocks.
+- block: a numbered unit of the total message order. Messages are split into blocks, whose sizes are the
+  `fragment_*_bytes` fields.
 - submission: a sender's request to have a block ordered.
 - manager: the node's main cluster process, which sends its messages through the engine.
 - changeover: the transition from old to new settings while the engine runs (messaging/changeover.py).
@@ -53,7 +54,7 @@ class LinkConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     # The size limit of an ordinary datagram after encryption. The code that sends on the link must still carry single
     # packets up to wire.PACKET_BYTES_MAX.
     mtu_bytes: int = 1400
-    bytes_per_second: int = 0  # 0 means that sending is not paced
+    bytes_per_second: int = 0  # the rate limit for sending; 0 means none
     # this node's end of the link (address or device, and parameters) as text; if it changes, the link counts as a
     # different link
     local_endpoint: str = msgspec.field(default="", name="own")
@@ -101,7 +102,7 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     more messages before it reads the latest event, and those must not be lost. So the engine accepts twice
     `queue_bytes` before it refuses a submission.
 
-    `pace_ms` and `leaving_nodes` are used only during a changeover.
+    `pace_ms` and `leaving_nodes` are set only while the settings change or differ between nodes.
     """
 
     agreed: AgreedSettings
@@ -120,8 +121,8 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     protocol_versions: tuple[int, int] = msgspec.field(
         default=(wire.VERSION_OLDEST, wire.VERSION_NEWEST), name="speaks"
     )
-    # The timeout from which the heartbeat rate is derived: the shortest token that any node uses. 0 means that this
-    # node's own `shortest_token_ms` applies.
+    # The token from which the heartbeat intervals are derived. While nodes have different tokens, this is the shortest
+    # of them, so that heartbeats come often enough for every node. 0 means this node's own `shortest_token_ms`.
     pace_ms: int = 0
     leaving_nodes: tuple[NodeId, ...] = msgspec.field(
         default=(), name="leaving"
@@ -198,7 +199,7 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def pace_ns(self) -> int:
-        """The timeout from which the heartbeat intervals are derived (see `pace_ms`)."""
+        """The token from which the heartbeat intervals are derived (see `pace_ms`)."""
         return (self.pace_ms or self.shortest_token_ms) * MILLISECOND
 
     @property
@@ -218,7 +219,7 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def extra_beat_gap_ns(self) -> int:
-        """The minimum interval between unscheduled heartbeats that announce links going up or down."""
+        """The minimum delay after a heartbeat before an extra one is sent to announce that a link went up or down."""
         return self.token_ns // 500
 
     @property
@@ -239,7 +240,8 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     def resend_ns(self) -> int:
         """The retransmission interval when message ordering makes no progress.
 
-        At this interval, submissions are sent again, and the number of the highest ordered block is probed.
+        At this interval, a member sends its submissions again. The node that orders the blocks sends the highest block
+        number to members that lag behind, so that they can request what they lack.
         """
         return self.token_ns // 50
 
@@ -266,7 +268,11 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def pause_window_ns(self) -> int:
-        """For this long after it was paused, a node forms no view that lacks a former member."""
+        """How long a node that was paused (such as a suspended VM) waits for its former peers to readmit it.
+
+        The wait is this time plus `link_probation_ns_max`. During it, the node forms no view that drops a former member
+        that it still hears.
+        """
         return 3 * self.token_ns
 
 
@@ -307,7 +313,7 @@ def engine_configuration_for(agreed: AgreedSettings, node: NodeId) -> EngineConf
 
 
 def next_configuration(current: EngineConfiguration, agreed: AgreedSettings) -> EngineConfiguration:
-    """Return the configuration that follows `current` under the agreed settings, keeping the limits of `current`.
+    """Return `current` with the nodes, links and options of the `agreed` settings. Its window and queue sizes are kept.
 
     Return `current` itself if nothing that matters to the engine differs. Raises as `engine_configuration_for`.
     """

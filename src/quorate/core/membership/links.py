@@ -6,8 +6,8 @@ packet, the token is the failure detection timeout, and a run is one incarnation
 
 * A link to a peer is up after three beats. It goes down after `token_ns` of silence, on a good-bye packet, or when the
 peer restarts. A peer is heard while any link to it is up.
-* After a loss, beats must arrive without interruption for `probation_ns`. That time doubles (up to 32 s) with each loss
-of a link that was up for less than sixty tokens.
+* After a link was lost, it is on probation: beats must arrive without interruption for `probation_ns` before it is up
+again. That time doubles (up to 32 s) with each loss of a link that was up for less than sixty token timeouts.
 * A loss is blamed on the link only if the same run is heard again. A new run shows that the peer caused the silence, so
 it is accepted after three beats on every link, however often the peer restarts. All other nodes see the same new run,
 and readmit the peer at the same time.
@@ -81,9 +81,8 @@ class PeerLink(msgspec.Struct):
     beat_number: int = 0  # the sequence number of the peer's last beat on this link
     # consecutive large beats (padded to a full packet) that were lost while all others arrived
     large_beats_lost: int = msgspec.field(default=0, name="large_lost")
-    peer_loses_large_beats: bool = msgspec.field(
-        default=False, name="loses_large_there"
-    )  # the peer misses large beats on this link, perhaps ours
+    # the peer reports that it misses large beats on this link; they may be ours or another node's
+    peer_loses_large_beats: bool = msgspec.field(default=False, name="loses_large_there")
     mtu: PathMtu = msgspec.field(default_factory=PathMtu)  # of the path from here to the peer
     peer_timestamp: int = msgspec.field(
         default=0, name="stamp"

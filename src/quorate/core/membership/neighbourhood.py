@@ -1,10 +1,11 @@
 """Collects which nodes each node hears, and chooses from that the members of this node's next view (agreed member
 list).
 
-A node's own report, which its heartbeat (beat) carries, is used while the node is heard here. For a node that is not
-heard here, the latest report relayed by a neighbour is used for one token (the failure detection timeout). That way,
-both ends of a chain choose the same groups. Nodes that failed to do their part in a membership round are shunned (left
-out of the choice) for a while.
+Each node reports in its heartbeats (beats) which nodes it hears, and relays the reports of those nodes. For a node that
+is heard here, its own report is used. For any other node, the latest relayed report is used for one token (the failure
+detection timeout). So if A and C both hear B but not each other, all three still choose the same groups.
+
+Nodes that failed to do their part in a membership round are shunned (left out of the choice) for a while.
 
 Handling a beat that repeats the previous one costs the same regardless of the number of nodes. Relayed reports are
 searched only when the members have to be chosen again.
@@ -266,7 +267,7 @@ def _has_same_relayed_reports(previous: Heartbeat, beat: Heartbeat) -> bool:
 # that, the best clique found so far is used.
 
 SEARCH_STEPS_MAX = 2048
-# stands in for the joining view counter of a node without a view; later than any view counter
+# the `member_since` that is assumed for a node without a view; it is higher than any real view counter
 NEWCOMER_SENIORITY = 1 << 63
 
 _Rank = tuple[int, int, tuple[int, ...], tuple[int, ...]]

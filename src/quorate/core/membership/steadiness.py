@@ -1,8 +1,8 @@
 """The adaptive timeout of one link to one peer, based on how regularly its packets arrive.
 
-The timeout starts at the whole token (the configured failure detection timeout). It is kept at `GAP_FACTOR` times the
-longest gap between two packets or more: a longer gap raises it at once, by doubling. It is halved after a calm period,
-in which there was no gap that the halved timeout would not tolerate.
+The timeout starts at the token (the configured failure detection timeout). When a gap between two packets is longer
+than the timeout divided by `GAP_FACTOR`, the timeout is doubled at once until it is `GAP_FACTOR` times that gap. It is
+halved after a calm period: one in which no gap would have made the halved timeout grow again.
 
 links.py decides when a peer is lost, using the longest timeout in the whole cluster.
 """
