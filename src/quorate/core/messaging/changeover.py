@@ -5,16 +5,17 @@ settings until every peer that it hears has the new ones and is heard on their l
 failure detection timeout). During this changeover:
 
 * nodes and links that the new settings lack are heard and used as before (`is_leaving`), and new ones are used at once;
-* heartbeats follow the shorter token, while timeouts use the longer one, which adapts only if both settings allow it;
+* the heartbeat interval is derived from the shorter token, and timeouts from the longer one; the timeout adapts to the
+  links only if both settings allow that;
 * no view (member list) is formed without a member that is still heard (rounds.py), so a node that does not know the new
   nodes yet is not dropped in their favour.
 
-Any two nodes are at most one step apart, and each step is compatible with the previous and the next one. A node that
-does not accept the change delays it and is named in the log, but is not declared lost. A change that arrives during
-another one starts from the combination of both.
+A node goes through three stages: the old settings, both, and the new settings. Any two nodes are at most one stage
+apart, and adjacent stages are compatible. A node that does not accept the change delays it and is named in the log, but
+is not declared lost. If a second change arrives during a changeover, the combined settings count as its old settings.
 
-A node that returns with older settings needs none of this. Each heartbeat carries its sender's token, and heartbeats
-follow the shortest token that is heard.
+A node that returns with older settings needs no changeover. Each heartbeat carries its sender's token, and every node
+derives its heartbeat interval from the shortest token that it hears.
 """
 
 from __future__ import annotations

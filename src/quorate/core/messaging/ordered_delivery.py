@@ -94,11 +94,9 @@ class OrderedDelivery:
         self.manager_incarnation = 0  # the incarnation of the local manager, or 0 if there is none
         self._answered_rounds: list[wire.ViewKey] = []  # rounds answered since the view began
         self.member_since = 0  # the counter of the view in which this node joined its current fellow members
-        self.renewing_peers: set[int] = (
-            set()
-            # The peers whose heartbeats may renew this node's self-fencing promise (renewals.py): those that have
-            # shared every view with this node since it last had a manager. The set is never iterated over.
-        )
+        # The peers whose heartbeats may renew this node's self-fencing promise (renewals.py): those that have shared
+        # every view with this node since it last had a manager. The set is never iterated over.
+        self.renewing_peers: set[int] = set()
         self.is_frozen = True
         self.uses_slow_link = False
         # the `InstallView` packet that `prepare_install` has accepted and `complete_install` has not applied yet
@@ -106,16 +104,15 @@ class OrderedDelivery:
         self._fetch_attempt = 0
         self._acked = 0  # the highest block number that this member has acknowledged
         self._ack_wanted = False
-        self._last_requested_gap = -1  # the value of `log.received` when missing blocks were last requested
+        self._last_requested_gap = -1  # `log.received_up_to` when missing blocks were last requested
         self._last_loss_at: int | None = None  # when one of our blocks last had to be resent
         self._resend_interval_ns = configuration.resend_ns
         self._progress_at_last_resend = (0, 0)
         # the free queue space in bytes that was last reported to the manager
         self._reported_free_bytes: int | None = None
         self._accepted_since_report = 0
-        self._stalled_members: dict[
-            int, tuple[tuple[int, bool], int]
-        ] = {}  # by member: its progress, whether a slow line is in use, and since when both are unchanged
+        # by member: ((its progress, whether a slow line is in use), the time since which that pair is unchanged)
+        self._stalled_members: dict[int, tuple[tuple[int, bool], int]] = {}
         self.counters = {"delivered": 0, "views": 0, "lost": 0, "resent": 0, "repaired": 0}
 
     def apply_configuration(self, configuration: EngineConfiguration) -> None:

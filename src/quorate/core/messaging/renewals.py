@@ -4,8 +4,8 @@ The promise is that the node self-fences within a set time unless a majority kee
 confirmation is a renewal.
 
 A heartbeat echoes the timestamps of the heartbeats that its sender has received. If the sender is in this node's view
-(agreed member list), the echo proves that it had not given this node up when the echoed heartbeat was sent. The
-watchdog feeder counts the votes (`core/promises/feeding`).
+(agreed member list), the echo proves that it still counted this node as a member when the echoed heartbeat was sent.
+The process that feeds the watchdog counts the votes (`core/promises/feeding`).
 """
 
 from __future__ import annotations

@@ -196,7 +196,7 @@ class ViewChangeProtocol:
             return
         if self._delivery.pending_install is not None and self.promised_round[1] == self._own_id:
             if now - self._desired_since < self._configuration.answer_timeout_ns:
-                return  # this node's own Install lacks blocks, which are being fetched
+                return  # this node's `InstallView` is pending while missing blocks are fetched
         due_at = self._proposal_due_at(now)
         if due_at is None:
             return
