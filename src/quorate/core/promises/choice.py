@@ -26,7 +26,7 @@ RENEWAL_FRESH_TOKENS = 2  # a renewal counts as fresh for this many token timeou
 RENEWAL_FRESH_MS_MIN = 2_000  # an arbiter's grant is renewed once a second, regardless of the token timeout
 WATCHDOG_MS_MIN = 2_000
 WATCHDOG_AGENT = "fence_watchdog"  # Pacemaker's device that represents the watchdogs of the nodes in its list
-# an older quorate version, which has no promises, notices within this many token timeouts that it is cut off
+# A node with an older quorate version (without promises) notices within this many token timeouts that it is cut off.
 _DETECTION_TOKENS = 4
 
 
@@ -142,9 +142,9 @@ def assumed_promise(
 ) -> Promise:
     """Return the promise that is assumed for a node that has not stated one.
 
-    A node with an older quorate version, which has no promises, is off within this time, and waits the same time for
-    other nodes. It has to notice that it is cut off, wait for its arbiter, and stop its services. If its manager hangs,
-    the watchdog resets it.
+    A node with an older quorate version states no promise. But it is off within the time computed here, and it waits
+    the same time for other nodes. The time covers noticing that it is cut off, waiting for its arbiter, stopping its
+    services, and a reset by the watchdog if its manager hangs.
 
     `is_unarmed` says that the node's watchdog could not be armed.
     """

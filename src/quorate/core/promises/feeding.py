@@ -37,8 +37,9 @@ class FeederAction(enum.Enum):
 
 
 def last_renewal_at(terms: FeederTerms, renewals: Renewals, now: int) -> int:
-    """Return the latest time since which a majority of every electorate (set of voters) has answered, or 0 if there is
-    none.
+    """Return the time of the last renewal, or 0 if there was none.
+
+    That is the latest time T such that a majority of every electorate (set of voters) has answered at or after T.
 
     If this node's manager is absent, heartbeats count only until the manager's grace period is over. The other nodes
     then regard this node as lost.
@@ -52,11 +53,10 @@ def last_renewal_at(terms: FeederTerms, renewals: Renewals, now: int) -> int:
 
 
 def _majority_since(rule: VoteRule, answered_at: Mapping[int, int]) -> int:
-    """Return the latest time since which enough voters have answered to satisfy `rule`, or 0."""
+    """Return the latest time T such that the voters that answered at or after T satisfy `rule`, or 0."""
     voters = [(answered_at.get(node, 0), votes, node) for node, votes in rule.votes]
-    grants = [
-        (min(at, answered_at.get(holder, 0)), votes, 0) for at, votes, holder in rule.grants
-    ]  # the grant's holder may have been cut off since
+    # a grant counts only up to its holder's last answer, because the holder may have been cut off since
+    grants = [(min(at, answered_at.get(holder, 0)), votes, 0) for at, votes, holder in rule.grants]
     expected_votes = sum(votes for _, votes in rule.votes)
     total_votes = node_votes = 0
     has_tie_breaker = False

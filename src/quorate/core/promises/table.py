@@ -16,11 +16,9 @@ from quorate.model.promises import NOTHING, Promise, PromiseRecord
 
 TABLE_FORMAT_VERSION = 1  # docs/upgrade.md, "What is stored"
 
-QuorumTerm = tuple[
-    int, int
-    # A period of quorum: the epoch number of the last majority, and the fencing token of the external tie-breaker's
-    # (arbiter's) grant that it needed.
-]
+# Identifies a period of quorum: the epoch of the last view with a majority, and the fencing token of the arbiter's
+# grant that the quorum depended on.
+QuorumTerm = tuple[int, int]
 
 
 class PromiseTable(msgspec.Struct, kw_only=True):
@@ -32,11 +30,9 @@ class PromiseTable(msgspec.Struct, kw_only=True):
     expired_in_term: dict[str, QuorumTerm] = msgspec.field(
         name="expired", default_factory=dict
     )  # the term in which each node was last presumed off because its promise had expired
-    trusted_lineage: int = (
-        # The highest lineage (comparable to a Raft term) with which this node may acquire an arbiter's grant: one that
-        # a majority had, or one that the arbiters confirmed.
-        0
-    )
+    # The highest lineage (comparable to a Raft term) with which this node may acquire an arbiter's grant: one that a
+    # majority had, or one that the arbiters confirmed.
+    trusted_lineage: int = 0
     owed: Promise = NOTHING  # the strongest promise of this node that another node may still rely on
     # this node has announced `owed`, so a change of options alone does not free it from that promise
     is_stated: bool = False
