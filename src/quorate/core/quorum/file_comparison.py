@@ -4,8 +4,8 @@ Each node then counts votes by its own file. If two files differ in cluster name
 arbiters (external tie-breakers), each of the two nodes may find a majority. So a partition that contains both gets no
 permission that depends on a majority. Links and timeouts grant no permission and may differ.
 
-A node that has met a node with a differing file remembers that, and informs every node that it meets later. The
-differing node may be acting on its own count until it returns with a matching file or is off.
+A node that has met a node with a differing file remembers that, and informs every node that it meets later. The reason
+is that the differing node may still be acting on its own vote count, until it returns with a matching file or is off.
 
 This module decides whether the files differ. Each node's settings come from its hello, the message that nodes exchange
 when the membership changes. Earlier releases send only a digest there, and are not compared.

@@ -1,32 +1,37 @@
-"""Computes a partition's four permissions (`PartitionRights`) as a pure function of the known facts.
+"""Computes a partition's four permissions as a pure function of the known facts. Names in the code call them "rights".
 
 The permissions are to *keep* running services, to *fence*, to *write* the configuration, and to *take over* the
-services of other nodes. An arbiter is an external tie-breaker that grants its votes to one partition, or vetoes a
-partition. The engine is the membership layer (quorate's own or Corosync), and a view is one membership that it reports.
-"Policy" means no-quorum-policy.
+services of other nodes.
+
+Terms:
+* arbiter: an external tie-breaker. A voting arbiter grants its votes to one partition. A veto arbiter has the power to
+veto a partition.
+* engine: the membership layer (quorate's own or Corosync). A view is one membership that it reports.
+* manager: a node's main cluster process.
+* policy: no-quorum-policy.
 
 Quorum:
 * It needs more than half of the expected votes. With `two_node`, one vote of two is enough. With `tie_breakers`,
 exactly half is enough if the first tie-breaker is a member.
-* The votes of members count, and so do those of arbiters whose grant this partition holds. A node whose manager (main
-cluster process) is absent still counts during its grace period, because nothing fails over from it then.
+* The votes of members count, and so do those of arbiters whose grant this partition holds. A node that is up but has
+lost its manager still counts for a grace period, because nothing fails over from it during that time.
 * With `wait_for_all`, quorum gives no permission until an arbiter has granted its votes, or until one member has, since
 it started, been in a view with every configured node.
 * A node that starts alone during an unfinished change of engine must first search for peers on both engines
 (`manager/settings/switching`).
 
 Permissions:
-* *keep* needs quorum, or the policy ignore or freeze. It also holds for a short time after the loss of a member, while
-an arbiter may still answer, and while this node is the last to change its engine. The policy demote keeps resources
-that are not promoted; stop and suicide keep nothing.
+* *keep* needs quorum, or the policy ignore or freeze. The policy demote keeps resources that are not promoted; stop and
+suicide keep nothing. Without quorum, *keep* also holds in two cases: for a short time after the loss of a member, while
+an arbiter may still answer; and during a change of engine, while the other nodes may have switched before this one.
 * *fence* needs quorum, or the policy ignore if no arbiter has votes.
-* *write* needs quorum, and the replicated log must report that it is writable. For that, the view's epoch (its number
-in the log) must be durable where the log requires it.
+* *write* needs quorum, and the replicated log must report that it is writable. The log gives each view a number (its
+epoch), and is writable once enough nodes have stored that number on disk.
 * *take over* needs the same as *fence*, and every absent node must be known to be stopped (`conditions`).
 
 Exceptions:
 * A veto by an arbiter removes quorum and all four permissions while any absent node is not known to be stopped.
-Otherwise it is only reported. A vetoing arbiter that has not answered yet removes all permissions except *keep*.
+Otherwise it is only reported. Until a veto arbiter has answered, only *keep* remains.
 * If no settings have been agreed and the nodes' files differ in who votes (`file_comparison`), only *keep* remains:
 nothing is started or stopped.
 
@@ -50,8 +55,11 @@ from quorate.core.quorum.conditions import Presence, blocks_failover
 class ArbiterAnswers(msgspec.Struct, frozen=True, kw_only=True):
     """The answers that the arbiters have given to this partition, as far as they affect permissions.
 
-    This is a plain value that can be printed, compared and enumerated. The grace period begins when a partition that
-    had quorum loses a member. Only during that period can the permission to keep services outlast the votes.
+    This is a plain value that can be printed, compared and enumerated.
+
+    When a partition that had quorum loses a member, it waits a limited time for the arbiters' answers, and may keep its
+    services meanwhile even without enough votes. This wait is the "arbiter grace period". It is unrelated to the grace
+    period of a node whose manager is absent.
     """
 
     granted_votes: int = msgspec.field(
@@ -64,10 +72,10 @@ class ArbiterAnswers(msgspec.Struct, frozen=True, kw_only=True):
     awaited_votes: int = msgspec.field(
         default=0, name="awaited"
     )  # votes of the arbiters that have not answered in this view
-    objections: tuple[str, ...] = ()  # vetoing arbiters that object or are silent, as "name:cause"
-    # vetoing arbiters that have not answered in this view, during the grace period
+    objections: tuple[str, ...] = ()  # veto arbiters that object or are silent, as "name:cause"
+    # veto arbiters that have not answered in this view, during the arbiter grace period
     unanswered_vetoers: tuple[str, ...] = msgspec.field(default=(), name="unheard")
-    is_in_grace_period: bool = msgspec.field(default=False, name="grace")  # the grace period is running
+    is_in_grace_period: bool = msgspec.field(default=False, name="grace")  # the arbiter grace period is running
 
 
 NO_ARBITER_ANSWERS = ArbiterAnswers()
@@ -113,8 +121,9 @@ class Electorate(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def majority(self) -> int:
-        """The smallest number of node votes that two disjoint partitions cannot both have. The log uses it to count
-        copies on disk.
+        """The smallest number of node votes that two disjoint partitions cannot both have.
+
+        The replicated log uses it to decide whether enough nodes have stored an entry on disk.
 
         In a two-node cluster each node may continue alone, whatever its votes, so only both together are a majority.
         """
@@ -138,8 +147,10 @@ class Electorate(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def allows_dual_quorum(self) -> bool:
-        """Whether two partitions may have quorum at the same time. During a change, this includes a partition that does
-        not know of it.
+        """Whether two partitions may have quorum at the same time, as with `two_node`.
+
+        During a change of the electorate, this is also true if the former electorate allows it, because another
+        partition may not know of the change yet.
         """
         return self._is_two_node_cluster or (self.former is not None and self.former.allows_dual_quorum)
 
@@ -185,7 +196,7 @@ class Electorate(msgspec.Struct, frozen=True, kw_only=True):
     def has_majority(self, names: tuple[str, ...]) -> bool:
         """Return whether these nodes are a majority of this electorate and, during a change, of the former one.
 
-        The log uses this to count copies on disk.
+        The replicated log uses this to decide whether enough nodes have stored an entry on disk.
         """
         return self.count_votes(names) >= self.majority and (self.former is None or self.former.has_majority(names))
 
@@ -200,16 +211,16 @@ class QuorumFacts(msgspec.Struct, frozen=True, kw_only=True):
     writable: bool  # the log can commit configuration entries
     policy: str  # the no-quorum-policy
     is_vetoed_by_engine: bool = False  # the engine's own quorum calculation denies quorum
-    do_voting_settings_differ: bool = False  # nodes that may be active count votes by different files
+    do_voting_settings_differ: bool = False  # the quorate.toml files of possibly active nodes differ in who votes
     # the others may have formed a cluster on another engine, and this node has not checked there yet
     is_searching_engines: bool = False
-    # all nodes are changing engine and this node's has not stopped yet, so the others may be ahead
+    # the cluster is changing its engine; this node still runs the old one, and the others may have switched already
     is_engine_switch_pending: bool = False
     arbiter_answers: ArbiterAnswers = NO_ARBITER_ANSWERS
 
 
 def present_votes(electorate: Electorate, presences: Mapping[str, Presence]) -> int:
-    """Return the votes of the synchronized members and of the graced nodes."""
+    """Return the votes of the synchronized members and of the nodes whose manager is in its grace period."""
     counted_statuses = (Presence.ONLINE, Presence.IN_GRACE_PERIOD)
     return electorate.count_votes(
         tuple(name for name in electorate.votes if presences.get(name, Presence.UNSEEN) in counted_statuses)
@@ -260,7 +271,7 @@ def _facts_for_former_electorate(facts: QuorumFacts) -> QuorumFacts:
 
 
 def _is_waiting_for_arbiter(electorate: Electorate, facts: QuorumFacts, has_unconfirmed_absent_node: bool) -> bool:
-    """Return whether an outstanding answer from an arbiter may still decide for this partition within the grace period.
+    """Return whether the arbiter grace period is running, and an outstanding answer may still favour this partition.
 
     `has_unconfirmed_absent_node` means that some absent node is not known to be stopped.
     """
@@ -325,11 +336,12 @@ def compute_rights(electorate: Electorate, facts: QuorumFacts) -> PartitionRight
     )
 
 
-# Could two partitions of a split cluster run services at the same time, if there were no fencing? One rule covers every
-# number of nodes, policy and arbiter, because it evaluates the permissions themselves. For each split into one node and
-# all the others, in both directions, it checks whether one partition may take over while the other may keep its
-# services. An arbiter is assumed to grant its votes to the partition that takes over. No other partition can do more
-# than "all but one", so these splits represent all.
+# The functions below check whether two partitions of a split cluster could run services at the same time if there were
+# no fencing. They call `compute_rights`, so they cover every number of nodes, policy and arbiter.
+#
+# For each split into one node and all the others, in both directions, they check whether one partition may take over
+# while the other may keep its services. An arbiter is assumed to grant its votes to the partition that takes over.
+# Other splits need no check, because a smaller partition never has more permissions than one that lacks only one node.
 
 DEMOTE_POLICY = "demote"  # without quorum, this policy stops only promoted resources
 
