@@ -3,10 +3,11 @@
 A recording consists of a checkpoint (the saved state of a manager, a node's main cluster process) and the events that
 the manager handled afterwards. Each event has a digest of the effects that it caused.
 
-Replacing the secret values is not enough. Nodes compare digests of the configuration, and a manager that receives a
-digest other than its own behaves differently. Two managers are therefore replayed side by side, one with the secrets
-and one without. Their messages differ only in digests, and those digests are replaced in all later events. The recorded
-digests of effects are those of the manager without secrets.
+Replacing the secret values is not enough. Nodes compare digests of the configuration, and masking a secret changes
+those digests. A manager that receives a digest other than its own behaves differently. Two managers are therefore
+replayed side by side, one with the secrets and one without. The messages that they send differ only in digests, which
+shows what to replace each digest with in all later events. Each event is then stored with the digest of the effects
+that it caused in the manager without secrets.
 
 The caller defines what is secret (`SecretMasks`).
 """
@@ -160,10 +161,8 @@ def _masked_checkpoint(manager: Manager, masker: _Masker) -> bytes:
             return checkpoint.serialize_cib(_masked_cib(cib, masker), cib.configuration_changes)
 
     data = checkpoint.dump_checkpoint(Pickler, manager)
-    for (
-        original_digest,
-        masked_digest,
-    ) in masker.digests.items():  # both have the same length, so the pickle stays valid
+    # both digests have the same length, so the pickle stays valid
+    for original_digest, masked_digest in masker.digests.items():
         data = data.replace(original_digest.encode(), masked_digest.encode())
     return data
 

@@ -305,9 +305,8 @@ class PickleReader:
         try:
             return struct(**{attribute_names.get(name, name): value for name, value in values.items()})
         except TypeError:
-            if (
-                len(fields) < len(recorded_fields) or id(recorded_fields) in self._incomplete_dicts
-            ):  # A required field held a retired value.
+            # A required field held a retired value.
+            if len(fields) < len(recorded_fields) or id(recorded_fields) in self._incomplete_dicts:
                 return RETIRED_VALUE
             raise
 
