@@ -145,10 +145,8 @@ class RemoteConnections(ManagerPart):
         self._outputs: list[HostOutput] = []
         # The permissions that were last sent to the remote nodes.
         self._sent_permissions = remote.Allowed(token=0, may_keep_services=False, may_start_services=False)
-        self._pending_results: dict[
-            entries.ActionResult, str
-            # For each submitted result that is not applied yet: the remote node that sent it, or "" if this node made it.
-        ] = {}
+        # For each submitted result that is not applied yet: the remote node that sent it, or "" if this node made it.
+        self._pending_results: dict[entries.ActionResult, str] = {}
         self._refused_entries: list[entries.Entry] = []  # Entries that the log had no room for.
         self._last_attempt_number = 0  # The number of the latest connection attempt.
         self._id_counter = 0  # A counter for request ids and transition keys.
@@ -191,7 +189,7 @@ class RemoteConnections(ManagerPart):
                 self._on_committed(event.entry, now)
             case ev.EntryApplied():
                 if isinstance(event.entry, entries.ActionResult):
-                    # `mine`: this node submitted the entry
+                    # `mine` is true if this node submitted the entry
                     self._on_result_applied(event.entry, mine=event.is_own)
             case ev.EntryLost():
                 self._on_entry_lost(event, now)
@@ -318,12 +316,11 @@ class RemoteConnections(ManagerPart):
             is_bundled = bundles.NODE in connection.request.meta
             self._outputs.append(
                 fx.CallRemote(
-                    # `is_of_machine`: the address may be the name of the node on which the container runs
                     node=connection.name,
                     call=connection.attempt_number,
                     address=server,
                     port=port,
-                    is_of_machine=is_bundled,
+                    is_of_machine=is_bundled,  # `address` may be the name of the node that runs the container
                 )
             )
         else:
@@ -513,9 +510,8 @@ class RemoteConnections(ManagerPart):
                     self._log_result(
                         self._unreachable_result(entry, now, say("reasons.lost-link", node=self.node, other=entry.node))
                     )
-                elif isinstance(
-                    entry, entries.ActionRequest
-                ):  # The action never reached the remote node; another node may hold the connection.
+                # The action never reached the remote node; another node may hold the connection.
+                elif isinstance(entry, entries.ActionRequest):
                     reason = say("reasons.without-link", node=self.node, other=entry.node)
                     self._log_result(self._make_result(entry, now, rc=RC_REFUSED, status=ERROR, reason=reason))
             case entries.HistoryCleared(fences=False):
@@ -549,10 +545,8 @@ class RemoteConnections(ManagerPart):
         if result.key not in connection.open_entries:
             return
         del connection.open_entries[result.key]
-        if (
-            # `LEAVES_MONITORS` lists the operations that leave recurring monitors running
-            result.operation not in entries.LEAVES_MONITORS
-        ):  # The operation has cancelled the resource's earlier recurring monitors.
+        # An operation that is not in `LEAVES_MONITORS` has cancelled the resource's earlier recurring monitors.
+        if result.operation not in entries.LEAVES_MONITORS:
             for key, request in list(connection.open_entries.items()):
                 if (
                     isinstance(request, entries.ActionRequest)

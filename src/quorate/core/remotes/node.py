@@ -80,8 +80,8 @@ class RemoteNode:
         self._highest_host_epoch = 0
         # Results not known to be in the log, by transition key.
         self._unacknowledged_results: dict[str, entries.ActionResult] = {}
-        # Unacknowledged results whose `event` field is set, keyed by the same result without that field. A host of an
-        # earlier release acknowledges them without it.
+        # Unacknowledged results whose `event` field is set, keyed by the same result without that field. A host that
+        # runs an earlier release drops the field when it acknowledges a result.
         self._results_with_event: dict[entries.ActionResult, entries.ActionResult] = {}
         self._saved_activity_changes = 0  # The executor's change counter when the activities were last saved.
 

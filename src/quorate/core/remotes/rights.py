@@ -50,11 +50,9 @@ _ATTRIBUTE_OVERHEAD_BYTES = 100  # The overhead of an attribute, in addition to 
 PERMANENT_BYTES_MAX = 1024 * 1024  # For the CIB sections that hold permanent attributes.
 # The most service attributes in one change. Each costs a search, and agents write only one.
 SERVICE_ATTRIBUTES_MAX = 20
-RESULT_NUMBER_MAX = (
-    1 << 37
-    # The limit on numbers in a result. As seconds it is a time that every clock can show, and as milliseconds it is
-    # longer than any action takes.
-)
+# The limit on numbers in a result. As seconds it is a time that every clock can show, and as milliseconds it is longer
+# than any action takes.
+RESULT_NUMBER_MAX = 1 << 37
 NAME_CHARACTERS_MAX = 512  # For an attribute's name or pattern.
 # The limit on one remote node's delayed attribute updates. Further ones are not delayed, so that room remains for those
 # of members.
@@ -168,9 +166,8 @@ def refusal_reason(
     ):
         if not isinstance(request, protocol.AttributeSet):
             return ""
-        limit = (
-            TRANSIENT_BYTES_MAX if request.node == node else TRANSIENT_BYTES_MAX // 2
-        )  # Half for another node's attributes, so that it keeps room of its own.
+        # Only half of another node's limit may be filled, so that it keeps room for its own attributes.
+        limit = TRANSIENT_BYTES_MAX if request.node == node else TRANSIENT_BYTES_MAX // 2
         return "" if _has_room(cib, request, pending_bytes, limit) else say("refusals.remote-full", most=limit // 1024)
     resource = _connection_resource(cib, node)
     connection = node if resource is None else resource.get("id", node)
@@ -195,15 +192,17 @@ def confine_request(
             wait=request.wait and request.delay_ms <= 0,
             set_id=request.set_id if is_own else None,
         )
-    if (
-        isinstance(request, (*WRITE_REQUESTS, protocol.Fate)) and request.request
-    ):  # The log treats a known request id as a duplicate and skips the entry.
+    # The log skips an entry whose request id it already knows, so each remote node gets its own namespace of ids.
+    if isinstance(request, (*WRITE_REQUESTS, protocol.Fate)) and request.request:
         request = msgspec.structs.replace(request, request=f"from:{node}:{request.request}")
     return request
 
 
 def _is_reserved(name: str) -> bool:
-    """Return whether only the cluster may set an attribute. With `#uname` or `#kind`, rules would take the node for another one."""
+    """Return whether only the cluster may set this attribute.
+
+    A node that set `#uname` or `#kind` could make rules mistake it for another node.
+    """
     return name.startswith("#") and not name.startswith(_ALLOWED_BUILT_INS)
 
 
