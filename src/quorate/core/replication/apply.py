@@ -5,8 +5,8 @@ each entry, including refusals. It does not decide when an entry is committed (`
 it (controller, executor, fencing).
 
 Nothing here may raise an exception for bad content in an entry. A refusal is an outcome like any other, because every
-member must reach the same one. The outcome of a client's request is stored (as its *fate*), so that a repeated request
-gets the same answer.
+member must reach the same one. The outcome of a client's request is stored in `state.request_outcomes`, so that a
+repeated request gets the same answer.
 
 Terms:
 - view: an agreed membership.
@@ -17,8 +17,8 @@ Terms:
 - promise: a node's guarantee to self-fence within a set time.
 - owed notices: clone notifications that have not been delivered yet (`notices`).
 
-The rules of the log have version numbers, which are constants in `entries`. Comparing `rules.version` with such a
-constant enables a newer behaviour only if the software of all members supports it.
+The rules of the log have version numbers, which are named constants in `entries`. Comparing `rules.version` with such a
+constant is a version check: it enables a newer behaviour only if the software of all members supports it.
 """
 
 from __future__ import annotations
@@ -228,9 +228,8 @@ def _apply_change(state: ReplicatedState, entry: entries.Change, rules: ApplyCon
         if entry.forced and not rules.can_commit_configuration:
             state.fork_name = f"{entry.origin} by {entry.user or entry.client} at {_format_ctime(entry.at)}"
     state.record_request_outcome(entry.request, outcome.rc, outcome.said)
-    has_changed = (
-        outcome.changed or saved_histories is not None
-    )  # restoring the histories may have added to the document
+    # restoring the histories may have added to the document
+    has_changed = outcome.changed or saved_histories is not None
     return EntryOutcome(
         rc=outcome.rc,
         message=outcome.said,
@@ -544,7 +543,7 @@ def mark_stopped(state: ReplicatedState, name: str, presence: Presence, rules_ve
             forget_first_probes(state.cib, name)
         unseen.forget_served_elsewhere(state.cib, name)
         if rules_version >= entries.UNSEEN_FAILURES:
-            mark_as_holder(state.cib, name, record.boot_id)  # this is undone below if the node holds no services
+            mark_as_holder(state.cib, name, record.boot_id)  # undone below if no service may still run there
     if presence is Presence.LEFT and possibly_active_resources(state.cib, name):
         drop_notices_of_node(state.owed_notices, name)
         record.presence = Presence.LEFT_WITH_SERVICES

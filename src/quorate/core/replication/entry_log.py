@@ -92,7 +92,7 @@ class EntryLog(Replica):
                 self._note_settings_change(index)
             if isinstance(entry, entries.LineageOpened) and self._is_lineage_due:
                 self._begin_lineage(index=0)
-            # `unsettles`: a tie-breaker's grant makes some absent nodes count as lost again
+            # `unsettles` lists the absent nodes that count as lost again because of this grant from an arbiter
             if isinstance(entry, _PRESENCE_ENTRIES) or (isinstance(entry, entries.ArbiterGrant) and entry.unsettles):
                 self.change_counter += 1
             if outcome.internal_error:

@@ -47,9 +47,9 @@ from .remotes import reprobe_node, reprobe_remotes_of
 from .state import ReplicatedState, entry_for_rules, fence_result_for_rules
 from .unseen import is_still_followed, set_followed_since_boot
 
-# The plan for a view. These are pure functions of the hellos, so every member gets the same result: the source, the new
-# epoch, which members need a snapshot, what happens to each member's own history, and the DC.
-# Source: the project's rules of the log, 2 (epoch), 3 (synced), 6 (merge).
+# The functions below compute the plan for a view: the source, the new epoch, which members need a snapshot, what
+# happens to each member's own history, and the DC. They depend only on the hellos, so every member gets the same
+# result. See rules 2 (epoch), 3 (synced) and 6 (merge) of the log in docs/rules.md.
 
 
 def _feature_set_sort_key(feature_set: str) -> tuple[int, ...]:
@@ -68,7 +68,7 @@ def foreign_members(hellos: Mapping[str, Hello]) -> tuple[str, ...]:
     """
     hellos_by_cluster: dict[str, list[Hello]] = {}
     for hello in hellos.values():
-        # `dirty`: its configuration has changes that were never committed
+        # `identity` is the cluster's ID; `dirty` means that the configuration has changes that were never committed
         if hello.identity and not (hello.dirty and hello.settings_epoch == 1):
             hellos_by_cluster.setdefault(hello.identity, []).append(hello)
     if len(hellos_by_cluster) < 2:
@@ -360,8 +360,8 @@ def _admit_member(
     if has_rebooted:
         on_node_lost(state.live_instances, state.owed_notices, hello.node)
     if has_rebooted or has_restarted or hello.node in plan.members_with_unknown_history:
-        # such a status comes from the member's disk, and shows what it was running when it left the cluster in this
-        # boot
+        # A member that was not synced has a status only from its disk. That status shows what the member was running
+        # when it left the cluster earlier in this boot.
         is_from_disk = hello.status is not None and not hello.synced
         if is_from_disk and hello.status is not None:
             status.replace_node_state(state.cib, hello.status)
@@ -411,8 +411,8 @@ def _void_obsolete_fencings(
     """Cancel the open fencing requests that a member's hello makes obsolete.
 
     A request is obsolete if the member is its target and has rebooted, or if the member should execute it but is not
-    doing so. `running_keys` has an (executor, key) pair for each request that is being executed. Such a fencing is left
-    to finish, because it is usually the reason why the target has rebooted.
+    doing so. `running_keys` has an (executor, key) pair for each request that is being executed. A request that is
+    being executed is left to finish even if its target has rebooted, because it is usually the cause of that reboot.
     """
     for fence in state.fences.values():
         if not fence.is_open:

@@ -6,9 +6,9 @@ driver to execute. The engine is the membership and messaging process, and a vie
 reports. Each view has a number, the epoch, which a node *promises* by writing it to disk.
 
 Each view goes through these phases:
-- HELLO: every member sends a hello message that describes its state. One member is chosen as the *source*, whose state
-  all adopt.
-- STATE: this node waits for a snapshot from the source, if it needs one.
+- COLLECTING_HELLOS: every member sends a hello message that describes its state. One member is chosen as the *source*,
+  whose state all adopt.
+- AWAITING_SNAPSHOT: this node waits for a snapshot from the source, if it needs one.
 - SAVING: the starting state and the promised epoch are written to disk.
 - SYNCED: this node holds the view's state.
 
@@ -204,8 +204,9 @@ class ReplicationMachine(EntryLog):
         self._outputs.append(fx.SetTimer(name=HELLO_TIMER, at=now + HELLO_DEADLINE_NS))
 
     def _hello_settings_fields(self) -> dict[str, Any]:
-        """Return the fields of the hello that describe the cluster-wide settings. The field `counts` says how nodes
-        count votes.
+        """Return the fields of the hello that describe the cluster-wide settings.
+
+        `counts` has pairs of a node and its voting settings (see `core/quorum/file_comparison`).
         """
         if not self.uses_agreed_settings:
             return {}
@@ -468,9 +469,8 @@ class ReplicationMachine(EntryLog):
         hello = self._hellos.get(message.node)
         if hello is None or message.epoch != self.epoch or self._plan is None:
             return
-        if (
-            self.phase is Phase.AWAITING_SNAPSHOT
-        ):  # buffer it, to keep its place in the order until the snapshot arrives
+        # buffer the message, to keep its place in the order until the snapshot arrives
+        if self.phase is Phase.AWAITING_SNAPSHOT:
             self._buffer.append((hello.node_id, message))
             return
         self._mark_synced(message.node)

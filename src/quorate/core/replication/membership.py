@@ -30,8 +30,8 @@ def settings_step_refusal(state: ReplicatedState, step: AgreedSettings) -> Local
     still count.
 
     A step that only records that an added node has joined for the first time is always allowed, because it changes
-    nothing for an absent node. The new node may get its vote at once, and the former settings keep counting until the
-    absent node is known to be stopped.
+    nothing for an absent node. The added node may get its vote at once. The previous settings then keep counting as
+    well, until every absent node is known to be stopped.
     """
     current_settings = agreed_settings(state.cib)
     if current_settings is None or only_grants_votes(step):
@@ -64,7 +64,7 @@ def apply_with_membership(state: ReplicatedState, entry: entries.Entry, rules: A
     """
     if not isinstance(entry, entries.Change):
         return apply_entry(state, entry, rules)
-    # `can_commit_configuration` refers to this view.
+    # `can_commit_configuration` is true if this view may change the configuration
     if (
         rules.can_commit_configuration
         and entry.request not in state.request_outcomes

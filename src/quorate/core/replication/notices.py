@@ -11,8 +11,8 @@ An instance that starts while a notice is open is owed the notification too. Its
 still had their former roles, so it would not know which promoted instance to replicate from.
 
 When two partitions have each promoted an instance and then merge, one instance is demoted. The other stays promoted
-without any operation, so nothing would announce it. The instances that replicated from the demoted one are therefore
-owed a promote notification about the other.
+without any operation, so no notification would mention it. The instances that replicated from the demoted one are
+therefore owed a promote notification about the one that stays promoted.
 """
 
 from __future__ import annotations

@@ -82,7 +82,7 @@ class Replica:
         # Returns the cluster-wide settings in this node's file, if they differ from the agreed ones.
         self.proposed_settings: Callable[[], AgreedSettings | None] = lambda: None
         self.file_settings: AgreedSettings | None = None  # The settings in this node's file at startup.
-        # The vote configuration in the file of each node met since the cluster software was started.
+        # The voting settings in the quorate.toml of each node that this one has met since it was started.
         self.voting_settings_by_node: VotingSettingsByNode = ()
         self.foreign_members: dict[str, Hello] = {}  # Members of this view whose state belongs to another cluster.
         # Members of this view whose release is too old for the configuration.
@@ -123,9 +123,8 @@ class Replica:
         self._acks = AckScheduler()
         # The index of the last entry at which the replicas are compared, and the configuration's digest there.
         self._digest_check: tuple[int, str] = (0, "")
-        self._outputs: list[
-            ManagerOutput
-        ] = []  # Shared with `_outbox` and `_disk_saver`, so that all outputs stay in order.
+        # Shared with `_outbox` and `_disk_saver`, so that all outputs stay in order.
+        self._outputs: list[ManagerOutput] = []
         self._outbox = Outbox(self._outputs)
         self._disk_saver = DiskSaver(state, promised_epoch, self._outputs)
         # The log index of the last settings change in this view; 0 if it was before the view.
@@ -222,7 +221,7 @@ class Replica:
 
     @property
     def differing_voting_settings(self) -> VotingSettingsByNode:
-        """The vote configuration in each node's file, if no settings were agreed and the files differ; otherwise empty."""
+        """The voting settings in each node's file, if no settings were agreed and the files differ; otherwise empty."""
         if self._plan is None or agreed_settings(self.state.cib) is not None:
             return ()
         return conflicting_voting_settings(self.voting_settings_by_node, self._hellos, self.state.presences)
@@ -237,9 +236,10 @@ class Replica:
 
         With a majority, the lineage begins at once, because a majority overlaps every other majority.
 
-        A minority may write if every absent node is known to write no more (fenced, expired or shut down). Its lineage
-        begins only with its first change. The reason is that the absent nodes may come back without it, and change the
-        configuration as a majority. A minority that changed nothing must not win against them at the merge.
+        A minority may write if every absent node is known to write no more (it was fenced, is presumed off, or has shut
+        down). Its lineage begins only with its first change. The reason is that the absent nodes may later form a
+        majority without these members, and change the configuration. When the two merge, a minority that changed
+        nothing must not win against that majority.
 
         Uncommitted changes in the starting state count as such a first change. A forced write remains a fork, and is
         reported as one, until the lineage begins.

@@ -149,7 +149,8 @@ class DiskSaver:
     def update_holders(self, change_counter: int, now: int) -> None:
         """Save the holders if they have changed.
 
-        Only the remaining nodes know what a departed node still runs, so all of them store it for their next managers.
+        A holder is a node that left the cluster with resources still running. Only the remaining nodes know what it
+        runs, so each of them stores that on disk, where it survives a restart of the manager.
         """
         if self._holders_checked_at == change_counter:
             return

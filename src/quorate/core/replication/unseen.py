@@ -73,8 +73,8 @@ def normalize_never_seen_marks(
     Older software does not convert the marks. If a member with such software keeps its own state, no member converts
     them, because the members would then disagree about what is running.
 
-    A mark has two attribute names, the normal one and the suspended one. Members with version 7 of the rules obey the
-    marks, but know only one of the names.
+    Converting a mark means renaming its attribute to the normal or the suspended name (`resume_marks`,
+    `suspend_marks`). Members with version 7 of the rules obey the marks, but know only one of the two names.
     """
     # `COUNTED_QUESTIONS` is the version of the rules that counts repeated probes
     older_members = {hello.node: hello.rules for hello in hellos if hello.rules < COUNTED_QUESTIONS}
