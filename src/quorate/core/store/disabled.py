@@ -43,9 +43,8 @@ class DisabledStore(Store):
         super().__init__(
             node, peer_name, boot, disk, StoreSnapshot(replica_set=replica_set), None, 0, now, load_error_code=DISABLED
         )
-        self._forwarded_releases: dict[
-            int, tuple[ReleaseClaimRequest, int]
-        ] = {}  # Releases sent to the other node, by request number, with their arrival times.
+        # Releases sent to the other node, by request number, with their arrival times.
+        self._forwarded_releases: dict[int, tuple[ReleaseClaimRequest, int]] = {}
 
     def handle(self, event: Event, now: int) -> list[Effect]:
         effects: list[Effect] = []
@@ -86,9 +85,8 @@ class DisabledStore(Store):
 
     def _on_request(self, number: int, request: StoreRequest, now: int) -> Effect:
         if isinstance(request, ClaimRequest) and request.holder:
-            return AnswerClient(
-                number, UnavailableReply("leaving")
-            )  # This is the only code that makes guardians of every quorate version stop their jobs.
+            # "leaving" is the only reason code that makes the guardians of every quorate version stop their jobs.
+            return AnswerClient(number, UnavailableReply("leaving"))
         if (
             not isinstance(request, ReleaseClaimRequest)
             or not self._has_peer

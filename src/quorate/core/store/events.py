@@ -31,7 +31,7 @@ class ProposalDeliveryUnknown(msgspec.Struct, frozen=True):
 
 
 class WriteCompleted(msgspec.Struct, frozen=True):
-    """A `AppendToJournal` or `RewriteStoreFiles` is on disk, and so are all earlier ones."""
+    """An `AppendToJournal` or `RewriteStoreFiles` is on disk, and so are all earlier ones."""
 
     write_number: int = msgspec.field(name="number")
 
@@ -72,7 +72,7 @@ class DataLossAccepted(msgspec.Struct, frozen=True):
 
 
 class ClientRequest(msgspec.Struct, frozen=True):
-    """A client on this node has sent a request. The `Answer` carries the same number."""
+    """A client on this node has sent a request. The `AnswerClient` effect carries the same number."""
 
     request_number: int = msgspec.field(name="number")
     request: StoreRequest

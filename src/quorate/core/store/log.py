@@ -57,8 +57,8 @@ class StoreLog:
 
     def _load_image(self, image: StoreSnapshot) -> None:
         self.table = KeyTable(image)
-        # The store's ID is random. The last attribute is the replica set generation in which an operator last accepted
-        # a loss of data.
+        # `store_id` is random. `loss_accepted_generation` is the replica set generation in which an operator last
+        # accepted a loss of data.
         self.store_id, self.replica_set, self.loss_accepted_generation = (
             image.store_id,
             image.replica_set,

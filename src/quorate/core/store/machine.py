@@ -12,7 +12,7 @@ cluster manager reports whether the other node has been fenced or has left. `rep
 saves a snapshot (an image) of the state of the other (the source). Both then save the two-disk replica set. No change
 is accepted meanwhile.
 * A node is "unbroken" if it has had the complete state and the two-disk replica set on its disk during its current
-boot. It then knows that the other node has not continued without it. An `ContinuityMarker` in the run directory records
+boot. It then knows that the other node has not continued without it. A `ContinuityMarker` in the run directory records
 this; it survives a restart of the process, but not a reboot.
 * After an exception the machine handles no more events, because it may have applied half an entry. `DisabledStore`
 replaces it.
@@ -126,7 +126,7 @@ class Store:
         self.node, self.peer_name, self.boot, self.disk = node, peer_name, boot, disk
         self.log, self.leases = StoreLog(image), LeaseTracker(now)
         self.clients = StoreClients(node, boot, self.log, self.leases, seed)
-        # The reason explains why nothing can be changed.
+        # `unavailable_reason` explains why nothing can be changed.
         self.mode, self.unavailable_reason = (
             (StoreMode.CLOSED if load_error_code else StoreMode.WAITING),
             load_error_code,
@@ -163,9 +163,8 @@ class Store:
         self._disk_failure_code = "disk"  # The message code of the last disk failure.
         # Why this node wants to withdraw. It can do so only while the other node is present.
         self._leave_reason = ""
-        self._peer_claim_releases: dict[
-            tuple[str, str], bytes
-        ] = {}  # The values of the claims that the other node's disabled store has released.
+        # The values of the claims that the other node's disabled store has released, by (claim name, holder).
+        self._peer_claim_releases: dict[tuple[str, str], bytes] = {}
         self._has_failed = False
         self._effects: list[Effect] = []
         self._track_logged_leases()
@@ -317,7 +316,7 @@ class Store:
         )
         if source is own_hello:
             if not source.replica_set.disks:  # a new store
-                # `log.cluster` is the random ID of the store, which both disks share.
+                # `store_id` is the random ID of the store, which both disks share.
                 self.log.store_id = self._seed + 1
                 self._effects.append(self.log.rewrite(now))
             self._set_unbroken(self.is_unbroken or self.disk in source.replica_set.disks)
@@ -722,9 +721,8 @@ class Store:
         )
 
     def _end_leases(self, now: int) -> None:
-        expired_ids = self.leases.expired_leases()[
-            :LEASES_MAX
-        ]  # An entry's size is limited, so the rest expire on the next tick.
+        # An entry's size is limited, so the rest expire on the next tick.
+        expired_ids = self.leases.expired_leases()[:LEASES_MAX]
         for lease_id in expired_ids:
             self.leases.mark_ending(lease_id)
         orphaned_ids = [lease.number for lease in self.log.table.leases.values() if self._is_orphaned(lease)]
