@@ -3,8 +3,8 @@ process and `quorate disk` use this module. I/O bypasses all caches and runs in 
 time.
 
 The disk has a header and one slot per node. A slot holds two copies of the node's record, and a block for a poison pill
-(`Letter`) that tells the node to self-fence. `form` is the module that defines the on-disk format, and a `Fault`
-describes a block that could not be decoded.
+(`Letter`) that tells the node to self-fence. `disk_format` defines the on-disk format, and a `Fault` describes a block
+that could not be decoded.
 
 A hanging disk blocks only its own thread. The pending operation completes whenever the disk responds, and no other is
 issued until then. Block devices and files are opened with O_DIRECT and O_DSYNC. A file on a file system without

@@ -1,7 +1,7 @@
 """The list of quorum disks that a pending settings change adds. The supervisor (the node's parent process) starts a
 disk process for each of them before the new settings take effect.
 
-Until the change is complete, the new settings already need the disk's vote. If a node is lost at that moment, only the
+The new settings need the disk's vote even before the change is complete. If a node is lost during the change, only the
 disk can give the remaining nodes quorum. The manager daemon records a disk here when it queries the disk and finds no
 disk process. The supervisor then starts one, and clears the list when the settings are in effect.
 """

@@ -1,20 +1,28 @@
-"""A node's disk process, one per quorum disk. A quorum disk is an arbiter of kind "disk": a shared disk that helps to
-decide which partition may run resources. This process is the only writer of this node's slot on the disk.
+"""The disk process: the process that reads and writes one quorum disk for this node, much as `sbd` does.
 
-It writes the disk heartbeat, and answers requests (`Question`) from the manager daemon on a socket. The state machine
-`DiskNode` in `core/arbitration/disk` makes the decisions. On a poison pill (`Letter`) the process self-fences the node,
-whatever the manager does. While it is healthy, it updates a liveness timestamp (`stamp`) in shared memory for the
-watchdog. It is a separate process because a thread that hangs in disk I/O keeps its process alive even after SIGKILL,
-and the manager must be able to restart.
+A quorum disk is a shared disk that helps to decide which partition may run resources. In the settings it is an arbiter
+of kind "disk". A node runs one disk process per quorum disk, and only that process writes the node's slot on it.
 
-The main loop polls the disk thread, the sockets and the next timer, and runs every step of the state machine. An
-operation that the disk does not answer stays in flight. The loop continues, and so do the liveness updates as long as
-the state machine counts as healthy.
+The process has four jobs. The state machine `DiskNode` (`core/arbitration/disk`) makes the decisions for all of them.
+- It writes the disk heartbeat.
+- It answers requests (`Question`) from the manager, the node's main daemon, on a socket.
+- It self-fences the node when it finds a poison pill (`Letter`), whatever the manager does.
+- While the state machine reports that it is healthy, it updates a liveness timestamp (`stamp`) in shared memory. The
+  watchdog process reads that timestamp.
 
-Only one process of a node writes to a disk at a time, so a new one waits until its predecessor has exited. The
-predecessor may have used another path to the same disk, and another arbiter name: while a settings change adds a disk,
-its name has the suffix `COMING`. A question about a different device is answered with SILENT (no decision), because the
-node may already have new settings while this process still has the old ones.
+It is a separate process because a thread that hangs in disk I/O keeps its process alive even after SIGKILL, and the
+manager must be able to restart.
+
+Disk I/O runs in a separate thread. The main loop polls that thread, the sockets and the next timer, and passes events
+to the state machine. A hung disk therefore does not block the main loop, and does not by itself stop the liveness
+updates.
+
+A new disk process waits until the previous process for the same disk has exited. The lock for this is named after the
+disk's ID, because the two processes may know the disk under different device paths and different arbiter names. (A disk
+that a settings change adds has a temporary name, with the suffix `COMING`, until the change is complete.)
+
+After a settings change, the manager may ask about the new device while this process still uses the old one. Such a
+request is answered with SILENT (no decision).
 
 When the key file changes, the keys are reloaded and the disk's header is rewritten with them, so a key rotation needs
 no extra step for the disk.
@@ -179,6 +187,7 @@ class DiskService:
     def _acquire_lock(self, header: disk_format.Header) -> bool:
         """Try to become this node's only writer to the disk. Return False if the previous process still holds the lock."""
         path = disk_lock_path(self._run_dir, header)
+        # if the run directory is full, `with_room` frees reserved space and tries again
         lock = run_reserve.with_room(path, lambda: os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600))
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -284,6 +293,7 @@ class DiskService:
         """Self-fence this node, in a thread. The command may be slow, and meanwhile the heartbeat must show the others
         that the node is still up.
         """
+        # `at_once` waits only briefly for the log write, because the log's disk may hang
         at_once(lambda: self._log.write("critical", "self-fencing", {"how": effect.how, "cause": effect.cause}))
 
         def fence() -> None:
@@ -342,7 +352,8 @@ class DiskService:
             self._log.write("error", "keys-refused", {"error": str(error)})
             return
         if self._disk is not None and {*self._keys} & {*self._disk.keys}:
-            # only if a key is shared: another cluster's key file would lock out the other nodes
+            # Use the new keys only if one of them is already in use. Otherwise the file may be another cluster's, and
+            # rewriting the header with its keys would lock the other nodes out of the disk.
             self._disk.keys = self._keys
 
     def _accept(self) -> None:
@@ -378,7 +389,7 @@ class DiskService:
         for question in questions:
             self._last_question_number += 1
             self._descriptor_by_request[self._last_question_number] = descriptor
-            # `party` is the arbiter's own settings, which a question carries during a settings change
+            # During a settings change, `party` holds the settings of the arbiter that the question is meant for.
             is_for_this_device = question.party is None or question.party.option("device") == self._arbiter.option(
                 "device"
             )

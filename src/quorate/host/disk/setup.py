@@ -1,6 +1,6 @@
 """Creates a quorum disk and changes its slots, for `quorate disk init`. A quorum disk is a shared disk that helps to
-decide which partition may run resources. Each node has one slot, to which it writes its heartbeat. `form` is the module
-that defines the on-disk format.
+decide which partition may run resources. Each node has one slot, to which it writes its heartbeat. `disk_format`
+defines the on-disk format.
 
 Without `force`, a device is refused unless its whole first MiB is empty, because a file system may start as late as 64
 KiB. Another cluster's quorum disk is therefore refused too. A device is always refused if it is in use (mounted), is
