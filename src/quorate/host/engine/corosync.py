@@ -108,9 +108,8 @@ class CorosyncEngine:
         self._absent_since: dict[int, int] = {}
         self._signal_socket: socket.socket | None = None
         self._reconfiguration: corosync_process.ReconfigurationThread | None = None
-        self._pending_settings: list[
-            AgreedSettings
-        ] = []  # settings to apply; while `_reconfiguration` is set, the first is being applied
+        # settings to apply; while `_reconfiguration` is set, the first is being applied
+        self._pending_settings: list[AgreedSettings] = []
         self._reconfiguration_problem = ""
         self._token_ns = node_settings.token_ms * MILLISECOND
         now = clock.now()
@@ -462,9 +461,8 @@ class CorosyncEngine:
                 self._join_group(clock.now())
             case interface.LeaveGroup():
                 self._wants_group = False
-                self._local_socket.flush_output(
-                    clock.now()
-                )  # closing blocks on Corosync, so the manager first gets the outcome of its submissions
+                # closing blocks on Corosync, so the manager first gets the outcome of its submissions
+                self._local_socket.flush_output(clock.now())
                 self._close_group(leave=True)
             case interface.EngineReport(code=code, fields=fields):
                 is_logged_by_manager = self._local_socket.has_manager and code in _LOGGED_BY_MANAGER

@@ -70,7 +70,7 @@ _PACKETS_PER_ITERATION = 128  # per link
 _SERIAL_TICK_NS = 5 * MILLISECOND
 # an unexpected gap of this length between two iterations counts as a stall of this process
 _STALL_THRESHOLD_NS = SECOND
-# time between updates of the lease renewals, which the process that feeds the watchdog reads
+# time between updates of the renewals (the peers' confirmations of this node), which the watchdog feeder reads
 _RENEWALS_INTERVAL_NS = 150 * MILLISECOND
 _EVENT_ROUNDS_MAX = 100  # events that remain after this many rounds wait for the next loop iteration
 _NONCE_BITS = 63
@@ -114,9 +114,8 @@ class EngineProcess:
         self._poll = select.epoll()
         self._links = LinkSet(links, self._poll, log)
         self._pending_settings: AgreedSettings | None = None  # new settings that the state machine has not answered yet
-        self._last_reconfigured: group.ReconfigureReply | None = (
-            None  # the state machine's answer to the latest settings
-        )
+        # the state machine's answer to the latest settings
+        self._last_reconfigured: group.ReconfigureReply | None = None
         self._reported_problem = ""
         self._replay_guard = replay.ReplayGuard(())
         self._key_rotation = KeyRotation({}, tuple(key.epoch for key in auth_keys))
@@ -481,9 +480,8 @@ class EngineProcess:
                 key.epoch for key in file_keys if running_secrets.get(key.epoch, key.secret) != key.secret
             ]
             epochs = tuple(key.epoch for key in file_keys)
-            if (
-                altered_epochs and not self._state_machine.detector.heard_peers
-            ):  # no peer is in contact, so none can be lost
+            # no peer is in contact, so none can be lost
+            if altered_epochs and not self._state_machine.detector.heard_peers:
                 self._cipher.set_accepted_epochs((), ())
                 self._key_rotation.reset(epochs)
             elif altered_epochs:
@@ -604,8 +602,9 @@ class EngineProcess:
                 self._perform(effect, now)
 
     def _publish_renewals(self, now: int) -> None:
-        """Publish the lease renewals for the process that feeds the watchdog. A new view is published before the
-        manager learns of it.
+        """Publish the renewals (the peers' confirmations of this node) for the process that feeds the watchdog.
+
+        A new view is published before the manager learns of it.
         """
         renewals = self._state_machine.renewals
         if self._renewals_writer is not None and (

@@ -10,7 +10,7 @@ Root and the engine's own user may do everything. Members of the group haclient 
 
 The manager has priority, and programs cannot disturb it. A newer manager replaces the connected one. A manager that
 does not drain its socket, or whose liveness timestamp is too old, counts as absent. A program that reads too slowly is
-disconnected, with a final GroupEnded message that says why.
+disconnected, with a final `GroupMembershipEnded` message that says why.
 
 Root may have 128 connections, and all other users together 64. When those 64 are in use, the user who has the most
 connections loses one.

@@ -104,9 +104,8 @@ class PacketReassembler:
             if len(incomplete_packets) >= INCOMPLETE_PACKETS_MAX:
                 self._drop(sender, next(iter(incomplete_packets)))
             packet = self._packets_by_sender.setdefault(sender, {})[packet_id] = _IncompletePacket(count, now)
-        if (
-            count != packet.count or index >= count or index in packet.payloads
-        ):  # the first copy of a fragment wins, so it cannot be replaced by a forgery
+        # the first copy of a fragment wins, so it cannot be replaced by a forgery
+        if count != packet.count or index >= count or index in packet.payloads:
             return None
         packet.payloads[index] = fragment[_FRAGMENT_HEADER.size :]
         packet.size += len(fragment)

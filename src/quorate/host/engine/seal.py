@@ -123,9 +123,8 @@ class PacketCipher:
         except InvalidTag:
             raise DecryptionError("garbage" if is_admitted else "wrong-key") from None
         if not is_admitted and self._admitted_incarnations.get(header.source) == header.incarnation:
-            self._admitted_ciphers[cipher_id] = self._unverified_ciphers.pop(
-                cipher_id
-            )  # an admitted incarnation with a different epoch
+            # The incarnation is already admitted, and has now used another key epoch.
+            self._admitted_ciphers[cipher_id] = self._unverified_ciphers.pop(cipher_id)
         return body
 
     def admit_incarnation(self, header: wire.Header) -> None:
