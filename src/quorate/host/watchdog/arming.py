@@ -150,9 +150,8 @@ class ManagedWatchdog:
 
     def _on_error(self, error: OSError, now: int) -> None:
         self._report_problem("critical", f"{self.name}: {error.strerror or error}")
-        if isinstance(
-            error, ConnectionError
-        ):  # A simulated watchdog has gone away. A kernel watchdog stays armed, and is fed again.
+        # A simulated watchdog has gone away. A kernel watchdog stays armed after an error, and is fed again.
+        if isinstance(error, ConnectionError):
             self._watchdog, self._next_open_at = None, now + _REOPEN_DELAY_NS
             self._liveness.stamp(now, 0)
 

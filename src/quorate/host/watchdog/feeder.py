@@ -77,7 +77,7 @@ class WatchedProcess(msgspec.Struct):
 
 
 class Feeder:
-    """Keeps the node's promise. Call `tick(now)`, and again after `pause_ns(now)`. `close` disarms the watchdog."""
+    """Keeps the node's promise. Call `tick` repeatedly, `tick_delay_ns` apart. `close` disarms the watchdog."""
 
     def __init__(
         self,
@@ -190,7 +190,7 @@ class Feeder:
         if is_healthy and not self.is_orphaned:
             # `fresh_ms` is how long after a renewal the watchdog is always fed.
             self._watchdog.arm_for_promise(promise, terms.fresh_ms, now)
-        # Arming is waiting for a disk process.
+        # The watchdog has not been tried yet, because arming waits until all disk processes are alive.
         is_pending = not self.is_armed and not self._watchdog.is_unavailable
         self._enforcer.enforce(promise, self._watchdog.reset_ms, self._watchdog.problem, is_pending=is_pending)
 
