@@ -8,8 +8,9 @@ Terms:
   moves it to the other one.
 - drill: a test failover, or a check that one would work.
 
-In keys, "mend" means fix, "head-start" and "lead" mean the fencing delay, "path" means a heartbeat link, and "card"
-means a NIC. An entry that begins with punctuation or a space is a fragment that is appended to another message.
+Keys are not shown to users. In them, "mend" means fix, "look" and "see" mean check, "head-start" and "lead" mean the
+fencing delay, "path" means a heartbeat link, and "card" means a NIC. An entry that begins with punctuation or a space
+is a fragment that is appended to another message.
 
 The messages have no final full stop. The caller adds one, or a colon if commands follow. Format specs such as
 {names:several} or {names:is|are} are explained in `model.words`.
@@ -92,7 +93,7 @@ SENTENCES: Mapping[str, str] = {
         "{nodes:listed} can be fenced only by {nodes:its|their} own BMC, which shares the node's power supply: if "
         "that fails, fencing fails, and nothing fails over until an operator confirms"
     ),
-    "add-second-way": (  # inserted into the next two messages as {other}
+    "add-second-way": (  # ends the next two messages as {other}; "the first option" is their watchdog
         "Or add a fence device with a separate power supply, such as a PDU, as a further level of "
         "fencing_topology. For the first option, you need these lines"
     ),
@@ -210,6 +211,7 @@ SENTENCES: Mapping[str, str] = {
         "node is never assumed to be off, however long the others wait"
     ),
     "write-watchdog": "Write the watchdog into quorate.toml on every node",
+    # {name} is the option whose time cannot be met with this token_ms and a watchdog
     "time-too-short": "{name} ({given_ms:seconds}) is shorter than a token of {token_ms} ms and a watchdog allow. The nodes promise to "
     "self-fence within {off_ms:seconds} instead, and the others wait for that",
     "lengthen-wait": "Set a time that can be met, or lower token_ms",
@@ -223,7 +225,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "shorten-token": "Shorten token_ms, or interval_ms and timeout_ms of {arbiter}: the lease must last until it can be renewed",
     "shorten-lease": "Shorten lease_ms of {arbiter}, on all nodes",
-    # {lack} is the problem that the check found
+    # {lack} is what the check found missing or wrong on that node
     "cannot-take-over": "{service} could not fail over to {node}, according to a check on {day}: {lack}",
     "check-again": "Fix it, and check again",
     "drill-old": "No failover of {service} has been tested since {day}",
@@ -274,7 +276,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "lock-easily-lost": "The lock {lock} is easily lost: {why}",
     "lock-refused": "The lock {lock} is refused, and nothing after it starts: {why}",
-    # the dependent resources may stop too slowly
+    # the resources that depend on the lock may still be stopping when another node gets it
     "lock-outrun": "What is ordered after the lock {lock} may take {needed_ms:seconds} to stop (its stop timeouts), and the lock gives it "
     "{stop_ms:seconds} (stop_ms): it can still run when another node gets the lock",
     "reboot-on-loss": (
@@ -423,8 +425,10 @@ SENTENCES: Mapping[str, str] = {
         "No resource takes the disks away from {node} when it is dead: if it wakes up, it may still write to those "
         "of sets that have not started elsewhere yet"
     ),
-    "add-claim": "Add one that belongs to it",
-    "claim-stays": (  # the claim does not fail back
+    "add-claim": "Add one that belongs to it",  # remedy for "no-claim": add a claim resource for that controller
+    # The claim does not fail back. It takes the disks only when it starts on the surviving controller, so it must run
+    # on {node} while that node is up. {stays} is its stickiness, and {home} its location score for {node}.
+    "claim-stays": (
         "{claim} stays where it is (resource-stickiness {stays}) rather than move back to {node} (score {home}): "
         "it is already running if {node} comes back and fails again, so nothing starts that takes its disks"
     ),
@@ -440,13 +444,13 @@ SENTENCES: Mapping[str, str] = {
         "{client_ms:seconds} unless it is configured to wait longer"
     ),
     "shorten-hold": "Shorten hold_limit; or raise the time on every client (/sys/block/DISK/device/timeout) and accept this finding",
-    "port-slow": (
+    "port-slow": (  # {patience_ms} is the time that the monitor needs to detect the failure
         "{monitor} detects that {port} has failed only after {patience_ms:seconds}, and its storage sets stay "
         "behind a dead port that long"
     ),
     "look-twice": "Let it check twice within a second",  # remedy for "port-slow": check more often
-    # What stopping, removing or reloading a node would cost. {left} is one of the two entries after "cost", and
-    # {losses} is one of the three after those.
+    # What stopping, removing or reloading a node would cost. In "cost", {left} is "members-left" or "nobody-left", and
+    # {losses} is "quorum-lost", "services-stop", or the two joined by "both-lost".
     "cost": "{left}: {losses}",
     "members-left": "after this {members} of {nodes} nodes {members:is|are} left",
     "nobody-left": "after this no node is left",
@@ -460,7 +464,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     # This and the following entries are about promises and watchdogs.
     "self-fencing": "Without a fence device that answers, a failover takes about {seconds} s. The price: {promises:clauses}",
-    "mind-resets": (  # remedy for "self-fencing"
+    "mind-resets": (  # remedy for "self-fencing": allow more time if needless resets are likely
         "Nothing, if that suits you. Set a longer failover-time for databases that must stop cleanly, for "
         "overloaded hosts, and if a switch that reboots can take down all heartbeat links"
     ),

@@ -1,10 +1,11 @@
-"""What the processes of a slow operation were waiting for. `core/slowness` diagnoses it.
+"""Messages that say what the processes of a slow operation were waiting for. `core/slowness` chooses among them.
 
-{process} is a process, formatted by "process" or "nameless". {point} is a mount point, and {peer} is the other end of a
-network connection.
+Most entries are *causes*: clauses that are appended to "did not complete within 20s:", and are therefore in the past
+tense. A cause becomes part of the operation's exit reason, so these texts are stored and must never change
+(tests/golden/messages/stored.txt).
 
-A cause follows "did not complete within 20s:", so it is in the past tense. It becomes part of the exit reason, so these
-texts are stored and must never change (tests/golden/messages/stored.txt).
+{process} is a process, formatted by the entry "process", or by "nameless" if its name is unknown. {point} is a mount
+point, and {peer} is the other end of a network connection.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ SENTENCES: Mapping[str, str] = {
     "told": "The monitor did not complete within {time}, but the service answers its clients",
     "process": "{name} (PID {pid})",
     "nameless": "PID {pid}",
-    "behind": "{what}; {why}",  # joins two causes
+    "behind": "{what}; {why}",  # joins two causes: {why} explains {what}
     # appends a full file system to another cause
     "and-full": "{what}; users other than root had no room left on {places}",
     "stopped": "{process} was stopped by a signal, such as SIGSTOP",
@@ -26,10 +27,10 @@ SENTENCES: Mapping[str, str] = {
     "lock": "{process} waited for a lock on {file}, which {holders:and} held",
     "lock-of-unknown": "{process} waited for a lock on {file}",
     "database-lock": "{process} waited for a lock in the database",
-    "sleeps": "{process} slept, by its own wish for {time}",  # a deliberate sleep
+    "sleeps": "{process} slept, by its own wish for {time}",  # it called sleep() or the like
     "repeats": "{process} tried something again and again, and slept for {time} in between",  # a retry loop
-    "output": "{process} waited until {of} wrote something or closed its output",  # {of} is another process
-    # the agent waits for a server process to exit
+    "output": "{process} waited until {of} wrote something or closed its output",  # {of} is the writing process
+    # the agent waits for a process to exit, but that process is a server that keeps running
     "serves": "the agent waited for the end of {process}, which waited for clients",
     # CPU starvation
     "no-processor": "its processes were ready to run, but got only {percent} % of a processor",
@@ -54,8 +55,8 @@ SENTENCES: Mapping[str, str] = {
     "name-server": "{process} waited for an answer from the name server {peer}",
     "no-connection": "{process} waited for a connection to {peer}, which did not answer",
     "no-answer": "{process} waited for an answer from {peer}",
-    # sent data is not acknowledged
+    # the peer has not acknowledged the data that was sent
     "not-confirmed": "{process} waited for {peer}, which had not confirmed what was sent",
     "takes-nothing": "{process} waited for {peer}, which took no more data",  # the peer does not read
-    "echo": "{process} waited for an answer to a ping",
+    "echo": "{process} waited for an answer to a ping",  # an ICMP echo reply
 }
