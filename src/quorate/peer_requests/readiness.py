@@ -47,7 +47,8 @@ def could_start(request: CouldStart, settings: Settings, store: SecretStore) -> 
         status = connection.ask(protocol.StatusQuery(serial=connection.next_serial()), protocol.StatusReply)
     cib_xml = status.cib or b""
     own_identifiers = _node_identifiers(settings, cib_xml.decode(errors="replace"))
-    # In a follow-up request, `also` lists facts that another node found and this one did not. Only those are checked.
+    # In a follow-up request, `also` lists facts that another node has reported and this one has not. Only those are
+    # checked. `marks` has the names and addresses of this node.
     if request.also:
         return _run_check(
             Look(node=settings.node, candidates=(), salt=request.salt, also=request.also, marks=own_identifiers)
@@ -203,8 +204,8 @@ def _node_identifiers(settings: Settings, cib: str) -> tuple[str, ...]:
 def _run_check(plan: Look) -> Readiness:
     """Run the checking program and return its result. Raises CommandFailed."""
     # A command prefix for the lowest best-effort I/O priority.
-    last = ["ionice", "-c", "2", "-n", "7"] if shutil.which("ionice") else []
-    argv = [*last, *python.module("quorate.host.readiness.look")]
+    ionice_prefix = ["ionice", "-c", "2", "-n", "7"] if shutil.which("ionice") else []
+    argv = [*ionice_prefix, *python.module("quorate.host.readiness.look")]
     try:
         result = programs.run(
             argv, environ=os.environ, stdin=msgspec.msgpack.encode(plan), seconds=CHECK_TIMEOUT_SECONDS, bytes_max=None
@@ -219,5 +220,5 @@ def _run_check(plan: Look) -> Readiness:
         return decode_readiness(result.data)
     except msgspec.MsgspecError:
         # the last line of its error output
-        last = result.errors.strip().splitlines()[-1:] or ["it exited without an answer"]
-        raise CommandFailed(Exit.ERROR, f"the readiness check on {plan.node} failed: {last[0]}") from None
+        last_lines = result.errors.strip().splitlines()[-1:] or ["it exited without an answer"]
+        raise CommandFailed(Exit.ERROR, f"the readiness check on {plan.node} failed: {last_lines[0]}") from None

@@ -89,7 +89,7 @@ class PeerRequestExecutor:
         """Check this node against the agreed (cluster-wide) settings.
 
         A node writes its settings file shortly after the cluster has agreed. Until then the file is merely out of date,
-        not edited by hand, and the result says so with `is_behind`.
+        not edited by hand, and the result says so with `is_file_outdated`.
         """
         result = check_proposed_settings(self._config, agreed)
         try:

@@ -232,7 +232,7 @@ class ConsoleSocket:
                 ),
             )
         finally:
-            # The manager's connection has ended, so the console must reconnect.
+            # A subscription ends only when the connection to the manager has ended. Make the console reconnect.
             if isinstance(request, protocol.SubscribeRequest):
                 writer.close()
 

@@ -43,11 +43,9 @@ class Session(msgspec.Struct, frozen=True, kw_only=True):
     ends_at: int
     incident: str = ""
     node: str = ""
-    last_revocation_at: int | None = (
-        # When all sessions of the user were last revoked, as of the start of this session; 0 if never. None in a
-        # session from an earlier quorate release.
-        msgspec.field(default=None, name="closed_at")
-    )
+    # When all sessions of the user were last revoked, as of the start of this session; 0 if never. None in a session
+    # from an earlier quorate release.
+    last_revocation_at: int | None = msgspec.field(default=None, name="closed_at")
 
 
 def sign_session(session: Session, key: str, socket_id: str) -> str:
