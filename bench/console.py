@@ -31,9 +31,7 @@ def console(stack: ClusterStack, repeat: int) -> list[Figure]:
         tokens = _opened(stack, lab)
         pages = [statistics.median(_asked(lab, tokens, "pages", 20)) / 1e6 for _ in range(repeat)]
         changes = [statistics.median(_asked(lab, tokens, "change", 10)) / 1e6 for _ in range(repeat)]
-        (process,) = lab.pids("n1", "quorate-console")
-        with open(f"/proc/{process}/smaps_rollup") as file:
-            own_mb = next(int(line.split()[1]) for line in file if line.startswith("Private_Dirty:")) / 1024
+        own_mb = sum(map(_private_mb, lab.pids("n1", "quorate-console")))
         loads = _streams(lab, tokens, repeat)
     return [
         Figure(
@@ -66,9 +64,14 @@ def console(stack: ClusterStack, repeat: int) -> list[Figure]:
             samples=(own_mb,),
             bar=15,
             digits=0,
-            method="what it does not share with the other processes of its node, after these requests",
+            method="what its processes do not share with the others of their node, after these requests",
         ),
     ]
+
+
+def _private_mb(process: int) -> float:
+    with open(f"/proc/{process}/smaps_rollup") as file:
+        return next(int(line.split()[1]) for line in file if line.startswith("Private_Dirty:")) / 1024
 
 
 def _opened(stack: QuorateStack, lab: Laboratory) -> list[str]:
