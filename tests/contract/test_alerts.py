@@ -5,6 +5,7 @@ Two nodes on the loopback with `wait_for_all` off, so that the one that is left 
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import re
@@ -103,6 +104,20 @@ class Pair:
             if node.process is not None and node.process.poll() is None:
                 node.process.kill()
                 node.process.wait()
+        self.until(lambda: not self._kill_survivors())
+
+    def _kill_survivors(self) -> bool:
+        """Kill the processes that name this pair's directory, and return whether there were any.
+
+        An alert agent outlives its node, and would write into the directory while that is being removed.
+        """
+        found = False
+        for process in Path("/proc").glob("[0-9]*"):
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                if f"{self.root}/".encode() in (process / "cmdline").read_bytes():
+                    os.kill(int(process.name), signal.SIGKILL)
+                    found = True
+        return found
 
     def writer(self) -> Path:
         """An agent that writes down what it is told, one file for each call."""
