@@ -13,9 +13,11 @@ from lxml import etree
 
 from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, web_server_files
+from quorate.lab.stacks.configuration import WEB_RESOURCES, web_group_configuration
 
 from .daily_cluster import ADDRESS, BASE, NODES, SETTINGS, Daily, told
+from .web_cluster import interruptions
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.soak]
 OLD = "f90bde2e"
@@ -55,13 +57,13 @@ with StoreConnection(os.environ) as store:
 """
 
 
-def install_old_release(place: Path) -> str:
+def install_old_release(place: Path, commit: str = OLD) -> str:
     """Install the earlier release in a virtual environment, and return its interpreter."""
     archive = subprocess.run(
-        ["git", "-C", str(TOP), "archive", OLD, "src", "agents", "scripts"], capture_output=True, check=False
+        ["git", "-C", str(TOP), "archive", commit, "src", "agents", "scripts"], capture_output=True, check=False
     )
     if archive.returncode:
-        pytest.skip(f"the history of this checkout has no commit {OLD}: git fetch --unshallow")
+        pytest.skip(f"the history of this checkout has no commit {commit}: git fetch --unshallow")
     subprocess.run(["tar", "-x", "-C", str(place)], input=archive.stdout, check=True)
     subprocess.run([sys.executable, "-m", "venv", "--without-pip", str(place / "venv")], check=True)
     subprocess.run([sys.executable, "-m", "compileall", "-q", str(place / "src")], check=True)
@@ -174,3 +176,31 @@ def test_replicas_are_identical_in_every_mix_of_releases(tmp_path: Path) -> None
         for node in NODES:
             log = cluster.run("cat", "/var/log/boot-0.log", node=node)
             assert "Traceback" not in log, log
+
+
+@pytest.mark.parametrize("commit", ["8512d10f", OLD])
+def test_a_client_notices_nothing_of_an_upgrade_by_reload(tmp_path: Path, commit: str) -> None:
+    stack = QuorateStack()
+    if problem := stack.missing_prerequisite():
+        pytest.skip(problem)
+    old_python = install_old_release(tmp_path, commit)
+    plan = stack.plan(NODES, observe=[VIRTUAL_IP], files=web_server_files())
+    boot = ((old_python, "-Pm", "quorate.command", "run", "--config", SETTINGS),)
+    with Laboratory(dataclasses.replace(plan, boot=boot, keep_paths=(*plan.keep_paths, str(tmp_path)))) as lab:
+        lab.power_on()
+        stack.wait_until_online(lab)
+        stack.configure(lab, "n1", web_group_configuration(NODES))
+        stack.wait_until_running(lab, "n1", WEB_RESOURCES)
+        lab.client_start(VIRTUAL_IP)
+        started_at = boottime_ns()
+        serving_node = lab.await_answer(started_at, 30).answer
+        old_history = lab.run("n1", ["quorate", "history"]).stdout.splitlines()
+        for node in NODES:
+            lab.run(node, ["quorate", "reload"], timeout=200)
+            stack.wait_until_online(lab)
+            stack.wait_until("no process of the old release", lambda node=node: not lab.pids(node, old_python))
+        assert interruptions(lab, serving_node, started_at) == []
+        assert old_history and {*old_history} <= {*lab.run("n1", ["quorate", "history"]).stdout.splitlines()}
+        lab.run("n1", ["crm", "node", "standby", serving_node])
+        lab.await_answer(boottime_ns(), 60, [node for node in NODES if node != serving_node])
+        assert lab.overlapping_holdings(VIRTUAL_IP) == []
