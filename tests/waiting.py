@@ -46,10 +46,14 @@ async def come(ready: Callable[[], T], explain: Callable[[], object] | object = 
 
 
 def growing(timeout_ms: int) -> Iterator[int]:
-    """Time-outs, each four times the former, for what is to be cut off in the middle: the first that lets it begin will do."""
+    """Yield timeouts that grow fourfold, for a program that must be killed after it has started.
+
+    The caller leaves the loop at the first timeout that gave the program time to start. If it never does, the test fails.
+    """
     while timeout_ms < PATIENCE_SECONDS * 1000:
         yield timeout_ms
         timeout_ms *= 4
+    raise AssertionError("the expected result was not seen with any timeout")
 
 
 def wait_ns(end: int) -> None:
