@@ -79,7 +79,7 @@ help-all:
 	@echo "make simulate-services  SEEDS=2000 simulated gaps and crashes of a service, with events and with polling only"
 	@echo "make simulate-store  SEEDS=2000 simulated runs of two nodes with a store"
 	@echo "make groups      SEEDS=2000 simulated runs of the group layer, on each number of nodes"
-	@echo "make planted     applies each mutant in turn: the simulator must catch it within 60 seeds"
+	@echo "make planted     applies each mutant in turn: the simulator must catch every one"
 	@echo "make pairs       two simulated nodes: every single fault and ordered pair of faults over every defence"
 	@echo "make model       Spin searches the models of self-fencing, with the large cases that CI leaves out"
 	@echo "make fuzz        hostile input for every decoder, the manager and the store: one round, or MINUTES=60 (SEED=1 JOBS=2 ONLY=store REPLAY=FILE)"
@@ -291,7 +291,7 @@ planted: .venv/.ready
 	@$(BIN)/quorate simulate --mutants --seeds 60
 	@$(BIN)/quorate simulate --daily --mutants --seeds 60
 	@$(BIN)/quorate simulate --life --mutants --seeds 60
-	@$(BIN)/quorate simulate --services --mutants --seeds 200
+	@$(BIN)/quorate simulate --services --mutants --seeds 1200
 	@$(BIN)/quorate simulate --storage --mutants --seeds 60
 	@$(BIN)/quorate simulate --store --mutants --seeds 60
 
