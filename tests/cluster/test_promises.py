@@ -3,6 +3,7 @@
 import contextlib
 import dataclasses
 import itertools
+import json
 import subprocess
 import time
 from pathlib import Path
@@ -43,6 +44,12 @@ class Pair:
         self.until(f"{name}={value}", lambda: self.lab.run(node, ["crm_attribute", "--name", name, "--update", value]))
 
     def stop(self, node):
+        def is_lock_service_recovering():
+            """A lock service that has just booted grants nothing for one lease, so `quorate stop` rightly refuses."""
+            (lock,) = json.loads(self.lab.run(node, ["quorate", "status", "--json"]).stdout)["arbiters"]
+            return lock["last"] == "held" and "restarted" in lock["detail"]
+
+        self.until("the lock service grants", lambda: not is_lock_service_recovering())
         self.lab.run(node, ["quorate", "stop"], timeout=PATIENCE_S)
         self.until(f"quorate has ended on {node}", lambda: not self.lab.pids(node, "quorate", "run"))
 
