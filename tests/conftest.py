@@ -72,6 +72,7 @@ def pytest_collection() -> Generator[None, object, object]:
         return (yield)
     finally:
         gc.freeze()
+        gc.set_threshold(50_000, 20, 50)  # simulated clusters have many objects and few cycles
         gc.enable()
 
 
