@@ -1,7 +1,8 @@
-"""Builders of what tests give to the code: resources, operation histories, whole CIBs, and quorate.toml.
+"""Builders for test input: resources, operation histories, whole CIBs and quorate.toml.
 
-The parts of a CIB are XML text, so a test joins them with `+` and may write an unusual part by hand. Nothing is escaped or checked, so a
-test can also build what is wrong. The id of a part begins with the id of its owner. Nodes are n1, n2, ... with the ids 1, 2, ...
+The parts of a CIB are XML text, so a test joins them with `+` and can write an unusual part itself. Nothing is escaped
+or validated, so a test can also build invalid input. The ID of a part begins with the ID of its owner. The nodes are
+n1, n2, ... and have the IDs 1, 2, ...
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from lxml import etree
 from quorate.model.cib import Cib
 from quorate.model.settings import Settings
 
-NOW = 1_700_000_000  # the time of day in tests; histories lie just before it
+NOW = 1_700_000_000  # the wall-clock time in tests; operation histories end just before it
 DUMMY = "ocf:pacemaker:Dummy"
 
 # The attributes of a `node_state`.
@@ -29,12 +30,12 @@ QUORATE = {"have-quorum": "1", "dc-uuid": "1"}
 
 
 def dashed(values: Mapping[str, object]) -> dict[str, object]:
-    """Keyword arguments as Pacemaker spells the names: `target_role` is `target-role`."""
+    """Convert keyword arguments to Pacemaker's spelling: `target_role` becomes `target-role`."""
     return {name.replace("_", "-"): value for name, value in values.items()}
 
 
 def nvpairs(owner: str, values: Mapping[str, object]) -> str:
-    """One `nvpair` for each name. A `#`, as in the name of a fail count, is a `.` in the id."""
+    """Build one `nvpair` for each name. A `#`, as in the name of a fail count, becomes a `.` in the ID."""
     return "".join(
         f'<nvpair id="{owner}-{name.replace("#", ".")}" name="{name}" value="{value}"/>'
         for name, value in values.items()
@@ -46,17 +47,17 @@ def attribute_set(tag: str, id: str, values: Mapping[str, object]) -> str:
 
 
 def meta(owner: str, /, **values: object) -> str:
-    """Meta attributes: `meta("web", target_role="Stopped")`."""
+    """Build a set of meta attributes, for example `meta("web", target_role="Stopped")`."""
     return attribute_set("meta_attributes", f"{owner}-meta", dashed(values))
 
 
 def parameters(owner: str, /, **values: object) -> str:
-    """Instance attributes. Their names keep their underscores, as those of agents do."""
+    """Build a set of instance attributes. The names keep their underscores, as agent parameters do."""
     return f'<instance_attributes id="{owner}-parameters">{nvpairs(owner, values)}</instance_attributes>'
 
 
 def op(resource: str, name: str = "monitor", interval: str = "10s", **attributes: object) -> str:
-    """A configured operation: `op("web", "stop", "0", on_fail="block")`. It belongs into `operations`."""
+    """Build an `op` element to pass to `operations`, for example `op("web", "stop", "0", on_fail="block")`."""
     return f"<op{_attributes({'id': f'{resource}-{name}', 'name': name, 'interval': interval, **dashed(attributes)})}/>"
 
 
@@ -65,22 +66,22 @@ def operations(*ops: str) -> str:
 
 
 def primitive(id: str, inside: str = "", agent: str = DUMMY) -> str:
-    """A primitive. `agent` is written as in the crm shell: `ocf:heartbeat:IPaddr2`, `stonith:fence_apc`."""
+    """Build a primitive. `agent` is written as in the crm shell: `ocf:heartbeat:IPaddr2`, `stonith:fence_apc`."""
     return f'<primitive id="{id}"{_agent(agent)}>{inside}</primitive>'
 
 
 def monitored(id: str, inside: str = "", agent: str = DUMMY) -> str:
-    """A primitive with a monitor every ten seconds."""
+    """Build a primitive that is monitored every ten seconds."""
     return primitive(id, inside + operations(op(id)), agent)
 
 
 def device(id: str, agent: str = "fence_test", inside: str = "", **values: object) -> str:
-    """A fence device with these parameters."""
+    """Build a fence device with the given parameters."""
     return primitive(id, parameters(id, **values) + inside, f"stonith:{agent}")
 
 
 def clone(id: str, inside: str, **values: object) -> str:
-    """A clone with these meta attributes."""
+    """Build a clone with the given meta attributes."""
     return f'<clone id="{id}">{meta(id, **values)}{inside}</clone>'
 
 
@@ -97,7 +98,10 @@ def lrm_rsc_op(
     at: int = NOW - 60,
     **attributes: object,
 ) -> str:
-    """The record of an operation that has run. `target` is the exit code that was expected, `action` its number in the transition."""
+    """Build the history entry of an operation.
+
+    `target` is the expected exit code, and `action` is the number of the action in its transition.
+    """
     name, key = f"{resource}_{task}_{interval_ms}", f"{action}:1:{target}:u"
     values = {
         "id": name,
@@ -119,7 +123,10 @@ def lrm_resource(id: str, records: str, agent: str = DUMMY) -> str:
 
 
 def history(resource: str, *ran: tuple[str, int, int]) -> str:
-    """The history of a resource on one node, from (task, interval in ms, exit code), oldest first. A probe is expected to find nothing."""
+    """Build the history of a resource on one node from (task, interval in ms, exit code) tuples, oldest first.
+
+    The expected result of a probe is "not running".
+    """
     records = (
         lrm_rsc_op(
             resource,
@@ -154,10 +161,11 @@ def cib_xml(
     status: str = "",
     header: Mapping[str, object] = VALIDATED,
 ) -> str:
-    """A CIB as text.
+    """Build a CIB as XML text.
 
-    `options`: the cluster options by name, or their `nvpair`s. `nodes`: how many, or their `node`s. `sections`: what follows the
-    constraints, such as `parse_rsc_defaults`. `header`: the attributes of the element `cib`.
+    `options` is a mapping of cluster options, or their `nvpair` elements. `nodes` is the number of nodes, or their
+    `node` elements. `sections` is the XML that follows the constraints, such as `rsc_defaults`. `header` holds the
+    attributes of the `cib` element.
     """
     pairs = options if isinstance(options, str) else nvpairs("o", options)
     members = (
@@ -171,7 +179,7 @@ def cib_xml(
 
 
 def cib(resources: str = "", constraints: str = "", **more: Any) -> Cib:
-    """`cib_xml`, parsed."""
+    """Build a CIB with `cib_xml` and parse it."""
     return Cib.parse(cib_xml(resources, constraints, **more).encode())
 
 
@@ -184,30 +192,34 @@ def live_cib(
     status: Mapping[int, str] | None = None,
     states: Mapping[int, str] | None = None,
 ) -> etree._Element:
-    """The input of the scheduler for a cluster that is up: it has quorum, n1 is DC, and fencing is off unless `options` say otherwise.
+    """Build the scheduler input of a running cluster that has quorum and n1 as its DC.
 
-    `status`: the histories by node. `states`: the state of each node that is not ONLINE.
+    Fencing is disabled unless `options` enables it. `status` maps a node to its resource histories. `states` gives the
+    state of each node that is not ONLINE.
     """
-    known = "".join(
+    node_states = "".join(
         node_state(i, lrm(i, (status or {}).get(i, "")), (states or {}).get(i, ONLINE)) for i in range(1, nodes + 1)
     )
-    chosen = {"fencing-enabled": "false", **(options or {})}
-    return etree.fromstring(cib_xml(resources, constraints, options=chosen, nodes=nodes, status=known, header=QUORATE))
+    all_options = {"fencing-enabled": "false", **(options or {})}
+    return etree.fromstring(
+        cib_xml(resources, constraints, options=all_options, nodes=nodes, status=node_states, header=QUORATE)
+    )
 
 
 def settings_toml(head: str = "", *, nodes: int = 2, network: str = "10.0.0") -> str:
-    """The quorate.toml of n1, with one link `net0` on which node N has the address NETWORK.N.
+    """Build the quorate.toml of n1, with one link `net0` on which node N has the address NETWORK.N.
 
-    `head`: more keys, and then more tables. The text has no braces of its own, so a test can fill in a path with `format`.
+    `head` holds further top-level keys, followed by further tables. The generated text contains no braces, so a test
+    can fill in a path with `format`.
     """
     numbers = range(1, nodes + 1)
-    listed = "".join(f'[[nodes]]\nname = "n{number}"\nid = {number}\n' for number in numbers)
+    node_tables = "".join(f'[[nodes]]\nname = "n{number}"\nid = {number}\n' for number in numbers)
     addresses = "".join(f'n{number} = "{network}.{number}"\n' for number in numbers)
-    return f'cluster = "test"\nnode = "n1"\n{head}{listed}[[links]]\nname = "net0"\nkind = "udp"\n[links.addresses]\n{addresses}'
+    return f'cluster = "test"\nnode = "n1"\n{head}{node_tables}[[links]]\nname = "net0"\nkind = "udp"\n[links.addresses]\n{addresses}'
 
 
 def settings(head: str = "", **more: Any) -> Settings:
-    """`settings_toml`, parsed."""
+    """Build the settings with `settings_toml` and parse them."""
     return Settings.parse(settings_toml(head, **more), "quorate.toml")
 
 

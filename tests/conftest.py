@@ -1,4 +1,4 @@
-"""Settings for all tests: Hypothesis profiles, and who may make namespaces."""
+"""Configuration for all tests: Hypothesis profiles, isolation from the host, markers and the pytest-xdist scheduler."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ OF_THE_PRODUCT = (
     "/var/lib/quorate-arbiter",
     "/var/lib/quorate-witness",
 )
-SLOW = (hypothesis.HealthCheck.too_slow,)  # a busy machine is no fault of the test
+SLOW = (hypothesis.HealthCheck.too_slow,)  # a busy machine must not fail a test
 hypothesis.settings.register_profile(
     "default", deadline=None, max_examples=50, print_blob=True, suppress_health_check=SLOW
 )
@@ -34,7 +34,7 @@ hypothesis.settings.register_profile(
     "fuzz", deadline=None, max_examples=5000, print_blob=True, suppress_health_check=SLOW
 )
 hypothesis.settings.load_profile("default")
-# A failed assertion in a shared module shows its values, as one in a test file does.
+# Make a failed assertion in a helper module show its values, as it does in a test file.
 pytest.register_assert_rewrite(
     *(
         ".".join(file.relative_to(REPO_ROOT).with_suffix("").parts)
@@ -46,27 +46,33 @@ pytest.register_assert_rewrite(
 
 @pytest.fixture(autouse=True, scope="session")
 def nothing_is_left_on_this_machine() -> Iterator[None]:
-    """Each test writes into folders of its own. What was here before may belong to a node that runs."""
-    missing = [place for place in OF_THE_PRODUCT if not os.path.lexists(place)]
+    """Fail the run if a test creates one of quorate's system directories instead of using a temporary one.
+
+    Directories that existed before are ignored, because they may belong to a running node.
+    """
+    missing = [path for path in OF_THE_PRODUCT if not os.path.lexists(path)]
     yield
-    assert [place for place in missing if os.path.lexists(place)] == [], "a test has made this outside its own folder"
+    assert [path for path in missing if os.path.lexists(path)] == [], "a test has made this outside its own folder"
 
 
 @pytest.fixture(autouse=True)
 def no_peer_installed(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The XML follows the schemas of an installed Pacemaker; a test that is about them sets its own."""
+    """Hide the schemas of an installed Pacemaker, which the XML output would follow. Schema tests set their own."""
     monkeypatch.setattr(output_schema, "SCHEMA_DIRECTORY", "/nonexistent")
 
 
 def pytest_configure() -> None:
-    """Started in the background of a script, the tests would hand on to what they start that Ctrl-C is ignored."""
+    """Restore the SIGINT handler if it is ignored, as it is in a script's background job.
+
+    Otherwise every process that a test starts would inherit the setting and ignore Ctrl-C.
+    """
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
         signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
 @pytest.hookimpl(wrapper=True)
 def pytest_collection() -> Generator[None, object, object]:
-    """Modules and tests stay to the end: no search for garbage among them, neither while they are loaded nor later."""
+    """Exclude the collected modules and tests from garbage collection, because they live until the run ends."""
     gc.disable()
     try:
         return (yield)
@@ -77,15 +83,15 @@ def pytest_collection() -> Generator[None, object, object]:
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Spare every process of `make test` the import of files whose tests are all long."""
+    """Skip the files that have only long tests, so that the workers of `make test` do not import them."""
     if "not long" not in config.getoption("markexpr") or not collection_path.match("test_*.py"):
         return None
     return None if has_quick_tests(str(collection_path.relative_to(REPO_ROOT / "tests"))) else True
 
 
-@pytest.hookimpl(tryfirst=True)  # before markers choose
+@pytest.hookimpl(tryfirst=True)  # run before `-m` selects tests by marker
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Who may not make namespaces is told so by each test that needs them."""
+    """Mark the long tests, and skip the tests that need namespaces, with the reason, if they cannot be created."""
     problem = missing_prerequisite()
     for item in items:
         if is_long(item.nodeid):
@@ -95,5 +101,5 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 
 @pytest.hookimpl(optionalhook=True)
-def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> Sharing | None:  # noqa: ANN401 - of pytest-xdist
+def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> Sharing | None:  # noqa: ANN401 - a type of pytest-xdist
     return Sharing(config, log) if config.getvalue("dist") == "loadfile" else None

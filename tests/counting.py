@@ -1,4 +1,4 @@
-"""How much work a call is, counted instead of timed: the same on every machine, however busy it is."""
+"""Measure the cost of a call by counting instead of timing, so that the result does not depend on machine load."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any
 
 
 def steps(call: Callable[[], object]) -> int:
-    """The bytecodes that Python runs in it. What a C library does inside one call counts as one."""
+    """Return the number of bytecodes that `call` executes. A call into a C library counts as one."""
     count = 0
 
     def trace(frame: FrameType, event: str, argument: Any) -> Any:
@@ -30,7 +30,7 @@ def steps(call: Callable[[], object]) -> int:
 
 
 def calls(call: Callable[[], object], name: str) -> int:
-    """How often it calls a function of that name, whoever it belongs to, also one of a C library."""
+    """Return how often `call` calls any function with this name, including C functions."""
     count = 0
 
     def profile(frame: FrameType, event: str, argument: Any) -> None:
@@ -50,5 +50,5 @@ def calls(call: Callable[[], object], name: str) -> int:
 
 
 def growth(work: Callable[[int], Callable[[], object]], few: int) -> float:
-    """How many times the work is when there is four times as much of something: 4 where it grows with it, 16 with its square."""
+    """Return the factor by which the work grows when the input is four times as large: 4 if linear, 16 if quadratic."""
     return steps(work(4 * few)) / steps(work(few))

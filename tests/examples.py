@@ -1,4 +1,4 @@
-"""How many examples a property test runs: its own number, or more where the profile asks for more (`make fuzz`)."""
+"""Set a minimum number of examples for a property test. The Hypothesis profile may ask for more (`make properties`)."""
 
 from __future__ import annotations
 
@@ -7,5 +7,5 @@ from typing import Any
 from hypothesis import settings
 
 
-def at_least(number: int, **others: Any) -> settings:  # noqa: ANN401 - as `settings` has them
+def at_least(number: int, **others: Any) -> settings:  # noqa: ANN401 - passed on to `settings`
     return settings(max_examples=max(number, settings.default.max_examples), **others)

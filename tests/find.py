@@ -1,8 +1,10 @@
-"""The tests of a file: those that import it, themselves or through what tests share; where none does, those of what imports it; and those
-that have its name.
+"""Find the tests of a source file, for `make test-of FILE=...`.
 
-`python -m tests.find FILE...` prints the quick ones, one on each line, and tells on standard error of slower ones. A program or an
-agent is not imported: its tests are those in which its name stands. `make test-of FILE=...` runs what is found.
+The tests of a module are those that import it, directly or through test helpers. If there are none, the tests of the
+modules that import it are used. Test files that are named after the module always count. A program or agent is not
+imported, so its tests are those that mention its name.
+
+`python -m tests.find FILE...` prints the quick tests, one per line, and lists the slower ones on standard error.
 """
 
 from __future__ import annotations
@@ -22,26 +24,26 @@ COMMENT = re.compile(r"#[^\n]*")
 
 
 def tests_of(path: str) -> list[str]:
-    """`path` from the top of the project; of a folder all that its files have."""
-    place = ROOT / path
-    if place.is_dir():
-        inside = (file for file in place.rglob("*") if file.is_file() and "__" not in relative(file))
-        return sorted({test for file in inside for test in tests_of(relative(file))})
+    """Return the tests of a file, or of all files in a directory. `path` is relative to the repository root."""
+    target = ROOT / path
+    if target.is_dir():
+        files = (file for file in target.rglob("*") if file.is_file() and "__" not in relative(file))
+        return sorted({test for file in files for test in tests_of(relative(file))})
     if is_test(path):
         return [path]
     if path not in sources():
-        return sorted(naming(place.name))
-    return sorted({*(nearest(path) or by_name(place)), *namesakes(place)})
+        return sorted(naming(target.name))
+    return sorted({*(nearest(path) or by_name(target)), *namesakes(target)})
 
 
 def by_name(place: Path) -> Iterable[str]:
-    """For a module that is loaded by its name when it is called for: where this is written, or the tests of what lies beside it."""
-    written = set(naming(place.stem)) if "_" in place.stem else set()
-    return written or {test for file in place.parent.glob("*.py") for test in nearest(relative(file))}
+    """Return the tests of a module that is imported dynamically: those that name it, or else those of its siblings."""
+    mentioning = set(naming(place.stem)) if "_" in place.stem else set()
+    return mentioning or {test for file in place.parent.glob("*.py") for test in nearest(relative(file))}
 
 
 def nearest(path: str) -> list[str]:
-    """The tests from which the fewest imports lead to the file."""
+    """Return the tests that reach the file through the shortest chain of imports."""
     level, seen = {path}, {path}
     while level:
         level = importers(level) - seen
@@ -52,12 +54,15 @@ def nearest(path: str) -> list[str]:
 
 
 def importers(files: set[str]) -> set[str]:
-    """What tests share is no step of its own: a test that drives the controller through its rig is as near as the rig."""
+    """Return the files that import any of `files`.
+
+    A test helper does not count as a step: a test that drives the controller through a rig is as near as the rig.
+    """
     found: set[str] = set()
     while files:
-        fresh = {user for file in files for user in users().get(file, ())} - found
-        found |= fresh
-        files = {file for file in fresh if file.startswith("tests/") and not is_test(file)}
+        new_importers = {user for file in files for user in users().get(file, ())} - found
+        found |= new_importers
+        files = {file for file in new_importers if file.startswith("tests/") and not is_test(file)}
     return found
 
 
@@ -67,7 +72,7 @@ def naming(name: str) -> Iterator[str]:
 
 
 def namesakes(place: Path) -> Iterator[str]:
-    """`test_NAME.py` in a folder that is called as one above the file."""
+    """Yield each `test_NAME.py` whose directory has the same name as one of the file's parent directories."""
     for path in sources():
         test = Path(path)
         if test.name == f"test_{place.stem}.py" and test.parent.name in place.relative_to(ROOT).parts:
@@ -80,7 +85,7 @@ def is_test(path: str) -> bool:
 
 @cache
 def sources() -> dict[str, str]:
-    """The text of every Python file, by its path."""
+    """Map the path of every Python file to its text."""
     folders = ("src", "tests", "demo", "bench", "agents")
     files = (file for folder in folders for file in sorted((ROOT / folder).rglob("*.py")))
     return {relative(file): file.read_text() for file in files}
@@ -88,13 +93,13 @@ def sources() -> dict[str, str]:
 
 @cache
 def modules() -> dict[str, str]:
-    """The path of every module, by its dotted name."""
+    """Map the dotted name of every module to its path."""
     return {dotted(path): path for path in sources()}
 
 
 @cache
 def users() -> dict[str, set[str]]:
-    """For each file those that import it, or a name that it defines."""
+    """Map each file to the files that import it or a name that it defines."""
     found: dict[str, set[str]] = {}
     for path in sources():
         for module, name in imports(path):
@@ -104,20 +109,20 @@ def users() -> dict[str, set[str]]:
 
 
 def defining(module: str, name: str) -> str | None:
-    """The file behind `from module import name`, also where a package only hands the name on."""
+    """Return the file that `from module import name` refers to, following re-exports by packages."""
     if f"{module}.{name}" in modules():
         return modules()[f"{module}.{name}"]
     path = modules().get(module)
     if path and path.endswith("/__init__.py"):
-        for source, handed in imports(path):
-            if handed == name and source != module:
-                return defining(source, handed)
+        for source, exported in imports(path):
+            if exported == name and source != module:
+                return defining(source, exported)
     return path
 
 
 @cache
 def imports(path: str) -> tuple[tuple[str, str], ...]:
-    """(module, name) of each import; the name is empty where the module itself is imported."""
+    """Return (module, name) for each import in a file. The name is empty if the module itself is imported."""
     package = dotted(path) if path.endswith("/__init__.py") else dotted(path).rpartition(".")[0]
     found: list[tuple[str, str]] = []
     for source, names, whole in IMPORT.findall(sources()[path]):
@@ -131,7 +136,7 @@ def imports(path: str) -> tuple[tuple[str, str], ...]:
 
 
 def absolute(source: str, package: str) -> str:
-    """`..cib.tree`, as it is written in a module of `package`, from the top."""
+    """Resolve a relative import such as `..cib.tree`, written in a module of `package`, to an absolute name."""
     name = source.lstrip(".")
     dots = len(source) - len(name)
     if not dots:

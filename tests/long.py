@@ -12,7 +12,7 @@ import re
 QUICK_DIRECTORIES = ("unit/", "golden/", "fuzz/")
 ALL = "."
 
-# Each of these needs seconds of processor time.
+# Each of these needs several seconds of CPU time.
 LONG = {
     "unit/console/test_loaded.py": "what_it_does_not_need",
     "unit/console/test_proving.py": "plays_faults_and_compares",

@@ -1,7 +1,8 @@
-"""The matrix of states as text: for each what is true, without the product's sentences, and then how it is told in each place.
+"""Print a matrix of cluster states for review: the facts of each state, then what each status view says about it.
 
-`python -m tests.matrix` prints it (`make matrix`). Whoever reads it judges whether each first sentence is true, whether it is the one that
-matters, and whether the next step helps. The states and the codes that are expected of them: tests/unit/core/doctor/test_verdict.py.
+Run it with `python -m tests.matrix` or `make matrix`. The reader judges whether each view's first sentence is true,
+whether it is the most important one, and whether the suggested next step helps. The states and their expected message
+codes are in tests/unit/core/doctor/test_verdict.py.
 """
 
 from __future__ import annotations
@@ -36,12 +37,12 @@ _PRESENCES = {
     "left": "was shut down cleanly by an administrator",
 }
 _KINDS = {"primitive": "service", "group": "group of services"}
-_IN_REST = ("Resource management is DISABLED", "The cluster will")  # how crm_mon itself tells it
+_IN_REST = ("Resource management is DISABLED", "The cluster will")  # crm_mon's own status lines
 _MEANINGS = {"1": "error", "2": "wrong argument", "5": "not installed", "7": "not running"}
 
 
 def truth(state: State, more: dict[str, object]) -> Iterator[str]:
-    """From the document and what was done to the cluster, read without the product."""
+    """Yield the facts of a state, read from the CIB and the test's parameters without using quorate's status code."""
     root = state.cib.root
     names = {str(i): f"n{i}" for i in range(1, len(state.presences) + 1)}
     for name, presence in zip(names.values(), state.presences, strict=True):
@@ -70,7 +71,7 @@ def truth(state: State, more: dict[str, object]) -> Iterator[str]:
 
 
 def _beside(name: str, value: object) -> Iterator[str]:
-    """What the document does not have."""
+    """Yield the facts that are not in the CIB."""
     if name == "fences":
         for fence in value:  # type: ignore[attr-defined]
             when = "an earlier boot of " if fence.boot_id == "former" else ""
@@ -109,7 +110,7 @@ def _operation(record: object) -> str:
 
 
 def told(found: StatusReply) -> Iterator[tuple[str, str]]:
-    """Place and text, as its user sees it."""
+    """Yield the name of each status view and the text that its user sees."""
     now, cib = LocalTime(NOW, UTC), Cib.parse(found.cib or b"")
     lines = render(build_status(cib.root, now, reply=found)).splitlines()
     first = [line for line in lines if line.startswith(BANNER_PREFIX) or any(each in line for each in _IN_REST)]
@@ -122,7 +123,7 @@ def told(found: StatusReply) -> Iterator[tuple[str, str]]:
 
 
 def _doctor(found: StatusReply, cib: Cib) -> str:
-    """Its first two findings and its last line, on a machine where nothing else is wrong."""
+    """Return the first two findings and the last line of `quorate doctor`, on an otherwise healthy machine."""
     silent = [
         MachineProblem(is_fatal=False, place=f"arbiter {each.name}", said="it does not answer", code="arbiter-faulty")
         for each in found.arbiters

@@ -1,4 +1,6 @@
-"""The roles that docs/access.md recommends, as it has them, and changes that tell what a role allows."""
+"""The ACL roles that docs/access.md recommends, parsed from that page, and CIB changes that probe what a role
+allows.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +15,7 @@ READER = "reader"
 
 
 def reader() -> list[str]:
-    """The words behind `crm configure role reader`, as typed in the example."""
+    """Return the arguments of `crm configure role reader` in the page's example."""
     text = PAGE.read_text().replace("\\\n", " ")
     found = re.search(rf"^crm configure role {READER} (.*)$", text, re.MULTILINE)
     assert found is not None
@@ -21,7 +23,7 @@ def reader() -> list[str]:
 
 
 def recipes() -> dict[str, list[str]]:
-    """What the user may do -> the permissions for a second role, as words of `crm configure role`."""
+    """Map each task in the page's table to its permissions for a second role, as arguments of `crm configure role`."""
     _, _, table = PAGE.read_text().partition("| What the user may do | Permissions |\n|---|---|\n")
     rows = [line.strip("| ").split(" | ") for line in table.partition("\n\n")[0].splitlines()]
     return {what: shlex.split(permissions.replace("`", "").replace(", write", " write")) for what, permissions in rows}
@@ -73,7 +75,7 @@ def defaults(pairs: str) -> str:
     return f'<rsc_defaults><meta_attributes id="d">{pairs}</meta_attributes></rsc_defaults>'
 
 
-# What nobody may do by a recipe, and by a list of an earlier release.
+# Changes that must be denied under every recommended role, and under the ACLs of an earlier release.
 HARM = {
     "a node is fenced": ("status", transient("terminate", "true")),
     "a node is stopped": ("status", transient("shutdown", "1")),

@@ -1,6 +1,6 @@
-"""A rig for testing a state machine without I/O: a clock that moves only when told, the machine's timers, and all its effects in a list.
+"""A rig for testing a state machine without I/O. It provides a manual clock and timers, and records all effects.
 
-A subclass says in `handle` how its machine is called, and in `carry_out` how the world answers an effect.
+A subclass implements `handle` to call its state machine, and `carry_out` to respond to an effect.
 """
 
 from __future__ import annotations
@@ -21,9 +21,9 @@ CANCEL_TIMER = (fx.CancelTimer, engine.CancelTimer)
 
 
 class Rig(ABC):
-    """One machine under test. `now` is BOOTTIME in ns. `timers` has the time at which each running timer is due, by name."""
+    """Drives one state machine. `now` is BOOTTIME in ns. `timers` maps each running timer's name to its due time."""
 
-    TIMER_FIRED: ClassVar[type] = ev.TimerFired  # the event that tells this machine of a timer
+    TIMER_FIRED: ClassVar[type] = ev.TimerFired  # the event class that reports an expired timer
 
     def __init__(self, now: int = 0) -> None:
         self.now = now
@@ -34,19 +34,19 @@ class Rig(ABC):
     def handle(self, event: Any) -> Iterable[Any]:
         """Call the machine with one event at `now`, and return its effects."""
 
-    def carry_out(self, effect: Any) -> None:  # noqa: B027 - by default nothing answers
-        """Do what a driver would do for one effect. An answer goes back through `give`."""
+    def carry_out(self, effect: Any) -> None:  # noqa: B027 - by default no effect gets a response
+        """Execute one effect as a driver would. Pass any response back through `give`."""
 
     def move_clock(self, now: int) -> None:
-        """Set the clock. No timer fires."""
+        """Set the clock without firing any timer."""
         self.now = now
 
     def give(self, event: Any) -> list[Any]:
-        """Give the machine one event. Return its effects, and those of the answers that `carry_out` gave at once."""
+        """Feed the machine one event. Return its effects, including those of immediate responses from `carry_out`."""
         return self.take(self.handle(event))
 
     def take(self, effects: Iterable[Any]) -> list[Any]:
-        """Collect effects and carry them out, in their order. A test calls it for the effects of a method other than `handle`."""
+        """Record and execute effects in order. A test calls this with the effects of a method other than `handle`."""
         start = len(self.effects)
         for effect in effects:
             self.effects.append(effect)
@@ -63,7 +63,7 @@ class Rig(ABC):
         return self.give(self.TIMER_FIRED(name=name))
 
     def wait(self, milliseconds: int = 0, *, seconds: int = 0) -> list[Any]:
-        """Let time pass. Each timer that is due fires at its time; timers of the same time fire in the order of their names."""
+        """Advance the clock and fire each timer at its due time. Timers that are due together fire in name order."""
         end = self.now + milliseconds * MILLISECOND + seconds * SECOND
         effects: list[Any] = []
         while due := [(at, name) for name, at in self.timers.items() if at <= end]:
@@ -74,7 +74,7 @@ class Rig(ABC):
         return effects
 
     def all_of(self, kind: type[T]) -> list[T]:
-        """All effects of this class so far."""
+        """Return all effects of this class so far."""
         return all_of(self.effects, kind)
 
     @property
@@ -82,7 +82,7 @@ class Rig(ABC):
         return self.all_of(fx.Report)
 
     def codes(self) -> list[str]:
-        """The codes of all reports so far."""
+        """Return the codes of all reports so far."""
         return [report.code for report in self.reports]
 
 
@@ -91,7 +91,7 @@ def all_of(effects: Iterable[object], kind: type[T]) -> list[T]:
 
 
 def only(effects: Iterable[object], kind: type[T]) -> T:
-    """The effect of this class. The test fails unless there is exactly one."""
+    """Return the one effect of this class. Fail the test unless there is exactly one."""
     found = all_of(effects, kind)
     assert len(found) == 1, effects
     return found[0]

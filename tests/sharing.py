@@ -1,8 +1,11 @@
-"""How `make test` shares the tests among its processes.
+"""The pytest-xdist scheduler that distributes the tests of `make test` among the workers.
 
-Live clusters mostly wait, other tests compute. As many processes as there are processors take the tests that compute, the rest of the
-processes take the live clusters, and who finds nothing of its own kind helps the others. What takes longest begins first, so that the
-end does not wait for it. Tests that share a cluster stay in one process: a file, and of tests/cluster the part on Corosync by itself.
+Tests with live clusters mostly wait, and the others are CPU-bound. One worker per CPU takes the CPU-bound tests and the
+remaining workers take the live clusters. A worker that runs out of its own kind takes the other kind. The longest files
+start first, so that they do not delay the end of the run.
+
+Tests that share a cluster stay in one worker. The unit of work is a file, except that the Corosync cases of a file in
+tests/cluster form a unit of their own.
 """
 
 from __future__ import annotations
@@ -15,7 +18,7 @@ from xdist.workermanage import WorkerController
 
 WAITING = ("tests/cluster/", "tests/contract/")
 ON_COROSYNC = re.compile(r"\[(?:.*-)?corosync(?:-.*)?\]$")
-# A minute or more for one process, the longest first. The others follow by their number of tests.
+# Files that take a minute or more in one worker, longest first. The others follow, ordered by number of tests.
 LONG = (
     "tests/cluster/test_nemesis.py",
     "tests/cluster/test_lock_documented.py",
@@ -37,7 +40,7 @@ LONG = (
 
 
 def together(nodeid: str) -> str:
-    """The name of what one process runs."""
+    """Return the name of the work unit that a test belongs to. One worker runs a whole unit."""
     file = nodeid.partition("::")[0]
     return f"{file} on Corosync" if file.startswith("tests/cluster/") and ON_COROSYNC.search(nodeid) else file
 
@@ -56,15 +59,18 @@ class Sharing(LoadScopeScheduling):
         return together(nodeid)
 
     def _assign_work_unit(self, node: WorkerController) -> None:
-        computes = self.nodes.index(node) < (os.cpu_count() or 1)
-        fitting = [share for share in self.workqueue if waits(share) != computes]
-        self.workqueue.move_to_end(min(fitting or self.workqueue, key=turn), last=False)
+        is_cpu_worker = self.nodes.index(node) < (os.cpu_count() or 1)
+        matching_units = [unit for unit in self.workqueue if waits(unit) != is_cpu_worker]
+        self.workqueue.move_to_end(min(matching_units or self.workqueue, key=turn), last=False)
         super()._assign_work_unit(node)
 
     def remove_node(self, node: WorkerController) -> str | None:
-        """A process that crashed gives back what it had not ended. pytest-xdist would also give away again what it had ended: whoever
-        gets only that has no test to report, and waits for ever."""
+        """Requeue only the unfinished work units of a crashed worker.
+
+        pytest-xdist would also requeue the finished ones. A worker that received only those would have no test to
+        report and would wait forever.
+        """
         work = self.assigned_work[node]
-        for share in [share for share, tests in work.items() if all(tests.values())]:
-            del work[share]
+        for unit in [unit for unit, tests in work.items() if all(tests.values())]:
+            del work[unit]
         return super().remove_node(node)

@@ -1,8 +1,9 @@
-"""Waiting in tests: for a state, with a bound that only something broken reaches.
+"""Helpers that wait for a condition, with a timeout that is only reached if something is broken.
 
-A test must pass on a machine that does a lot beside it, where a process may wait seconds for its turn. So none says "within N
-seconds" and none sleeps for what somebody else is to do meanwhile: `until` asks until it is so. What a test says of times, it takes
-from what the processes themselves have recorded, and compares their order, or it proves that something came *not before* a time.
+A test must pass on a busy machine, where a process may wait seconds for the CPU. No test therefore asserts "within N
+seconds" or sleeps while another process does something. It polls with `until` instead. To assert on timing, a test
+compares the order of timestamps that the processes recorded themselves, or proves that something happened *not before*
+a given time.
 """
 
 from __future__ import annotations
@@ -16,13 +17,13 @@ from typing import TypeVar
 
 from quorate.host import clock
 
-PATIENCE_SECONDS = 120.0  # also for commands and processes that are to end by themselves
+PATIENCE_SECONDS = 120.0  # also the timeout for commands and processes that should exit by themselves
 
 T = TypeVar("T")
 
 
 def until(ready: Callable[[], T], explain: Callable[[], object] | object = "", *, pause: float = 0.02) -> T:
-    """The first true answer. `explain`: what a failure shows, or a function that says it then."""
+    """Poll `ready` and return its first true result. `explain` is the failure message, or a function that builds it."""
     deadline = clock.now() + int(PATIENCE_SECONDS * 1e9)
     while not (answer := ready()):
         if clock.now() > deadline:
@@ -34,7 +35,7 @@ def until(ready: Callable[[], T], explain: Callable[[], object] | object = "", *
 
 
 async def come(ready: Callable[[], T], explain: Callable[[], object] | object = "", *, pause: float = 0.01) -> T:
-    """`until`, beside a loop that goes on."""
+    """Poll like `until`, without blocking the event loop."""
     deadline = clock.now() + int(PATIENCE_SECONDS * 1e9)
     while not (answer := ready()):
         if clock.now() > deadline:
@@ -57,14 +58,14 @@ def growing(timeout_ms: int) -> Iterator[int]:
 
 
 def wait_ns(end: int) -> None:
-    """Until the BOOTTIME clock shows `end`: for what must still hold after so long."""
+    """Sleep until BOOTTIME reaches `end`. Use this to check that something still holds after a given time."""
     while (left := end - clock.now()) > 0:
         time.sleep(left / 1e9)
 
 
 @contextmanager
 def punctual() -> Iterator[None]:
-    """`make_punctual` for this very process, where what is tested runs in its threads. They and what they start have it too."""
+    """Apply `make_punctual` to the test's own thread. Threads and processes started meanwhile inherit the priority."""
     make_punctual(0)
     try:
         yield
@@ -73,8 +74,10 @@ def punctual() -> Iterator[None]:
 
 
 def make_punctual(pid: int) -> None:
-    """Real-time priority for a server that a test has just started: the product's own have it where they are installed, and what is
-    tested does not wait for its turn behind other work. Where it is refused the server runs like the rest."""
+    """Give real-time priority to a server that a test has just started, so that other load does not delay it.
+
+    quorate's servers have this priority when they are installed. If it is refused, the server runs at normal priority.
+    """
     try:
         os.sched_setscheduler(pid, os.SCHED_RR, os.sched_param(1))
     except (PermissionError, ProcessLookupError):

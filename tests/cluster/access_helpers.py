@@ -1,4 +1,4 @@
-"""What test_access.py shares with other test files."""
+"""Sample requests and helpers that test_access.py shares with other test files."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ PERMISSION = 4
 
 
 class Sample(msgspec.Struct):
-    """`within`: what the lists of olga grant, or of rita too where it is read. `beyond`: the same request about what they do not."""
+    """A request that the ACLs allow, and optionally a request of the same type that they deny.
+
+    `within` is allowed for olga, and also for rita if it only reads. `beyond` is denied.
+    """
 
     within: protocol.Request
     beyond: protocol.Request | None = None
@@ -29,8 +32,10 @@ def option(name: str, value: str) -> dict[str, Any]:
 
 
 def samples(key: str, agreed: AgreedSettings) -> list[Sample]:
-    """`key`: makes the ids of the requests unique, and what is written new. What would stop or fence a node is asked for one that does not
-    exist: who may not ask is told so all the same."""
+    """Return a sample of each request type. `key` makes the request IDs unique and the written values new.
+
+    Requests that would stop or fence a node name one that does not exist. An unauthorized user is refused anyway.
+    """
     common: dict[str, Any] = {"serial": 1}
     named: dict[str, Any] = {"serial": 1, "request": key}
     other: dict[str, Any] = {"serial": 1, "request": f"{key}-beyond"}
@@ -70,9 +75,9 @@ def samples(key: str, agreed: AgreedSettings) -> list[Sample]:
 
 @pytest.fixture(scope="module")
 def agreed(cluster: PeopleCluster) -> AgreedSettings:
-    (told,) = cluster.ask("root", [protocol.SettingsQuery(serial=1)])
-    assert isinstance(told, protocol.SettingsReply) and told.agreed is not None
-    return told.agreed
+    (reply,) = cluster.ask("root", [protocol.SettingsQuery(serial=1)])
+    assert isinstance(reply, protocol.SettingsReply) and reply.agreed is not None
+    return reply.agreed
 
 
 def is_refused(answer: protocol.Answer | None) -> bool:

@@ -1,7 +1,8 @@
-"""`asking.py USER`: asks the manager of this node as a user, from inside the node.
+"""`asking.py USER` runs inside a node and sends requests to its manager as the given user.
 
-Standard input: requests, each four bytes of length and a value. Standard output: the first answer to each in the same form; length 0 where
-the user could not even connect. Uses nothing but the standard library: the user may not be able to read where the project lies.
+Standard input holds the requests, each prefixed with a four-byte length. The first reply to each is written to standard
+output in the same form, with length 0 if the user could not connect. The script uses only the standard library, because
+the user may be unable to read the project's directory.
 """
 
 import os
@@ -44,9 +45,9 @@ def answer(request: bytes) -> bytes:
 
 def main() -> None:
     become(sys.argv[1])
-    while head := sys.stdin.buffer.read(4):
-        told = answer(sys.stdin.buffer.read(struct.unpack(">I", head)[0]))
-        sys.stdout.buffer.write(struct.pack(">I", len(told)) + told)
+    while header := sys.stdin.buffer.read(4):
+        reply = answer(sys.stdin.buffer.read(struct.unpack(">I", header)[0]))
+        sys.stdout.buffer.write(struct.pack(">I", len(reply)) + reply)
         sys.stdout.buffer.flush()
 
 

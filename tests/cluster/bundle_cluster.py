@@ -1,4 +1,6 @@
-"""Two nodes that run containers: with a stand-in for podman, or with podman itself and the image that QUORATE_BUNDLE_IMAGE names."""
+"""A two-node cluster that runs bundles, with a fake podman or with real podman and the image in
+QUORATE_BUNDLE_IMAGE.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +29,7 @@ rsc_defaults resource-stickiness=100
 op_defaults timeout=300s
 primitive power stonith:fence_laboratory params pcmk_host_list="n1 n2 far"
 """
-_OF_PODMAN = {  # a node has no systemd, and its /var/lib is an overlay already
+_OF_PODMAN = {  # a lab node has no systemd, and its /var/lib is already an overlay
     "/etc/containers/containers.conf": (
         '[containers]\ncgroups = "disabled"\ndefault_ulimits = []\n[engine]\ncgroup_manager = "cgroupfs"\nevents_logger = "file"\n',
         0o644,
@@ -40,7 +42,7 @@ _OF_PODMAN = {  # a node has no systemd, and its /var/lib is an overlay already
 
 
 class BundleCluster:
-    """`far`: with a remote node of this name beside the members."""
+    """The running cluster. If `far` is given, a remote node of that name is added."""
 
     def __init__(self, far: str = "") -> None:
         self.stack = QuorateStack()
@@ -78,29 +80,34 @@ class BundleCluster:
         self.stack.wait_until(what, ask, timeout=300, interval_s=0.3)
 
     def replicas(self, bundle: str) -> dict[str, tuple[str, str]]:
-        """Machine -> (container, role of the service in it), of those that serve."""
-        found = {}
+        """Map each machine with a healthy replica to (container name, role of the resource inside it)."""
+        by_machine = {}
         for replica in self.stack.status(self.lab, self.viewer).iterfind(f"resources/bundle[@id='{bundle}']/replica"):
             parts = replica.findall("resource")
             if all(map(_serves, parts)):
-                container = next(each for each in parts if each.get("resource_agent", "").endswith("podman"))
-                service = next(each for each in parts if not each.get("id", "").startswith(bundle + "-"))
-                found[next(container.iter("node")).get("name", "")] = (container.get("id", ""), service.get("role", ""))
-        return found
+                container = next(part for part in parts if part.get("resource_agent", "").endswith("podman"))
+                service = next(part for part in parts if not part.get("id", "").startswith(bundle + "-"))
+                by_machine[next(container.iter("node")).get("name", "")] = (
+                    container.get("id", ""),
+                    service.get("role", ""),
+                )
+        return by_machine
 
     def inside(self, machine: str, container: str, script: str) -> str:
         return self.lab.run(machine, ["podman", "exec", container, "sh", "-c", script], timeout=120).stdout
 
     def story(self) -> str:
-        told = []
+        sections = []
         for node in filter(self.lab.is_on, self.lab.plan.nodes):
-            inside = self.lab.run(
+            container_logs = self.lab.run(
                 node, ["sh", "-c", "tail -n 20 /var/log/quorate/bundles/*/*.log /run/containers/*.log"], check=False
             )
-            told.append(
-                f"--- {node}\n" + "\n".join(self.stack.logs(self.lab, node).splitlines()[-70:]) + f"\n{inside.stdout}"
+            sections.append(
+                f"--- {node}\n"
+                + "\n".join(self.stack.logs(self.lab, node).splitlines()[-70:])
+                + f"\n{container_logs.stdout}"
             )
-        return "\n".join(told)
+        return "\n".join(sections)
 
 
 def _serves(resource: ElementTree.Element) -> bool:

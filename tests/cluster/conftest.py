@@ -1,4 +1,6 @@
-"""The cluster tests say at the end what their rounds have measured, also those that other processes of the run have measured."""
+"""Print the times that the cluster tests measured at the end of the run, including those of all pytest-xdist
+workers.
+"""
 
 from __future__ import annotations
 
@@ -17,11 +19,11 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
 def pytest_sessionfinish(session: pytest.Session) -> None:
     output = getattr(
         session.config, "workeroutput", None
-    )  # of a worker of pytest-xdist: it goes to the one that reports
+    )  # set in a pytest-xdist worker, which sends it to the controller
     if output is not None:
         output["outages"] = measured()
 
 
 @pytest.hookimpl(optionalhook=True)
-def pytest_testnodedown(node: Any) -> None:  # noqa: ANN401 - of pytest-xdist
+def pytest_testnodedown(node: Any) -> None:  # noqa: ANN401 - a type of pytest-xdist
     add(getattr(node, "workeroutput", {}).get("outages", {}))

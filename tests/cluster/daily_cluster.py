@@ -1,6 +1,7 @@
-"""A cluster as administrators have it: three nodes with power fencing, a floating address, stock agents; on either engine.
+"""A typical cluster on either engine: three nodes with power fencing, a virtual IP and stock resource agents.
 
-Who had the address when is judged from outside, by the observers in the nodes and by the power switch's records.
+Which node held the IP at what time is checked independently of quorate, using the observers in the nodes and the fence
+device's records.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from quorate.lab.stacks.quorate import BIN
 
 NODES = ("n1", "n2", "n3")
 SETTINGS = "/etc/quorate/quorate.toml"
-PATIENCE = 90  # seconds for any state to come about on a busy machine
+PATIENCE = 90  # seconds allowed for reaching any state on a busy machine
 BASE = """\
 property stonith-enabled=true stonith-action=off no-quorum-policy=stop maintenance-mode=false
 rsc_defaults resource-stickiness=100
@@ -38,7 +39,7 @@ class Daily:
         if problem := self.stack.missing_prerequisite():
             pytest.skip(problem)
         plan = self.stack.plan(nodes, observe=[VIRTUAL_IP], two_node=len(nodes) == 2)
-        if len(nodes) == 2:  # with the defaults of two nodes
+        if len(nodes) == 2:  # use the two-node default of wait_for_all
             text, mode = plan.files[SETTINGS]
             plan = dataclasses.replace(
                 plan, files={**plan.files, SETTINGS: (text.replace("wait_for_all = false\n", ""), mode)}
@@ -54,7 +55,7 @@ class Daily:
             raise
 
     def begin(self, text: str = ADDRESS) -> None:
-        """All nodes on and in the cluster, and nothing but the base configuration and `text`."""
+        """Bring all nodes online, and replace the configuration with the base configuration plus `text`."""
         self.viewer = self.nodes[0]
         for node in self.nodes:
             if not self.lab.is_on(node):
@@ -74,7 +75,7 @@ class Daily:
         return self.run("crm", *words, stdin=stdin)
 
     def stop(self, node: str) -> None:
-        """The cluster software of a node, as for its upgrade."""
+        """Stop the cluster stack on a node, as before an upgrade."""
         self.run("quorate", "stop", node=node)
         self.until(f"nothing of it on {node}", lambda: not self.lab.pids(node, "quorate", "run"))
 
@@ -90,22 +91,22 @@ class Daily:
         return sorted(self.stack.running_resources(self.lab, self.viewer).get(resource, ()))
 
     def idle(self) -> None:
-        """Nothing is left to do, and nothing has been begun by it."""
+        """Wait until the cluster has no pending actions."""
         self.run("crm_resource", "--wait", "--timeout", str(PATIENCE - 10))
 
     def holders(self) -> list[str]:
-        """The nodes whose interfaces have the address."""
-        found = []
+        """Return the nodes that have the virtual IP on an interface."""
+        nodes = []
         for node in self.nodes:
             if self.lab.is_on(node) and VIRTUAL_IP in self.lab.run(node, ["ip", "-4", "address"]).stdout:
-                found.append(node)
-        return found
+                nodes.append(node)
+        return nodes
 
     def fenced(self) -> list[str]:
         return [e["plug"] for e in self.lab.events() if e["event"] == "switch-order" and e["t"] >= self.began]
 
     def story(self) -> str:
-        """What the cluster says of itself comes first: of a long output CI may keep the beginning only."""
+        """Return the status and the logs for a failure message. The status comes first, because CI may truncate it."""
         tails = []
         if self.lab.is_on(self.viewer):
             tails.append(self.lab.run(self.viewer, ["crm_mon", "-1", "-rfo"], check=False).stdout)
@@ -119,7 +120,7 @@ class Daily:
 
 @contextmanager
 def told(daily: Daily) -> Iterator[None]:
-    """A failure shows what the nodes said. Whatever the case, the address was never on two nodes."""
+    """Add the nodes' logs to a failure. Also assert that the virtual IP was never on two nodes at once."""
     try:
         yield
         assert [pair for pair in daily.lab.overlapping_holdings(VIRTUAL_IP) if pair[1].begin >= daily.began] == []

@@ -1,7 +1,8 @@
-"""Two nodes, a disk that both reach, and a watchdog for each: for S7 and S8 in namespaces.
+"""A two-node cluster in namespaces with a shared disk and a watchdog per node, for scenarios S7 and S8.
 
-Heartbeats go over net1 only; net0 carries the clients. The shared disk is one file that both nodes have on their own disk by
-a hard link, opened past all caches. A node's watchdog is outside of it, here: what is not fed has its power cut.
+Heartbeats use only net1, and clients use net0. The shared disk is one file that is hard-linked into both nodes' file
+systems and opened with direct I/O. The watchdogs run in the test process, and power off a node that does not feed its
+watchdog.
 """
 
 from __future__ import annotations
@@ -38,12 +39,12 @@ LEASE_MS = 4_000
 WATCHDOG_MS = 5_000
 SERVER = nginx_primitive().replace(
     'timeout="60s"', 'timeout="20s"'
-)  # the longest stop is part of what a takeover waits for
+)  # a failover waits for the longest stop timeout, among other things
 AGENT = f"{ROOT}/agents/fence/fence_quorate_disk"
 
 
 class NodeWatchdog:
-    """The simulated watchdog of one node: `T<ms>`, `.` and `V` on a Unix socket. It cuts the node's power."""
+    """A simulated watchdog that powers off its node. It accepts `T<ms>`, `.` and `V` on a Unix socket."""
 
     def __init__(self, directory: str, node: str) -> None:
         self.node = node
@@ -64,13 +65,13 @@ class NodeWatchdog:
                 connection, _ = self._listener.accept()
             except OSError:
                 return
-            with connection, contextlib.suppress(OSError, ValueError):  # closed under our hands: the test is over
+            with connection, contextlib.suppress(OSError, ValueError):  # the socket is closed when the test ends
                 if not self._is_fed(connection):
                     self._strike()
 
     def _is_fed(self, connection: socket.socket) -> bool:
-        """Until it is disarmed (True), or not fed in time, or the node it belongs to has ended (False)."""
-        said, timeout_s = b"", 60.0
+        """Serve a connection. Return True if the watchdog is disarmed, and False if it expires or the node dies."""
+        received, timeout_s = b"", 60.0
         while True:
             connection.settimeout(timeout_s)
             try:
@@ -81,16 +82,19 @@ class NodeWatchdog:
                 return self._waits(timeout_s)
             if b"V" in part:
                 return True
-            said = (said + part)[-64:]
-            if told := re.findall(rb"T(\d+)\n", said):
-                timeout_s = int(told[-1]) / 1000
+            received = (received + part)[-64:]
+            if timeouts := re.findall(rb"T(\d+)\n", received):
+                timeout_s = int(timeouts[-1]) / 1000
 
     def _waits(self, timeout_s: float) -> bool:
-        """The connection ended without V: it strikes in its time, at once if the node has ended (to have it recorded)."""
+        """Wait for a new connection after one closed without `V`, and return False if the watchdog expires first.
+
+        If the node is dead, it expires immediately, so that the power-off is recorded.
+        """
         end = boottime_ns() + int(timeout_s * 1e9)
         while boottime_ns() < end and self._node_lives():
             if select.select([self._listener], [], [], 0.05)[0]:
-                connection, _ = self._listener.accept()  # the process was started anew
+                connection, _ = self._listener.accept()  # the process was restarted
                 with connection:
                     return self._is_fed(connection)
         return False
@@ -125,7 +129,7 @@ device = "{DEVICE}"
 
 
 def configuration(*, is_fenced: bool) -> Configuration:
-    """The web server and its address; with disk fencing, or with nothing but the lapse of the other's right."""
+    """Return a web server with its virtual IP, protected either by disk fencing or only by lease expiry."""
     device = primitive(
         "evict", "stonith:fence_quorate_disk", {"pcmk_host_list": " ".join(NODES)}, [("monitor", "60s", "20s")]
     )
@@ -158,10 +162,10 @@ class DiskCluster:
             self.lab.client_start(VIRTUAL_IP)
             self.stack.wait_until_running(self.lab, "n1", WEB)
         except BaseException as error:
-            said = self.logs()
+            logs = self.logs()
             self.close()
             if isinstance(error, (LaboratoryError, StackError)):
-                raise AssertionError(f"{error}\n{said}") from error
+                raise AssertionError(f"{error}\n{logs}") from error
             raise
 
     def _make_disk(self, key_file: str) -> None:
@@ -179,7 +183,7 @@ class DiskCluster:
         self.lab.close()
 
     def start(self) -> None:
-        """Power on every node that has none; a node that ended itself is switched off first."""
+        """Power on every node that is off. A node that has self-fenced is powered off first."""
         for node in NODES:
             if self.lab.is_on(node) and not self.lives(node):
                 self.lab.power_off(node)
@@ -192,7 +196,7 @@ class DiskCluster:
             return False
 
     def settle(self) -> tuple[str, str]:
-        """Everything whole and served: (who serves, the other)."""
+        """Heal all faults and wait until the service answers. Return (active node, other node)."""
         for node in NODES:
             self.lab.heal(node)
 
@@ -208,13 +212,13 @@ class DiskCluster:
         return serving, next(node for node in NODES if node != serving)
 
     def dc(self) -> str:
-        """The node that decides, as n1 knows it."""
+        """Return the DC as seen by n1."""
         current = self.stack.status(self.lab, "n1").find("./summary/current_dc")
         assert current is not None
         return current.get("name", "")
 
     def move(self, resource: str, node: str) -> None:
-        """It is started there, and nothing binds it to the node."""
+        """Move a resource to a node, then clear the constraint that the move created."""
         self.lab.run("n1", [f"{BIN}/crm_resource", "--move", "--resource", resource, "--node", node])
         self.stack.wait_until(
             "it serves there", lambda: self.lab.await_answer(boottime_ns(), 30).answer == node, timeout=60
@@ -235,23 +239,23 @@ class DiskCluster:
             file.write(kept.read())
 
     def holder(self) -> str:
-        """Who has the lock, as the disk says."""
+        """Return the node that holds the lock according to the disk, or ""."""
         for node in NODES:
             if self.lives(node):
-                shown = self.lab.run(node, [f"{BIN}/quorate", "disk", "show"], check=False).stdout
-                if found := re.search(r"lock: (\w+), held \(", shown):
-                    return found[1]
+                output = self.lab.run(node, [f"{BIN}/quorate", "disk", "show"], check=False).stdout
+                if match := re.search(r"lock: (\w+), held \(", output):
+                    return match[1]
         return ""
 
     def logs(self) -> str:
-        found = []
+        sections = []
         for node in NODES:
             with contextlib.suppress(OSError):
                 lines = [line for line in self.stack.logs(self.lab, node).splitlines() if " info " not in line]
-                found.append(f"--- {node}\n" + "\n".join(lines[-45:]))
-        found.append(f"strikes: { {node: watchdog.strikes for node, watchdog in self.watchdogs.items()} }")
-        found.append(f"events: {self.lab.events()[-8:]}")
-        return "\n".join(found)
+                sections.append(f"--- {node}\n" + "\n".join(lines[-45:]))
+        sections.append(f"strikes: { {node: watchdog.strikes for node, watchdog in self.watchdogs.items()} }")
+        sections.append(f"events: {self.lab.events()[-8:]}")
+        return "\n".join(sections)
 
     def log_since(self, node: str, mark: int) -> str:
         return "\n".join(self.stack.logs(self.lab, node).splitlines()[mark:])
@@ -260,17 +264,17 @@ class DiskCluster:
         return len(self.stack.logs(self.lab, node).splitlines())
 
     def released_at(self, node: str, since: int) -> int:
-        """When the node gave the address up, or ended, after `since`."""
+        """Return when the node last released the virtual IP, or died, after `since`."""
         ends = [
-            each.end
-            for each in self.lab.address_holdings(VIRTUAL_IP)[node]
-            if each.end is not None and each.end > since
+            holding.end
+            for holding in self.lab.address_holdings(VIRTUAL_IP)[node]
+            if holding.end is not None and holding.end > since
         ]
         assert ends, f"{node} still has the address"
         return max(ends)
 
     def taken_at(self, node: str, since: int) -> int:
-        begins = [each.begin for each in self.lab.address_holdings(VIRTUAL_IP)[node] if each.begin > since]
+        begins = [holding.begin for holding in self.lab.address_holdings(VIRTUAL_IP)[node] if holding.begin > since]
         assert begins, f"{node} never had the address"
         return min(begins)
 
@@ -280,7 +284,7 @@ class DiskCluster:
 
 @contextmanager
 def explained(cluster: DiskCluster) -> Iterator[None]:
-    """A failure shows what the nodes said."""
+    """Add the nodes' logs to a failure."""
     try:
         yield
     except (AssertionError, LaboratoryError, StackError) as error:

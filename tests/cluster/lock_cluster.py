@@ -1,6 +1,6 @@
-"""Two nodes and, on a third machine that is none of them, the lock service: for S5 in namespaces.
+"""A two-node cluster in namespaces with the lock service on a third machine, for scenario S5.
 
-Heartbeats go over net1 only; net0 carries the clients and the way to the lock service.
+Heartbeats use only net1. Clients and the lock service use net0.
 """
 
 from __future__ import annotations
@@ -25,16 +25,16 @@ from tests.contract.lock_service import write_certificate
 NODES = ("n1", "n2")
 ARBITER = "arb"
 PORT = 5480
-HOST = "lock.example.net"  # as the manual calls its machine
+HOST = "lock.example.net"  # the host name used in the manual
 CERTIFICATE = "/etc/quorate/arbiter.crt"
 LEASE_MS = 6_000
-# In the agent: gives up 2.94 s after the last good question, and has 3 s for noticing and stopping.
+# The agent gives up 2.94 s after its last successful request, which leaves 3 s to notice the loss and stop.
 TIMES = {"lease_ms": LEASE_MS, "interval_ms": 500, "timeout_ms": 1_200, "notice_ms": 1_000, "stop_ms": 2_000}
 WEB = ("address", "server")
 ARBITER_LEASE_MS = 4_000
 SERVER = nginx_primitive().replace(
     'timeout="60s"', 'timeout="20s"'
-)  # the longest stop is part of what a takeover waits for
+)  # a failover waits for the longest stop timeout, among other things
 
 
 Files = dict[str, tuple[str, int]]
@@ -47,7 +47,7 @@ ETCD = (
 
 
 def service_files(place: str, store: str, longest_ms: int) -> tuple[Files, dict[str, Files]]:
-    """What all machines have in /etc/quorate, and what each node has; `place`: the service's address."""
+    """Return the files in /etc/quorate for all machines, and those for each node. `place` is the service's address."""
     tokens = {node: new_token() for node in NODES}
     lines = [f'store = "{store}"', "ttl_min_ms = 1000", f"ttl_max_ms = {longest_ms}"]
     lines += ["[listen]", f'address = "{place}"', f"port = {PORT}"]
@@ -65,8 +65,12 @@ def service_files(place: str, store: str, longest_ms: int) -> tuple[Files, dict[
 
 
 class LockCluster:
-    """`arbiters`: lines that are added to quorate.toml; `configuration`: the CIB. `store`: where the service keeps its locks,
-    "sqlite", or "etcd", which then runs beside it. `longest_ms`: the longest lease that it grants. `runs`: what is waited for."""
+    """The running cluster and its lock service.
+
+    `configuration` is the CIB, and `arbiters` is appended to quorate.toml. `store` is the service's backend: "sqlite",
+    or "etcd", which is then started on the same machine. `longest_ms` is the longest lease that the service grants.
+    `runs` lists the resources to wait for.
+    """
 
     def __init__(
         self,
@@ -90,7 +94,7 @@ class LockCluster:
         shared, own = service_files(plan.address(ARBITER), store, longest_ms)
         files = {**plan.files, **shared, "/etc/quorate/quorate.toml": (text + arbiters, mode)}
         serve = f"{BIN}/python -m quorate.cli.quorate_arbiter run"
-        # etcd may not listen yet when the service starts, which then ends with a sentence; a service manager starts it again
+        # The service exits with an error if etcd is not listening yet. The loop restarts it, as systemd would.
         serve = f"{ETCD} & while :; do {serve}; sleep 0.3; done" if store == "etcd" else f"exec {serve}"
         start = (
             f"if [ $(uname -n) = {ARBITER} ]; then {serve}; "
@@ -99,7 +103,7 @@ class LockCluster:
         hosts = ["127.0.0.1 localhost", f"{plan.address(ARBITER)} {HOST}"]
         hosts += [f"{plan.address(node)} {node}" for node in plan.nodes]
         files["/etc/hosts"] = ("\n".join(hosts) + "\n", 0o644)
-        environment = {**plan.environment, "SSL_CERT_FILE": CERTIFICATE}  # the system trusts who signed it
+        environment = {**plan.environment, "SSL_CERT_FILE": CERTIFICATE}  # makes the system trust the certificate
         self.lab = Laboratory(
             dataclasses.replace(
                 plan,
@@ -118,14 +122,14 @@ class LockCluster:
             self.lab.client_start(VIRTUAL_IP)
             self.stack.wait_until_running(self.lab, "n1", runs)
         except BaseException as error:
-            said = self.logs()
+            logs = self.logs()
             self.lab.close()
             if isinstance(error, (LaboratoryError, StackError)):
-                raise AssertionError(f"{error}\n{said}") from error
+                raise AssertionError(f"{error}\n{logs}") from error
             raise
 
     def settle(self) -> tuple[str, str]:
-        """Everything whole and served: (who serves, the other)."""
+        """Heal all faults and wait until the service answers. Return (active node, other node)."""
         for node in NODES:
             self.lab.heal(node)
         self.stack.wait_until_settled(self.lab, NODES, WEB)
@@ -134,44 +138,44 @@ class LockCluster:
         return serving, next(node for node in NODES if node != serving)
 
     def logs(self) -> str:
-        found = []
+        sections = []
         for node in (*NODES, ARBITER):
             lines = [line for line in self.stack.logs(self.lab, node).splitlines() if " info " not in line]
-            found.append(f"--- {node}\n" + "\n".join(lines[-40:]))
-        return "\n".join(found)
+            sections.append(f"--- {node}\n" + "\n".join(lines[-40:]))
+        return "\n".join(sections)
 
     def orders_since(self, since: int, timeout: float) -> list[tuple[str, str]]:
-        """(who ordered, whom) of the fencings that the power switch was asked for; waits for the first."""
+        """Wait for a request to the fence device, then return (requester, target) for all requests since `since`."""
 
         def orders() -> list[tuple[str, str]]:
             return [(e["by"], e["plug"]) for e in self.lab.events() if e["event"] == "switch-order" and e["t"] >= since]
 
         self.stack.wait_until("a fencing", orders, timeout)
-        time.sleep(2)  # a second one would come soon after
+        time.sleep(2)  # a second request would follow soon
         return orders()
 
     def has_address(self, node: str) -> bool:
-        return any(each.end is None for each in self.lab.address_holdings(VIRTUAL_IP)[node])
+        return any(holding.end is None for holding in self.lab.address_holdings(VIRTUAL_IP)[node])
 
     def released_at(self, node: str, since: int) -> int:
-        """When the node gave the address up after `since`."""
+        """Return when the node last released the virtual IP after `since`."""
         ends = [
-            each.end
-            for each in self.lab.address_holdings(VIRTUAL_IP)[node]
-            if each.end is not None and each.end > since
+            holding.end
+            for holding in self.lab.address_holdings(VIRTUAL_IP)[node]
+            if holding.end is not None and holding.end > since
         ]
         assert ends, f"{node} still has the address"
         return max(ends)
 
     def taken_at(self, node: str, since: int) -> int:
-        begins = [each.begin for each in self.lab.address_holdings(VIRTUAL_IP)[node] if each.begin > since]
+        begins = [holding.begin for holding in self.lab.address_holdings(VIRTUAL_IP)[node] if holding.begin > since]
         assert begins, f"{node} never had the address"
         return min(begins)
 
 
 @contextmanager
 def explained(cluster: LockCluster) -> Iterator[None]:
-    """A failure shows what the nodes and the service said."""
+    """Add the logs of the nodes and the lock service to a failure."""
     try:
         yield
     except (AssertionError, LaboratoryError, StackError) as error:
@@ -179,7 +183,7 @@ def explained(cluster: LockCluster) -> Iterator[None]:
 
 
 def with_agent(place: str) -> Configuration:
-    """A group that begins with the lock; no fencing at all, and no arbiter of the cluster's own."""
+    """Return a configuration whose group starts with the lock agent. It has no fencing and needs no arbiter."""
     fields = {
         "url": f"https://{place}:{PORT}",
         "lock": "web",
@@ -198,7 +202,7 @@ def with_agent(place: str) -> Configuration:
 
 
 def as_arbiter(place: str) -> str:
-    """The lock service as the third vote of the cluster; asked for only once a node is lost."""
+    """Return the settings that make the lock service the third vote. It is only requested after a node is lost."""
     return f"""
 [[arbiters]]
 name = "outside"
@@ -214,7 +218,7 @@ token_file = "/etc/quorate/arbiter.token"
 
 
 def with_arbiter(*, is_fenced: bool) -> Configuration:
-    """The web server and its address; with the power switch, or with nothing but the lapse of the other's right."""
+    """Return a web server with its virtual IP, protected either by a fence device or only by lease expiry."""
     return Configuration(
         properties={"stonith-enabled": str(is_fenced).lower(), "stonith-action": "off", "no-quorum-policy": "stop"},
         resources=(

@@ -1,4 +1,4 @@
-"""What test_mixed_versions.py shares with other test files."""
+"""The start commands of the old and the new release, shared by test_mixed_versions.py and other test files."""
 
 from __future__ import annotations
 

@@ -1,7 +1,8 @@
-"""A cluster whose nodes know users with different rights: Unix users of the node, and access lists in the CIB.
+"""A cluster with Unix users that have different permissions under the CIB's ACLs.
 
-root and hacluster; maria, a member of haclient; rita, a reader; olga, a limited operator; paul, who is not in haclient. On each node two
-dummy resources can run, `web` and `db`: olga may clean up `web` only.
+Besides root and hacluster there are four test accounts: maria is a member of haclient, rita is a reader, olga is a
+limited operator, and paul is not in haclient. The cluster runs two dummy resources, `web` and `db`. olga may clean up
+only `web`.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ from tests.machines import ROOT
 
 ASKING = f"{ROOT}/tests/cluster/asking.py"
 GROUP = "haclient"
-SECRET = "s3cret"  # nobody but the unrestricted may read it
+SECRET = "s3cret"  # only unrestricted users may read it
 _FIRST_UID = 61_000
 MEMBERS = ("maria", "rita", "olga")
 RESOURCES = "".join(primitive(name, "ocf:heartbeat:Dummy", None, [("monitor", "10s", "60s")]) for name in ("web", "db"))
@@ -65,40 +66,40 @@ class PeopleCluster:
         self.lab.run("n1", ["crm_attribute", "--name", "enable-acl", "--update", str(on).lower()])
 
     def link(self) -> str:
-        """Root's to the console of n1, which works once."""
-        found: list[str] = []
+        """Return a single-use login link for root to the console of n1."""
+        links: list[str] = []
 
         def is_open() -> bool:
-            done = self.lab.run("n1", [f"{BIN}/quorate", "console", "open"], check=False)
-            found.append(done.stdout.strip())
-            return done.returncode == 0
+            result = self.lab.run("n1", [f"{BIN}/quorate", "console", "open"], check=False)
+            links.append(result.stdout.strip())
+            return result.returncode == 0
 
         self.stack.wait_until("the console is open", is_open, timeout=60, interval_s=0.5)
-        return found[-1]
+        return links[-1]
 
     def ask(self, user: str, requests: Sequence[protocol.Request]) -> list[protocol.Answer | None]:
-        """Each on a connection of its own, by a process of the user; None: not even connected."""
-        asked = b"".join(struct.pack(">I", len(data)) + data for data in map(protocol.encode, requests))
+        """Send each request as `user` on a separate connection. A reply is None if the user could not connect."""
+        stdin = b"".join(struct.pack(">I", len(data)) + data for data in map(protocol.encode, requests))
         pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
         process = self.lab.popen("n1", [f"{BIN}/python", ASKING, user], **pipes)
-        told, said = process.communicate(asked, timeout=MIN_TIMEOUT_SECONDS * 2)
-        assert process.returncode == 0, said.decode()
+        stdout, stderr = process.communicate(stdin, timeout=MIN_TIMEOUT_SECONDS * 2)
+        assert process.returncode == 0, stderr.decode()
         answers: list[protocol.Answer | None] = []
-        while told:
-            (length,) = struct.unpack_from(">I", told)
-            answers.append(protocol.decode_answer(told[4 : 4 + length]) if length else None)
-            told = told[4 + length :]
-        assert len(answers) == len(requests), said.decode()
+        while stdout:
+            (length,) = struct.unpack_from(">I", stdout)
+            answers.append(protocol.decode_answer(stdout[4 : 4 + length]) if length else None)
+            stdout = stdout[4 + length :]
+        assert len(answers) == len(requests), stderr.decode()
         return answers
 
 
 def accounts() -> dict[str, tuple[str, int]]:
-    """The files of the machine with the people in them, and haclient and hacluster where a package has not made them."""
+    """Return the host's passwd and group files with the test accounts added, and haclient and hacluster if missing."""
     users, groups = Path("/etc/passwd").read_text(), Path("/etc/group").read_text().splitlines()
-    if GROUP not in {each.gr_name for each in grp.getgrall()}:
+    if GROUP not in {entry.gr_name for entry in grp.getgrall()}:
         groups.append(f"{GROUP}:x:{_FIRST_UID}:")
     id = next(line.split(":")[2] for line in groups if line.startswith(f"{GROUP}:"))
-    if "hacluster" not in {each.pw_name for each in pwd.getpwall()}:
+    if "hacluster" not in {entry.pw_name for entry in pwd.getpwall()}:
         users += f"hacluster:x:{_FIRST_UID}:{id}::/:/usr/sbin/nologin\n"
     for uid, name in enumerate((*MEMBERS, "paul"), _FIRST_UID + 1):
         users += f"{name}:x:{uid}:{uid}::/:/bin/sh\n"

@@ -1,8 +1,8 @@
-"""`random_requests.py USER SEED SECONDS`: asks this node at random, as a user of it, whatever the product lets users send.
+"""`random_requests.py USER SEED SECONDS` runs inside a node and sends it random input as the given local user.
 
-Requests of the manager's socket with valid and invalid values, commands with arguments, costly searches and patterns, large documents,
-connections that are left half-way. All is drawn from the seed. Standard output, as JSON: how often each ended with which code, and an
-example of each command.
+The input covers everything that a user can send: manager requests with valid and invalid values, commands with
+arguments, expensive XPath queries and patterns, large documents, and abandoned connections. The seed determines all of
+it. The script prints JSON with the count of each result code per kind of input, and an example of each command.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from quorate.model.messages import protocol
 PAUSE_SECONDS = 0.05
 ANSWER_SECONDS = 20
 COMMAND_SECONDS = 60
-KEPT_MAX = 20  # connections that are left open with half a request
+KEPT_MAX = 20  # connections left open with an incomplete request
 
 NODES = ("n1", "n2", "n3", "n9")
 RESOURCES = ("web", "db", "none")
@@ -165,8 +165,8 @@ class Person:
         self._number = 0
 
     def once(self) -> None:
-        acts = (self.ask, self.order, self.burst, self.leave_half, self.send_much, self.send_wide, self.send_rubbish)
-        (act,) = self.draw.choices(acts, (60, 25, 4, 5, 2, 2, 4))
+        actions = (self.ask, self.order, self.burst, self.leave_half, self.send_much, self.send_wide, self.send_rubbish)
+        (act,) = self.draw.choices(actions, (60, 25, 4, 5, 2, 2, 4))
         try:
             act()
         except TimeoutError:
@@ -189,13 +189,13 @@ class Person:
             pick(("Started", "Stopped")),
             pick(NODES),
         ]
-        for place, value in enumerate((*values, pick(SECTIONS), pick(SEARCHES), "", pick(PATTERNS), pick(AGENTS))):
-            form = form.replace(f"{{{place}}}", value)
+        for index, value in enumerate((*values, pick(SECTIONS), pick(SEARCHES), "", pick(PATTERNS), pick(AGENTS))):
+            form = form.replace(f"{{{index}}}", value)
         return form
 
     def value(self, name: str, kind: Any) -> Any:
         if self.draw.random() < 0.1:
-            return self.text()  # perhaps not even of the right type
+            return self.text()  # possibly of the wrong type
         if type(None) in typing.get_args(kind) and self.draw.random() < 0.4:
             return None
         kinds = typing.get_args(kind) or (kind,)
@@ -252,10 +252,10 @@ class Person:
         return kind.__name__, msgspec.msgpack.encode(printable)
 
     def connection(self) -> socket.socket:
-        made = socket.socket(socket.AF_UNIX)
-        made.settimeout(ANSWER_SECONDS)
-        made.connect(MANAGER)
-        return made
+        client = socket.socket(socket.AF_UNIX)
+        client.settimeout(ANSWER_SECONDS)
+        client.connect(MANAGER)
+        return client
 
     def ask(self) -> None:
         name, data = self.request()
@@ -264,7 +264,7 @@ class Person:
             self.told[f"{name}: {self.answer(connection)}"] += 1
 
     def answer(self, connection: socket.socket) -> int:
-        with connection.makefile("rb") as stream:  # `recv` of a socket with a time limit gives a part of a long answer
+        with connection.makefile("rb") as stream:  # `recv` with a timeout may return only part of a long reply
             header = stream.read(4)
             data = stream.read(struct.unpack(">I", header)[0]) if len(header) == 4 else b""
             if not data:
@@ -275,21 +275,21 @@ class Person:
         forms = (self.draw.choice(DOCUMENTS) if word == "{8}" else word for word in self.draw.choice(COMMANDS).split())
         words = [self.filled(form) for form in forms]
         try:
-            done = subprocess.run(
+            result = subprocess.run(
                 words, stdin=subprocess.DEVNULL, capture_output=True, timeout=COMMAND_SECONDS, check=False
             )
-            ended, said = str(done.returncode), done.stderr.decode(errors="replace").strip()
-            self.examples.setdefault(f"{words[0]}: {ended}", f"{' '.join(words)[:100]!r} said {said[:150]!r}")
-            if "Traceback" in said:
-                ended = f"traceback {words[:6]}: {said[-600:]}"
+            outcome, stderr = str(result.returncode), result.stderr.decode(errors="replace").strip()
+            self.examples.setdefault(f"{words[0]}: {outcome}", f"{' '.join(words)[:100]!r} said {stderr[:150]!r}")
+            if "Traceback" in stderr:
+                outcome = f"traceback {words[:6]}: {stderr[-600:]}"
         except subprocess.TimeoutExpired:
-            ended = f"no end {words[:6]}"
+            outcome = f"no end {words[:6]}"
         except OSError as error:
-            ended = type(error).__name__
-        self.told[f"{words[0]}: {ended}"] += 1
+            outcome = type(error).__name__
+        self.told[f"{words[0]}: {outcome}"] += 1
 
     def burst(self) -> None:
-        """Many requests, and no answer is read."""
+        """Send many requests without reading any reply."""
         with self.connection() as connection:
             for _ in range(self.draw.randrange(100)):
                 data = self.request()[1]
@@ -305,7 +305,7 @@ class Person:
             self._kept.pop(0).close()
 
     def send_much(self) -> None:
-        """A large document that is well formed."""
+        """Send a large, well-formed document."""
         pair = self.filled('<nvpair id="big-%d" name="batch-limit" value="{2}"/>')
         pairs = "".join(pair % number for number in range(self.draw.choice((500, 1500, 5000, 50_000))))
         self._change(
@@ -313,7 +313,7 @@ class Person:
         )
 
     def send_wide(self) -> None:
-        """A small number of elements that cost much: very many attributes, a very long id or value, very many references."""
+        """Send expensive elements: very many attributes, a very long ID or value, or very many references."""
         number = self.draw.choice((1_000, 25_000, 200_000))
         attributes = " ".join(f'a{each}="1"' for each in range(number))
         forms = (

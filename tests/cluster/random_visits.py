@@ -1,8 +1,9 @@
-"""`random_visits.py USER SEED SECONDS [TOKEN]`: visits this node at random, over the network and at the console's door.
+"""`random_visits.py USER SEED SECONDS [TOKEN]` sends random traffic to a lab node's ports and console login socket.
 
-Without a token: what somebody without rights can send. Floods from one address, connections that say nothing, damaged requests, guessed
-codes, parts of heartbeat packets without the key. With a token, the work that its user may ask for, and much of it: large documents, many
-links, half questions. All is drawn from the seed. Standard output, as JSON: how often each ended with which code, and examples (none).
+Without a token it sends what an anonymous client can: floods from one address, idle connections, malformed requests,
+guessed login codes, and unauthenticated heartbeat fragments. With a token it sends a large amount of permitted work:
+large documents, many requests for login links, and incomplete requests. The seed determines all of it. The script
+prints JSON with the count of each result code per kind of input, and an empty table of examples.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ from quorate.host import clock
 
 CONSOLE = ("127.0.0.1", 7480)
 DOOR = "/run/quorate/door.sock"
-HEARTBEATS = (("10.77.0.2", 5405), ("10.78.0.2", 5406))  # of n2
+HEARTBEATS = (("10.77.0.2", 5405), ("10.78.0.2", 5406))  # the addresses of n2
 PAUSE_SECONDS = 0.2
 ANSWER_SECONDS = 60
 HELD_MAX = 80
@@ -74,13 +75,13 @@ class Visitor:
         self.told[f"{method} {path.partition('?')[0]}: {answer.status}"] += 1
 
     def flood(self) -> None:
-        """From one address, faster than any person."""
+        """Send a burst of requests from one address."""
         for _ in range(self.draw.randrange(400)):
             with contextlib.closing(http.client.HTTPConnection(*CONSOLE, timeout=ANSWER_SECONDS)) as console:
                 self.ask(console, "GET", self.draw.choice(PATHS))
 
     def hold(self) -> None:
-        """Connections that say nothing."""
+        """Open connections and send nothing on them."""
         for _ in range(self.draw.randrange(300)):
             self._held.append(socket.create_connection(CONSOLE, ANSWER_SECONDS))
             if len(self._held) > HELD_MAX:
@@ -94,11 +95,11 @@ class Visitor:
             self.told[f"damaged request: {console.recv(65_536)[9:12].decode(errors='replace')}"] += 1
 
     def parts(self) -> None:
-        """Of heartbeat packets that never become whole."""
-        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as way:
+        """Send fragments of heartbeat packets that are never completed."""
+        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sender:
             for _ in range(self.draw.randrange(2_000)):
-                head = b"P" + bytes((self.draw.randrange(16), 16)) + self.draw.randbytes(8)
-                way.sendto(head + bytes(self.draw.choice((100, 1_200, 65_000))), self.draw.choice(HEARTBEATS))
+                header = b"P" + bytes((self.draw.randrange(16), 16)) + self.draw.randbytes(8)
+                sender.sendto(header + bytes(self.draw.choice((100, 1_200, 65_000))), self.draw.choice(HEARTBEATS))
         self.told["parts"] += 1
 
     def read(self) -> None:
@@ -107,7 +108,7 @@ class Visitor:
                 self.ask(console, "GET", self.draw.choice(PATHS))
 
     def stage(self) -> None:
-        """A document with very many attributes."""
+        """Submit a document with very many attributes."""
         attributes = " ".join(f'a{number}="1"' for number in range(self.draw.choice((10, 25_000, 300_000))))
         document = (
             f'<cib><configuration><resources><primitive id="web" {attributes}/></resources></configuration></cib>'

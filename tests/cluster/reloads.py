@@ -1,4 +1,7 @@
-"""What a client notices while nodes are reloaded, and the verdict of `make soak-reload`. No test fails because a machine is slow."""
+"""Measure what a client sees during reloads, and format the verdict of `make soak-reload`.
+
+A slow machine never makes a test fail.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +19,7 @@ QUIET_S = 30
 
 
 class Noticed(NamedTuple):
-    """`longest_ms`: the longest time without an answer. `lost`: requests without one."""
+    """What the client saw. `longest_ms` is the longest gap between replies. `lost` counts unanswered requests."""
 
     requests: int
     lost: int
@@ -25,9 +28,9 @@ class Noticed(NamedTuple):
 
 def noticed(lab: Laboratory, since: int) -> Noticed:
     lab.await_answer(boottime_ns(), 30)
-    requests, outage = [each for each in lab.client_requests() if each.started_at >= since], lab.outage(since)
+    requests, outage = [request for request in lab.client_requests() if request.started_at >= since], lab.outage(since)
     assert outage is not None
-    return Noticed(len(requests), sum(each.answer is None for each in requests), outage.duration_ns // 10**6)
+    return Noticed(len(requests), sum(request.answer is None for request in requests), outage.duration_ns // 10**6)
 
 
 def told(number: int, node: str, since: int, found: Noticed) -> str:
@@ -36,15 +39,15 @@ def told(number: int, node: str, since: int, found: Noticed) -> str:
 
 
 def verdict(found: Sequence[Noticed], quiet: Noticed | None) -> str:
-    """`quiet`: without any reload, as a measure of the machine."""
-    late = sum(each.longest_ms > GOAL_MS for each in found)
-    longest, lost = max(each.longest_ms for each in found), sum(each.lost for each in found)
+    """Format the summary of all reloads. `quiet` is a measurement without any reload, as the machine's baseline."""
+    late = sum(reload.longest_ms > GOAL_MS for reload in found)
+    longest, lost = max(reload.longest_ms for reload in found), sum(reload.lost for reload in found)
     outcome = "NOT MET" if late or lost else "MET"
     if late and not lost and quiet is not None and quiet.longest_ms > GOAL_MS:
         outcome = "NOT KNOWN, because this machine is too busy"
     lines = [
         f"{len(found)} reloads: no service moved, no node was fenced",
-        f"{sum(each.requests for each in found)} requests, {lost} without an answer",
+        f"{sum(reload.requests for reload in found)} requests, {lost} without an answer",
         f"longest time without an answer: {longest} ms; more than {GOAL_MS} ms in {late} reloads",
         f"goal (no request lost, never more than {GOAL_MS} ms without an answer): {outcome}",
     ]

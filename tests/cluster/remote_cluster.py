@@ -1,4 +1,4 @@
-"""Two cluster nodes and a machine that is no member, as docs/remote.md sets it up: `quorate remote` with its own key, and no other file."""
+"""Two cluster nodes and a remote node, set up as in docs/remote.md: `quorate remote` with only its own key file."""
 
 from __future__ import annotations
 
@@ -28,14 +28,14 @@ primitive {FAR} ocf:pacemaker:remote params server={{address}} op monitor interv
 
 
 def with_remote(plan: LabPlan, name: str = FAR) -> LabPlan:
-    """One more machine."""
-    grown = dataclasses.replace(plan, nodes=(*plan.nodes, name))
-    cluster = authkey.parse_key_file(plan.files["/etc/quorate/authkey"][0], "the laboratory's key")
-    own = remote_key.render(remote_key.derive_remote_key(cluster, "laboratory", name))
-    nothing = {path: ("", 0o600) for path in ("/etc/quorate/quorate.toml", "/etc/quorate/authkey")}
+    """Return the plan with a remote node added."""
+    extended = dataclasses.replace(plan, nodes=(*plan.nodes, name))
+    cluster_keys = authkey.parse_key_file(plan.files["/etc/quorate/authkey"][0], "the laboratory's key")
+    key_text = remote_key.render(remote_key.derive_remote_key(cluster_keys, "laboratory", name))
+    empty_files = {path: ("", 0o600) for path in ("/etc/quorate/quorate.toml", "/etc/quorate/authkey")}
     return dataclasses.replace(
-        grown,
-        node_files={**plan.node_files, name: {**nothing, KEY: (own, 0o600)}},
+        extended,
+        node_files={**plan.node_files, name: {**empty_files, KEY: (key_text, 0o600)}},
         node_boot={name: ((f"{BIN}/quorate", "remote"),)},
     )
 
@@ -55,7 +55,7 @@ class RemoteCluster:
         self.began = boottime_ns()
 
     def begin(self) -> None:
-        """All machines on."""
+        """Power on all machines and wait until the cluster nodes are online."""
         self.lab.power_on()
         self.stack.wait_until_online(self.lab, MEMBERS)
         self.began = boottime_ns()
@@ -74,11 +74,11 @@ class RemoteCluster:
         self.stack.wait_until(what, ask, timeout=120, interval_s=0.3)
 
     def runs_there(self, *words: str) -> list[int]:
-        """Processes of the remote machine."""
+        """Return the PIDs of the matching processes on the remote node."""
         return self.lab.pids(FAR, *words)
 
     def powered(self, node: str = FAR) -> list[bool]:
-        """What the power switch did with it since this test began."""
+        """Return the node's power changes since the test began: True for on, False for off."""
         return [
             bool(event.get("on"))
             for event in self.lab.events()
@@ -86,10 +86,10 @@ class RemoteCluster:
         ]
 
     def story(self, nodes: Sequence[str] = (*MEMBERS, FAR)) -> str:
-        told = []
+        sections = []
         for node in nodes:
             try:
-                told.append(f"--- {node}\n" + "\n".join(self.stack.logs(self.lab, node).splitlines()[-60:]))
+                sections.append(f"--- {node}\n" + "\n".join(self.stack.logs(self.lab, node).splitlines()[-60:]))
             except (LaboratoryError, OSError) as error:
-                told.append(f"--- {node}: {error}")
-        return "\n".join(told)
+                sections.append(f"--- {node}: {error}")
+        return "\n".join(sections)

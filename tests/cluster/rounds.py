@@ -1,7 +1,8 @@
-"""How often a fault strikes, and what the rounds have shown.
+"""Decide how often a fault is repeated, and collect the times measured in each round.
 
-`make test-all` strikes a few times. `make soak` (ROUNDS=20) sets QUORATE_SOAK_ROUNDS: each fault so often, and the heartbeats of S2, S5
-and S7 are cut QUORATE_CUTS times (100), on one standing cluster each: cut, judged, healed.
+`make test-all` injects each fault a few times. `make soak` (ROUNDS=20) sets QUORATE_SOAK_ROUNDS to the number of
+repetitions. It also cuts the heartbeats in scenarios S2, S5 and S7 QUORATE_CUTS times (100). Each scenario reuses one
+cluster, and each round cuts, checks and heals it.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ def cuts(few: int) -> pytest.MarkDecorator:
 
 
 def note(scenario: str, lab: Laboratory, since: int) -> float:
-    """Keep the longest time without an answer since then, in seconds, for the table at the end."""
+    """Record and return the longest outage since `since`, in seconds, for the final table."""
     outage = lab.outage(since)
     assert outage is not None
     seconds = outage.duration_ns / 1e9
@@ -32,7 +33,7 @@ def note(scenario: str, lab: Laboratory, since: int) -> float:
 
 
 def tell(what: str, seconds: float) -> None:
-    """Keep a time of a round that went well, for the table at the end."""
+    """Record a time from a successful round for the final table."""
     _times.setdefault(what, []).append(seconds)
 
 
@@ -41,13 +42,13 @@ def measured() -> dict[str, list[float]]:
 
 
 def add(times: dict[str, list[float]]) -> None:
-    for what, found in times.items():
-        _times.setdefault(what, []).extend(found)
+    for what, samples in times.items():
+        _times.setdefault(what, []).extend(samples)
 
 
 def table() -> list[str]:
-    """A line for each kind of time: only rounds that passed are in it."""
+    """Return one line for each kind of measurement. Only rounds that passed are included."""
     return [
-        f"{what}: {len(found)} cuts, median {statistics.median(found):.2f} s, worst {max(found):.2f} s"
-        for what, found in sorted(_times.items())
+        f"{what}: {len(samples)} cuts, median {statistics.median(samples):.2f} s, worst {max(samples):.2f} s"
+        for what, samples in sorted(_times.items())
     ]

@@ -1,4 +1,4 @@
-"""What test_steadiness.py shares with other test files."""
+"""The soak duration and a fixture that keeps all CPUs busy, shared by test_steadiness.py and other test files."""
 
 from __future__ import annotations
 

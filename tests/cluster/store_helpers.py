@@ -1,4 +1,4 @@
-"""What test_store.py shares with other test files."""
+"""A two-node lab cluster with a store, shared by test_store.py and other test files."""
 
 from __future__ import annotations
 
@@ -39,18 +39,18 @@ class Nodes:
 
 
 def two_nodes() -> Iterator[Nodes]:
-    """With a store that works."""
+    """Yield a two-node lab cluster with a working store."""
     if problem := missing_prerequisite():
         pytest.skip(problem)
-    made = Nodes(f"claims-{os.getpid()}")  # another run of the tests has laboratories, too
+    nodes = Nodes(f"claims-{os.getpid()}")  # unique, because a concurrent test run may have labs too
     try:
-        assert made.lab("up", "--nodes=n1,n2")[0] == 0
+        assert nodes.lab("up", "--nodes=n1,n2")[0] == 0
         for node in ("n1", "n2"):
-            assert made.on(node, "sh", "-c", TABLE)[0] == 0
+            assert nodes.on(node, "sh", "-c", TABLE)[0] == 0
         until(
-            lambda: made.on("n1", "quorate", "store", "status")[0] == 0,
-            lambda: [made.on(node, "quorate", "store", "status") for node in ("n1", "n2")],
+            lambda: nodes.on("n1", "quorate", "store", "status")[0] == 0,
+            lambda: [nodes.on(node, "quorate", "store", "status") for node in ("n1", "n2")],
         )
-        yield made
+        yield nodes
     finally:
-        made.lab("down")
+        nodes.lab("down")

@@ -1,4 +1,4 @@
-"""What test_store_refusals.py shares with other test files."""
+"""Helpers that test_store_refusals.py shares with other test files."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ with StoreConnection(os.environ) as store:
 
 
 def says(nodes: Nodes, node: str, command: str, code: int | None, words: str = "") -> None:
-    """Sooner or later. `code` None: any."""
+    """Rerun a command until it exits with `code` and prints `words`. If `code` is None, any exit code is accepted."""
     last = (0, "")
 
     def is_said() -> bool:

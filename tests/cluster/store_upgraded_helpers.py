@@ -1,4 +1,4 @@
-"""What test_store_upgraded.py shares with other test files."""
+"""A two-node cluster that starts on an old release, shared by test_store_upgraded.py and other test files."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ class Pair(Daily):
         self.lab.run(node, ["sh", "-c", f"setsid sh {START} </dev/null >>/var/log/boot-0.log 2>&1 &"])
 
     def change(self, node: str, start: str) -> None:
-        """To another release."""
+        """Restart a node on another release, using the start script `start`."""
         self.stop(node)
         self.lab.run(node, ["sh", "-c", f"cat > {START}"], input=start)
         self.start(node)

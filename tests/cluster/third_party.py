@@ -1,6 +1,6 @@
-"""Two nodes and a third machine that is none of them: a router that answers (S6), or the witness with the power switches (S11).
+"""A two-node cluster with a third machine: a router to ping (scenario S6) or a witness that fences (S11).
 
-Heartbeats go over net1 only; net0 carries the clients and the way to the third machine.
+Heartbeats use only net1. Clients and the third machine use net0.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from tests.waiting import until
 
 NODES = ("n1", "n2")
 THIRD = "third"
-PLACE = "10.77.0.3"  # of the third machine, on net0
+PLACE = "10.77.0.3"  # the third machine's address on net0
 PORT = 5482
 LEASE_MS = 4_000
 WEB = ("address", "server")
@@ -33,7 +33,7 @@ Files = dict[str, tuple[str, int]]
 
 
 class ThirdPartyCluster:
-    """`arbiters`: added to quorate.toml. `command`: what the third machine runs."""
+    """The running cluster. `arbiters` is appended to quorate.toml, and the third machine runs `command`."""
 
     def __init__(
         self,
@@ -72,14 +72,14 @@ class ThirdPartyCluster:
             self.lab.client_start(VIRTUAL_IP)
             self.stack.wait_until_running(self.lab, "n1", WEB)
         except BaseException as error:
-            said = self.logs()
+            logs = self.logs()
             self.lab.close()
             if isinstance(error, (LaboratoryError, StackError)):
-                raise AssertionError(f"{error}\n{said}") from error
+                raise AssertionError(f"{error}\n{logs}") from error
             raise
 
     def settle(self) -> tuple[str, str]:
-        """Everything whole and served: (who serves, the other)."""
+        """Heal all faults and wait until the service answers. Return (active node, other node)."""
         self.lab.set_fence_device_mode("ok")
         for node in NODES:
             self.lab.heal(node)
@@ -89,30 +89,30 @@ class ThirdPartyCluster:
         return serving, next(node for node in NODES if node != serving)
 
     def orders_since(self, since: int) -> list[tuple[str, str]]:
-        """(who ordered, whom) of each time that the power switch was asked."""
+        """Return (requester, target) for each request to the fence device since `since`."""
         return [(e["by"], e["plug"]) for e in self.lab.events() if e["event"] == "switch-order" and e["t"] >= since]
 
     def confirmed_at(self, node: str, since: int) -> int:
-        found: list[int] = [
+        times: list[int] = [
             e["t"]
             for e in self.lab.events()
             if e["event"] == "switch-confirmed" and e["plug"] == node and e["t"] >= since
         ]
-        assert found, f"the power of {node} was not cut"
-        return min(found)
+        assert times, f"the power of {node} was not cut"
+        return min(times)
 
     def lives(self, node: str) -> bool:
-        """A node that has ended itself is on and has no process left."""
+        """Return whether the node is alive. A node that has self-fenced is powered on but has no processes."""
         try:
             return self.lab.is_on(node) and bool(self.lab.pids(node))
         except OSError:
             return False
 
     def has_address(self, node: str) -> bool:
-        return any(each.end is None for each in self.lab.address_holdings(VIRTUAL_IP)[node])
+        return any(holding.end is None for holding in self.lab.address_holdings(VIRTUAL_IP)[node])
 
     def taken_at(self, node: str, since: int) -> int:
-        begins = [each.begin for each in self.lab.address_holdings(VIRTUAL_IP)[node] if each.begin > since]
+        begins = [holding.begin for holding in self.lab.address_holdings(VIRTUAL_IP)[node] if holding.begin > since]
         assert begins, f"{node} never had the address"
         return min(begins)
 
@@ -120,16 +120,16 @@ class ThirdPartyCluster:
         until(ask, what, pause=0.05)
 
     def logs(self) -> str:
-        found = []
+        sections = []
         for node in (*NODES, THIRD):
             lines = [line for line in self.stack.logs(self.lab, node).splitlines() if " info " not in line]
-            found.append(f"--- {node}\n" + "\n".join(lines[-40:]))
-        return "\n".join(found)
+            sections.append(f"--- {node}\n" + "\n".join(lines[-40:]))
+        return "\n".join(sections)
 
 
 @contextmanager
 def explained(cluster: ThirdPartyCluster) -> Iterator[None]:
-    """A failure shows what the nodes and the third machine said."""
+    """Add the logs of the nodes and the third machine to a failure."""
     try:
         yield
     except (AssertionError, LaboratoryError, StackError) as error:
@@ -162,7 +162,7 @@ def with_switch() -> Configuration:
 
 
 def witness_files() -> tuple[Files, dict[str, Files]]:
-    """What the third machine has, and each node's token."""
+    """Return the shared files (none) and the files per machine: the witness's settings and each node's token."""
     tokens = {node: new_token() for node in NODES}
     lines = ["ttl_max_ms = 5000", "[listen]", f'address = "{PLACE}"', f"port = {PORT}", "insecure = true"]
     lines += ["[[clusters]]", 'name = "laboratory"', "settle_ms = 800", "silent_ms = 1500"]
@@ -191,7 +191,7 @@ report_ms = 300
 
 
 def with_witness_switches() -> Configuration:
-    """The cluster's only fence device is the witness."""
+    """Return a configuration whose only fence device is the witness."""
     fields = {
         "url": f"http://{PLACE}:{PORT}",
         "insecure": "true",

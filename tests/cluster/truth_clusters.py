@@ -1,4 +1,4 @@
-"""The clusters on which `make truth` plays rows of a proof: how each is made whole, and what can be done to it."""
+"""The live clusters on which `make truth` checks the rows of `quorate prove`, with their faults and their recovery."""
 
 from __future__ import annotations
 
@@ -30,13 +30,13 @@ from .disk_cluster import configuration as with_disk
 from .lock_cluster import ARBITER, LockCluster, as_arbiter, with_arbiter
 
 NODES = ("n1", "n2")
-SWITCH_S = 4.0  # as the proof assumes
-BOOT_S = 5.0  # longer than the token: the others notice that a machine which they restart is gone
-STOP_S = 6  # what the service that never stops is given
+SWITCH_S = 4.0  # the delay that `quorate prove` assumes
+BOOT_S = 5.0  # longer than the token timeout, so that the other nodes notice a reboot
+STOP_S = 6  # the stop timeout of the resource that never stops
 
 
 class Pair:
-    """Two nodes with a power switch, and a web server behind a floating address. `runs`: what is waited for."""
+    """Two nodes with a fence device and a web server behind a virtual IP. `runs` lists the resources to wait for."""
 
     def __init__(self, configuration: Configuration, runs: Sequence[str] = WEB_RESOURCES) -> None:
         self.stack = QuorateStack()
@@ -57,7 +57,7 @@ class Pair:
             raise
 
     def settle(self) -> str:
-        """Everything whole again: the node that serves."""
+        """Heal all faults and return the active node."""
         for node in NODES:
             self.lab.heal(node)
         self.lab.power_on()
@@ -80,7 +80,10 @@ class Pair:
 
 
 class Unstoppable(Pair):
-    """The last member of the group never ends its stop. The first time is over before anything is told: the recording has it."""
+    """A cluster in which the stop of the group's last member hangs.
+
+    The constructor provokes one such stop, so that it is in the recording before any prediction is made.
+    """
 
     def __init__(self) -> None:
         operations = [("monitor", "10s", "20s"), ("start", "0s", "20s"), ("stop", "0s", f"{STOP_S}s")]
@@ -100,7 +103,7 @@ class Unstoppable(Pair):
 
 
 class Locked(LockCluster):
-    """The lock service on a third machine has the third vote."""
+    """A cluster whose third vote is the lock service on a third machine."""
 
     def __init__(self) -> None:
         super().__init__(with_arbiter(is_fenced=True), as_arbiter("10.77.0.3"), switch_delay_s=SWITCH_S, boot_s=BOOT_S)
@@ -117,7 +120,7 @@ class Locked(LockCluster):
 
 
 class OnDisk(DiskCluster):
-    """The quorum disk has the third vote, and fences."""
+    """A cluster whose quorum disk provides both the third vote and fencing."""
 
     def __init__(self) -> None:
         super().__init__(with_disk(is_fenced=True))
@@ -133,7 +136,9 @@ class OnDisk(DiskCluster):
 
 
 def switched_off(lab: Laboratory, since: int) -> set[str]:
-    return {str(each["plug"]) for each in lab.events() if each["event"] == "switch-confirmed" and each["t"] >= since}
+    return {
+        str(event["plug"]) for event in lab.events() if event["event"] == "switch-confirmed" and event["t"] >= since
+    }
 
 
 def _web(*resources: str, constraints: Sequence[str] = ()) -> Configuration:
@@ -146,14 +151,14 @@ def _web(*resources: str, constraints: Sequence[str] = ()) -> Configuration:
 
 
 def _database() -> Pair:
-    """The stock agent with two roles, and the web server where it is promoted."""
+    """Start a cluster with a promotable Stateful clone and a web server colocated with the promoted instance."""
     meta = nvpairs("ms-meta", {"promotable": "true", "notify": "true", "interleave": "true"})
-    # two monitors of one resource need different intervals
-    watched = (
+    # Two monitors of one resource need different intervals.
+    monitors = (
         '<op id="db-m1" name="monitor" interval="10s" timeout="20s" role="Promoted"/>'
         '<op id="db-m2" name="monitor" interval="11s" timeout="20s" role="Unpromoted"/>'
     )
-    db = f'<primitive id="db" class="ocf" provider="heartbeat" type="Stateful"><operations>{watched}</operations></primitive>'
+    db = f'<primitive id="db" class="ocf" provider="heartbeat" type="Stateful"><operations>{monitors}</operations></primitive>'
     return Pair(
         _web(
             f'<clone id="ms"><meta_attributes id="ms-meta">{meta}</meta_attributes>{db}</clone>',
@@ -188,7 +193,7 @@ def _lose_power_and_disk(who: str) -> faults.Strike:
 
 
 class Kind(msgspec.Struct, frozen=True, kw_only=True):
-    """`rows`: texts of the proof, with what makes them true."""
+    """A kind of cluster. `rows` maps the text of a row of `quorate prove` to the function that injects its fault."""
 
     make: Callable[[], Any]
     rows: Mapping[str, faults.Strike]

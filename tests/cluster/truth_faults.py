@@ -1,6 +1,6 @@
-"""How the faults of a proof are caused on real processes: texts of its rows, with what makes them true.
+"""Functions that inject the faults of `quorate prove` into live clusters, keyed by the text of the row.
 
-`{active}` is the node that serves, `{other}` the other one.
+In a row's text, `{active}` is the node that runs the service and `{other}` is its peer.
 """
 
 from __future__ import annotations
@@ -15,12 +15,12 @@ import msgspec
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
 
 AGENTS = "/usr/lib/ocf/resource.d/heartbeat"
-NOT_PLAYED = ("the disk of ", "the clock of ")  # nodes of a laboratory share them
-CUTS_CLIENTS = ("net0 fails", "every ", " is cut off from ")  # then they tell nothing of the service
+NOT_PLAYED = ("the disk of ", "the clock of ")  # lab nodes share the host's disk and clock
+CUTS_CLIENTS = ("net0 fails", "every ", " is cut off from ")  # the client cannot observe the service during these
 
 
 class Ground(msgspec.Struct):
-    """Where a fault happens. `after` takes it back."""
+    """The cluster that a fault is injected into. `after` collects the callbacks that undo the fault."""
 
     cluster: Any
     active: str
@@ -34,7 +34,9 @@ class Ground(msgspec.Struct):
         return self.node({"active": "other", "other": "active"}[who])
 
     def later(self, node: str, undo: Callable[[], object]) -> None:
-        """Nothing is left of it when the node has lost its power meanwhile."""
+        """Register `undo` as a cleanup. It is skipped if the node has lost power since, which also removes the
+        fault.
+        """
         boot = self.cluster.lab.state(node)["pid"]
         self.after.callback(lambda: self.cluster.lab.state(node)["pid"] == boot and undo())
 
@@ -51,7 +53,7 @@ def loses_power(*machines: str) -> Strike:
 
 
 def hangs(who: str) -> Strike:
-    """All its processes, not those of the laboratory."""
+    """Return a fault that freezes all processes of a node, except the lab's own."""
 
     def strike(ground: Ground) -> None:
         lab, node = ground.cluster.lab, ground.node(who)
@@ -70,7 +72,7 @@ def standby(who: str) -> Strike:
 
 
 def cut(*networks: str) -> Strike:
-    """At both nodes; without names all networks."""
+    """Return a fault that cuts the given networks, or all networks, on both nodes."""
 
     def strike(ground: Ground) -> None:
         for node in (ground.active, ground.other):
@@ -80,7 +82,7 @@ def cut(*networks: str) -> Strike:
 
 
 def isolated(*who: str) -> Strike:
-    """From the power switch, too."""
+    """Return a fault that cuts nodes off from all networks and from the fence device."""
 
     def strike(ground: Ground) -> None:
         lab = ground.cluster.lab
@@ -94,13 +96,13 @@ def isolated(*who: str) -> Strike:
 
 
 def deaf(who: str) -> Strike:
-    """What the other node sends gets lost on its way. A filter where it is sent would tell the sender."""
+    """Return a fault that drops the peer's packets on arrival. A filter at the sender would give it an error."""
 
     def strike(ground: Ground) -> None:
         lab, node = ground.cluster.lab, ground.node(who)
-        places = [lab.plan.address(ground.peer(who), network) for network in lab.plan.networks]
+        addresses = [lab.plan.address(ground.peer(who), network) for network in lab.plan.networks]
         rules = "add table inet deaf; add chain inet deaf in { type filter hook input priority 0; }; "
-        rules += f"add rule inet deaf in ip saddr {{ {', '.join(places)} }} drop"
+        rules += f"add rule inet deaf in ip saddr {{ {', '.join(addresses)} }} drop"
         ground.later(node, lambda: lab.run(node, ["nft", "delete table inet deaf"]))
         lab.run(node, ["nft", rules])
 
@@ -119,7 +121,7 @@ def broken_switch(lost: str = "") -> Strike:
 
 
 def broken_agent(agent: str, lost: str = "") -> Strike:
-    """A fence agent that always fails, on both nodes."""
+    """Return a fault that makes a fence agent always fail on both nodes, and powers off `lost` if it is given."""
 
     def strike(ground: Ground) -> None:
         lab, path = ground.cluster.lab, f"/usr/sbin/{agent}"
@@ -133,7 +135,7 @@ def broken_agent(agent: str, lost: str = "") -> Strike:
 
 
 class Service(msgspec.Struct, frozen=True):
-    """`ends`: a shell command that ends it behind the cluster's back, on its node."""
+    """A resource to inject faults into. `ends` is a shell command that kills it outside the cluster's control."""
 
     name: str
     agent: str
@@ -145,15 +147,15 @@ SERVER = Service("server", "nginx", "pkill -9 nginx")
 
 
 def dies(service: Service, operation: str = "", then: str = "") -> Strike:
-    """`then`: what its agent does from now on when it is told to start or stop it there."""
+    """Return a fault that kills a service. From then on, its agent runs the shell code `then` for `operation`."""
 
     def strike(ground: Ground) -> None:
         lab, node = ground.cluster.lab, ground.active
         if operation:
             agent, stub = f"{AGENTS}/{service.agent}", f"/run/{service.agent}"
             text = f'#!/bin/sh\ncase "$1" in {operation}) {then};; esac\nexec {stub}.real "$@"\n'
-            place = f"cp {agent} {stub}.real && cat >{stub} && chmod 755 {stub} && mount --bind {stub} {agent}"
-            lab.run(node, ["sh", "-c", place], input=text)
+            install = f"cp {agent} {stub}.real && cat >{stub} && chmod 755 {stub} && mount --bind {stub} {agent}"
+            lab.run(node, ["sh", "-c", install], input=text)
             ground.later(node, lambda: lab.run(node, ["umount", agent]))
         lab.run(node, ["sh", "-c", service.ends])
 
@@ -161,10 +163,10 @@ def dies(service: Service, operation: str = "", then: str = "") -> Strike:
 
 
 def of_nodes() -> dict[str, Strike]:
-    found: dict[str, Strike] = {}
+    faults: dict[str, Strike] = {}
     for who, peer in (("active", "other"), ("other", "active")):
         node = f"{{{who}}}"
-        found |= {
+        faults |= {
             f"{node} loses power": loses_power(who),
             f"{node} hangs": hangs(who),
             f"the manager of {node} is killed": killed(who, *QuorateStack.manager_patterns),
@@ -173,17 +175,17 @@ def of_nodes() -> dict[str, Strike]:
             f"{node} is cut off from every network": isolated(who),
             f"{node} receives nothing from {{{peer}}}": deaf(who),
         }
-    return found
+    return faults
 
 
 def of_services(*services: Service) -> dict[str, Strike]:
-    found: dict[str, Strike] = {}
+    faults: dict[str, Strike] = {}
     for service in services:
-        found[f"{service.name} dies"] = dies(service)
+        faults[f"{service.name} dies"] = dies(service)
         for operation in ("start", "stop"):
-            found[f"{service.name} dies, its {operation} fails"] = dies(service, operation, "exit 1")
-            found[f"{service.name} dies, its {operation} times out"] = dies(service, operation, "sleep 600")
-    return found
+            faults[f"{service.name} dies, its {operation} fails"] = dies(service, operation, "exit 1")
+            faults[f"{service.name} dies, its {operation} times out"] = dies(service, operation, "sleep 600")
+    return faults
 
 
 def of_power_switch(device: str = "power") -> dict[str, Strike]:

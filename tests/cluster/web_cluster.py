@@ -1,6 +1,7 @@
-"""The cluster that faults strike: three nodes, a web server behind a floating address, a client outside; on either engine.
+"""The cluster for fault tests, on either engine: three nodes, a web server with a virtual IP and an external client.
 
-Each outcome is judged from outside: by the client's records, by the power switch's, and by the observers in every node.
+Each outcome is checked independently of quorate, using the records of the client, the fence device and the observers in
+the nodes.
 """
 
 from __future__ import annotations
@@ -17,16 +18,16 @@ from quorate.lab.stacks.configuration import WEB_RESOURCES, web_group_configurat
 
 NODES = ("n1", "n2", "n3")
 ENGINES = ("heartbeat", "corosync")
-OUTAGE_NS_MAX = 60 * 10**9  # the machine may be busy with other things: `make bench` holds the bar
-STILL_NS_MAX = 15 * 10**9  # where nothing moves, a client may still wait that long for its turn
+OUTAGE_NS_MAX = 60 * 10**9  # generous because the machine may be busy; `make bench` checks the real target
+STILL_NS_MAX = 15 * 10**9  # a busy machine may delay a client this long even without a failover
 
 
 class Cluster:
-    """Two UDP links, and for the embedded engine a serial line between n1 and n2 (Corosync has none)."""
+    """A cluster with two UDP links. The embedded engine also gets a serial link from n1 to n2, which Corosync lacks."""
 
     def __init__(self, engine: str) -> None:
         self.engine = engine
-        self.has_failed = False  # it may be in any state: the next test takes a new one
+        self.has_failed = False  # after a failure its state is unknown, so the next test starts a new one
         self.stack = QuorateCorosyncStack() if engine == "corosync" else QuorateStack()
         if problem := self.stack.missing_prerequisite():
             pytest.skip(problem)
@@ -50,13 +51,13 @@ class Cluster:
             self.lab.cut_cable(cable.name)
 
     def dc(self) -> str:
-        """The node that decides, as n1 knows it."""
+        """Return the DC as seen by n1."""
         current = self.stack.status(self.lab, "n1").find("./summary/current_dc")
         assert current is not None
         return current.get("name", "")
 
     def settle(self) -> str:
-        """Everything whole again and the service running: the node that serves."""
+        """Heal all faults, wait until the service answers, and return the active node."""
         self.lab.set_fence_device_mode("ok")
         for cable in self._cables:
             self.lab.restore_cable(cable.name)
@@ -69,7 +70,7 @@ class Cluster:
         return answer
 
     def orders_since(self, since: int) -> list[tuple[str, str]]:
-        """(who ordered, whom) of every fencing that the power switch was asked for."""
+        """Return (requester, target) for each request to the fence device since `since`."""
         return [(e["by"], e["plug"]) for e in self.lab.events() if e["event"] == "switch-order" and e["t"] >= since]
 
     def confirmed_at(self, node: str, since: int) -> int:
@@ -80,7 +81,7 @@ class Cluster:
         )
 
     def logs(self) -> str:
-        """What the nodes said last, Corosync's lines left out, and what the first that is on shows."""
+        """Return the end of each node's log without info and Corosync lines, and the status from one running node."""
         tails = []
         for node in NODES:
             lines = [line for line in self.stack.logs(self.lab, node).splitlines() if not _is_talk(line)]
@@ -98,7 +99,7 @@ def _is_talk(line: str) -> bool:
 
 @contextmanager
 def explained(cluster: Cluster) -> Iterator[None]:
-    """A failure shows what the nodes said."""
+    """Add the nodes' logs to a failure, and mark the cluster as failed."""
     try:
         yield
     except (AssertionError, LaboratoryError, StackError, ValueError) as error:
@@ -107,44 +108,50 @@ def explained(cluster: Cluster) -> Iterator[None]:
 
 
 def faults_of_takeover(cluster: Cluster, victim: str, struck: int) -> list[str]:
-    """What is wrong with it; nothing, if the service is back elsewhere, after the victim was certainly fenced, and soon enough."""
+    """Return the problems of a failover: none if the service moved in time and only after the victim was fenced."""
     others = [node for node in NODES if node != victim]
     cluster.lab.await_answer(struck, 30, others)
     outage = cluster.lab.outage(struck)
     assert outage is not None
     confirmed = cluster.confirmed_at(victim, struck)
     taken = [
-        each.begin for node in others for each in cluster.lab.address_holdings(VIRTUAL_IP)[node] if each.begin >= struck
+        holding.begin
+        for node in others
+        for holding in cluster.lab.address_holdings(VIRTUAL_IP)[node]
+        if holding.begin >= struck
     ]
     fenced = {plug for _, plug in cluster.orders_since(struck)}
-    found = {
+    problems = {
         f"the outage was {outage.duration_ns / 1e9:.2f} s": outage.duration_ns > OUTAGE_NS_MAX,
         "nobody has the address": not taken,
         "the address was taken before the fencing was confirmed": bool(taken) and min(taken) <= confirmed,
         f"fenced: {sorted(fenced)}": fenced != {victim},
     }
-    return [text for text, is_so in found.items() if is_so]
+    return [text for text, applies in problems.items() if applies]
 
 
 def movements(cluster: Cluster, serving: str, since: int) -> list[str]:
-    """What has moved; nothing, if the same node served all the time and nobody was fenced."""
+    """Return the signs of a failover: none if the same node served throughout and no node was fenced."""
     orders = cluster.orders_since(since)
     return interruptions(cluster.lab, serving, since) + ([f"fencing: {orders}"] if orders else [])
 
 
 def interruptions(lab: Laboratory, serving: str, since: int) -> list[str]:
-    """Why the service on this node was not the same all the time, by what the records show on a busy machine too: it kept its
-    address, its server refused nobody, and no other node answered."""
+    """Return the signs that the service on this node was interrupted.
+
+    The checks also hold on a busy machine: the node kept its virtual IP, no connection was refused, and no other node
+    answered.
+    """
     lab.await_answer(boottime_ns(), 30)
     requests = [each for each in lab.client_requests() if each.started_at >= since]
     answers = {each.answer for each in requests if each.answer is not None}
     refused = [each for each in requests if each.failure == "ECONNREFUSED"]
     kept = any(each.begin < since and each.end is None for each in lab.address_holdings(VIRTUAL_IP)[serving])
     outage = lab.outage(since)
-    found = {
+    problems = {
         f"{serving} gave the address up": not kept,
         f"{len(refused)} connections were refused": bool(refused),
         f"answers from {sorted(answers)}": answers != {serving},
         f"an outage: {outage}": outage is None or outage.duration_ns > STILL_NS_MAX,
     }
-    return [text for text, is_so in found.items() if is_so]
+    return [text for text, applies in problems.items() if applies]

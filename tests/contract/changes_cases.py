@@ -1,4 +1,7 @@
-"""Tests that test_changes.py and its counterpart for Corosync both collect, each with its own driver."""
+"""Tests of settings changes on running engines.
+
+test_changes.py and its Corosync counterpart both collect them, each with its own driver.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +19,7 @@ PAIR, TRIO = (1, 2), (1, 2, 3)
 
 
 class Talk:
-    """All managers say something whenever it is asked how things stand."""
+    """A running cluster in which all managers keep sending messages while the settings change."""
 
     def __init__(self, driver: ChangingDriver, present: AgreedSettings) -> None:
         self.driver = driver
@@ -41,7 +44,7 @@ class Talk:
             self.driver.wait(lambda: False, 0.05)
 
     def change(self, following: AgreedSettings) -> None:
-        """Told to one after the other."""
+        """Give the new settings to one node after the other, and wait until each has accepted them."""
         self.present = msgspec.structs.replace(following, epoch=self.present.epoch + 1)
         for node in self.nodes:
             self.driver.request(node, group.ReconfigureRequest(settings=self.present))
@@ -53,7 +56,7 @@ class Talk:
             )
 
     def check(self) -> None:
-        """Everything was delivered, and no view has changed."""
+        """Assert that every message was delivered and that no view changed."""
         for node in self.nodes:
             is_whole = self.driver.wait(lambda node=node: _own(self.driver, node) == self.said, PATIENCE_SECONDS)  # type: ignore[misc]
             own, missed, seen = (
@@ -68,7 +71,7 @@ class Talk:
             assert len(views(self.driver, node)) == self.seen[node], views(self.driver, node)
 
     def check_stayed(self) -> None:
-        """The two who stay were in every view, and lost nothing but what the engine cannot know."""
+        """Assert that nodes 1 and 2 were in every view, and lost no message unless the engine `has_doubts`."""
         for node in PAIR:
             assert all(set(PAIR) <= set(view.members) for view in views(self.driver, node)[self.seen[node] :])
             assert lost(self.driver, node) == [] or self.driver.has_doubts
@@ -96,7 +99,7 @@ def test_a_node_is_added(driver: ChangingDriver) -> None:
 
 
 def test_a_node_is_removed(driver: ChangingDriver) -> None:
-    """While it still runs, if the engine bears that: it leaves the view, and the others stay together."""
+    """The node leaves the view and the others stay together. It is still running, if the engine tolerates that."""
     talk = Talk(driver, driver.settings(TRIO, (0,), driver.token_ms))
     talk.nodes = PAIR
     if driver.removes_stopped_nodes:
@@ -124,8 +127,8 @@ def test_a_link_comes_or_goes(driver: ChangingDriver, former: tuple[int, ...], f
 
 def _links_up(driver: ChangingDriver, node: int) -> set[str]:
     driver.request(node, group.EngineStatusRequest())
-    found = [event for event in driver.events(node) if isinstance(event, group.EngineStatus)]
-    return {link.link for link in found[-1].links if link.up} if found else set()
+    statuses = [event for event in driver.events(node) if isinstance(event, group.EngineStatus)]
+    return {link.link for link in statuses[-1].links if link.up} if statuses else set()
 
 
 def test_all_addresses_of_a_link_change(driver: ChangingDriver) -> None:

@@ -1,4 +1,4 @@
-"""What test_claim_jobs.py shares with other test files."""
+"""Helpers that test_claim_jobs.py shares with other test files."""
 
 from __future__ import annotations
 

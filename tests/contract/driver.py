@@ -1,9 +1,8 @@
-"""What an engine must offer to be put through the contract suite, and how the embedded one does: in virtual time, and
-as processes.
+"""The interface that the contract tests need from an engine, and its simulated and real drivers for the embedded one.
 
-A driver runs a cluster of nodes 1..N of one kind of engine. It is driven from one thread: `wait` lets time pass
-(virtual or real). To put another engine through the suite, write a class like `SimulatedDriver` and add it to
-DRIVERS: a function from (nodes, token_ms) to a driver.
+A driver runs nodes 1..N of one kind of engine. It is used from one thread, and `wait` lets virtual or real time pass.
+To test another engine, write a class like `SimulatedDriver` and add it to DRIVERS, whose values are functions from
+(nodes, token_ms) to a driver.
 """
 
 from __future__ import annotations
@@ -34,18 +33,21 @@ from .real_engines import RealCluster, RealNode
 
 
 class EngineDriver(Protocol):
-    """A driver that cannot make a fault skips the test. `is_virtual`: its time passes as the test lets it, so that a bound on it
-    means something; processes have to share the machine."""
+    """Runs a cluster of engines for a test. A driver that cannot inject a fault skips the test.
+
+    `is_virtual` is true if the test controls time. Only then are upper bounds on time meaningful, because real
+    processes compete for the machine.
+    """
 
     is_virtual: bool
 
     def start(self, *nodes: int) -> None: ...
 
     def stop(self, node: int) -> None:
-        """Orderly end of the engine, as by SIGTERM."""
+        """Shut the engine down cleanly, as SIGTERM does."""
 
     def kill(self, node: int) -> None:
-        """The node vanishes."""
+        """Kill the node without any notice to its peers."""
 
     def pause(self, node: int) -> None: ...
 
@@ -56,40 +58,40 @@ class EngineDriver(Protocol):
     def heal(self) -> None: ...
 
     def request(self, node: int, request: group.EngineRequest) -> None:
-        """From the node's manager; the first after `drop_manager` comes from a new one."""
+        """Send a request as the node's manager. The first one after `drop_manager` comes from a new manager."""
 
     def drop_manager(self, node: int) -> None:
-        """The manager dies; its engine stays."""
+        """Simulate a crash of the manager. Its engine keeps running."""
 
     def events(self, node: int) -> list[group.EngineEvent]:
-        """All that the node's present manager was told, in order."""
+        """Return all events that the node's current manager has received, in order."""
 
     def wait(self, condition: Callable[[], bool], seconds: float) -> bool:
-        """Until the condition holds, or False after so many seconds."""
+        """Wait until the condition holds. Return False if it does not within `seconds`."""
 
     def close(self) -> None: ...
 
 
 class ChangingDriver(EngineDriver, Protocol):
-    """Of an engine that can be told other settings. `least_links`: so many must be there for one of them to change."""
+    """A driver for an engine that can be reconfigured. `least_links` are the links needed to change one of them."""
 
     least_links: tuple[int, ...]
     keeps_first_link: bool
-    removes_stopped_nodes: bool  # only those
-    has_doubts: bool  # about submissions under way when a node comes or goes
+    removes_stopped_nodes: bool  # the engine can remove a node only after it has stopped
+    has_doubts: bool  # messages in flight may be reported lost when a node joins or leaves
     token_ms: int
 
     def settings(
         self, nodes: tuple[int, ...], links: tuple[int, ...], token_ms: int, moved: bool = False
     ) -> AgreedSettings:
-        """`moved`: the last link has other addresses."""
+        """Build settings for these nodes and links. If `moved` is true, the last link gets different addresses."""
 
     def configure(self, agreed: AgreedSettings) -> None:
-        """With these the nodes start."""
+        """Set the settings that nodes start with."""
 
 
 class SimulatedDriver:
-    """The embedded engine in virtual time."""
+    """Runs the embedded engine in virtual time."""
 
     is_virtual = True
 
@@ -151,7 +153,7 @@ class SimulatedDriver:
 
 
 class SimulatedChanges(SimulatedDriver):
-    """Networks of their own for each link, and another one to move to."""
+    """A simulated driver with one network per link, and a spare network that a link can move to."""
 
     least_links = (0,)
     keeps_first_link = False
@@ -177,7 +179,7 @@ class SimulatedChanges(SimulatedDriver):
 
 
 class ProcessDriver:
-    """The embedded engine as processes on the loopback. It cannot cut the loopback in two."""
+    """Runs the embedded engine as processes on the loopback interface. It cannot create partitions."""
 
     is_virtual = False
 
@@ -245,13 +247,13 @@ class ProcessDriver:
 
 
 class ProcessChanges(ProcessDriver):
-    """Each link has a port, and its addresses are 127.0.LINK.NODE; moved ones have others."""
+    """A process driver in which each link has its own port and the addresses 127.0.LINK.NODE (moved: 127.0.9.NODE)."""
 
     least_links = (0,)
     keeps_first_link = False
     removes_stopped_nodes = False
     has_doubts = False
-    token_ms = 2000  # a busy machine may stand still for a while
+    token_ms = 2000  # a busy machine may stall for a while
 
     def __init__(self, nodes: int) -> None:
         super().__init__(nodes, self.token_ms)

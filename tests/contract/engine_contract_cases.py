@@ -1,4 +1,7 @@
-"""Tests that test_engine_contract.py and its counterpart for Corosync both collect, each with its own driver."""
+"""Tests of the contract that every engine must fulfil.
+
+test_engine_contract.py and its Corosync counterpart both collect them, each with its own driver.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +39,7 @@ def lost(driver: EngineDriver, node: int) -> list[group.SubmissionLost]:
 
 
 def are_in(driver: EngineDriver, nodes: tuple[int, ...], members: tuple[int, ...]) -> Callable[[], bool]:
-    """Whether all `members` are in one view of these nodes and members."""
+    """Return a condition that holds when all `members` are in the same view, with exactly these nodes and members."""
 
     def check() -> bool:
         seen = [views(driver, node) for node in members]
@@ -48,13 +51,13 @@ def are_in(driver: EngineDriver, nodes: tuple[int, ...], members: tuple[int, ...
 
 
 def comes(driver: EngineDriver, condition: Callable[[], bool], seconds: float) -> bool:
-    """Within so long by the virtual clock. Processes are given all the time that a busy machine needs."""
+    """Wait `seconds` of virtual time for a condition. Real processes get as long as a busy machine needs."""
     return driver.wait(condition, seconds if driver.is_virtual else PATIENCE_SECONDS)
 
 
 @pytest.fixture
 def trio(driver: EngineDriver) -> EngineDriver:
-    """Three nodes, all joined."""
+    """Return the driver with three nodes started and joined."""
     driver.start(1, 2, 3)
     for node in (1, 2, 3):
         driver.request(node, group.JoinRequest(incarnation=100 + node))
@@ -175,7 +178,7 @@ def test_a_killed_node_is_lost_after_about_the_token(trio: EngineDriver) -> None
     together = views(trio, 2)[-1].transitional
     assert (
         together == (2, 3) if trio.is_virtual else 2 in together and 1 not in together
-    )  # a busy machine may part real ones for a moment
+    )  # a busy machine may briefly partition real processes
 
 
 def test_an_orderly_stop_is_seen_at_once(trio: EngineDriver) -> None:
@@ -185,8 +188,8 @@ def test_an_orderly_stop_is_seen_at_once(trio: EngineDriver) -> None:
 
 
 def silences(events: Sequence[group.EngineEvent]) -> list[group.EngineEvent]:
-    """Peers taken for gone because nothing was heard of them, before the last view."""
-    last = max(at for at, event in enumerate(events) if isinstance(event, group.ViewChanged))
+    """Return the events before the last view that report a peer as down because it was silent."""
+    last = max(index for index, event in enumerate(events) if isinstance(event, group.ViewChanged))
     return [each for each in events[:last] if isinstance(each, group.LinkChanged) and "silent" in each.cause]
 
 
@@ -219,13 +222,13 @@ def _own(driver: EngineDriver, node: int) -> int:
 
 
 def _in_last_common_view(driver: EngineDriver, node: int) -> list[bytes]:
-    """What was delivered before the view {2, 3}."""
-    got = []
+    """Return the payloads that were delivered before the view {2, 3}."""
+    messages = []
     for event in driver.events(node):
         if isinstance(event, group.ViewChanged) and event.view.nodes == (2, 3):
-            return got
+            return messages
         if isinstance(event, group.MessageDelivered):
-            got.append(event.payload)
+            messages.append(event.payload)
     raise AssertionError("no view {2, 3}")
 
 
@@ -239,7 +242,7 @@ def test_a_paused_node_returns_and_accuses_nobody(trio: EngineDriver) -> None:
 
 
 def test_room_is_told_and_kept(trio: EngineDriver) -> None:
-    """What fits into the room told last is never refused; what is refused is answered."""
+    """Messages that fit into the most recently reported flow-control window are never refused."""
     rooms = [event.room_bytes for event in trio.events(1) if isinstance(event, group.FlowControl)]
     assert rooms and rooms[0] >= group.MESSAGE_BYTES_MAX
     size, count = 100_000, min(rooms[-1], 8_000_000) // 100_000
@@ -261,5 +264,5 @@ def test_the_status_tells_view_and_links(trio: EngineDriver) -> None:
 
 
 def _status(driver: EngineDriver) -> group.EngineStatus | None:
-    found = [event for event in driver.events(1) if isinstance(event, group.EngineStatus)]
-    return found[-1] if found else None
+    statuses = [event for event in driver.events(1) if isinstance(event, group.EngineStatus)]
+    return statuses[-1] if statuses else None

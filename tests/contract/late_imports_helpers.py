@@ -1,4 +1,4 @@
-"""What test_late_imports.py shares with other test files."""
+"""Earlier releases and helpers to run their code, shared by test_late_imports.py and other test files."""
 
 from __future__ import annotations
 
@@ -12,15 +12,15 @@ import pytest
 TOP = Path(__file__).resolve().parents[2]
 OLD, NEWER, LAST = "4089d070", "dc975d0e", "57665f1d"
 RELEASED = "f90bde2e"
-OF_THE_COURIER = {  # it is started again; a drill or an update asks it
-    OLD: {},  # no release loads its former modules late
+OF_THE_COURIER = {  # modules of the peer RPC service, which may be restarted or called by a drill or an update
+    OLD: {},  # no release imports this one's former modules lazily
     NEWER: {"quorate.peer_requests.answers": "AnswerSocket", "quorate.peer_requests.readiness": "could_start"},
 }
 OF_THE_COURIER[LAST] = OF_THE_COURIER[RELEASED] = OF_THE_COURIER[NEWER]
 
 
 def modules_of(release: str, place: Path) -> str:
-    """The directory with the modules of a release."""
+    """Extract the sources of a release into `place` and return their directory."""
     archive = subprocess.run(["git", "-C", str(TOP), "archive", release, "src"], capture_output=True, check=False)
     if archive.returncode:
         pytest.skip(f"the history of this checkout has no commit {release}: git fetch --unshallow")
