@@ -1,7 +1,7 @@
-"""Alert agents on real nodes in namespaces: who is told what, with which environment; and a manager killed in the middle.
+"""Test alert agents on live nodes: which node calls them, with which environment, and what a killed manager loses.
 
-The same agent is called under Corosync with Pacemaker where they are installed (`QUORATE_PEER_FACTS=1`): so is known which
-node calls for which event.
+With `QUORATE_PEER_FACTS=1` the same agent also runs under Corosync and Pacemaker, where they are installed. That shows
+which node Pacemaker uses to send each event.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ ATTRIBUTES = (
 
 
 class Told:
-    """A cluster whose nodes write down what their alert agents are called with."""
+    """A cluster whose nodes record every call of their alert agents."""
 
     def __init__(self, stack: ClusterStack) -> None:
         if problem := stack.missing_prerequisite():
@@ -88,10 +88,10 @@ class Told:
         time.sleep(1)
 
     def calls(self, node: str) -> list[dict[str, str]]:
-        found = []
+        calls = []
         for line in self.lab.read(node, f"{OUT}/calls").splitlines():
-            found.append(dict(part.split("=", 1) for part in line.split("\x1f") if "=" in part))
-        return found
+            calls.append(dict(part.split("=", 1) for part in line.split("\x1f") if "=" in part))
+        return calls
 
     def of(self, teller: str, kind: str, /, **wanted: str) -> list[dict[str, str]]:
         names = {f"CRM_alert_{name}": value for name, value in wanted.items()}
@@ -109,9 +109,9 @@ class Told:
 
 @pytest.fixture(scope="module", params=STACKS, ids=lambda stack: stack.name)
 def told(request: pytest.FixtureRequest) -> Iterator[Told]:
-    made = Told(request.param())
-    yield made
-    made.lab.close()
+    cluster = Told(request.param())
+    yield cluster
+    cluster.lab.close()
 
 
 def test_each_event_is_told_by_the_nodes_that_pacemaker_lets_tell_it(told: Told) -> None:
@@ -136,7 +136,7 @@ def test_each_event_is_told_by_the_nodes_that_pacemaker_lets_tell_it(told: Told)
     told.stack.wait_until(
         "it is told", lambda: any(told.of(node, "attribute", attribute_name="marked") for node in NODES)
     )
-    time.sleep(2)  # nobody else tells it too
+    time.sleep(2)  # long enough for a duplicate from another node to arrive
     marked = [call for node in NODES for call in told.of(node, "attribute", attribute_name="marked")]
     assert [(c["CRM_alert_node"], c["CRM_alert_attribute_value"]) for c in marked] == [("n2", "7")], (
         "once in the cluster"
@@ -162,8 +162,8 @@ def test_each_event_is_told_by_the_nodes_that_pacemaker_lets_tell_it(told: Told)
         told.until(node, "node", node="n3", desc="member")
 
 
-def test_a_reload_alarms_nobody(told: Told) -> None:
-    """Nobody is told of anything, and `crm_mon` shows the service as running all the time."""
+def test_a_reload_sends_no_alert(told: Told) -> None:
+    """`crm_mon` also shows the service as running throughout the reload."""
     if not isinstance(told.stack, QuorateStack):
         pytest.skip("only the project's own stack can be reloaded")
     lab = told.lab
@@ -172,14 +172,14 @@ def test_a_reload_alarms_nobody(told: Told) -> None:
     before = {node: len(told.calls(node)) for node in NODES}
     with ThreadPoolExecutor() as pool:
         reload = pool.submit(lab.run, "n3", ["quorate", "reload"], timeout=900)
-        seen = []
+        samples = []
         while not reload.done():
             shown = told.stack.status(lab, "n1").find(".//resource[@id='d']")
             assert shown is not None
-            seen.append((shown.get("active"), [node.get("name") for node in shown.findall("node")]))
+            samples.append((shown.get("active"), [node.get("name") for node in shown.findall("node")]))
         reload.result()
-    assert seen and all(each == ("true", ["n3"]) for each in seen), seen
-    time.sleep(6)  # by then a node that is away is told of
+    assert samples and all(sample == ("true", ["n3"]) for sample in samples), samples
+    time.sleep(6)  # an offline node would have caused an alert by now
     assert {node: told.calls(node)[number:] for node, number in before.items()} == {node: [] for node in NODES}
 
 
@@ -202,7 +202,7 @@ def test_a_manager_killed_in_the_middle_loses_no_alert(told: Told) -> None:
         told.stack.wait_until(
             "it has failed", lambda before=before: len(told.of(victim, "resource", desc="not running")) > before
         )
-        lab.signal(victim, signal.SIGKILL, *told.stack.manager_patterns)  # the next one tells what is left to tell
+        lab.signal(victim, signal.SIGKILL, *told.stack.manager_patterns)  # the next manager sends the pending alerts
         told.stack.wait_until_online(lab)
         lab.run(victim, ["crm_resource", "--wait", "--timeout", "60"], timeout=70)
         told.stack.wait_until("d runs", lambda: told.stack.running_resources(lab, others[0]).get("d") == {victim})

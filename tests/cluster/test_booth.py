@@ -1,6 +1,7 @@
-"""Debian's booth between two clusters of two nodes and an arbitrator, as docs/booth.md sets it up: a service runs at one site at a time.
+"""Run Debian's booth with two two-node clusters and an arbitrator, set up as in docs/booth.md.
 
-`make booth` unpacks booth and runs this. Its package with the agent cannot be installed, because it brings Pacemaker.
+The service must run at only one site at a time. `make booth` unpacks booth and runs these tests. The package with its
+resource agent cannot be installed, because it depends on Pacemaker.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from quorate.lab.plan import LabPlan
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, StackError
 from quorate.lab.stacks.quorate import BIN, new_key
 
-BOOTH = os.environ.get("QUORATE_BOOTH", "")  # where its packages are unpacked
+BOOTH = os.environ.get("QUORATE_BOOTH", "")  # the directory with the unpacked packages
 pytestmark = [pytest.mark.namespaces, pytest.mark.skipif(not BOOTH, reason="needs booth: make booth")]
 
 SITES = {"10.77.0.101": ("a1", "a2"), "10.77.0.102": ("b1", "b2")}
@@ -49,29 +50,29 @@ rsc_ticket address-needs-web web: address loss-policy={{policy}}
 """
 AGENTS = "/usr/lib/ocf/resource.d/pacemaker"
 NO_IPV6 = (
-    "echo 1 >/proc/sys/net/ipv6/conf/all/disable_ipv6"  # booth 1.0 hangs on new kernels when it reads addresses of IPv6
+    "echo 1 >/proc/sys/net/ipv6/conf/all/disable_ipv6"  # booth 1.0 hangs on new kernels when it reads IPv6 addresses
 )
 WITH_AGENT = f'{NO_IPV6}; mount -t overlay overlay -o "lowerdir=$0{AGENTS}:{AGENTS}" {AGENTS} && exec "$@"'
 
 
 def two_sites(stack: QuorateStack) -> LabPlan:
-    """The members of each site hear each other on the second network. The first one joins the sites."""
-    whole = stack.plan(NODES, observe=[VIRTUAL_IP], files={"/etc/booth/booth.conf": (CONF, 0o644)})
-    own = {}
+    """Plan a lab in which the first network connects the sites and the second carries each site's heartbeats."""
+    plan = stack.plan(NODES, observe=[VIRTUAL_IP], files={"/etc/booth/booth.conf": (CONF, 0o644)})
+    node_files = {}
     for members in SITES.values():
         pair = stack.plan(members, two_node=True, heartbeat_networks=("net1",), token_ms=5000)
         text = pair.files["/etc/quorate/quorate.toml"][0]
         for node in members:
-            text = text.replace(f'{node} = "{pair.address(node, 1)}"', f'{node} = "{whole.address(node, 1)}"')
-        own |= dict.fromkeys(
+            text = text.replace(f'{node} = "{pair.address(node, 1)}"', f'{node} = "{plan.address(node, 1)}"')
+        node_files |= dict.fromkeys(
             members, {"/etc/quorate/quorate.toml": (text, 0o644), "/etc/quorate/authkey": (new_key(), 0o600)}
         )
     return dataclasses.replace(
-        whole,
-        node_files=own,
-        keep_paths=(*whole.keep_paths, BOOTH),
+        plan,
+        node_files=node_files,
+        keep_paths=(*plan.keep_paths, BOOTH),
         boot=(("sh", "-c", WITH_AGENT, BOOTH, f"{BIN}/quorate", "run"),),
-        sbin={**whole.sbin, "booth": f"{BOOTH}/usr/sbin/boothd", "boothd": f"{BOOTH}/usr/sbin/boothd"},
+        sbin={**plan.sbin, "booth": f"{BOOTH}/usr/sbin/boothd", "boothd": f"{BOOTH}/usr/sbin/boothd"},
         node_boot={ARBITRATOR: (("sh", "-c", f"{NO_IPV6}; exec boothd daemon -S"),)},
     )
 
@@ -88,15 +89,15 @@ class Sites:
             self.until(f"booth answers at {site}", lambda site=site: "ticket: web" in self.booth("list", "-s", site))
 
     def until(self, what: str, ask: object) -> None:
-        began = boottime_ns()
+        started_at = boottime_ns()
         self.stack.wait_until(what, ask, timeout=300, interval_s=0.5)  # type: ignore[arg-type]
-        print(f"{(boottime_ns() - began) / 1e9:6.1f} s until {what}")
+        print(f"{(boottime_ns() - started_at) / 1e9:6.1f} s until {what}")
 
     def booth(self, *words: str) -> str:
         return self.lab.run(ARBITRATOR, ["booth", *words], timeout=200).stdout
 
     def holders(self) -> set[str]:
-        """Of the address, by the kernels."""
+        """Return the nodes whose kernel has the virtual IP."""
         return {node for node, held in self.lab.address_holdings(VIRTUAL_IP).items() if held and held[-1].end is None}
 
     def serves(self, site: str) -> str:
@@ -122,11 +123,11 @@ def sites(policy: str) -> Iterator[Sites]:
     with Laboratory(two_sites(stack)) as lab:
         lab.power_on()
         try:
-            found = Sites(stack, lab)
-            found.configure(policy)
-            assert not found.holders()
-            found.booth("grant", "-s", EAST, "web")
-            yield found
+            both = Sites(stack, lab)
+            both.configure(policy)
+            assert not both.holders()
+            both.booth("grant", "-s", EAST, "web")
+            yield both
             assert lab.overlapping_holdings(VIRTUAL_IP) == []
         except (AssertionError, LaboratoryError, StackError) as error:
             logs = (f"--- {node}\n" + "\n".join(stack.logs(lab, node).splitlines()[-40:]) for node in NODES)
@@ -134,7 +135,7 @@ def sites(policy: str) -> Iterator[Sites]:
 
 
 @pytest.mark.parametrize("policy", ["stop", "fence"])
-def test_a_site_is_cut_off_and_gets_the_service_back_by_hand(policy: str) -> None:
+def test_an_isolated_site_loses_the_ticket_and_gets_it_back_by_a_manual_grant(policy: str) -> None:
     with sites(policy) as both:
         first = both.serves(EAST)
         assert both.is_granted(EAST) and not both.is_granted(WEST)
@@ -158,7 +159,7 @@ def test_a_site_is_cut_off_and_gets_the_service_back_by_hand(policy: str) -> Non
         assert both.switched_off() == ([first, second] if policy == "fence" else [])
 
 
-def test_a_site_loses_its_power_and_does_not_serve_when_it_is_back() -> None:
+def test_a_site_that_lost_power_does_not_run_the_service_when_it_returns() -> None:
     with sites("stop") as both:
         both.serves(EAST)
         for node in SITES[EAST]:

@@ -1,6 +1,6 @@
-"""A promotable service inside a bundle, live: as docs/bundles.md says, over the loss of the service, its container and its machine.
+"""Run a promotable service in a bundle as in docs/bundles.md, and kill the service, its container and its host.
 
-`make bundles-podman` runs the same with podman itself, and with an image that has the Debian package.
+`make bundles-podman` runs the same tests with real podman and an image that contains the Debian package.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ def cluster() -> Iterator[BundleCluster]:
 
 @contextlib.contextmanager
 def judged(cluster: BundleCluster) -> Iterator[tuple[str, str]]:
-    """Begins when all serves. Gives the machine and the container of the promoted instance."""
+    """Wait for both replicas, and yield the promoted one's host and container. Afterwards check for duplicate IPs."""
     try:
         yield promoted(cluster, 2)
         assert cluster.lab.overlapping_holdings(VIRTUAL_IP) == []
@@ -48,29 +48,29 @@ def judged(cluster: BundleCluster) -> Iterator[tuple[str, str]]:
 
 
 def promoted(cluster: BundleCluster, replicas: int) -> tuple[str, str]:
-    found: list[tuple[str, str]] = []
+    instances: list[tuple[str, str]] = []
 
     def serves() -> bool:
-        seen = cluster.replicas("box")
-        found[:] = [
-            (machine, container) for machine, (container, role) in seen.items() if role in ("Promoted", "Master")
+        placement = cluster.replicas("box")
+        instances[:] = [
+            (machine, container) for machine, (container, role) in placement.items() if role in ("Promoted", "Master")
         ]
         return (
-            len(seen) == replicas
-            and len(found) == 1
-            and cluster.stack.running_resources(cluster.lab, cluster.viewer)["address"] == {found[0][0]}
+            len(placement) == replicas
+            and len(instances) == 1
+            and cluster.stack.running_resources(cluster.lab, cluster.viewer)["address"] == {instances[0][0]}
         )
 
     cluster.until("one instance is promoted, and has the address", serves)
-    return found[0]
+    return instances[0]
 
 
 def begun(cluster: BundleCluster, machine: str, container: str) -> str:
-    """Tells one start of a container from the next."""
+    """Return the start time of the container's PID 1, which changes when the container restarts."""
     return cluster.inside(machine, container, "cut -d' ' -f22 /proc/1/stat")
 
 
-def test_it_serves_with_a_key_and_a_log_of_its_own(cluster: BundleCluster) -> None:
+def test_the_container_has_its_own_key_and_log(cluster: BundleCluster) -> None:
     with judged(cluster) as (machine, container):
         node = container.replace("-podman", "")
         assert cluster.inside(machine, container, f"cat {STATE}").strip() in ("Promoted", "master")
@@ -105,7 +105,7 @@ def test_a_container_that_dies_comes_back_with_its_service(cluster: BundleCluste
 
 def test_when_its_machine_dies_the_other_instance_is_promoted(cluster: BundleCluster) -> None:
     with judged(cluster) as (machine, _):
-        ((other, (container, _)),) = [each for each in cluster.replicas("box").items() if each[0] != machine]
+        ((other, (container, _)),) = [replica for replica in cluster.replicas("box").items() if replica[0] != machine]
         before = begun(cluster, other, container)
         cluster.lab.power_off(machine)
         assert promoted(cluster, 1) == (other, container)

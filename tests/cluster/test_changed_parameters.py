@@ -1,4 +1,4 @@
-"""`crm resource param R set ...` on a live cluster: whatever the agent can do, the service runs with the new value afterwards."""
+"""Change a parameter on a live cluster. The service must get the new value, whichever actions its agent supports."""
 
 from __future__ import annotations
 
@@ -21,7 +21,8 @@ pytestmark = pytest.mark.namespaces
 NODE = "n1"
 AGENTS = "/usr/lib/ocf/resource.d"
 MONITOR = [("monitor", "10s", "20s")]
-# Writes down how it is called; `@HAS@` is what it declares beside start, stop and monitor, `@ANSWER@` what it does then.
+# This agent logs its calls. `@HAS@` is the actions it declares besides start, stop and monitor, and `@ANSWER@` is the
+# code that runs for them.
 AGENT = """#!/bin/sh
 state=/run/$OCF_RESOURCE_INSTANCE
 case "$1" in
@@ -42,7 +43,7 @@ esac
 """
 NEW = '<action name="reload-agent"/>'
 OLD = '<action name="reload"/>'
-# agent -> API, what it declares, what it answers to a reload; how it takes over the value
+# agent -> (OCF API version, declared actions, code for a reload, expected calls after the change)
 KINDS = {
     "Reloads11": ("1.1", NEW + OLD, "exit 0", ["reload-agent b"]),
     "Reloads10": ("1.0", OLD, "exit 0", ["reload b"]),
@@ -64,28 +65,28 @@ def lab() -> Iterator[Laboratory]:
         files[f"/etc/agents/{name}"] = (text, 0o755)
     with Laboratory(stack.plan([NODE], files=files)) as lab:
         lab.power_on()
-        with_ours = (
+        install_agents = (
             f"cp -a {AGENTS} /run/agents && cp -a /etc/agents /run/agents/test && mount --bind /run/agents {AGENTS}"
         )
-        lab.run(NODE, ["sh", "-c", with_ours])
+        lab.run(NODE, ["sh", "-c", install_agents])
         stack.wait_until_online(lab)
-        own = [primitive(name, f"ocf:test:{name}", {"value": "a"}, MONITOR) for name in KINDS]
+        primitives = [primitive(name, f"ocf:test:{name}", {"value": "a"}, MONITOR) for name in KINDS]
         dummy = primitive("dummy", "ocf:heartbeat:Dummy", {"fake": "a"}, MONITOR)
-        resources = (fence_device_primitive([NODE]), dummy, nginx_primitive(), *own)
+        resources = (fence_device_primitive([NODE]), dummy, nginx_primitive(), *primitives)
         stack.configure(lab, NODE, Configuration(properties=cluster_properties([NODE]), resources=resources))
         stack.wait_until_running(lab, NODE, ["dummy", "server", *KINDS])
         yield lab
 
 
 def settled(lab: Laboratory, *resources: str) -> None:
-    """The cluster has nothing left to do, and they run."""
+    """Wait until the cluster is idle, and assert that the resources run."""
     lab.run(NODE, ["crm_resource", "--wait", "--timeout", "120"], timeout=150)
     running = QuorateStack().running_resources(lab, NODE)
-    story = lab.run(NODE, ["crm_mon", "-1frA"]).stdout
-    assert all(running.get(name) == {NODE} for name in resources), story
+    status = lab.run(NODE, ["crm_mon", "-1frA"]).stdout
+    assert all(running.get(name) == {NODE} for name in resources), status
 
 
-def test_stock_agents_go_on_with_the_new_value(lab: Laboratory) -> None:
+def test_stock_agents_keep_running_with_the_new_value(lab: Laboratory) -> None:
     (pid, *_) = lab.pids(NODE, "nginx: master")
     for resource, name in (("dummy", "fake"), ("server", "status10url")):
         lab.run(NODE, ["crm", "resource", "param", resource, "set", name, "b"])

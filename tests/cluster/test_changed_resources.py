@@ -1,4 +1,4 @@
-"""Resources that get another name, form or agent while they run: nothing is forgotten, and no node pays for it."""
+"""Change the name, form or agent of a running resource. No instance may be forgotten and no node fenced."""
 
 from __future__ import annotations
 
@@ -50,8 +50,8 @@ def test_a_shared_address_is_typed_in_two_lines_and_nobody_is_fenced(cluster: Da
         assert "ORPHAN" not in cluster.run("crm_mon", "-1", "-rf").upper()
 
 
-def test_services_that_can_run_nowhere_cost_no_node(cluster: Daily) -> None:
-    """These agents answer their stop with a failure, too."""
+def test_services_that_cannot_run_anywhere_cause_no_fencing(cluster: Daily) -> None:
+    """The stop actions of these agents fail too."""
     with told(cluster):
         cluster.begin("")
         lines = [
@@ -71,7 +71,7 @@ def test_services_that_can_run_nowhere_cost_no_node(cluster: Daily) -> None:
         assert "ORPHAN" not in cluster.run("crm_mon", "-1", "-rf").upper()
 
 
-def test_another_agent_is_configured_and_the_former_one_stops_what_it_began(cluster: Daily) -> None:
+def test_after_a_change_of_agent_the_old_agent_stops_its_service(cluster: Daily) -> None:
     with told(cluster):
         cluster.begin("")
         cluster.crm("-w", "configure", "primitive", "thing", "ocf:heartbeat:Dummy", "op", "monitor", "interval=10s")

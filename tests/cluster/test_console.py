@@ -1,4 +1,4 @@
-"""The console's door on live nodes: from a line in quorate.toml to a page in a browser, and out again."""
+"""Test access to the console on live nodes, from a line in quorate.toml to a page in the browser, and logging out."""
 
 from __future__ import annotations
 
@@ -34,8 +34,8 @@ class Live:
         self.stack = stack
 
     def run(self, node: str, *argv: str, stdin: str | None = None) -> tuple[int, str, str]:
-        done = self.lab.run(node, argv, check=False, input=stdin, timeout=120)
-        return done.returncode, done.stdout, done.stderr
+        result = self.lab.run(node, argv, check=False, input=stdin, timeout=120)
+        return result.returncode, result.stdout, result.stderr
 
     def ok(self, node: str, *argv: str) -> str:
         code, out, err = self.run(node, *argv)
@@ -43,8 +43,8 @@ class Live:
         return out
 
     def web(self, node: str, address: str, *options: str) -> tuple[int, str]:
-        """As a browser on the node, which believes the cluster's authority: status and body."""
-        said = self.ok(
+        """Return the HTTP status and body that a browser on the node gets if it trusts the cluster's CA."""
+        output = self.ok(
             node,
             "curl",
             "-sS",
@@ -59,23 +59,23 @@ class Live:
             *options,
             address,
         )
-        body, _, status = said.rpartition("\n")
+        body, _, status = output.rpartition("\n")
         return int(status), body
 
     def opened(self, node: str) -> tuple[str, str]:
-        """The link, and what was said beside it."""
-        found: list[tuple[str, str]] = []
+        """Wait until `quorate console open` succeeds, and return the link and the command's stderr."""
+        attempts: list[tuple[str, str]] = []
 
         def asked() -> bool:
             code, out, err = self.run(node, QUORATE, "console", "open")
-            found.append((out.strip(), err))
+            attempts.append((out.strip(), err))
             return code == 0
 
         self.stack.wait_until(f"the console of {node} is open", asked, timeout=60, interval_s=0.5)
-        return found[-1]
+        return attempts[-1]
 
     def until_let_in(self, node: str, address: str, *options: str, is_in: bool = True) -> None:
-        """Or out."""
+        """Wait until the console accepts the request, or answers 401 if `is_in` is false."""
         self.stack.wait_until(
             f"{address}: {is_in}",
             lambda: (self.web(node, address, *options)[0] != 401) == is_in,
@@ -92,13 +92,13 @@ def live() -> Iterator[Live]:
     with Laboratory(stack.plan(NODES, two_node=True)) as lab:
         lab.power_on()
         stack.wait_until_online(lab)
-        found = Live(lab, stack)
+        live = Live(lab, stack)
         for node in NODES:  # while the cluster runs
-            found.ok(node, "sh", "-c", f"cat >> /etc/quorate/quorate.toml <<'E'{TABLE}E")
+            live.ok(node, "sh", "-c", f"cat >> /etc/quorate/quorate.toml <<'E'{TABLE}E")
         for node in NODES:
-            url, _ = found.opened(node)
-            found.ok(node, "sh", "-c", f"curl -ksS {url.partition('/enter')[0]}/authority.pem > {AUTHORITY}")
-        yield found
+            url, _ = live.opened(node)
+            live.ok(node, "sh", "-c", f"curl -ksS {url.partition('/enter')[0]}/authority.pem > {AUTHORITY}")
+        yield live
 
 
 def base(url: str) -> str:
@@ -106,9 +106,9 @@ def base(url: str) -> str:
 
 
 def test_a_link_opens_the_console_once_and_closing_ends_the_session_everywhere(live: Live) -> None:
-    url, said = live.opened("n1")
+    url, stderr = live.opened("n1")
     assert base(url) == "https://10.77.0.1:7480"
-    assert len(re.findall(r"(?:[0-9A-F]{2}:){31}[0-9A-F]{2}", said)) == 2, said
+    assert len(re.findall(r"(?:[0-9A-F]{2}:){31}[0-9A-F]{2}", stderr)) == 2, stderr
     assert live.ok("n1", "cat", AUTHORITY) == live.ok("n2", "cat", AUTHORITY), "all nodes have one authority"
 
     status, page = live.web("n1", url)
@@ -134,12 +134,12 @@ def test_members_of_haclient_open_it_for_themselves(live: Live) -> None:
             "n1", "setpriv", "--reuid=12345", f"--regid={group}", "--clear-groups", QUORATE, "console", "open", *words
         )
 
-    code, link, said = asks(group)
-    assert code == 0 and link.startswith("https://") and "for 12345" in said
-    code, link, said = asks(group, "--user", "root")
-    assert (code, link) == (4, "") and "only for their own account" in said
-    code, link, said = asks("12345")
-    assert (code, link) == (4, "") and "members of haclient" in said
+    code, link, stderr = asks(group)
+    assert code == 0 and link.startswith("https://") and "for 12345" in stderr
+    code, link, stderr = asks(group, "--user", "root")
+    assert (code, link) == (4, "") and "only for their own account" in stderr
+    code, link, stderr = asks("12345")
+    assert (code, link) == (4, "") and "members of haclient" in stderr
 
 
 def test_a_token_is_known_on_all_nodes_until_it_is_revoked(live: Live) -> None:
@@ -159,28 +159,28 @@ def test_prometheus_reads_the_metrics_without_a_token(live: Live) -> None:
     assert "ha_cluster_pacemaker_nodes" in live.ok("n1", "curl", "-sS", "http://10.77.0.2:9664/metrics")
 
 
-def test_this_machines_browser_reaches_it_through_a_relay(live: Live) -> None:
+def test_a_browser_on_the_host_reaches_the_console_through_a_relay(live: Live) -> None:
     argv = [sys.executable, "-m", "quorate.lab.relay", live.lab.directory, "n1=0", "n2=0"]
     with subprocess.Popen(argv, stdout=subprocess.PIPE, text=True) as relay:
         try:
             assert relay.stdout is not None
-            ports = dict(each.split("=") for each in relay.stdout.readline().split())
+            ports = dict(word.split("=") for word in relay.stdout.readline().split())
             address = f"https://127.0.0.1:{ports['n2']}/authority.pem"
-            said = subprocess.run(["curl", "-ksS", address], capture_output=True, text=True, timeout=PATIENCE_SECONDS)
-            assert said.stdout == live.ok("n2", "cat", AUTHORITY), said.stderr
+            result = subprocess.run(["curl", "-ksS", address], capture_output=True, text=True, timeout=PATIENCE_SECONDS)
+            assert result.stdout == live.ok("n2", "cat", AUTHORITY), result.stderr
         finally:
             relay.kill()
 
 
-def test_the_console_has_no_rights_of_root_and_nothing_waits_for_it(live: Live) -> None:
+def test_the_console_is_unprivileged_and_its_crash_affects_nothing_else(live: Live) -> None:
     processes = live.lab.pids("n1", "quorate-console")
     assert len(processes) == 2, "the console, and the parent of those that work for it"
     for process in processes:
         status = Path(f"/proc/{process}/status").read_text()
         assert re.search(r"^Uid:\t(\d+)\t\1\t\1\t\1$", status, re.MULTILINE) and "Uid:\t0" not in status
         assert re.search(r"^CapEff:\t0+$", status, re.MULTILINE) and "NoNewPrivs:\t1" in status
-        files = {os.readlink(f"/proc/{process}/fd/{each}") for each in os.listdir(f"/proc/{process}/fd")}
-        assert not [each for each in files if each.startswith("/run/")], "nothing of the supervisor's is open"
+        files = {os.readlink(f"/proc/{process}/fd/{name}") for name in os.listdir(f"/proc/{process}/fd")}
+        assert not [name for name in files if name.startswith("/run/")], "nothing of the supervisor's is open"
     managers = live.lab.pids("n1", "quorated")
     url, _ = live.opened("n1")
     code = parse_qs(urlsplit(url).query)["code"][0]
@@ -192,7 +192,7 @@ def test_the_console_has_no_rights_of_root_and_nothing_waits_for_it(live: Live) 
         "the console is back", lambda: bool(live.lab.pids("n1", "quorate-console")), timeout=30, interval_s=0.1
     )
     live.opened("n1")
-    live.until_let_in("n1", f"{base(url)}/")  # by the same session
+    live.until_let_in("n1", f"{base(url)}/")  # with the same session
     assert live.lab.pids("n1", "quorated") == managers
     assert live.stack.online_nodes(live.lab, "n1") == set(NODES)
 
@@ -209,9 +209,9 @@ def test_the_link_of_an_alert_opens_its_incident(live: Live) -> None:
     link = live.ok("n1", "cat", "/tmp/links").splitlines()[0]
     live.ok("n1", "rm", "-f", COOKIES)
     status, page = live.web("n1", link)
-    found = re.search(r"url=(/incidents/n2[^\"]*)", page)
-    assert status == 200 and found, page
+    redirect = re.search(r"url=(/incidents/n2[^\"]*)", page)
+    assert status == 200 and redirect, page
     base = "https://10.77.0.1:7480"
-    status, page = live.web("n1", base + found[1])
+    status, page = live.web("n1", base + redirect[1])
     assert status == 200 and "n2" in page
     assert live.web("n1", f"{base}/api/v1/configuration")[0] == 403, "the incident, and no more"

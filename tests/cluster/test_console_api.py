@@ -1,4 +1,6 @@
-"""The console's API on a live cluster while a node fails: what it tells, and an act that is done as it was shown."""
+"""Test the console's API on a live cluster: what it reports when a node fails, and that an action matches its
+dry run.
+"""
 
 from __future__ import annotations
 
@@ -15,11 +17,11 @@ from .web_cluster import NODES, Cluster, explained
 pytestmark = pytest.mark.namespaces
 
 TABLE = '\n[console]\nlisten = "127.0.0.1:7480"\n'
-STEP_S = 0.3  # the console takes ten requests a second
+STEP_S = 0.3  # the console accepts ten requests per second
 
 
 class Api:
-    """As a program on the node sees it, with a token."""
+    """An API client that runs on a node and authenticates with a token."""
 
     def __init__(self, cluster: Cluster, node: str) -> None:
         self._lab, self._node = cluster.lab, node
@@ -44,11 +46,11 @@ class Api:
         cluster.stack.wait_until("the console answers", lambda: self("GET", "/status"), interval_s=STEP_S)
 
     def __call__(self, method: str, path: str, body: Any = None, **headers: str) -> Any:
-        given = {
+        all_headers = {
             "Authorization": f"Bearer {self._token}",
             **{name.replace("_", "-"): value for name, value in headers.items()},
         }
-        options = [option for name, value in given.items() for option in ("-H", f"{name}: {value}")]
+        options = [option for name, value in all_headers.items() for option in ("-H", f"{name}: {value}")]
         options += [] if body is None else ["-d", json.dumps(body)]
         command = ["curl", "-sS", "--fail-with-body", "-X", method, *options, f"http://127.0.0.1:7480/api/v1{path}"]
         return json.loads(self._lab.run(self._node, command, timeout=150).stdout)
@@ -56,16 +58,16 @@ class Api:
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[Cluster]:
-    made = Cluster("heartbeat")
-    with made.lab:
-        yield made
+    cluster = Cluster("heartbeat")
+    with cluster.lab:
+        yield cluster
 
 
 def places(status: dict[str, Any], resource: str) -> set[str]:
-    return {place["node"] for each in status["resources"] for place in each["places"] if each["id"] == resource}
+    return {place["node"] for entry in status["resources"] for place in entry["places"] if entry["id"] == resource}
 
 
-def test_a_lost_node_is_an_incident_with_all_that_followed(cluster: Cluster) -> None:
+def test_a_lost_node_gives_an_incident_with_fencing_and_recovery(cluster: Cluster) -> None:
     victim = cluster.settle()
     other = next(node for node in NODES if node != victim)
     api = Api(cluster, other)
@@ -73,32 +75,34 @@ def test_a_lost_node_is_an_incident_with_all_that_followed(cluster: Cluster) -> 
         before = api("GET", "/status")
         assert before["verdict"]["level"] == "ok", before["verdict"]
         group = next(
-            each["id"]
-            for each in before["resources"]
-            if "address" in str(each) and not each["agent"].startswith("stonith")
+            entry["id"]
+            for entry in before["resources"]
+            if "address" in str(entry) and not entry["agent"].startswith("stonith")
         )
         assert places(before, group) == {victim}
         cluster.lab.power_off(victim)
 
         def is_over() -> bool:
             status = api("GET", "/status")
-            found = [each for each in status["incidents"] if each["nodes"] == [victim] and each["ended_at"]]
-            return bool(found) and bool(places(status, group) - {victim})
+            ended_incidents = [
+                entry for entry in status["incidents"] if entry["nodes"] == [victim] and entry["ended_at"]
+            ]
+            return bool(ended_incidents) and bool(places(status, group) - {victim})
 
         cluster.stack.wait_until("the takeover is over", is_over, timeout=120, interval_s=STEP_S)
         incidents = api("GET", "/incidents")
-        incident = next(each for each in incidents if each["nodes"] == [victim])
-        line = api("GET", f"/incidents/{incident['id']}")
-        kinds = [mark["kind"] for mark in line["marks"]]
-        assert kinds.index("fencing") < kinds.index("fenced") < kinds.index("start"), line
-        assert {bar["node"] for bar in line["bars"]} >= {victim}, line
+        incident = next(entry for entry in incidents if entry["nodes"] == [victim])
+        timeline = api("GET", f"/incidents/{incident['id']}")
+        kinds = [mark["kind"] for mark in timeline["marks"]]
+        assert kinds.index("fencing") < kinds.index("fenced") < kinds.index("start"), timeline
+        assert {bar["node"] for bar in timeline["bars"]} >= {victim}, timeline
         fencing = api("GET", "/fencing")
         assert (fencing[0]["target"], fencing[0]["state"]) == (victim, "success")
         why = api("GET", f"/resources/{group}/why")
-        assert {each["node"] for each in why["nodes"]} == set(NODES)
+        assert {entry["node"] for entry in why["nodes"]} == set(NODES)
 
 
-def test_an_act_on_a_live_cluster(cluster: Cluster) -> None:
+def test_standby_is_previewed_and_then_executed(cluster: Cluster) -> None:
     for node in NODES:
         if not cluster.lab.is_on(node):
             cluster.lab.power_on(node)
@@ -107,10 +111,10 @@ def test_an_act_on_a_live_cluster(cluster: Cluster) -> None:
     with explained(cluster):
         effects = api("POST", f"/nodes/{serving}/standby?dry_run=true")
         assert any(action["text"].startswith("Move address") for action in effects["actions"]) and effects["stopped_s"]
-        done = api("POST", f"/nodes/{serving}/standby?wait=120s", if_match=f'"{effects["etag"]}"')
-        assert done["is_idle"], done
+        result = api("POST", f"/nodes/{serving}/standby?wait=120s", if_match=f'"{effects["etag"]}"')
+        assert result["is_idle"], result
         status = api("GET", "/status")
-        assert not any(place["node"] == serving for each in status["resources"] for place in each["places"]), status[
+        assert not any(place["node"] == serving for entry in status["resources"] for place in entry["places"]), status[
             "resources"
         ]
         api("POST", f"/nodes/{serving}/standby?wait=120s", {"on": False})

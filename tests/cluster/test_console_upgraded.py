@@ -1,4 +1,4 @@
-"""The console of a node that an earlier release has begun: after `quorate reload`, also back again, its tokens count."""
+"""Reload a node from an earlier release to this one and back. The console's tokens must stay valid."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ SETTINGS = "/etc/quorate/quorate.toml"
 
 
 class Node:
-    """`old`: the interpreter of an installation of the earlier release."""
+    """A single live node. `old` is the Python interpreter of an installation of the earlier release."""
 
     def __init__(self, lab: Laboratory, stack: QuorateStack, old: str) -> None:
         self.lab, self.stack, self.old = lab, stack, old
@@ -47,27 +47,27 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
     )
     if archive.returncode:
         pytest.skip(f"the history of this checkout has no commit {OLD}: git fetch --unshallow")
-    place = tmp_path_factory.mktemp("old")
-    subprocess.run(["tar", "-x", "-C", str(place)], input=archive.stdout, check=True)
-    subprocess.run([sys.executable, "-m", "venv", "--without-pip", str(place / "venv")], check=True)
-    (packages,) = (place / "venv/lib").glob("python*/site-packages")
-    (packages / "old.pth").write_text(f"{place}/src\n{sysconfig.get_path('purelib')}\n")
+    directory = tmp_path_factory.mktemp("old")
+    subprocess.run(["tar", "-x", "-C", str(directory)], input=archive.stdout, check=True)
+    subprocess.run([sys.executable, "-m", "venv", "--without-pip", str(directory / "venv")], check=True)
+    (packages,) = (directory / "venv/lib").glob("python*/site-packages")
+    (packages / "old.pth").write_text(f"{directory}/src\n{sysconfig.get_path('purelib')}\n")
     stack = QuorateStack()
     if problem := stack.missing_prerequisite():
         pytest.skip(problem)
-    old = f"{place}/venv/bin/python"
+    old = f"{directory}/venv/bin/python"
     plan = stack.plan(("n1",))
     boot = ((old, "-Pm", "quorate.command", "run", "--config", SETTINGS),)
-    with Laboratory(dataclasses.replace(plan, boot=boot, keep_paths=(*plan.keep_paths, str(place)))) as lab:
+    with Laboratory(dataclasses.replace(plan, boot=boot, keep_paths=(*plan.keep_paths, str(directory)))) as lab:
         lab.power_on()
         stack.wait_until_online(lab)
-        found = Node(lab, stack, old)
-        found.ok("sh", "-c", f"printf '[console]\\nlisten = \"127.0.0.1:7480\"\\n' >>{SETTINGS}")
-        found.until("401", f"{CONSOLE}/")
-        yield found
+        node = Node(lab, stack, old)
+        node.ok("sh", "-c", f"printf '[console]\\nlisten = \"127.0.0.1:7480\"\\n' >>{SETTINGS}")
+        node.until("401", f"{CONSOLE}/")
+        yield node
 
 
-def test_tokens_go_on_and_sessions_begin_anew(node: Node) -> None:
+def test_tokens_survive_an_upgrade_and_sessions_do_not(node: Node) -> None:
     old = (node.old, "-Pm", "quorate.command")
     token = ("-H", "Authorization: Bearer " + node.ok(*old, "token", "create", "watch", "--user", "root"))
     address = f"{CONSOLE}/api/v1/status"

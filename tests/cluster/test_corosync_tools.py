@@ -1,5 +1,8 @@
-"""Corosync's commands for the embedded engine beside the real ones, on the same nodes and addresses: the same lines but
-for what is said on purpose (provider, transport, the link's own packet size) and what changes (date, ring)."""
+"""Compare Corosync's commands on the embedded engine with the real ones, on the same nodes and addresses.
+
+The output must be the same, except for intended differences (provider, transport, the link's MTU) and values that vary
+(date, ring ID).
+"""
 
 from __future__ import annotations
 
@@ -39,9 +42,9 @@ Answers = dict[tuple[str, ...], tuple[int, str, str]]
 def ask(lab: Laboratory, calls: tuple[tuple[str, ...], ...]) -> Answers:
     answers = {}
     for argv in calls:
-        asked = lab.popen("n1", list(argv), stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
-        out, err = asked.communicate(timeout=PATIENCE_SECONDS)
-        answers[argv] = (asked.returncode, normal(out), err)
+        process = lab.popen("n1", list(argv), stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+        out, err = process.communicate(timeout=PATIENCE_SECONDS)
+        answers[argv] = (process.returncode, normal(out), err)
     return answers
 
 
@@ -61,7 +64,7 @@ def until(lab: Laboratory, holds: Callable[[Answers], bool]) -> None:
 
 
 def shown(stack: QuorateStack | PeerStack) -> list[Answers]:
-    """Before anything runs, with three nodes, and with one node of three."""
+    """Return the commands' output before anything runs, with three nodes, and with one node of three."""
     plan = stack.plan(NODES)
     boot = " ".join(plan.boot[0]) if isinstance(stack, QuorateStack) else "corosync -f"
     waiting = dataclasses.replace(
@@ -86,11 +89,11 @@ def _first(answers: Answers) -> str:
 
 
 def _brief(answers: Answers) -> str:
-    """The marks of all links: n for this node, 3 for a connected one, 1 for another."""
+    """Return the status characters of all links: n for this node, 3 for a connected node, 1 for any other."""
     return " ".join(re.findall(r"status\t= (\S+)", answers["corosync-cfgtool", "-sb"][1]))
 
 
-def test_the_same_lines_as_the_real_commands() -> None:
+def test_the_output_matches_the_real_commands() -> None:
     ours, theirs = QuorateStack(), PeerStack()
     if problem := ours.missing_prerequisite() or theirs.missing_prerequisite():
         pytest.skip(problem)

@@ -1,4 +1,4 @@
-"""What travels over the cluster's own channel beside the log: secrets and reports, on three live nodes."""
+"""Test what the peer RPC service carries outside the replicated log, secrets and reports, on three live nodes."""
 
 from __future__ import annotations
 
@@ -25,8 +25,8 @@ class Live:
         self.stack = stack
 
     def run(self, *argv: str, node: str = "n1", stdin: str | None = None) -> tuple[int, str, str]:
-        done = self.lab.run(node, argv, check=False, input=stdin, timeout=120)
-        return done.returncode, done.stdout, done.stderr
+        result = self.lab.run(node, argv, check=False, input=stdin, timeout=120)
+        return result.returncode, result.stdout, result.stderr
 
     def ok(self, *argv: str, node: str = "n1", stdin: str | None = None) -> str:
         code, out, err = self.run(*argv, node=node, stdin=stdin)
@@ -34,7 +34,7 @@ class Live:
         return out
 
     def until_everybody_carries(self) -> None:
-        """Couriers join a moment after the managers."""
+        """Wait until every node's peer RPC service answers. It joins a moment after the manager."""
 
         def all_there() -> bool:
             code, out, _ = self.run("crm_report", "-f", "1s", "-Q", "-d", "--dest", "/tmp/probe")
@@ -74,35 +74,35 @@ def test_a_secret_is_on_every_node_and_not_in_the_cib(live: Live) -> None:
     assert 'name="password" value="lrm://"' in live.ok("cibadmin", "-Q")
 
 
-def test_a_node_that_was_away_gets_what_was_set_meanwhile(live: Live) -> None:
+def test_a_node_gets_the_secrets_that_were_set_while_it_was_offline(live: Live) -> None:
     live.ok("cibsecret", "set", "d", "password", "first")
     live.ok("crm", "cluster", "stop", "n3")
     live.stack.wait_until("n3 has left", lambda: live.stack.online_nodes(live.lab, "n1") == {"n1", "n2"}, timeout=60)
     live.lab.power_off("n3")
-    code, _, said = live.run("cibsecret", "set", "d", "password", "second")
-    assert code == 0 and "n3 is not up" in said
+    code, _, stderr = live.run("cibsecret", "set", "d", "password", "second")
+    assert code == 0 and "n3 is not up" in stderr
     live.ok("cibsecret", "set", "d", "other", "third")
     live.lab.power_on("n3")
     live.stack.wait_until_online(live.lab)
 
     def knows() -> bool:
-        found = live.run("cat", f"{SECRETS}/d/password", f"{SECRETS}/d/other", node="n3")
-        return found[0] == 0 and found[1] == "secondthird"
+        result = live.run("cat", f"{SECRETS}/d/password", f"{SECRETS}/d/other", node="n3")
+        return result[0] == 0 and result[1] == "secondthird"
 
     live.stack.wait_until("n3 has the new values", knows, timeout=30)
     live.ok("cibsecret", "delete", "d", "other", node="n2")
     assert [live.run("ls", f"{SECRETS}/d/other", node=node)[0] for node in NODES] == [2, 2, 2]
 
 
-def test_a_report_of_all_nodes_without_secrets(live: Live) -> None:
+def test_a_report_covers_all_nodes_and_has_no_secrets(live: Live) -> None:
     live.until_everybody_carries()
     live.ok("cibsecret", "set", "d", "password", "-", stdin="hush hush\n")
     live.ok("crm_resource", "-r", "d", "-p", "passwd", "-v", "clear-text")
-    live.ok("crm_resource", "--wait")  # else the nodes could be asked for the CIB before and after a probe
+    live.ok("crm_resource", "--wait")  # otherwise one node's CIB could predate a probe and another's follow it
     path = live.ok("crm_report", "-f", "1h", "-Q", "--dest", "/tmp/outage").strip()
-    coded = live.ok("base64", path)
-    with tarfile.open(fileobj=io.BytesIO(base64.b64decode(coded))) as packed:
-        files = {name: entry.read() for name in packed.getnames() if (entry := packed.extractfile(name))}
+    encoded = live.ok("base64", path)
+    with tarfile.open(fileobj=io.BytesIO(base64.b64decode(encoded))) as archive:
+        files = {name: entry.read() for name in archive.getnames() if (entry := archive.extractfile(name))}
     for node in NODES:
         assert b"<configuration>" in files[f"outage/{node}/cib.xml"]
         assert f"node: {node}".encode() in files[f"outage/{node}/system.txt"]
@@ -113,5 +113,5 @@ def test_a_report_of_all_nodes_without_secrets(live: Live) -> None:
     assert "cib.xml is the same on all nodes" in files["outage/analysis.txt"].decode()
 
 
-def test_the_courier_is_asked_by_root_only(live: Live) -> None:
+def test_only_root_can_use_the_peer_rpc_socket(live: Live) -> None:
     assert live.ok("stat", "-c", "%a %U", "/run/quorate/courier.sock").split() == ["600", "root"]

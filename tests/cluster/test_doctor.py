@@ -1,4 +1,4 @@
-"""The doctor on two live nodes: it leads from a fresh cluster to a sound one, and finds what is taken away from that."""
+"""Test `quorate doctor` on two live nodes: it guides a new cluster to a healthy state and finds what breaks later."""
 
 from __future__ import annotations
 
@@ -28,22 +28,22 @@ class Live:
         self.said = ""
 
     def doctor(self, node: str = "n1") -> tuple[int, set[str]]:
-        """Exit code and codes of the findings."""
-        done = self.lab.run(node, ["quorate", "doctor", "--json"], check=False, timeout=PATIENCE_SECONDS)
-        self.said = done.stdout + done.stderr
-        told = json.loads(done.stdout)
-        assert told["exit_code"] == done.returncode
-        return done.returncode, {each["code"] for each in told["findings"]}
+        """Run the doctor, and return its exit code and the codes of its findings."""
+        result = self.lab.run(node, ["quorate", "doctor", "--json"], check=False, timeout=PATIENCE_SECONDS)
+        self.said = result.stdout + result.stderr
+        report = json.loads(result.stdout)
+        assert report["exit_code"] == result.returncode
+        return result.returncode, {finding["code"] for finding in report["findings"]}
 
     def whole(self) -> None:
-        """Both nodes up, whatever the test before has left; nobody is fenced from here on."""
+        """Bring both nodes online, whatever the previous test left behind, and disable fencing."""
         self.lab.power_on()
         self.lab.heal("n2")
         self.lab.run("n1", ["crm_attribute", "-t", "crm_config", "-n", "stonith-enabled", "-v", "false"])
         self.stack.wait_until_online(self.lab)
 
     def until(self, code: int, *findings: str) -> None:
-        """Links, couriers and histories take a moment to tell."""
+        """Wait for exactly these findings. Links, peer RPC services and histories take a moment to report."""
         wanted = (code, set(findings))
         try:
             self.stack.wait_until(
@@ -74,14 +74,13 @@ def test_a_sound_cluster_is_told_so_and_what_is_taken_away_is_found(live: Live) 
     health = lab.run("n1", ["crm", "cluster", "health"], check=False, timeout=PATIENCE_SECONDS)
     assert health.returncode == 1 and "BAD  safety" in health.stdout and "No fence device" in health.stdout
 
-    configuration = web_group_configuration(
-        NODES
-    )  # a busy machine's switch may take seconds: the lead of the one that serves is longer
+    # Fencing can take seconds on a busy machine, so the fencing delay must be longer than that.
+    configuration = web_group_configuration(NODES)
     properties = configuration.properties | {"priority-fencing-delay": "60s"}
     live.stack.configure(lab, "n1", msgspec.structs.replace(configuration, properties=properties))
     live.stack.wait_until_running(lab, "n1", ["power", "address", "server"])
     live.until(1, "fencing-untested")
-    for target, other in (("n1", "n2"), ("n2", "n1")):  # as the doctor says
+    for target, other in (("n1", "n2"), ("n2", "n1")):  # as the doctor advises
         lab.run(other, ["stonith_admin", "--reboot", target], timeout=90)
         lab.power_on()
         live.stack.wait_until_online(lab)
@@ -102,8 +101,8 @@ def test_a_sound_cluster_is_told_so_and_what_is_taken_away_is_found(live: Live) 
     live.until(2, "fencing-disabled")
 
 
-def test_a_node_with_another_key_is_told_with_the_remedy(live: Live) -> None:
-    """One of the causes of split brain that users meet: the doctor shows what the engine has seen."""
+def test_a_wrong_key_is_reported_with_the_remedy(live: Live) -> None:
+    """A wrong key is a common cause of split brain. The doctor shows what the engine has seen."""
     lab = live.lab
     live.whole()
     key = lab.read("n2", "/etc/quorate/authkey")
@@ -112,8 +111,10 @@ def test_a_node_with_another_key_is_told_with_the_remedy(live: Live) -> None:
     lab.power_off("n2")
     lab.power_on("n2")
     live.stack.wait_until("the key is told", lambda: "wire-wrong-key" in live.doctor()[1], timeout=90, interval_s=1)
-    (found,) = {each["remedy"] for each in json.loads(live.said)["findings"] if each["code"] == "wire-wrong-key"}
-    assert found.startswith("Copy the key file") and has_message(found, "manager.mend-key")
+    (remedy,) = {
+        finding["remedy"] for finding in json.loads(live.said)["findings"] if finding["code"] == "wire-wrong-key"
+    }
+    assert remedy.startswith("Copy the key file") and has_message(remedy, "manager.mend-key")
     lab.run("n2", ["sh", "-c", "cat > /etc/quorate/authkey"], input=key)
     lab.power_off("n2")
     lab.power_on("n2")
@@ -121,10 +122,10 @@ def test_a_node_with_another_key_is_told_with_the_remedy(live: Live) -> None:
     live.stack.wait_until("it is over", lambda: "wire-wrong-key" not in live.doctor()[1], timeout=150, interval_s=2)
 
 
-def test_a_node_that_is_off_judges_what_it_has_stored(live: Live) -> None:
+def test_a_stopped_node_checks_its_stored_configuration(live: Live) -> None:
     lab = live.lab
     live.whole()
     lab.run("n2", ["quorate", "stop"], check=False, timeout=90)
     live.stack.wait_until("n2 has left", lambda: not lab.pids("n2", "quorated"), timeout=60, interval_s=0.5)
-    code, found = live.doctor("n2")
-    assert code == 2 and "fencing-disabled" in found and '"running": false' in live.said, live.said
+    code, codes = live.doctor("n2")
+    assert code == 2 and "fencing-disabled" in codes and '"running": false' in live.said, live.said

@@ -1,4 +1,4 @@
-"""`quorate drill` on live nodes: defects of the other node are named while the service runs, and takeovers are measured from outside."""
+"""Test `quorate drill` on live nodes: it names the standby node's defects, and measures failovers from outside."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.waiting import until
 pytestmark = pytest.mark.namespaces
 
 NODES = ("n1", "n2")
-DEFECTS = (  # what is typed on the standby, and the code that names it
+DEFECTS = (  # (command that breaks the standby node, command that fixes it, expected code)
     ("mv /etc/nginx /etc/nginx.away", "mv /etc/nginx.away /etc/nginx", "no-path"),
     ("chmod 700 /etc/nginx", "chmod 755 /etc/nginx", "mode"),
     (
@@ -34,65 +34,65 @@ class Site:
             pytest.skip(problem)
         self.lab = Laboratory(self.stack.plan(NODES, observe=[VIRTUAL_IP], files=web_server_files()))
         self.lab.power_on()
-        for name in NODES:  # the package has enabled it, as on each Debian machine
+        for name in NODES:  # Debian's package enables the unit on every machine
             self.lab.run(name, ["rm", "-f", "/etc/systemd/system/multi-user.target.wants/nginx.service"])
         self.stack.wait_until_online(self.lab)
         self.stack.configure(self.lab, "n1", web_group_configuration(NODES))
         self.settle()
 
     def settle(self) -> tuple[str, str]:
-        """(where the service runs, the other node)."""
+        """Wait until the cluster has settled, and return the active node and the other one."""
         self.stack.wait_until_settled(self.lab, NODES, ["power", *WEB_RESOURCES])
         home = self.place()
         return home, next(name for name in NODES if name != home)
 
     def place(self) -> str:
-        told = self.lab.run("n1", ["crm_resource", "--resource", "web", "--locate"]).stdout
-        return next((name for name in NODES if name in told.split()), "")
+        output = self.lab.run("n1", ["crm_resource", "--resource", "web", "--locate"]).stdout
+        return next((name for name in NODES if name in output.split()), "")
 
     def check(self) -> dict[str, object]:
-        done = self.lab.run("n1", ["quorate", "drill", "--check", "--json"], check=False, timeout=300)
-        told: dict[str, object] = json.loads(done.stdout)
-        return told
+        result = self.lab.run("n1", ["quorate", "drill", "--check", "--json"], check=False, timeout=300)
+        report: dict[str, object] = json.loads(result.stdout)
+        return report
 
 
 @pytest.fixture(scope="module")
 def site() -> Iterator[Site]:
-    made = Site()
+    site = Site()
     try:
-        yield made
+        yield site
     finally:
-        made.lab.close()
+        site.lab.close()
 
 
-def test_equal_nodes_have_no_lack(site: Site) -> None:
-    told = site.check()
-    assert told["lacks"] == [] and told["not_checked"] == [] and told["exit_code"] == 0, told
+def test_identical_nodes_have_no_findings(site: Site) -> None:
+    report = site.check()
+    assert report["lacks"] == [] and report["not_checked"] == [] and report["exit_code"] == 0, report
 
 
 def test_a_defect_of_the_standby_is_named_while_the_service_runs(site: Site) -> None:
     home, other = site.settle()
-    for spoil, mend, code in DEFECTS:
-        site.lab.run(other, ["sh", "-c", spoil])
+    for break_command, fix_command, code in DEFECTS:
+        site.lab.run(other, ["sh", "-c", break_command])
         lacks = site.check()["lacks"]
-        assert any(lack["code"] == f"drill.{code}" and lack["node"] == other for lack in lacks), (spoil, lacks)  # type: ignore[attr-defined]
-        site.lab.run(other, ["sh", "-c", mend])
+        assert any(lack["code"] == f"drill.{code}" and lack["node"] == other for lack in lacks), (break_command, lacks)  # type: ignore[attr-defined]
+        site.lab.run(other, ["sh", "-c", fix_command])
     assert site.place() == home
 
 
-def test_the_service_goes_there_and_back(site: Site) -> None:
+def test_the_service_moves_to_the_other_node_and_back(site: Site) -> None:
     home, _ = site.settle()
-    said = site.lab.run(
+    output = site.lab.run(
         "n1", ["quorate", "drill", "web", "--yes", "--report", "/var/log/drill.html"], timeout=300
     ).stdout
-    assert "Done: web is back on" in said and site.place() == home
+    assert "Done: web is back on" in output and site.place() == home
     assert "cli-prefer" not in site.lab.run("n1", ["cibadmin", "--query"]).stdout
     assert "<h1>Drill" in site.lab.read("n1", "/var/log/drill.html")
     assert "web  planned move" in site.lab.run("n1", ["quorate", "history", "drills"]).stdout
 
 
 @pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGINT])
-def test_a_drill_that_is_ended_brings_the_service_home(site: Site, number: signal.Signals) -> None:
+def test_an_interrupted_drill_moves_the_service_back(site: Site, number: signal.Signals) -> None:
     home, other = site.settle()
     process = site.lab.popen("n1", ["quorate", "drill", "web", "--yes", "--limit", "30"])
     until(lambda: site.place() == other)

@@ -1,4 +1,4 @@
-"""Another group layer under a running cluster: nothing moves, nobody is fenced, and a node that cannot take part is told before."""
+"""Change the engine of a running cluster. Nothing may move or be fenced, and an unfit node is reported beforehand."""
 
 from __future__ import annotations
 
@@ -21,18 +21,20 @@ GROUP_LAYER = {"heartbeat": QuorateStack.engine_patterns, "corosync": QuorateCor
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[Cluster]:
-    """It begins on Corosync, so that every node has its files."""
-    made = Cluster("corosync")
-    yield made
-    made.lab.close()
+    """Start the cluster on Corosync, so that every node has Corosync's files."""
+    cluster = Cluster("corosync")
+    yield cluster
+    cluster.lab.close()
 
 
 def change(cluster: Cluster, engine: str) -> subprocess.CompletedProcess[str]:
-    """Where the machine is too busy for the new engines to meet, all nodes have gone back, and it is tried again."""
+    """Change the engine. Retry if the nodes rolled back because the machine was too busy for the new engines
+    to meet.
+    """
     while True:
-        done = cluster.lab.run("n1", ["quorate", "engine", engine, "--yes"], check=False, timeout=120)
-        if "is back" not in done.stderr:
-            return done
+        result = cluster.lab.run("n1", ["quorate", "engine", engine, "--yes"], check=False, timeout=120)
+        if "is back" not in result.stderr:
+            return result
         cluster.settle()
 
 
@@ -41,13 +43,13 @@ def runs(cluster: Cluster, engine: str) -> bool:
 
 
 def on_heartbeat(cluster: Cluster) -> str:
-    """The node that serves."""
+    """Change to the heartbeat engine, and return the active node."""
     assert change(cluster, "heartbeat").returncode == 0
     cluster.stack.engine_patterns = GROUP_LAYER["heartbeat"]
     return cluster.settle()
 
 
-def test_there_and_back_while_a_client_is_served(cluster: Cluster) -> None:
+def test_the_engine_changes_back_and_forth_while_a_client_is_served(cluster: Cluster) -> None:
     with explained(cluster):
         if not runs(cluster, "corosync"):
             assert change(cluster, "corosync").returncode == 0
@@ -55,8 +57,8 @@ def test_there_and_back_while_a_client_is_served(cluster: Cluster) -> None:
         serving = cluster.settle()
         for engine in ("heartbeat", "corosync", "heartbeat"):
             since = boottime_ns()
-            done = change(cluster, engine)
-            assert done.returncode == 0 and "Active on n1 and n2 and n3." in done.stdout, done
+            result = change(cluster, engine)
+            assert result.returncode == 0 and "Active on n1 and n2 and n3." in result.stdout, result
             assert runs(cluster, engine)
             cluster.stack.engine_patterns = GROUP_LAYER[engine]
             assert cluster.settle() == serving
@@ -67,36 +69,36 @@ def test_there_and_back_while_a_client_is_served(cluster: Cluster) -> None:
             )
 
 
-def test_where_corosync_fails_after_all_the_former_engine_is_back(cluster: Cluster) -> None:
+def test_the_old_engine_is_restored_if_corosync_fails_to_start(cluster: Cluster) -> None:
     with explained(cluster):
         serving, since = on_heartbeat(cluster), boottime_ns()
         text = cluster.lab.read("n2", CONF)
         wrong = text.replace("version: 2\n", "version: 2\n    max_messages: many\n")
         cluster.lab.run("n2", ["sh", "-c", f"cat >{CONF}"], input=wrong)
-        done = cluster.lab.run("n1", ["quorate", "engine", "corosync", "--yes"], check=False, timeout=120)
+        result = cluster.lab.run("n1", ["quorate", "engine", "corosync", "--yes"], check=False, timeout=120)
         assert (
-            done.returncode
-            and "the nodes did not form a cluster on corosync within 8 s; heartbeat is back" in done.stderr
-        ), done
+            result.returncode
+            and "the nodes did not form a cluster on corosync within 8 s; heartbeat is back" in result.stderr
+        ), result
         assert cluster.settle() == serving and cluster.orders_since(since) == []
         assert runs(cluster, "heartbeat")
         cluster.lab.run("n2", ["sh", "-c", f"cat >{CONF}"], input=text)
 
 
 def is_open(cluster: Cluster, node: str) -> bool:
-    """Whether the change may not have ended on all nodes, as this one knows."""
+    """Return whether this node believes that the change may still be unfinished on some node."""
     return "engines" in cluster.lab.run(node, ["ls", STATE]).stdout.split()
 
 
 def is_fenced(cluster: Cluster, node: str, since: int) -> bool:
     return any(
-        each["event"] == "switch-confirmed" and each["plug"] == node and each["t"] >= since
-        for each in cluster.lab.events()
+        event["event"] == "switch-confirmed" and event["plug"] == node and event["t"] >= since
+        for event in cluster.lab.events()
     )
 
 
-def test_a_node_that_loses_power_before_it_hears_of_the_agreement_finds_the_others(cluster: Cluster) -> None:
-    """Its disk is as it was when the change began."""
+def test_a_node_that_loses_power_before_it_learns_of_the_commit_rejoins(cluster: Cluster) -> None:
+    """The node's disk is restored to its state at the start of the change."""
     with explained(cluster):
         serving = on_heartbeat(cluster)
         lost = next(node for node in NODES if node != serving)
@@ -119,7 +121,7 @@ def test_a_node_that_loses_power_before_it_hears_of_the_agreement_finds_the_othe
         assert cluster.orders_since(since)[1:] == [], "only the lost node was fenced, once"
 
 
-def test_a_node_that_cannot_start_it_is_told_before(cluster: Cluster) -> None:
+def test_a_node_that_cannot_start_the_engine_is_reported_beforehand(cluster: Cluster) -> None:
     with explained(cluster):
         serving, since = on_heartbeat(cluster), boottime_ns()
         cluster.lab.run("n2", ["mv", KEY, KEY + ".away"])
@@ -140,7 +142,7 @@ def test_two_nodes_that_are_alone_for_a_moment_stop_nothing() -> None:
                 pair.until(engine, lambda engine=engine: "Active on" in pair.run("quorate", "engine", engine, "--yes"))
             pair.idle()
             assert any(
-                each.begin < since and each.end is None for each in pair.lab.address_holdings(VIRTUAL_IP)["n2"]
+                holding.begin < since and holding.end is None for holding in pair.lab.address_holdings(VIRTUAL_IP)["n2"]
             ), "it served on"
             assert pair.fenced() == []
     finally:

@@ -1,5 +1,7 @@
-"""A group layer that is killed, the embedded engine or Corosync, is there again in a moment: its machine answers meanwhile, so its
-node is not fenced. One that ends again and again is fenced all the same.
+"""Kill the embedded engine or Corosync on live nodes.
+
+It restarts in a moment and its machine keeps answering, so the node is not fenced. A node whose engine crashes
+repeatedly is fenced all the same.
 """
 
 from __future__ import annotations
@@ -33,32 +35,33 @@ def test_nobody_is_fenced_for_it_and_nothing_moves(cluster: Cluster, who: str) -
     with explained(cluster):
         serving = cluster.settle()
         another = next(node for node in NODES if node != serving)
-        struck = boottime_ns()
+        fault_at = boottime_ns()
         for node in {"serving": [serving], "another": [another], "all": NODES}[who]:
             assert cluster.lab.signal(node, signal.SIGKILL, *cluster.stack.engine_patterns)
         time.sleep(3)
         assert cluster.settle() == serving
-        assert cluster.orders_since(struck) == []
+        assert cluster.orders_since(fault_at) == []
         assert any(
-            each.begin < struck and each.end is None for each in cluster.lab.address_holdings(VIRTUAL_IP)[serving]
+            holding.begin < fault_at and holding.end is None
+            for holding in cluster.lab.address_holdings(VIRTUAL_IP)[serving]
         ), "it served on"
 
 
-def test_one_that_ends_again_and_again_costs_its_node_the_power(cluster: Cluster) -> None:
+def test_a_node_whose_engine_crashes_repeatedly_is_fenced(cluster: Cluster) -> None:
     with explained(cluster):
         victim = cluster.settle()
         others = [node for node in NODES if node != victim]
-        struck = boottime_ns()
-        while not cluster.orders_since(struck) and boottime_ns() < struck + 90 * 10**9:
+        fault_at = boottime_ns()
+        while not cluster.orders_since(fault_at) and boottime_ns() < fault_at + 90 * 10**9:
             for pid in cluster.lab.pids(victim, *cluster.stack.engine_patterns):
                 os.kill(pid, signal.SIGKILL)
             time.sleep(0.2)
-        assert {plug for _, plug in cluster.orders_since(struck)} == {victim}
+        assert {plug for _, plug in cluster.orders_since(fault_at)} == {victim}
         cluster.lab.await_answer(boottime_ns(), 60, others)
         taken = [
-            each.begin
+            holding.begin
             for node in others
-            for each in cluster.lab.address_holdings(VIRTUAL_IP)[node]
-            if each.begin >= struck
+            for holding in cluster.lab.address_holdings(VIRTUAL_IP)[node]
+            if holding.begin >= fault_at
         ]
-        assert min(taken) > cluster.confirmed_at(victim, struck)
+        assert min(taken) > cluster.confirmed_at(victim, fault_at)

@@ -1,5 +1,7 @@
-"""What is over is over: failures that expire or are cleaned up, bans whose lifetime ends, a group that is stopped. One node, stock
-agents, and a cluster that never looks by itself (`cluster-recheck-interval=0`)."""
+"""Test that failures expire or are cleaned up, that bans expire, and that a group stops completely.
+
+The cluster has one node and stock agents, and never rechecks by itself (`cluster-recheck-interval=0`).
+"""
 
 from __future__ import annotations
 
@@ -41,7 +43,7 @@ def lab() -> Iterator[Laboratory]:
 
 
 def break_down(lab: Laboratory, name: str) -> None:
-    """The service ends by itself; returns when the cluster knows."""
+    """Make the service fail, and wait until the cluster has noticed."""
     lab.run(NODE, ["rm", STATE.format(name)])
     QuorateStack().wait_until(
         f"a failure of {name}", lambda: f"fail-count-{name}" in lab.run(NODE, ["cibadmin", "-Q"]).stdout, timeout=60
@@ -90,7 +92,7 @@ def test_a_service_is_back_when_its_failure_expires(lab: Laboratory) -> None:
     assert started_at(lab, "expires") > int(failed) + 12
 
 
-def test_a_service_is_back_when_its_ban_is_over(lab: Laboratory) -> None:
+def test_a_service_restarts_when_its_ban_expires(lab: Laboratory) -> None:
     lab.run(NODE, ["crm_resource", "--ban", "-r", "expires", "-N", NODE, "--lifetime", "PT12S"])
     QuorateStack().wait_until("the service stopped", lambda: not runs(lab, "expires"), timeout=60)
     QuorateStack().wait_until("the service running again", lambda: runs(lab, "expires"), timeout=90)

@@ -1,6 +1,7 @@
-"""Faults on a real cluster in namespaces, on both engines: what must move does, what must not does not, and never two holders.
+"""Inject faults into a live cluster on both engines. Services move only when they must, and never run twice.
 
-QUORATE_SOAK_ROUNDS says how often each fault strikes on each engine (twice in `make test-all`, 20 times in `make soak`).
+QUORATE_SOAK_ROUNDS sets how often each fault is injected on each engine (twice in `make test-all`, 20 times in `make
+soak`).
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ def engine(request: pytest.FixtureRequest) -> Iterator[str]:
 
 @pytest.fixture
 def cluster(engine: str) -> Iterator[Cluster]:
-    """One cluster for all tests on an engine, made anew after one that failed."""
+    """Share one cluster among all tests of an engine, and replace it after a failed test."""
     if not _current:
         _current.append(Cluster(engine))
     cluster = _current[0]
@@ -53,9 +54,9 @@ def cluster(engine: str) -> Iterator[Cluster]:
 def test_the_active_node_is_killed(cluster: Cluster, number: int) -> None:
     with explained(cluster):
         victim = cluster.settle()
-        struck = boottime_ns()
+        fault_at = boottime_ns()
         cluster.lab.power_off(victim)
-        assert faults_of_takeover(cluster, victim, struck) == []
+        assert faults_of_takeover(cluster, victim, fault_at) == []
 
 
 @rounds
@@ -63,7 +64,7 @@ def test_the_manager_is_killed_and_services_are_adopted(cluster: Cluster, number
     with explained(cluster):
         serving = cluster.settle()
         server = cluster.lab.pids(serving, "nginx: master")
-        struck = boottime_ns()
+        fault_at = boottime_ns()
         killed = cluster.lab.signal(serving, signal.SIGKILL, *cluster.stack.manager_patterns)
         cluster.stack.wait_until(
             "a new manager", lambda: set(cluster.lab.pids(serving, *cluster.stack.manager_patterns)) - set(killed)
@@ -71,26 +72,25 @@ def test_the_manager_is_killed_and_services_are_adopted(cluster: Cluster, number
         time.sleep(2)
         cluster.stack.wait_until_online(cluster.lab)
         cluster.stack.wait_until_running(cluster.lab, serving, ["power", *WEB_RESOURCES])
-        assert movements(cluster, serving, struck) == []
+        assert movements(cluster, serving, fault_at) == []
         assert cluster.lab.pids(serving, "nginx: master") == server
-        if (
-            ROUNDS > MANAGER_ENDS_A_MINUTE
-        ):  # more of them would be a fault by itself: the supervisor gives such a node up
-            time.sleep(max(0.0, 62 / MANAGER_ENDS_A_MINUTE - (boottime_ns() - struck) / 1e9))
+        # More frequent crashes are a fault of their own, and the supervisor would give up on the node.
+        if ROUNDS > MANAGER_ENDS_A_MINUTE:
+            time.sleep(max(0.0, 62 / MANAGER_ENDS_A_MINUTE - (boottime_ns() - fault_at) / 1e9))
 
 
 @rounds
 def test_every_link_of_the_active_node_is_cut_and_healed(cluster: Cluster, number: int) -> None:
     with explained(cluster):
         victim = cluster.settle()
-        struck = boottime_ns()
+        fault_at = boottime_ns()
         cluster.cut_cables()
         cluster.lab.cut(victim)
-        assert faults_of_takeover(cluster, victim, struck) == []
+        assert faults_of_takeover(cluster, victim, fault_at) == []
         assert not cluster.lab.is_on(victim)
         served_by = cluster.lab.await_answer(boottime_ns(), 10).answer
         healed = boottime_ns()
-        assert cluster.settle() == served_by  # it comes back and takes nothing away
+        assert cluster.settle() == served_by  # the node rejoins without a failback
         assert movements(cluster, str(served_by), healed) == []
 
 
@@ -98,46 +98,46 @@ def test_every_link_of_the_active_node_is_cut_and_healed(cluster: Cluster, numbe
 def test_one_of_two_links_and_then_the_serial_line_are_cut(cluster: Cluster, number: int) -> None:
     with explained(cluster):
         serving = cluster.settle()
-        struck = boottime_ns()
+        fault_at = boottime_ns()
         cluster.lab.cut(serving, "net1")
         time.sleep(2)
         cluster.cut_cables()
         time.sleep(2)
-        assert movements(cluster, serving, struck) == []
+        assert movements(cluster, serving, fault_at) == []
         assert cluster.stack.online_nodes(cluster.lab, serving) == set(NODES)
         cluster.settle()
-        assert movements(cluster, serving, struck) == []
+        assert movements(cluster, serving, fault_at) == []
 
 
 @rounds
 def test_the_manager_is_stopped_for_a_while_within_its_grace(cluster: Cluster, number: int) -> None:
     with explained(cluster):
         serving = cluster.settle()
-        struck = boottime_ns()
+        fault_at = boottime_ns()
         stopped = cluster.lab.signal(serving, signal.SIGSTOP, *cluster.stack.manager_patterns)
         time.sleep(5)
         for pid in stopped:
             os.kill(pid, signal.SIGCONT)
         time.sleep(1.5)
         cluster.stack.wait_until_online(cluster.lab)
-        assert movements(cluster, serving, struck) == []
+        assert movements(cluster, serving, fault_at) == []
 
 
 @rounds
-def test_a_stopped_engine_costs_the_node_its_power(cluster: Cluster, number: int) -> None:
+def test_a_node_whose_engine_is_frozen_is_fenced(cluster: Cluster, number: int) -> None:
     with explained(cluster):
         victim = cluster.settle()
-        struck = boottime_ns()
+        fault_at = boottime_ns()
         cluster.lab.signal(victim, signal.SIGSTOP, *cluster.stack.engine_patterns)
-        assert faults_of_takeover(cluster, victim, struck) == []
+        assert faults_of_takeover(cluster, victim, fault_at) == []
 
 
 @rounds
 def test_an_engine_that_wakes_accuses_no_one(cluster: Cluster, number: int) -> None:
-    """The power switch does not move, so that the node lives to wake up; nothing was taken over meanwhile."""
+    """The fence device fails, so the node lives to wake up. Nothing has failed over meanwhile."""
     with explained(cluster):
         sleeper = cluster.settle()
-        struck = boottime_ns()
+        fault_at = boottime_ns()
         cluster.lab.set_fence_device_mode("fail", sleeper)
         stopped = cluster.lab.signal(sleeper, signal.SIGSTOP, *cluster.stack.engine_patterns)
         time.sleep(5)
@@ -151,27 +151,29 @@ def test_an_engine_that_wakes_accuses_no_one(cluster: Cluster, number: int) -> N
         for pid in stopped:
             os.kill(pid, signal.SIGCONT)
         time.sleep(2)
-        orders = cluster.orders_since(struck)
+        orders = cluster.orders_since(fault_at)
         assert {plug for _, plug in orders} <= {sleeper}
         assert sleeper not in {by for by, _ in orders}
-        # What is owed is paid once the switch works, or was settled by the operator; either way the service goes on.
+        # The pending fencing runs once the device works, or the operator has confirmed it. Either way the service
+        # continues.
         cluster.settle()
-        assert {plug for _, plug in cluster.orders_since(struck)} <= {sleeper}
+        assert {plug for _, plug in cluster.orders_since(fault_at)} <= {sleeper}
 
 
 @rounds
 @pytest.mark.parametrize("where", ["dc", "other", "all"])
 def test_the_group_layer_is_killed(cluster: Cluster, where: str, number: int) -> None:
-    """The engine's process, or Corosync itself: what was served is served again, only the killed may be fenced for it, and
-    never do two hold the address."""
+    """Kill the engine's process or Corosync. The service must recover, only the affected nodes may be fenced, and no
+    two nodes may hold the address.
+    """
     with explained(cluster):
         serving = cluster.settle()
         dc = cluster.dc()
         other = serving if serving != dc else next(node for node in NODES if node != dc)
         killed = {"dc": [dc], "other": [other], "all": [*NODES]}[where]
-        struck = boottime_ns()
+        fault_at = boottime_ns()
         for node in killed:
             assert cluster.lab.signal(node, signal.SIGKILL, *cluster.stack.engine_patterns)
         time.sleep(2)
         cluster.settle()
-        assert {plug for _, plug in cluster.orders_since(struck)} <= set(killed)
+        assert {plug for _, plug in cluster.orders_since(fault_at)} <= set(killed)

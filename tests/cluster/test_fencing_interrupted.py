@@ -1,5 +1,6 @@
-"""Death in the middle of a fencing: the manager that carries it out, or the DC that asked for it, is killed with kill -9
-while the power switch is still at work. The debt stays, is paid, and the node that is switched on again afterwards stays on.
+"""Kill the manager that executes a fencing, or the DC that requested it, while the fence device is still working.
+
+The fencing must stay pending and then complete. When the node is powered on again, it must stay on.
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ def lab() -> Iterator[Laboratory]:
         stack.plan(NODES, observe=[VIRTUAL_IP], files=web_server_files()), switch_delay_s=SWITCH_S
     )
     with Laboratory(plan) as lab:
-        lab.power_on(DC)  # alone at first, so that it is the DC when the others come
+        lab.power_on(DC)  # start it first, so that it is the DC when the others join
         stack.wait_until("the first is up", lambda: lab.run(DC, ["crmadmin", "-S", DC], check=False).returncode == 0)
         lab.power_on()
         stack.wait_until_online(lab)
@@ -69,18 +70,20 @@ def orders(lab: Laboratory, since: int) -> list[dict[str, object]]:
 @pytest.mark.parametrize("who", [EXECUTOR, DC])
 def test_who_dies_in_the_middle_of_a_fencing_leaves_a_debt_that_is_paid(lab: Laboratory, who: str) -> None:
     stack = QuorateStack()
-    struck = boottime_ns()
+    fault_at = boottime_ns()
     lab.cut(VICTIM)
     stack.wait_until(
-        "the switch has its order", lambda: orders(lab, struck), timeout=15, interval_s=0.02, backs_off=False
+        "the switch has its order", lambda: orders(lab, fault_at), timeout=15, interval_s=0.02, backs_off=False
     )
     assert lab.is_on(VICTIM)
     lab.signal(who, signal.SIGKILL, *stack.manager_patterns)
-    answer = lab.await_answer(struck, 40, [node for node in NODES if node != VICTIM])
+    answer = lab.await_answer(fault_at, 40, [node for node in NODES if node != VICTIM])
     off = min(e["t"] for e in lab.events() if e["event"] == "power" and e["node"] == VICTIM and not e["on"])
-    taken = min(h.begin for node in (DC, EXECUTOR) for h in lab.address_holdings(VIRTUAL_IP)[node] if h.begin > struck)
+    taken = min(
+        h.begin for node in (DC, EXECUTOR) for h in lab.address_holdings(VIRTUAL_IP)[node] if h.begin > fault_at
+    )
     assert off < taken < answer.started_at + 10**9
-    assert {order["plug"] for order in orders(lab, struck)} == {VICTIM}
+    assert {order["plug"] for order in orders(lab, fault_at)} == {VICTIM}
     stack.wait_until_online(lab, [DC, EXECUTOR])
     lab.heal(VICTIM)
     lab.power_on(VICTIM)

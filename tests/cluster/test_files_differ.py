@@ -1,4 +1,4 @@
-"""A new cluster whose files differ in who counts, on real nodes: nobody acts by its own count, and a mended file ends it."""
+"""Start a new cluster whose settings files disagree on the votes. No node may act until the file is fixed."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from .daily_cluster import SETTINGS, Daily, told
 
 pytestmark = pytest.mark.namespaces
 
-PATIENT_S = 15  # n1, which counts three of four votes by its file, would have had n2 switched off by then
+PATIENT_S = 15  # by then n1, which has three of four votes by its own file, would have fenced n2
 
 
 def test_files_that_differ_before_anything_was_agreed() -> None:
@@ -24,11 +24,11 @@ def test_files_that_differ_before_anything_was_agreed() -> None:
             for node in ("n1", "n2"):
                 pair.stop(node)
                 pair.run("rm", "-rf", str(Settings.parse(text, SETTINGS).state_dir), node=node)
-            # It waits for the other, as a pair does without being told: else it agrees with itself where n2 is slow.
-            heavy = text.replace("two_node = true", "two_node = false\nwait_for_all = true").replace(
+            # Set wait_for_all, which two_node implies. Otherwise n1 would agree with itself if n2 is slow.
+            three_votes = text.replace("two_node = true", "two_node = false\nwait_for_all = true").replace(
                 "id = 1\n", "id = 1\nvotes = 3\n"
             )
-            pair.run("sh", "-c", f"cat >{SETTINGS}", node="n1", stdin=heavy)
+            pair.run("sh", "-c", f"cat >{SETTINGS}", node="n1", stdin=three_votes)
             for node in ("n1", "n2"):
                 pair.start(node)
             pair.until("it is told", lambda: "THE FILES DIFFER" in pair.run("crm_mon", "-1", node="n2"))

@@ -1,4 +1,4 @@
-"""Floods and heavy work of users without rights, on live nodes: they take nothing from those who have rights."""
+"""Test on live nodes that floods and expensive requests from unprivileged users do not hinder privileged users."""
 
 from __future__ import annotations
 
@@ -60,18 +60,18 @@ class Live(PeopleCluster):
         return self.lab.run("n1", argv, timeout=120).stdout.strip()
 
     def status(self, *words: str) -> str:
-        """Of HTTP; 000: no answer."""
+        """Return the HTTP status, or 000 if there is no answer."""
         return self.lab.run(
             "n1", ["curl", "-sS", "-m", "30", "-o", "/dev/null", "-w", "%{http_code}", *words], check=False
         ).stdout
 
     def changes(self, text: str) -> bool:
-        """The description of `db`."""
+        """Set the description of `db`, and return whether that succeeded."""
         change = f'<primitive id="db" description="{text}"/>'
         return self.lab.run("n1", ["cibadmin", "--modify", "--xml-text", change], check=False).returncode == 0
 
     def knows(self, node: str, text: str) -> bool:
-        """By its own copy of the configuration."""
+        """Return whether the node's local copy of `db` contains the text."""
         return (
             text
             in self.lab.run(
@@ -84,25 +84,25 @@ class Live(PeopleCluster):
 
     @contextlib.contextmanager
     def stranger(self, *programs: str) -> Iterator[None]:
-        """A user who is not in haclient runs them meanwhile."""
+        """Run the programs in the background as a user who is not in haclient."""
         running = [self.lab.popen("n1", [*PAUL, "python3", "-c", program, "stranger"]) for program in programs]
         try:
             yield
-            assert [each.poll() for each in running] == [None] * len(programs), "the strangers are still at work"
+            assert [process.poll() for process in running] == [None] * len(programs), "the strangers are still at work"
         finally:
             self.lab.signal("n1", signal.SIGKILL, "stranger")
-            for each in running:
-                each.wait()
+            for process in running:
+                process.wait()
 
 
 @pytest.fixture(scope="module")
 def live() -> Iterator[Live]:
-    found = Live(("n1", "n2"))
-    with found.lab:
-        found.restrict(on=True)
-        found.ok("sh", "-c", "printf '[console]\\nlisten = \"127.0.0.1:7480\"\\n' >>/etc/quorate/quorate.toml")
-        found.link()
-        yield found
+    live = Live(("n1", "n2"))
+    with live.lab:
+        live.restrict(on=True)
+        live.ok("sh", "-c", "printf '[console]\\nlisten = \"127.0.0.1:7480\"\\n' >>/etc/quorate/quorate.toml")
+        live.link()
+        yield live
 
 
 def test_only_what_the_cluster_has_signed_is_shown(live: Live) -> None:
@@ -119,7 +119,7 @@ def test_a_request_with_two_hosts_is_refused(live: Live) -> None:
     assert " 400 " in live.ok("python3", "-c", program)
 
 
-def test_a_large_document_of_a_reader_holds_up_nobody_else(live: Live) -> None:
+def test_a_large_upload_by_a_reader_blocks_nobody_else(live: Live) -> None:
     def token(user: str, scope: str) -> str:
         return "Authorization: Bearer " + live.ok(QUORATE, "token", "create", user, "--user", user, "--scope", scope)
 
@@ -153,14 +153,14 @@ def test_a_large_document_of_a_reader_holds_up_nobody_else(live: Live) -> None:
         for pid in live.lab.pids("n1", "large.xml"):
             with contextlib.suppress(ProcessLookupError):  # Its request was refused meanwhile.
                 os.kill(pid, signal.SIGKILL)
-        for each in staging:
-            each.wait()
+        for process in staging:
+            process.wait()
     live.stack.wait_until(
         "its work is given up", lambda: len(live.lab.pids("n1", "quorate-console")) == 2, timeout=15, interval_s=0.2
     )
 
 
-def test_parts_without_the_key_fill_no_memory_and_keep_no_large_message_out(live: Live) -> None:
+def test_unauthenticated_fragments_neither_fill_memory_nor_block_large_messages(live: Live) -> None:
     def locked() -> int:
         status = Path(f"/proc/{live.lab.pids('n2', 'engine.heartbeat')[0]}/status").read_text()
         return int(re.findall(r"VmLck:\s+(\d+)", status)[0]) // 1000
@@ -175,7 +175,7 @@ def test_parts_without_the_key_fill_no_memory_and_keep_no_large_message_out(live
     assert live.stack.online_nodes(live.lab, "n1") == {"n1", "n2"}
 
 
-def test_strangers_on_the_node_do_not_lock_root_out_of_the_console(live: Live) -> None:
+def test_unprivileged_users_do_not_lock_root_out_of_the_console(live: Live) -> None:
     first, second = live.link(), live.link()
     assert live.enter(first) == "303"
     stream = ["curl", "-sN", "-m", "15", "-b", COOKIES, "-o", "/dev/null", f"{CONSOLE}/api/v1/events"]

@@ -1,4 +1,4 @@
-"""What used to cost a cluster its quorum or a healthy node: half of the nodes are stopped, and one comes with a clock years behind."""
+"""Test two threats to quorum and to healthy nodes: stopping half of the nodes, and a clock that is years behind."""
 
 from __future__ import annotations
 
@@ -14,13 +14,14 @@ from .daily_cluster import PATIENCE, SETTINGS, Daily, told
 pytestmark = pytest.mark.namespaces
 
 NODES = ("n1", "n2", "n3", "n4")
-PATIENT_S = 20  # a node that thought the others lost would have had one switched off by then
+PATIENT_S = 20  # a node that considered the others lost would have fenced one by then
+# This shifts the clock for all Python programs on the node.
 BEHIND = """\
 import time
 _time, _time_ns, _years = time.time, time.time_ns, 5 * 31_556_952
 time.time = lambda: _time() - _years
 time.time_ns = lambda: _time_ns() - _years * 10**9
-"""  # as all programs of the node read it
+"""
 
 
 @pytest.fixture(scope="module")
@@ -30,7 +31,7 @@ def four() -> Iterator[Daily]:
         yield daily
 
 
-def test_two_of_four_are_not_stopped_without_a_word(four: Daily) -> None:
+def test_stopping_two_of_four_nodes_needs_force(four: Daily) -> None:
     with told(four):
         four.begin()
         refused = four.lab.run("n1", ["crm", "cluster", "stop", "n3", "n4"], check=False)
@@ -38,7 +39,7 @@ def test_two_of_four_are_not_stopped_without_a_word(four: Daily) -> None:
         assert four.stack.online_nodes(four.lab, "n1") == set(NODES)
 
 
-def test_a_node_whose_clock_is_years_behind_costs_nobody_the_power(four: Daily) -> None:
+def test_a_node_whose_clock_is_years_behind_causes_no_fencing(four: Daily) -> None:
     with told(four):
         four.begin()
         four.until("n2 serves", lambda: four.holders() == ["n2"])
@@ -53,4 +54,4 @@ def test_a_node_whose_clock_is_years_behind_costs_nobody_the_power(four: Daily) 
         assert four.holders() == ["n2"] and four.fenced() == []
         assert four.stack.online_nodes(four.lab, "n1") == set(NODES)
         years = [int(four.stack.logs(four.lab, node).splitlines()[-1][:4]) for node in ("n1", "n4")]
-        assert years[0] - years[1] >= 4, years  # its clock is what it should be
+        assert years[0] - years[1] >= 4, years  # the clock really is behind

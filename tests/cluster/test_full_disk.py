@@ -1,7 +1,7 @@
-"""The file system with the state is full, on every node at once, as a log that grows everywhere does it: nothing that serves
-is touched, a change is still kept, and a node's death is still answered by a takeover.
+"""Fill the file system of the state directory on all nodes at once, as a growing log would.
 
-Each node's state lies on a small file system of its own (tmpfs), which real bytes fill to the last.
+Running services must be left alone, changes must still be stored, and a lost node must still cause a failover. Each
+node's state is on its own small tmpfs, which the test fills to the last byte.
 """
 
 from __future__ import annotations
@@ -35,14 +35,14 @@ def lab() -> Iterator[Laboratory]:
     if problem := stack.missing_prerequisite():
         pytest.skip(problem)
     plan = stack.plan(NODES, observe=[VIRTUAL_IP], files=web_server_files())
-    with Laboratory(dataclasses.replace(plan, boot=(("sh", "-c", START),))) as made:
-        made.power_on()
-        stack.wait_until_online(made)
-        stack.configure(made, "n1", web_group_configuration(NODES))
-        made.client_start(VIRTUAL_IP)
-        stack.wait_until_running(made, "n1", ["power", *WEB_RESOURCES])
-        yield made
-        assert made.overlapping_holdings(VIRTUAL_IP) == []
+    with Laboratory(dataclasses.replace(plan, boot=(("sh", "-c", START),))) as lab:
+        lab.power_on()
+        stack.wait_until_online(lab)
+        stack.configure(lab, "n1", web_group_configuration(NODES))
+        lab.client_start(VIRTUAL_IP)
+        stack.wait_until_running(lab, "n1", ["power", *WEB_RESOURCES])
+        yield lab
+        assert lab.overlapping_holdings(VIRTUAL_IP) == []
 
 
 def fill(lab: Laboratory, node: str) -> None:
@@ -53,14 +53,14 @@ def fill(lab: Laboratory, node: str) -> None:
 def test_full_disks_cost_nobody_the_service(lab: Laboratory) -> None:
     stack = QuorateStack()
     serving = str(lab.await_answer(boottime_ns(), 30).answer)
-    struck = boottime_ns()
+    fault_at = boottime_ns()
     for node in NODES:
         fill(lab, node)
     for number in range(20):
         lab.run("n1", ["crm_attribute", "--type", "crm_config", "--name", "batch-limit", "--update", str(10 + number)])
     for node in NODES:
         stack.wait_until(f"{node} says what to do", lambda node=node: "free some space" in stack.logs(lab, node))  # type: ignore[misc]
-    assert interruptions(lab, serving, struck) == [], stack.logs(lab, serving)[-3000:]
+    assert interruptions(lab, serving, fault_at) == [], stack.logs(lab, serving)[-3000:]
     assert [event for event in lab.events() if event["event"] == "switch-order"] == []
     for node in NODES:
         assert 'name="batch-limit" value="29"' in lab.run(node, ["cibadmin", "--query"]).stdout

@@ -1,4 +1,4 @@
-"""/run of a node has no space and no inodes left, and a flood takes whatever becomes free. The node's /run is a tmpfs of the lab."""
+"""Exhaust the space and inodes of a node's /run, a tmpfs of the lab, and keep taking whatever becomes free."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from tests.messages import has_message
 
 pytestmark = pytest.mark.namespaces
 
-# Its state is outside /run, and each action ends with a line for the log, as many stock agents do.
+# This agent keeps its state outside /run, and logs a line at the end of each action, as many stock agents do.
 AGENT = """#!/bin/sh
 . ${OCF_ROOT}/lib/heartbeat/ocf-shellfuncs
 echo $1 >>/tmp/actions

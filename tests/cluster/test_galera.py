@@ -1,7 +1,7 @@
-"""A Galera cluster of three nodes with the stock agent ocf:heartbeat:galera: it begins, and comes back after power cuts.
+"""Run three Galera nodes with the stock agent ocf:heartbeat:galera, through bootstrap and power cuts.
 
-The agent decides by what our commands print: crm_mon's roles tell it whether there is a database to join, and crm_attribute carries
-the last transaction of each node, by which it chooses the one that begins.
+The agent relies on our commands. The roles in crm_mon tell it whether there is a database to join. crm_attribute holds
+each node's last transaction, from which it chooses the bootstrap node.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ primitive db ocf:heartbeat:galera params wsrep_cluster_address="gcomm://n1,n2,n3
     op monitor interval=5s timeout=300s op monitor interval=10s role=Promoted timeout=300s
 clone database db meta promotable=true promoted-max=3 interleave=true
 """
-PATIENCE = 1800  # the slowest of three servers on a busy machine
+PATIENCE = 1800  # seconds; enough for the slowest of three servers on a busy machine
 T = TypeVar("T")
 
 
@@ -66,9 +66,9 @@ class Galera:
         self.stack = stack
 
     def sql(self, node: str, statement: str) -> str:
-        """What the node's own server answers, its errors included."""
-        done = self.lab.run(node, ["mysql", "--batch", "--skip-column-names", "--execute", statement], check=False)
-        return (done.stdout + done.stderr).strip()
+        """Run a statement on the node's own server, and return the output including errors."""
+        result = self.lab.run(node, ["mysql", "--batch", "--skip-column-names", "--execute", statement], check=False)
+        return (result.stdout + result.stderr).strip()
 
     def promoted(self, viewer: str) -> set[str]:
         return {
@@ -85,7 +85,7 @@ class Galera:
         )
 
     def whole(self) -> None:
-        """All nodes on and promoted, and their servers one cluster. What a fencing still switches off is switched on again."""
+        """Wait until all nodes are promoted and form one Galera cluster. Power on any node that is fenced meanwhile."""
 
         def ask() -> bool:
             self.lab.power_on()
@@ -94,20 +94,20 @@ class Galera:
         self.until("all three are promoted", ask)
 
     def until(self, what: str, ask: Callable[[], T]) -> T:
-        """A failure shows what the cluster, the agents and the servers say."""
+        """Wait for a condition. On a timeout, show the cluster status and the logs of the agents and servers."""
         try:
             return self.stack.wait_until(what, ask, timeout=PATIENCE)
         except StackError as error:
-            said = [str(error)]
+            lines = [str(error)]
             for node in filter(self.lab.is_on, NODES):
-                said += [f"--- {node}", self.lab.run(node, ["crm_mon", "-1rfA"], check=False).stdout]
-                said += [
+                lines += [f"--- {node}", self.lab.run(node, ["crm_mon", "-1rfA"], check=False).stdout]
+                lines += [
                     line for line in self.stack.logs(self.lab, node).splitlines() if " db" in line or "galera" in line
                 ][-30:]
-                said += self.lab.run(
+                lines += self.lab.run(
                     node, ["tail", "-n", "15", "/var/log/mysql/error.log"], check=False
                 ).stdout.splitlines()
-            raise AssertionError("\n".join(said)) from error
+            raise AssertionError("\n".join(lines)) from error
 
 
 @pytest.fixture(scope="module")
@@ -118,10 +118,10 @@ def galera() -> Iterator[Galera]:
     if missing := [path for path in NEEDED if not os.path.exists(path)]:
         pytest.skip(f"Galera needs {', '.join(missing)} (apt-get install {PACKAGES})")
     plan = stack.plan(NODES)
-    own = {
+    node_files = {
         node: {"/etc/mysql/mariadb.conf.d/99-laboratory.cnf": (DATABASE % plan.address(node), 0o644)} for node in NODES
     }
-    with Laboratory(dataclasses.replace(plan, node_files=own)) as lab:
+    with Laboratory(dataclasses.replace(plan, node_files=node_files)) as lab:
         lab.power_on()
         stack.wait_until_online(lab)
         for node in NODES:
@@ -130,7 +130,7 @@ def galera() -> Iterator[Galera]:
         yield Galera(lab, stack)
 
 
-def test_one_begins_and_all_three_are_promoted(galera: Galera) -> None:
+def test_one_node_bootstraps_and_all_three_are_promoted(galera: Galera) -> None:
     galera.whole()
     assert (
         galera.sql(
@@ -141,7 +141,7 @@ def test_one_begins_and_all_three_are_promoted(galera: Galera) -> None:
     galera.until("the others have the row", lambda: all(galera.sql(node, "select v from d.t") == "1" for node in NODES))
 
 
-def test_a_node_without_power_joins_again_and_has_what_it_missed(galera: Galera) -> None:
+def test_a_node_rejoins_after_a_power_cut_and_catches_up(galera: Galera) -> None:
     galera.whole()
     galera.lab.power_off("n3")
     galera.until("the others go on", lambda: galera.promoted("n1") == {"n1", "n2"} and galera.members("n1") == "2")

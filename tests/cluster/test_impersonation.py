@@ -1,4 +1,4 @@
-"""Nobody acts as somebody else through the console: not by its port, not by its process, not by the name of a user who is gone."""
+"""Test that nobody can impersonate a user through the console's port, its process or the name of a deleted user."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ class Live(PeopleCluster):
         return self.lab.run("n1", argv, timeout=120).stdout.strip()
 
     def status(self, *words: str) -> str:
-        """Of HTTP."""
+        """Return the HTTP status."""
         return self.ok(
             "curl",
             "-sS",
@@ -85,42 +85,44 @@ class Live(PeopleCluster):
 
     @contextlib.contextmanager
     def beside(self, user: str, program: str) -> Iterator[list[str]]:
-        """A program of this user, which says one line when it has begun. Gives what else it has said, afterwards."""
+        """Run a program as `user` and wait for its first line. The yielded list gets its remaining output
+        afterwards.
+        """
         argv = ["setpriv", "--reuid", user, "--regid", user, "--init-groups", "python3", "-c", program]
         process = self.lab.popen("n1", argv, stdout=subprocess.PIPE, text=True)
-        said: list[str] = []
+        lines: list[str] = []
         try:
             assert process.stdout is not None and process.stdout.readline().strip() in ("begins", "asked")
-            yield said
+            yield lines
         finally:
             self.ok("touch", "/tmp/stop")
-            said += process.communicate(timeout=PATIENCE_SECONDS)[0].splitlines()
+            lines += process.communicate(timeout=PATIENCE_SECONDS)[0].splitlines()
             self.ok("rm", "/tmp/stop")
 
 
 @pytest.fixture(scope="module")
 def live() -> Iterator[Live]:
-    found = Live(("n1",))
-    with found.lab:
-        found.restrict(on=True)
-        found.ok("sh", "-c", "printf '[console]\\nlisten = \"127.0.0.1:7480\"\\n' >>/etc/quorate/quorate.toml")
-        found.link()
-        yield found
+    live = Live(("n1",))
+    with live.lab:
+        live.restrict(on=True)
+        live.ok("sh", "-c", "printf '[console]\\nlisten = \"127.0.0.1:7480\"\\n' >>/etc/quorate/quorate.toml")
+        live.link()
+        yield live
 
 
-def test_the_port_is_never_free_and_the_session_goes_on(live: Live) -> None:
+def test_the_port_is_never_free_and_the_session_survives(live: Live) -> None:
     assert live.status("-c", COOKIES, "-d", f"code={live.link().partition('code=')[2]}", f"{CONSOLE}/enter") == "303"
-    with live.beside("paul", NEIGHBOUR) as said:
+    with live.beside("paul", NEIGHBOUR) as lines:
         live.lab.signal("n1", signal.SIGKILL, "quorate-console")
         assert live.status("-b", COOKIES, f"{CONSOLE}/api/v1/status") == "200", (
             "who asks meanwhile waits for the next console"
         )
         live.ok(QUORATE, "reload", "--force")
         assert live.status("-b", COOKIES, f"{CONSOLE}/api/v1/status") == "200"
-    assert said == []
+    assert lines == []
 
 
-def test_a_console_that_was_taken_over_cannot_say_who_asks(live: Live) -> None:
+def test_a_compromised_console_cannot_choose_the_user(live: Live) -> None:
     xml = b'<resources><primitive id="new" class="ocf" provider="heartbeat" type="anything"/></resources>'
     change = protocol.CibChange(
         serial=1,
@@ -138,19 +140,19 @@ def test_a_console_that_was_taken_over_cannot_say_who_asks(live: Live) -> None:
         visits.encode(forged),
         protocol.encode(protocol.CibQuery(serial=1, user="root")),
     ]
-    answers = live.ok("python3", "-c", TAKEN_OVER, *(each.hex() for each in questions)).splitlines()
-    assert [getattr(protocol.decode_answer(bytes.fromhex(each)), "rc", 0) for each in answers] == [4, 4, 4]
+    answers = live.ok("python3", "-c", TAKEN_OVER, *(encoded.hex() for encoded in questions)).splitlines()
+    assert [getattr(protocol.decode_answer(bytes.fromhex(encoded)), "rc", 0) for encoded in answers] == [4, 4, 4]
     assert 'id="new"' not in live.ok("cibadmin", "--query")
 
 
-def test_a_reader_does_not_keep_root_from_a_link(live: Live) -> None:
+def test_a_reader_cannot_keep_root_from_getting_a_link(live: Live) -> None:
     fresh = live.link()
     with live.beside("rita", MANY_LINKS):
         assert live.status(fresh) == "200"
         assert live.ok("timeout", "15", QUORATE, "console", "open").startswith(CONSOLE)
 
 
-def test_a_token_ends_with_its_user(live: Live) -> None:
+def test_a_token_is_invalid_once_its_user_is_deleted(live: Live) -> None:
     token = "Authorization: Bearer " + live.ok(QUORATE, "token", "create", "left", "--user", "rita")
     address = f"{CONSOLE}/api/v1/status"
     live.stack.wait_until(

@@ -1,4 +1,4 @@
-"""A cluster of real Corosync and Pacemaker is taken over by `quorate import`, and a client of its service notices nothing."""
+"""Migrate a real Corosync and Pacemaker cluster with `quorate import`. A client of its service must notice nothing."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ NODES = ("n1", "n2", "n3")
 
 
 def change_software(peer: PeerStack, lab: Laboratory, node: str, engine: str) -> None:
-    """What `quorate import switch` has systemd do, where it runs."""
+    """Do what `quorate import switch` asks systemd to do on a machine that has it."""
     for program in ("pacemakerd",) if engine == "corosync" else ("pacemakerd", "corosync"):
         lab.signal(node, signal.SIGTERM, program)
         peer.wait_until(f"{program} has ended on {node}", lambda name=program: not lab.pids(node, name))  # type: ignore[misc]
@@ -30,7 +30,7 @@ def change_software(peer: PeerStack, lab: Laboratory, node: str, engine: str) ->
 
 
 @pytest.mark.parametrize("engine", ["heartbeat", "corosync"])
-def test_a_service_runs_on_while_its_cluster_is_taken_over(engine: str) -> None:
+def test_a_service_keeps_running_while_its_cluster_is_imported(engine: str) -> None:
     peer, own = PeerStack(), QuorateStack()
     if problem := peer.missing_prerequisite() or own.missing_prerequisite():
         pytest.skip(problem)
@@ -38,13 +38,12 @@ def test_a_service_runs_on_while_its_cluster_is_taken_over(engine: str) -> None:
         lab.power_on()
         peer.wait_until_online(lab)
         peer.configure(lab, "n1", web_group_configuration(NODES))
-        lab.run(
-            "n1", ["crm_attribute", "-n", "dc-deadtime", "-v", "2s"]
-        )  # who is not heard of for so long would be fenced
+        # A node that stays silent for this long would be fenced.
+        lab.run("n1", ["crm_attribute", "-n", "dc-deadtime", "-v", "2s"])
         peer.wait_until_running(lab, "n1", ["power", *WEB_RESOURCES])
         lab.client_start(VIRTUAL_IP)
-        began = boottime_ns()
-        serving = lab.await_answer(began, 30).answer
+        started_at = boottime_ns()
+        serving = lab.await_answer(started_at, 30).answer
         assert serving is not None
 
         def step(node: str, *words: str) -> str:
@@ -55,19 +54,20 @@ def test_a_service_runs_on_while_its_cluster_is_taken_over(engine: str) -> None:
         refused = lab.run("n1", [f"{BIN}/quorate", "import", "switch"], check=False)
         assert refused.returncode == 107 and "`quorate import hold` first" in refused.stderr
         step("n2", "hold")
-        lab.plan = dataclasses.replace(lab.plan, environment=own.plan(NODES).environment)  # from here on our commands
+        # Use our commands from here on.
+        lab.plan = dataclasses.replace(lab.plan, environment=own.plan(NODES).environment)
         for node in NODES:
             step(node, "switch")
             change_software(peer, lab, node, engine)
-            if node == "n2":  # a majority that has not heard of the third
+            if node == "n2":  # a majority that has not yet heard from the third node
                 own.wait_until_online(lab, ("n1", "n2"))
                 lab.run("n1", ["crm_resource", "--wait"])
                 assert "UNCLEAN" not in lab.run("n1", ["crm_mon", "-1"]).stdout
         own.wait_until_online(lab)
         own.wait_until("what runs is found", lambda: step("n1", "manage"))
         own.wait_until_running(lab, "n1", ["power", *WEB_RESOURCES])
-        assert interruptions(lab, serving, began) == []
-        assert [each for each in lab.events() if each["event"] == "switch-order"] == []
-        lab.run("n1", ["crm", "node", "standby", serving])  # it is managed: it moves when it is told to
+        assert interruptions(lab, serving, started_at) == []
+        assert [event for event in lab.events() if event["event"] == "switch-order"] == []
+        lab.run("n1", ["crm", "node", "standby", serving])  # the service is managed again, so it moves
         lab.await_answer(boottime_ns(), 60, [node for node in NODES if node != serving])
         assert lab.overlapping_holdings(VIRTUAL_IP) == []

@@ -1,4 +1,4 @@
-"""`quorate explain --incident`: a person stops a service, its agent fails at that, and the node is fenced. The chain says all of it."""
+"""Test that `quorate explain --incident` shows the whole chain from a user's command over a failed stop to fencing."""
 
 from __future__ import annotations
 
@@ -29,41 +29,41 @@ def lab() -> Iterator[Laboratory]:
     stack = QuorateStack()
     if problem := stack.missing_prerequisite():
         pytest.skip(problem)
-    with Laboratory(stack.plan(NODES, files={"/etc/init.d/stubborn": (SCRIPT, 0o755)})) as made:
-        made.power_on()
-        stack.wait_until_online(made)
+    with Laboratory(stack.plan(NODES, files={"/etc/init.d/stubborn": (SCRIPT, 0o755)})) as lab:
+        lab.power_on()
+        stack.wait_until_online(lab)
         service = primitive("service", "lsb:stubborn", {}, [("monitor", "10s", "20s")])
         stack.configure(
-            made,
+            lab,
             "n1",
             Configuration(properties=cluster_properties(NODES), resources=(fence_device_primitive(NODES), service)),
         )
-        stack.wait_until_running(made, "n1", ["service"])
-        yield made
+        stack.wait_until_running(lab, "n1", ["service"])
+        yield lab
 
 
-def test_a_stop_that_fails_is_told_with_the_words_of_the_agent(lab: Laboratory) -> None:
+def test_a_failed_stop_is_reported_with_the_output_of_the_agent(lab: Laboratory) -> None:
     stack = QuorateStack()
-    where = lab.run("n1", ["crm_resource", "--locate", "-r", "service", "-Q"]).stdout.split()[0]
-    other = next(node for node in NODES if node != where)
-    lab.run(where, ["touch", "/run/stuck"])
+    active = lab.run("n1", ["crm_resource", "--locate", "-r", "service", "-Q"]).stdout.split()[0]
+    other = next(node for node in NODES if node != active)
+    lab.run(active, ["touch", "/run/stuck"])
     lab.run(other, ["crm", "resource", "move", "service", other, "force"], check=False)
-    stack.wait_until("the service runs elsewhere", lambda: stack_runs(lab, other, where), timeout=120)
-    lab.run(other, ["sleep", "2"])  # what was heard is written within a second
-    told = lab.run(other, ["quorate", "explain", "--incident"]).stdout
+    stack.wait_until("the service runs elsewhere", lambda: stack_runs(lab, other, active), timeout=120)
+    lab.run(other, ["sleep", "2"])  # received events are written within a second
+    account = lab.run(other, ["quorate", "explain", "--incident"]).stdout
     steps = [
         "typed: crm",
-        f"stop of service on {where} FAILED",
-        f"{where} is to be fenced",
-        f"{where} IS FENCED",
+        f"stop of service on {active} FAILED",
+        f"{active} is to be fenced",
+        f"{active} IS FENCED",
         f"service started on {other}",
         "Unavailable: service for",
     ]
-    places = [told.find(step) for step in steps]
-    assert -1 not in places and places == sorted(places), told
-    assert WORDS in told
+    positions = [account.find(step) for step in steps]
+    assert -1 not in positions and positions == sorted(positions), account
+    assert WORDS in account
 
 
 def stack_runs(lab: Laboratory, viewer: str, former: str) -> bool:
-    found = lab.run(viewer, ["crm_resource", "--locate", "-r", "service", "-Q"], check=False).stdout.split()
-    return bool(found) and former not in found
+    nodes = lab.run(viewer, ["crm_resource", "--locate", "-r", "service", "-Q"], check=False).stdout.split()
+    return bool(nodes) and former not in nodes

@@ -30,17 +30,17 @@ def lab() -> Iterator[Laboratory]:
     stack = QuorateStack()
     if problem := stack.missing_prerequisite():
         pytest.skip(problem)
-    with Laboratory(stack.plan(NODES, files={"/etc/init.d/sleeper": (SCRIPT, 0o755)})) as made:
-        made.power_on()
-        stack.wait_until_online(made)
+    with Laboratory(stack.plan(NODES, files={"/etc/init.d/sleeper": (SCRIPT, 0o755)})) as lab:
+        lab.power_on()
+        stack.wait_until_online(lab)
         service = primitive("service", "lsb:sleeper", {}, [("monitor", "600s", "20s")])
         stack.configure(
-            made,
+            lab,
             "n1",
             Configuration(properties=cluster_properties(NODES), resources=(fence_device_primitive(NODES), service)),
         )
-        stack.wait_until_running(made, "n1", ["service"])
-        yield made
+        stack.wait_until_running(lab, "n1", ["service"])
+        yield lab
 
 
 def active_and_standby(lab: Laboratory) -> tuple[str, str]:
@@ -58,9 +58,8 @@ def incident_with(lab: Laboratory, node: str, words: str) -> str:
 
 def test_the_exit_of_a_process_is_the_first_line_on_every_node(lab: Laboratory) -> None:
     active, _ = active_and_standby(lab)
-    lab.run(
-        active, ["sh", "-c", "sleep 5; kill -9 $(cat /run/sleeper.pid)"]
-    )  # Events in the first seconds after a start are passed over.
+    # Events in the first seconds after a start are ignored.
+    lab.run(active, ["sh", "-c", "sleep 5; kill -9 $(cat /run/sleeper.pid)"])
     for node in NODES:
         account = incident_with(lab, node, "Unavailable: service for")
         assert account.splitlines()[2].endswith(f"+0.0 s  a process of service ended on {active}"), account

@@ -1,6 +1,8 @@
-"""docs/install.md and docs/remote.md, typed on machines with systemd, from the package to served addresses; then what may happen to these.
+"""Follow docs/install.md and docs/remote.md on machines with systemd, from the package to a virtual IP, then add
+faults.
 
-They start only if QUORATE_STORAGE_LAB is set, the image of tests/machines/vms is built, and `make deb` has left a package.
+The tests run only if QUORATE_STORAGE_LAB is set, the image of tests/machines/vms is built, and `make deb` has built a
+package.
 """
 
 from __future__ import annotations
@@ -21,7 +23,7 @@ from tests.machines.storage.machines import needs
 pytestmark = pytest.mark.namespaces
 
 NEEDRESTART = "/etc/needrestart/restart.d"
-SHORT_SECONDS = 1.0  # nothing moves; on a busy machine the client itself is late
+SHORT_SECONDS = 1.0  # the longest gap when nothing moves; on a busy machine the client itself is late
 
 
 @pytest.fixture(scope="module")
@@ -29,32 +31,36 @@ def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pair]:
     unnamed = "" if os.environ.get("QUORATE_STORAGE_LAB") else "QUORATE_STORAGE_LAB is not set"
     if missing := unnamed or needs() or ("" if built() else "there is no package in dist/: run `make deb`"):
         pytest.skip(f"docs/install.md is not followed on machines with systemd: {missing}")
-    folder = tmp_path_factory.mktemp("machines")
-    packages = Path(folder) / "packages"
+    directory = tmp_path_factory.mktemp("machines")
+    packages = Path(directory) / "packages"
     packages.mkdir()
     prepare(packages)
-    made = Pair(Containers(f"test-{os.getpid()}", packages, folder), print)
+    pair = Pair(Containers(f"test-{os.getpid()}", packages, directory), print)
     try:
-        made.start()
-        made.follow()
-        yield made
+        pair.start()
+        pair.follow()
+        yield pair
     finally:
-        made.machines.order("down")
+        pair.machines.order("down")
 
 
 def test_the_address_stays_or_moves_to_one_machine(pair: Pair) -> None:
     rounds = Rounds(pair)
-    found = [rounds.measured(name, event) for name, event in rounds.all()]
-    assert [each for each in found if each.gap.doubled] == []
-    assert [each for each in found if "reload" in each.name and each.gap.seconds > SHORT_SECONDS] == []
+    measurements = [rounds.measured(name, event) for name, event in rounds.all()]
+    assert [measurement for measurement in measurements if measurement.gap.doubled] == []
+    assert [
+        measurement
+        for measurement in measurements
+        if "reload" in measurement.name and measurement.gap.seconds > SHORT_SECONDS
+    ] == []
 
 
 def test_no_service_moves_after_an_update_of_a_library(pair: Pair) -> None:
-    """needrestart calls this program. `systemctl restart quorate` would empty the node."""
-    found = Rounds(pair).measured(
+    """needrestart calls this program instead of `systemctl restart quorate`, which would move all services away."""
+    measurement = Rounds(pair).measured(
         "needrestart on the active node", lambda active: pair.type(active, f"{NEEDRESTART}/quorate.service")
     )
-    assert found.gap.seconds < SHORT_SECONDS
+    assert measurement.gap.seconds < SHORT_SECONDS
 
 
 def test_a_remote_node_is_added_and_lost(pair: Pair) -> None:

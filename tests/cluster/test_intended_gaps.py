@@ -1,6 +1,7 @@
-"""Short gaps that somebody intends do no lasting harm, although the node notices each of them at once.
+"""Test that short, deliberate interruptions do no lasting harm, although the node notices each of them at once.
 
-The cluster has two nodes and fencing. The tests mostly wait, for more than a minute, so `make differential` runs them and CI does not.
+The cluster has two nodes and fencing. The tests mostly wait, for more than a minute, so `make differential` runs them
+and CI does not.
 """
 
 from __future__ import annotations
@@ -56,7 +57,7 @@ def nodes_where(lab: Laboratory, check: str) -> set[str]:
 
 
 def test_a_virtual_ip_comes_back_after_its_interface_was_deleted_and_created_again(lab: Laboratory) -> None:
-    """A start without the interface answers "not configured", which would ban the address on all nodes."""
+    """Without the interface, a start returns "not configured", which would ban the address on all nodes."""
     for node in NODES:
         lab.run(node, ["sh", "-ec", CREATE_INTERFACE])
     start_on_first_node(

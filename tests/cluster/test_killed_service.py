@@ -1,5 +1,7 @@
-"""A service that ends on a node that lives: noticed at once, and started again where it was. One node, the distribution's own agents, and
-monitors that come so seldom that no test could wait for them."""
+"""Test that a service that dies on a healthy node is noticed at once and restarted in place.
+
+The cluster has one node and the distribution's agents. The monitor intervals are too long for any test to wait for.
+"""
 
 from __future__ import annotations
 
@@ -52,18 +54,20 @@ def lab() -> Iterator[Laboratory]:
 
 
 def is_watched(lab: Laboratory) -> bool:
-    """Some seconds after its start: the address is announced, and the manager has a descriptor for the server's first process."""
+    """Return whether the manager has a pidfd for the server's main process, which it opens a few seconds after the
+    start.
+    """
     script = "for pid in $(pgrep -f quorated); do cat /proc/$pid/fdinfo/* 2>/dev/null; done | grep -c ^Pid:"
     return int(lab.run(NODE, ["sh", "-c", script], check=False).stdout or 0) > 0
 
 
 def server(lab: Laboratory) -> str:
-    """Its first process."""
+    """Return the PID of the server's main process."""
     return lab.run(NODE, ["cat", "/run/nginx.pid"], check=False).stdout.strip()
 
 
-def test_a_killed_server_starts_again_though_its_workers_live_on(lab: Laboratory) -> None:
-    """They hold the port, and its agent looks only for the first process."""
+def test_a_killed_server_restarts_although_its_workers_survive(lab: Laboratory) -> None:
+    """The workers hold the port, and the agent checks only the main process."""
     first = server(lab)
     lab.run(NODE, ["kill", "-9", first])
     stack = QuorateStack()
@@ -85,7 +89,7 @@ def test_a_killed_server_starts_again_though_its_workers_live_on(lab: Laboratory
         ),
     ],
 )
-def test_what_is_taken_away_by_hand_is_back(lab: Laboratory, name: str, end: str, runs: str) -> None:
+def test_a_manually_removed_address_or_mount_is_restored(lab: Laboratory, name: str, end: str, runs: str) -> None:
     lab.run(NODE, ["sh", "-c", end])
     stack = QuorateStack()
     stack.wait_until(f"a failure of {name}", lambda: f"fail-count-{name}" in lab.run(NODE, ["cibadmin", "-Q"]).stdout)

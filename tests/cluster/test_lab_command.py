@@ -1,4 +1,4 @@
-"""`quorate lab` as an administrator uses it: two laboratories side by side, one with a configuration of its own."""
+"""Use `quorate lab` as an administrator would: two labs side by side, one with a custom configuration."""
 
 from __future__ import annotations
 
@@ -20,14 +20,14 @@ CIB = """<cib><configuration><crm_config><cluster_property_set id="o"><nvpair id
 
 
 def lab(*words: str, code: int = 0) -> str:
-    done = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-m", "quorate.command", "lab", *words], capture_output=True, text=True, timeout=300
     )
-    assert done.returncode == code, done.stdout + done.stderr
-    return done.stdout + done.stderr
+    assert result.returncode == code, result.stdout + result.stderr
+    return result.stdout + result.stderr
 
 
-def test_laboratories_have_names_and_leave_each_other_alone(tmp_path: Path) -> None:
+def test_named_labs_are_independent(tmp_path: Path) -> None:
     (tmp_path / "web.xml").write_text(CIB)
     names = [f"--name=lab{number}-{os.getpid()}" for number in (1, 2)]
     try:
@@ -41,8 +41,8 @@ def test_laboratories_have_names_and_leave_each_other_alone(tmp_path: Path) -> N
         )  # refused without a fence device
         lab("down", names[1])
         assert f"{names[0][7:]}: east on, west off" in lab("list")
-        seen = lab("enter", names[0], "east", "cibadmin", "--query", "--xpath", "//primitive[@id='db']")
-        assert 'type="Dummy"' in seen
+        xml = lab("enter", names[0], "east", "cibadmin", "--query", "--xpath", "//primitive[@id='db']")
+        assert 'type="Dummy"' in xml
     finally:
         for name in names:
             subprocess.run(
@@ -51,7 +51,7 @@ def test_laboratories_have_names_and_leave_each_other_alone(tmp_path: Path) -> N
 
 
 @pytest.mark.skipif(bool(QuorateCorosyncStack().missing_prerequisite()), reason="Corosync is not installed")
-def test_a_laboratory_can_have_corosync() -> None:
+def test_a_lab_can_run_corosync() -> None:
     name = f"--name=ring-{os.getpid()}"
     try:
         lab("up", name, "--nodes=n1,n2", "--engine=corosync")

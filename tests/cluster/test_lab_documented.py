@@ -1,6 +1,6 @@
-"""The laboratories of README.md and docs/install.md, typed line by line as they stand there.
+"""Run the lab examples of README.md and docs/install.md line by line, exactly as written.
 
-A comment such as `web runs on n2` is a promise.
+A comment such as `web runs on n2` is checked as an assertion.
 """
 
 from __future__ import annotations
@@ -23,15 +23,15 @@ RUNS = re.compile(r"# .*\bweb runs on (n\d)")
 
 
 def block(page: str, heading: str) -> list[str]:
-    """The lines of the first block under the heading."""
+    """Return the lines of the first code block under the heading."""
     text = (ROOT / page).read_text().partition(f"\n## {heading}\n")[2]
-    found = re.search(r"^```\n(.*?)^```$", text.partition("\n## ")[0], re.MULTILINE | re.DOTALL)
-    assert found is not None, f"{page}: {heading}"
-    return found[1].splitlines()
+    match = re.search(r"^```\n(.*?)^```$", text.partition("\n## ")[0], re.MULTILINE | re.DOTALL)
+    assert match is not None, f"{page}: {heading}"
+    return match[1].splitlines()
 
 
 class Reader:
-    """Types in one directory. Its laboratory has a name of its own, so that others may run beside it."""
+    """Runs commands in one directory. Its lab has a unique name, so that other labs can run at the same time."""
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
@@ -41,14 +41,14 @@ class Reader:
         line = re.sub(r"\bquorate lab (\w+)", rf"quorate lab \1 --name={self.name}", line)
         path = f"PATH={Path(sys.executable).parent}:$PATH"
         argv = ["bash", "-ec", f"{path}; {line}"]
-        done = subprocess.run(
+        result = subprocess.run(
             argv, cwd=self.directory, capture_output=True, text=True, input="crm status\n", timeout=PATIENCE_SECONDS
         )
-        assert done.returncode == 0, f"{line}: {done.stdout}{done.stderr}"
-        return done.stdout
+        assert result.returncode == 0, f"{line}: {result.stdout}{result.stderr}"
+        return result.stdout
 
     def sees(self, line: str) -> None:
-        """What its comment says, after a while."""
+        """Run a line. If its comment says where `web` runs, repeat it until that is true."""
         if promised := RUNS.search(line):
             until(
                 lambda: set(re.findall(r"ocf:heartbeat:\w+\):\s+(.*)", self.types(line))) == {f"Started {promised[1]}"},
@@ -63,10 +63,10 @@ class Reader:
 def reader(tmp_path: Path) -> Iterator[Reader]:
     if problem := missing_prerequisite():
         pytest.skip(problem)
-    made = Reader(tmp_path)
-    yield made
+    reader = Reader(tmp_path)
+    yield reader
     subprocess.run(
-        [sys.executable, "-m", "quorate.command", "lab", "down", f"--name={made.name}"],
+        [sys.executable, "-m", "quorate.command", "lab", "down", f"--name={reader.name}"],
         capture_output=True,
         timeout=300,
     )

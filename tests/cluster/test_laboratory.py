@@ -1,5 +1,4 @@
-"""The laboratory's own tests, with plain processes: power, links, cables, the client outside, the observers, cleaning
-up."""
+"""Test the lab itself with plain processes: power, links, serial cables, the external client, observers and cleanup."""
 
 from __future__ import annotations
 
@@ -42,9 +41,9 @@ def lab() -> Iterator[Laboratory]:
         files={"/etc/quorate-test/name": ("{node}\n", 0o600)},
         sbin={"fence_laboratory": FENCE},
     )
-    with Laboratory(plan) as made:
-        made.power_on()
-        yield made
+    with Laboratory(plan) as lab:
+        lab.power_on()
+        yield lab
 
 
 def test_a_node_is_a_machine_of_its_own(lab: Laboratory) -> None:
@@ -64,7 +63,7 @@ def test_a_node_is_a_machine_of_its_own(lab: Laboratory) -> None:
 
 
 def test_an_installation_below_tmp_is_seen_by_the_nodes(tmp_path: Path) -> None:
-    """The whole environment, though a part of it was named before it."""
+    """The whole environment is visible, although one of its subdirectories comes first in `keep_paths`."""
     inner = tmp_path / "environment/lib/packages"
     inner.mkdir(parents=True)
     (tmp_path / "environment/python").touch()
@@ -74,7 +73,7 @@ def test_an_installation_below_tmp_is_seen_by_the_nodes(tmp_path: Path) -> None:
 
 
 def test_orphans_are_reaped(lab: Laboratory) -> None:
-    """One that nobody waits for stays in the table of processes as a zombie."""
+    """An orphan that nobody waits for would stay in the process table as a zombie."""
     orphan = lab.run("n1", ["sh", "-c", "sleep 0.5 >/dev/null 2>&1 & echo $!"]).stdout.strip()
     listed = ["ps", "-o", "stat=", "-p", orphan]
     assert lab.run("n1", listed).stdout.strip()
@@ -99,11 +98,11 @@ def test_power_off_is_total_and_power_on_is_a_new_boot(lab: Laboratory) -> None:
 
 
 def reaches(lab: Laboratory, source: str, target: str) -> bool:
-    """An answer may be late, and neighbours look for each other first."""
+    """Ping for up to three seconds, because ARP comes first and a reply may be late."""
     return lab.run(source, ["ping", "-c1", "-i0.2", "-w3", target], check=False).returncode == 0
 
 
-def test_a_node_that_ends_itself_holds_nothing_from_then_on_and_boots_again(lab: Laboratory) -> None:
+def test_a_node_that_self_fences_releases_its_address_and_boots_again(lab: Laboratory) -> None:
     lab.run("n3", ["ip", "addr", "add", f"{FLOATING}/24", "dev", "eth0"])
     killed = boottime_ns()
     os.kill(lab.state("n3")["pid"], signal.SIGKILL)
@@ -125,7 +124,7 @@ def test_links_are_cut_and_healed_one_by_one(lab: Laboratory) -> None:
     lab.power_on("n1")  # a cable that was pulled stays pulled
     assert not reaches(lab, "n1", lab.plan.address("n2", "net0"))
     lab.heal("n1")
-    until(lambda: reaches(lab, "n1", lab.plan.address("n2", "net0")))  # a link that comes up needs its moment
+    until(lambda: reaches(lab, "n1", lab.plan.address("n2", "net0")))  # a link takes a moment to come up
 
 
 def test_a_one_way_cut_lets_the_other_way_through(lab: Laboratory) -> None:
@@ -141,7 +140,7 @@ def test_a_one_way_cut_lets_the_other_way_through(lab: Laboratory) -> None:
         lab.run(source, [sys.executable, "-c", send.format(lab.plan.address(target))], check=False)
         return b"heard" in receiver.communicate()[0]
 
-    assert reaches(lab, "n1", lab.plan.address("n2"))  # neighbours know each other
+    assert reaches(lab, "n1", lab.plan.address("n2"))  # this fills the ARP caches
     lab.cut_one_way("n1", "net0")
     assert not heard("n1", "n2")
     assert heard("n2", "n1")
@@ -160,7 +159,7 @@ def test_the_serial_cable(lab: Laboratory) -> None:
         lab.cut_cable("ser0")
         sent("lost")
         time.sleep(0.1)
-        lab.state("n1")  # the keeper has answered, so it has carried, or lost, what was there before
+        lab.state("n1")  # once the lab process answers, it has forwarded or dropped the earlier bytes
         lab.restore_cable("ser0")
         sent("again")
         assert reader.stdout.read(5) == b"again"
@@ -199,7 +198,7 @@ def test_the_fence_agent_keeps_the_contract(lab: Laboratory) -> None:
     assert lab.state("n3")["boot_id"] != boot_id
 
 
-def test_the_switch_can_fail_hang_and_lie(lab: Laboratory) -> None:
+def test_the_fence_device_can_fail_hang_and_lie(lab: Laboratory) -> None:
     try:
         lab.set_fence_device_mode("fail", "n3")
         assert fence(lab, "n1", "action=off", "port=n3").returncode == 1
@@ -216,27 +215,27 @@ def test_the_switch_can_fail_hang_and_lie(lab: Laboratory) -> None:
 
 
 def held_by(lab: Laboratory, node: str) -> bool:
-    """As its observer has written down."""
-    return any(each.end is None for each in lab.address_holdings(FLOATING)[node])
+    """Return whether the node's observer has recorded that it holds the virtual IP."""
+    return any(holding.end is None for holding in lab.address_holdings(FLOATING)[node])
 
 
 def test_the_client_measures_an_outage_and_the_observers_see_the_holders(lab: Laboratory) -> None:
     for node in ("n1", "n2"):
         lab.popen(node, [sys.executable, "-c", SERVER], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     lab.run("n1", ["ip", "addr", "add", f"{FLOATING}/24", "dev", "eth0"])
-    began = boottime_ns()
+    started_at = boottime_ns()
     lab.client_start(FLOATING)
-    assert lab.await_answer(began, 5).answer == "n1"
+    assert lab.await_answer(started_at, 5).answer == "n1"
     until(lambda: held_by(lab, "n1"))
 
-    struck = boottime_ns()
+    fault_at = boottime_ns()
     lab.power_off("n1")
     off = boottime_ns()
     time.sleep(0.5)
     lab.run("n2", ["ip", "addr", "add", f"{FLOATING}/24", "dev", "eth0"])
     lab.run("n2", ["arping", "-U", "-c1", "-w1", "-I", "eth0", FLOATING], check=False)
-    assert lab.await_answer(struck, 5, ["n2"]).answer == "n2"
-    outage = lab.outage(struck)
+    assert lab.await_answer(fault_at, 5, ["n2"]).answer == "n2"
+    outage = lab.outage(fault_at)
     assert outage is not None
     assert (outage.last_good.answer, outage.first_good.answer) == ("n1", "n2")
     assert outage.duration_ns > 0.45e9

@@ -1,4 +1,4 @@
-"""A node leaves its cluster for good, by a command on itself, while it serves."""
+"""Remove the active node from its cluster permanently, with a command on that node."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from .daily_cluster import Daily, told
 pytestmark = pytest.mark.namespaces
 
 
-def test_the_one_that_serves_leaves_for_good() -> None:
+def test_the_active_node_leaves_permanently() -> None:
     daily = Daily()
     with daily.lab, told(daily):
         daily.begin()

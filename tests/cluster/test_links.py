@@ -1,4 +1,4 @@
-"""Heartbeat links that are not as they should be: a path with a small MTU, and addresses that are missing at the start."""
+"""Test faulty heartbeat links: a path with a small MTU, and addresses that are missing at startup."""
 
 from __future__ import annotations
 
@@ -31,10 +31,10 @@ STACK = QuorateStack()
 def lab() -> Iterator[Laboratory]:
     if problem := STACK.missing_prerequisite():
         pytest.skip(problem)
-    with Laboratory(STACK.plan(NODES)) as made:
-        made.power_on()
-        STACK.wait_until_online(made)
-        yield made
+    with Laboratory(STACK.plan(NODES)) as lab:
+        lab.power_on()
+        STACK.wait_until_online(lab)
+        yield lab
 
 
 def shell(lab: Laboratory, node: str, script: str) -> str:
@@ -42,7 +42,10 @@ def shell(lab: Laboratory, node: str, script: str) -> str:
 
 
 def findings(lab: Laboratory, node: str) -> dict[str, str]:
-    return {each["code"]: each["what"] for each in json.loads(shell(lab, node, "quorate doctor --json"))["findings"]}
+    return {
+        finding["code"]: finding["what"]
+        for finding in json.loads(shell(lab, node, "quorate doctor --json"))["findings"]
+    }
 
 
 def await_status(lab: Laboratory, node: str, text: str, *, is_shown: bool = True) -> None:
@@ -52,7 +55,7 @@ def await_status(lab: Laboratory, node: str, text: str, *, is_shown: bool = True
 
 def set_mtu_of_n2(lab: Laboratory, mtu: int) -> None:
     for interface in ADDRESSES:
-        for node in NODES:  # virtual interfaces would pass runs of packets whatever their size
+        for node in NODES:  # virtual interfaces would pass GSO batches whatever their size
             lab.run(node, ["ip", "link", "set", interface, "gso_max_segs", "1"])
         lab.run("n2", ["ip", "link", "set", interface, "mtu", str(mtu)])
 
@@ -135,8 +138,8 @@ def test_a_node_starts_without_one_address_and_opens_the_link_when_it_comes(lab:
     await_status(lab, "n1", "Online: [ n1 n2 n3 ]")
     await_status(lab, "n1", "n2 runs without link net1")
     for node in ("n1", "n2"):
-        found = findings(lab, node)
-        assert "wire-not-open" in found and "cannot-run" not in found
+        codes = findings(lab, node)
+        assert "wire-not-open" in codes and "cannot-run" not in codes
     shell(lab, "n2", f"ip addr add {ADDRESSES['eth1']} dev eth1")
     await_status(lab, "n1", "runs without link", is_shown=False)
     STACK.wait_until(
@@ -170,7 +173,7 @@ def test_a_member_without_any_address_waits_and_a_typo_fails_the_start(lab: Labo
 
 
 def test_tentative_addresses_and_the_late_address_of_the_metrics_are_waited_for() -> None:
-    """The node starts for the first time while its only address is still checked for duplicates."""
+    """The node starts for the first time while duplicate address detection still runs on its only address."""
     if problem := STACK.missing_prerequisite():
         pytest.skip(problem)
     with Laboratory(dataclasses.replace(STACK.plan(NODES[:2], heartbeat_networks=("net0",)), boot=())) as lab:

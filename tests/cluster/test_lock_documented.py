@@ -1,8 +1,8 @@
-"""The example of docs/lock-service.md, typed as it stands, on two nodes that have no other defence.
+"""Run the example of docs/lock-service.md as written, on two nodes with no other split-brain protection.
 
-The service grants nothing in the first minute after its start. Who is refused meanwhile tries again by itself: after the first
-start of everything, and after a power cut that all three machines share. The same holds for whatever else needs something that
-comes later than the cluster.
+The lock service grants nothing in the first minute after it starts. A node that is refused must retry by itself, both
+after the first start and after a power cut of all three machines. The same holds for any resource that depends on
+something that comes up later than the cluster.
 """
 
 from __future__ import annotations
@@ -22,43 +22,44 @@ from .lock_cluster import ARBITER, NODES, LockCluster, explained
 pytestmark = pytest.mark.namespaces
 
 PAGE = Path(__file__).resolve().parents[2] / "docs/lock-service.md"
-LONGEST_MS = 60_000  # of a lease, as the service is delivered: so long it waits after a start that may follow a loss of its store
-SERVED_SECONDS = 300  # a start that was refused costs its time-out, on each node
+# The default maximum lease; the service waits this long after a start, in case it has lost its store.
+LONGEST_MS = 60_000
+SERVED_SECONDS = 300  # a refused start costs its whole timeout on each node
 
 
 def example() -> str:
-    """The commands for the cluster's shell."""
+    """Return the example's shell commands."""
     blocks = re.findall(r"^```(?:\w+)?\n(.*?)^```$", PAGE.read_text(), re.MULTILINE | re.DOTALL)
-    found = [block for block in blocks if "ocf:quorate:lock" in block]
-    assert len(found) == 1
-    return found[0]
+    examples = [block for block in blocks if "ocf:quorate:lock" in block]
+    assert len(examples) == 1
+    return examples[0]
 
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[LockCluster]:
-    loose = Configuration(
+    undefended = Configuration(
         properties={"stonith-enabled": "false", "no-quorum-policy": "ignore"},
         resources=(virtual_ip_primitive(), nginx_primitive()),
     )
-    made = LockCluster(loose, longest_ms=LONGEST_MS, runs=())
+    cluster = LockCluster(undefended, longest_ms=LONGEST_MS, runs=())
     try:
-        with explained(made):  # at once, before the lock service grants anything
-            made.lab.run("n1", ["sh", "-e", "-c", example()])
+        with explained(cluster):  # at once, before the lock service grants anything
+            cluster.lab.run("n1", ["sh", "-e", "-c", example()])
     except BaseException:
-        made.lab.close()
+        cluster.lab.close()
         raise
-    yield made
-    holders = made.lab.overlapping_holdings(VIRTUAL_IP)
-    made.lab.close()
+    yield cluster
+    holders = cluster.lab.overlapping_holdings(VIRTUAL_IP)
+    cluster.lab.close()
     assert holders == []
 
 
-def test_it_serves_although_it_is_typed_before_the_service_grants_anything(cluster: LockCluster) -> None:
+def test_the_example_works_when_entered_before_the_lock_service_grants_anything(cluster: LockCluster) -> None:
     with explained(cluster):
         cluster.lab.await_answer(boottime_ns(), SERVED_SECONDS, NODES)
 
 
-def test_it_serves_after_a_power_cut_of_both_nodes_and_the_service(cluster: LockCluster) -> None:
+def test_the_service_recovers_from_a_power_cut_of_all_three_machines(cluster: LockCluster) -> None:
     with explained(cluster):
         cluster.lab.await_answer(boottime_ns(), SERVED_SECONDS, NODES)
         for machine in (*NODES, ARBITER):
@@ -76,8 +77,8 @@ clone shares shared meta clone-max=2 clone-node-max=1 globally-unique=true
 """
 
 
-def test_a_power_switch_and_an_interface_that_come_later_are_found(cluster: LockCluster) -> None:
-    """The device's check has no answer at first, and the shared address no interface, on either node."""
+def test_a_fence_device_and_an_interface_that_appear_late_are_used(cluster: LockCluster) -> None:
+    """At first, on both nodes, the fence device does not answer and the shared address has no interface."""
     lab, stack = cluster.lab, cluster.stack
     with explained(cluster):
         lab.await_answer(boottime_ns(), SERVED_SECONDS, NODES)
@@ -89,9 +90,9 @@ def test_a_power_switch_and_an_interface_that_come_later_are_found(cluster: Lock
         missing = {(resource, node) for resource in ("power", "shared") for node in NODES}
 
         def each_has_failed() -> bool:
-            for each in stack.status(lab, "n1").iterfind("./failures/failure[@task='start']"):
-                resource = (each.get("op_key") or each.get("id", "")).partition("_start_")[0].partition(":")[0]
-                missing.discard((resource, each.get("node", "")))
+            for failure in stack.status(lab, "n1").iterfind("./failures/failure[@task='start']"):
+                resource = (failure.get("op_key") or failure.get("id", "")).partition("_start_")[0].partition(":")[0]
+                missing.discard((resource, failure.get("node", "")))
             return not missing
 
         stack.wait_until("every start has failed", each_has_failed, timeout=SERVED_SECONDS)

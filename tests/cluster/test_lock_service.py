@@ -1,7 +1,8 @@
-"""S5 in namespaces: two nodes whose heartbeats are cut, and a lock service outside. Never two holders.
+"""Test scenario S5 in namespaces: two nodes with cut heartbeats and an external lock service never both run the
+service.
 
-How often: 5 times with fencing, 2 with the agent's lock (a round lasts two leases), more in `make soak`. Without fencing a takeover
-waits for the longest stop, 40 s: in `make soak` only.
+The cut is repeated 5 times with fencing and twice with the agent's lock (a round lasts two leases), and more often in
+`make soak`. Without fencing, a failover waits 40 s for the longest stop, so that case runs only in `make soak`.
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ from .web_cluster import interruptions
 pytestmark = pytest.mark.namespaces
 
 
-PLACE = "10.77.0.3"  # of the lock service, on net0
+PLACE = "10.77.0.3"  # the lock service's address, on net0
 
 
 def _closed(cluster: LockCluster) -> Iterator[LockCluster]:
@@ -54,22 +55,23 @@ def agents_cluster() -> Iterator[LockCluster]:
 def test_the_agents_lock_decides_who_serves_when_the_heartbeats_are_cut(
     agents_cluster: LockCluster, number: int
 ) -> None:
-    """First the heartbeats only: who has the lock goes on serving, the other gets nothing. Then all cables of who serves: it
-    has stopped before the other takes over, though nobody fences and each takes the other for gone."""
+    """Cut the heartbeats: the lock holder keeps the service. Then cut all of its links: it must stop before the other
+    node starts, although nobody fences and each considers the other lost.
+    """
     cluster = agents_cluster
     with explained(cluster):
         serving, other = cluster.settle()
-        struck = boottime_ns()
+        fault_at = boottime_ns()
         cluster.lab.cut(serving, "net1")
         time.sleep(4)
-        assert interruptions(cluster.lab, serving, struck) == []
+        assert interruptions(cluster.lab, serving, fault_at) == []
         cut = boottime_ns()
         cluster.lab.cut(serving, "net0")
         cluster.lab.await_answer(cut, 3 * LEASE_MS / 1000, [other])
         released, taken = cluster.released_at(serving, cut), cluster.taken_at(other, cut)
         assert released < taken
         assert cluster.lab.overlapping_holdings(VIRTUAL_IP) == []
-        note("S5, the agent's lock", cluster.lab, struck)
+        note("S5, the agent's lock", cluster.lab, fault_at)
         print(f"released {(released - cut) / 1e9:.2f} s, taken {(taken - cut) / 1e9:.2f} s after the cut")
 
 
@@ -85,14 +87,14 @@ def lapsing_cluster() -> Iterator[LockCluster]:
 
 @cuts(5)
 def test_the_arbiter_lets_one_side_shoot_when_the_heartbeats_are_cut(fenced_cluster: LockCluster, number: int) -> None:
-    """Both reach the lock service; one of them gets the grant, has the other switched off, and serves."""
+    """Both nodes reach the lock service. One gets the grant, fences the other and runs the service."""
     shots = shots_after_a_cut(fenced_cluster)
     assert len(set(shots)) == 1, shots
 
 
 @pytest.mark.skipif(shutil.which("etcd") is None, reason="etcd is not installed: apt-get install etcd-server")
 def test_the_same_with_the_locks_in_etcd() -> None:
-    """Then the machine of the service loses its power, and etcd brings back what was granted."""
+    """The lock service's machine also loses power, and etcd restores the grants."""
     for cluster in _closed(LockCluster(with_arbiter(is_fenced=True), as_arbiter(PLACE), store="etcd")):
         before = shots_after_a_cut(cluster)
         cluster.lab.power_off(ARBITER)
@@ -101,8 +103,10 @@ def test_the_same_with_the_locks_in_etcd() -> None:
         assert (len(set(before)), len(set(after))) == (1, 1), (before, after)
 
 
-def test_an_arbiter_takes_the_place_of_two_node_in_a_running_cluster_and_goes_again() -> None:
-    """It is the other one's cable that breaks, and who serves does not reach the arbiter: by `two_node` it would shoot and go on."""
+def test_an_arbiter_replaces_two_node_in_a_running_cluster_and_is_removed_again() -> None:
+    """The standby node's link fails and the active node cannot reach the arbiter. With `two_node` the active node would
+    fence the other and continue.
+    """
     values = f"url=https://{PLACE}:{PORT} server_ca={CERTIFICATE} token_file=/etc/quorate/arbiter.token"
     times = f"lease_ms={ARBITER_LEASE_MS} timeout_ms=500 interval_ms=500"
     for cluster in _closed(LockCluster(with_arbiter(is_fenced=True))):
@@ -129,26 +133,28 @@ def test_an_arbiter_takes_the_place_of_two_node_in_a_running_cluster_and_goes_ag
 
 
 def shots_after_a_cut(cluster: LockCluster) -> list[tuple[str, str]]:
-    """(who shot, whom) once the heartbeats are cut; who shot first serves afterwards, alone."""
+    """Cut the heartbeats, check that the first node to fence is the only survivor, and return all (executor,
+    target).
+    """
     with explained(cluster):
         serving, _ = cluster.settle()
-        struck = boottime_ns()
+        fault_at = boottime_ns()
         cluster.lab.cut(serving, "net1")
-        orders = cluster.orders_since(struck, timeout=20)
+        orders = cluster.orders_since(fault_at, timeout=20)
         winner, loser = orders[0]
         cluster.lab.await_answer(boottime_ns(), 30, [winner])
         assert cluster.lab.overlapping_holdings(VIRTUAL_IP) == []
         assert not cluster.lab.is_on(loser)
-        note("S5, the lock service as arbiter, with fencing", cluster.lab, struck)
+        note("S5, the lock service as arbiter, with fencing", cluster.lab, fault_at)
     return orders
 
 
 @pytest.mark.soak
 @pytest.mark.parametrize("number", range(1, 6))
-def test_the_arbiters_grant_ends_the_other_sides_service_before_the_takeover(
+def test_without_fencing_the_loser_of_the_grant_stops_before_the_failover(
     lapsing_cluster: LockCluster, number: int
 ) -> None:
-    """Nothing fences. Who serves is cut off from everything: it has stopped before the other, which has the grant, serves."""
+    """The active node is cut off from everything. It must stop before the other node, which has the grant, starts."""
     cluster = lapsing_cluster
     with explained(cluster):
         serving, other = cluster.settle()
@@ -161,7 +167,7 @@ def test_the_arbiters_grant_ends_the_other_sides_service_before_the_takeover(
         print(f"released {(released - cut) / 1e9:.2f} s, taken {(taken - cut) / 1e9:.2f} s after the cut")
 
 
-def test_without_the_arbiter_and_the_heartbeats_nobody_takes_over(lapsing_cluster: LockCluster) -> None:
+def test_without_the_arbiter_and_the_heartbeats_nothing_fails_over(lapsing_cluster: LockCluster) -> None:
     cluster = lapsing_cluster
     with explained(cluster):
         serving, other = cluster.settle()
@@ -171,7 +177,9 @@ def test_without_the_arbiter_and_the_heartbeats_nobody_takes_over(lapsing_cluste
         cluster.stack.wait_until("who served stops", lambda: not cluster.has_address(serving))
         time.sleep(5)
         assert [
-            each for each in cluster.lab.address_holdings(VIRTUAL_IP)[other] if each.end is None or each.end > cut
+            holding
+            for holding in cluster.lab.address_holdings(VIRTUAL_IP)[other]
+            if holding.end is None or holding.end > cut
         ] == []
         cluster.lab.power_on(ARBITER)
         cluster.lab.heal(serving, "net1")
@@ -179,8 +187,8 @@ def test_without_the_arbiter_and_the_heartbeats_nobody_takes_over(lapsing_cluste
         assert cluster.lab.overlapping_holdings(VIRTUAL_IP) == []
 
 
-def test_a_node_whose_manager_hangs_takes_itself_down_before_the_lease_has_run_out(agents_cluster: LockCluster) -> None:
-    """Nothing on the node could stop the services: the agent's process does what on_loss=reboot says."""
+def test_a_node_whose_manager_hangs_self_fences_before_the_lease_expires(agents_cluster: LockCluster) -> None:
+    """Nothing on the node could stop the services, so the agent's process applies on_loss=reboot."""
     cluster = agents_cluster
     with explained(cluster):
         serving, other = cluster.settle()
@@ -193,7 +201,7 @@ def test_a_node_whose_manager_hangs_takes_itself_down_before_the_lease_has_run_o
             time.sleep(0.02)
         ended = boottime_ns()
         assert ended < cut + LEASE_MS * 1_000_000
-        cluster.lab.power_off(serving)  # its power supply learns that it is off
+        cluster.lab.power_off(serving)  # let the lab record that the node is off
         cluster.lab.await_answer(cut, 3 * LEASE_MS / 1000, [other])
         assert ended < cluster.taken_at(other, cut)
         print(
@@ -202,7 +210,7 @@ def test_a_node_whose_manager_hangs_takes_itself_down_before_the_lease_has_run_o
 
 
 def test_without_the_lock_service_nobody_takes_over(agents_cluster: LockCluster) -> None:
-    """The service's machine is off and the heartbeats are cut: who served stops, the other starts nothing."""
+    """The lock service is off and the heartbeats are cut. The active node stops, and the other starts nothing."""
     cluster = agents_cluster
     with explained(cluster):
         serving, other = cluster.settle()
@@ -212,7 +220,9 @@ def test_without_the_lock_service_nobody_takes_over(agents_cluster: LockCluster)
         cluster.stack.wait_until("who served stops", lambda: not cluster.has_address(serving))
         time.sleep(LEASE_MS / 1000)
         assert [
-            each for each in cluster.lab.address_holdings(VIRTUAL_IP)[other] if each.end is None or each.end > cut
+            holding
+            for holding in cluster.lab.address_holdings(VIRTUAL_IP)[other]
+            if holding.end is None or holding.end > cut
         ] == []
         cluster.lab.power_on(ARBITER)
         cluster.lab.await_answer(cut, 60)

@@ -1,4 +1,6 @@
-"""A service that its agent starts with `su`, on a machine with the real systemd and logind: a container on an overlay of this one."""
+"""Run a service that its agent starts with `su` under real systemd and logind, in a container on an overlay of the
+host.
+"""
 
 from __future__ import annotations
 

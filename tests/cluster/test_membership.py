@@ -1,4 +1,4 @@
-"""Nodes come and go, and have other names, while a client is served: the commands of docs/operations.md on live nodes."""
+"""Add and remove live nodes with the commands of docs/operations.md while a client is served."""
 
 from __future__ import annotations
 
@@ -25,17 +25,19 @@ AWAITS_ITS_FILES = f"while [ ! -e {FILE} ]; do sleep 0.1; done; exec quorate run
 
 
 class Growing:
-    """n1 is a cluster by itself; the others are machines with the software and without its files."""
+    """A cluster of n1 alone. The other machines have the software but no configuration files."""
 
     def __init__(self, engine: str) -> None:
         self.stack = QuorateCorosyncStack() if engine == "corosync" else QuorateStack()
         if problem := self.stack.missing_prerequisite():
             pytest.skip(problem)
-        whole = self.stack.plan(NODES, observe=[VIRTUAL_IP], files=web_server_files())
+        all_nodes = self.stack.plan(NODES, observe=[VIRTUAL_IP], files=web_server_files())
         alone = self.stack.plan(NODES[:1])
-        own = {path: alone.files[path] for path in OWN if path in alone.files}
-        common = {path: content for path, content in whole.files.items() if path not in own}
-        plan = dataclasses.replace(whole, files=common, node_files={"n1": own}, boot=(("sh", "-c", AWAITS_ITS_FILES),))
+        own_files = {path: alone.files[path] for path in OWN if path in alone.files}
+        common_files = {path: content for path, content in all_nodes.files.items() if path not in own_files}
+        plan = dataclasses.replace(
+            all_nodes, files=common_files, node_files={"n1": own_files}, boot=(("sh", "-c", AWAITS_ITS_FILES),)
+        )
         self.lab = Laboratory(plan)
         try:
             self.lab.power_on()
@@ -52,26 +54,26 @@ class Growing:
         return self.lab.run(node, line.split(), timeout=300).stdout
 
     def refused(self, node: str, line: str) -> str:
-        done = self.lab.run(node, line.split(), check=False, timeout=300)
-        assert done.returncode, done.stdout
-        return done.stderr
+        result = self.lab.run(node, line.split(), check=False, timeout=300)
+        assert result.returncode, result.stdout
+        return result.stderr
 
     def addresses(self, node: str) -> str:
         return ",".join(self.lab.plan.address(node, network) for network in self.lab.plan.networks)
 
     def add(self, node: str) -> None:
-        """As a person does it: one command here, and the line that it prints there."""
+        """Add a node as an administrator would: run one command on n1, and the line that it prints on the new node."""
         command = ["quorate", "node", "add", node, self.addresses(node), "--yes"]
         adding = self.lab.popen("n1", command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
         assert adding.stdout is not None
-        said = []
+        lines = []
         for line in adding.stdout:
-            said.append(line)
-            if found := re.search(r"quorate join .*", line):
-                self.run(node, found[0])
+            lines.append(line)
+            if match := re.search(r"quorate join .*", line):
+                self.run(node, match[0])
                 break
         rest = adding.stdout.read()
-        assert adding.wait() == 0, "".join(said) + rest
+        assert adding.wait() == 0, "".join(lines) + rest
 
     def logs(self) -> str:
         return "\n".join(f"--- {node}\n{self.stack.logs(self.lab, node)[-3000:]}" for node in NODES)
@@ -79,10 +81,10 @@ class Growing:
 
 @pytest.fixture(scope="module", params=ENGINES)
 def cluster(request: pytest.FixtureRequest) -> Iterator[Growing]:
-    made = Growing(request.param)
-    yield made
-    holders = made.lab.overlapping_holdings(VIRTUAL_IP)
-    made.lab.close()
+    cluster = Growing(request.param)
+    yield cluster
+    holders = cluster.lab.overlapping_holdings(VIRTUAL_IP)
+    cluster.lab.close()
     assert holders == []
 
 

@@ -1,4 +1,6 @@
-"""M1 and M2 in namespaces: two nodes from two small files, one heartbeat path by multicast, the other by broadcast."""
+"""Test scenarios M1 and M2 in namespaces: two nodes with short settings files, a multicast link and a
+broadcast link.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +18,7 @@ NODES = ("n1", "n2")
 
 
 def test_two_nodes_find_each_other_by_multicast_and_by_broadcast() -> None:
-    """Each of the two paths carries the cluster alone while the other is cut, so each of them works."""
+    """Each link must carry the cluster alone while the other is cut."""
     stack = QuorateStack()
     if problem := stack.missing_prerequisite():
         pytest.skip(problem)
@@ -29,9 +31,9 @@ def test_two_nodes_find_each_other_by_multicast_and_by_broadcast() -> None:
     with Laboratory(plan) as lab:
         lab.power_on()
         stack.wait_until_online(lab)
-        shown = [lab.run(node, ["crm_mon", "-1"]).stdout for node in NODES]
-        assert all("Online: [ n1 n2 ]" in each for each in shown), shown
-        assert len({re.findall(r"Current DC: (\w+)", each)[0] for each in shown}) == 1, shown
+        statuses = [lab.run(node, ["crm_mon", "-1"]).stdout for node in NODES]
+        assert all("Online: [ n1 n2 ]" in status for status in statuses), statuses
+        assert len({re.findall(r"Current DC: (\w+)", status)[0] for status in statuses}) == 1, statuses
         for network in ("net0", "net1"):
             marks = {node: len(stack.logs(lab, node)) for node in NODES}
             lab.cut("n2", network)

@@ -1,4 +1,6 @@
-"""Prometheus scrapes a live cluster while a node loses its power and a manager hangs: each query of the dashboards follows."""
+"""Let Prometheus scrape a live cluster while a node loses power or a manager hangs, and check the dashboards'
+queries.
+"""
 
 from __future__ import annotations
 
@@ -39,18 +41,18 @@ class Watched:
         self.prometheus = Prometheus("http://127.0.0.1:9090", lambda url: lab.run("n1", ["curl", "-sSf", url]).stdout)
 
     def until(self, query: str, expected: dict[str, float]) -> None:
-        """Labels that tell the rows apart -> value."""
-        seen: list[object] = []
+        """Wait until the query returns `expected`, which maps each row's distinguishing labels to its value."""
+        results: list[object] = []
 
         def asked() -> bool:
-            seen.append(self.prometheus.ask(query, "shop"))
-            return seen[-1] == expected
+            results.append(self.prometheus.ask(query, "shop"))
+            return results[-1] == expected
 
         try:
             self.stack.wait_until(query, asked, timeout=120, interval_s=0.5)
         except StackError as error:
-            shown = self.lab.run("n1", ["crm_mon", "-1r"], check=False).stdout
-            raise AssertionError(f"{query}: {seen[-1:]}, not {expected}: {error}\n{shown}") from error
+            status = self.lab.run("n1", ["crm_mon", "-1r"], check=False).stdout
+            raise AssertionError(f"{query}: {results[-1:]}, not {expected}: {error}\n{status}") from error
 
 
 @pytest.fixture(scope="module")
@@ -58,8 +60,8 @@ def watched() -> Iterator[Watched]:
     stack = QuorateStack()
     if problem := stack.missing_prerequisite():
         pytest.skip(problem)
-    with ExitStack() as ending:
-        lab = ending.enter_context(Laboratory(stack.plan(NODES, observe=[VIRTUAL_IP], files=web_server_files())))
+    with ExitStack() as cleanup:
+        lab = cleanup.enter_context(Laboratory(stack.plan(NODES, observe=[VIRTUAL_IP], files=web_server_files())))
         lab.power_on()
         stack.wait_until_online(lab)
         stack.configure(lab, "n1", web_group_configuration(NODES))
@@ -75,7 +77,7 @@ def watched() -> Iterator[Watched]:
             "--storage.tsdb.path=/tmp/data",
             "--web.listen-address=127.0.0.1:9090",
         ]
-        ending.callback(lab.popen("n1", command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL).kill)
+        cleanup.callback(lab.popen("n1", command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL).kill)
         yield Watched(lab, stack)
 
 
@@ -91,7 +93,7 @@ def test_the_dashboards_follow_a_node_that_loses_its_power(watched: Watched) -> 
     watched.until("sum(up)", {"": 2})
     watched.until(ONLINE, {"": 2 / 3})
     watched.until(FENCED, {"n3": 1})
-    watched.until(SERVICE, services)  # they are there again
+    watched.until(SERVICE, services)  # the services run again
     watched.until(QUORATE, {"": 1})
 
     watched.stack.wait_until_settled(watched.lab, NODES, ["power", *WEB_RESOURCES])
@@ -99,7 +101,7 @@ def test_the_dashboards_follow_a_node_that_loses_its_power(watched: Watched) -> 
     watched.until("sum(up)", {"": 3})
 
 
-def test_a_manager_that_hangs_is_seen_by_its_own_node(watched: Watched) -> None:
+def test_a_hung_manager_is_reported_by_its_own_node(watched: Watched) -> None:
     watched.until("sum(quorate_up)", {"": 3})
     (manager,) = watched.lab.pids("n2", "quorated")
     watched.lab.signal("n2", signal.SIGSTOP, "quorated")

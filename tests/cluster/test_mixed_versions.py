@@ -1,4 +1,4 @@
-"""A node of an old commit beside new ones, as in a rolling upgrade: they serve and decide together, and it is upgraded in place."""
+"""Run a node of an old commit beside new ones, as in a rolling upgrade, and then upgrade it in place."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ OLD = "b1b848a"
 
 
 class Mixed(Daily):
-    """n1 runs the old version."""
+    """A cluster in which n1 runs the old version."""
 
     def __init__(self, old: Path) -> None:
         self.nodes = NODES
@@ -51,11 +51,11 @@ class Mixed(Daily):
         self.lab.run(node, ["sh", "-c", f"setsid sh {START} </dev/null >>/var/log/boot-0.log 2>&1 &"])
 
     def dc(self) -> str:
-        found = self.stack.status(self.lab, self.viewer).find("./summary/current_dc")
-        return "" if found is None else found.get("name", "")
+        element = self.stack.status(self.lab, self.viewer).find("./summary/current_dc")
+        return "" if element is None else element.get("name", "")
 
     def move_to(self, node: str) -> None:
-        """The address, unless it is there."""
+        """Move the virtual IP to the node, unless it is already there."""
         self.idle()
         if self.on("address") != [node]:
             self.crm("resource", "move", "address", node)
@@ -73,16 +73,16 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mixed]:
         pytest.skip(f"the history of this checkout has no commit {OLD}: git fetch --unshallow")
     old = tmp_path_factory.mktemp("old")
     subprocess.run(["tar", "-x", "-C", str(old)], input=archive.stdout, check=True)
-    made = Mixed(old)
-    with made.lab:
-        yield made
+    cluster = Mixed(old)
+    with cluster.lab:
+        yield cluster
 
 
-def test_services_move_between_the_versions_and_the_old_one_decides(cluster: Mixed) -> None:
+def test_services_move_between_versions_while_the_old_node_is_dc(cluster: Mixed) -> None:
     with told(cluster):
-        if (deciding := cluster.dc()) != "n1":  # of the others it has the lowest id
-            cluster.stop(deciding)
-            cluster.start(deciding)
+        if (dc := cluster.dc()) != "n1":  # n1 has the lowest ID of the remaining nodes
+            cluster.stop(dc)
+            cluster.start(dc)
             cluster.stack.wait_until_online(cluster.lab)
         assert cluster.dc() == "n1"
         for node in ("n3", "n1", "n2"):
@@ -91,7 +91,7 @@ def test_services_move_between_the_versions_and_the_old_one_decides(cluster: Mix
 
 
 def test_the_old_node_is_upgraded_while_it_serves(cluster: Mixed) -> None:
-    """It starts from what the old version has stored."""
+    """The new version starts from the state that the old version stored."""
     with told(cluster):
         cluster.move_to("n1")
         since = boottime_ns()
@@ -108,5 +108,5 @@ def test_the_old_node_is_upgraded_while_it_serves(cluster: Mixed) -> None:
         assert cluster.run("quorate", "reload", node="n1").startswith("n1 runs version")
         assert cluster.on("address") == cluster.holders() == ["n1"] and cluster.fenced() == []
         assert any(
-            each.begin < since and each.end is None for each in cluster.lab.address_holdings(VIRTUAL_IP)["n1"]
+            holding.begin < since and holding.end is None for holding in cluster.lab.address_holdings(VIRTUAL_IP)["n1"]
         ), "it served on"

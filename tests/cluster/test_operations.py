@@ -1,9 +1,9 @@
-"""Every command of docs/operations.md, typed as it stands there, section by section, on live nodes.
+"""Run every command of docs/operations.md as written, section by section, on live nodes.
 
-A command is typed on n1, or where its comment says (`# on n2`, `# on every node`). Questions are answered with yes, and a line that
-invites a machine is typed on that machine. Each section begins with a cluster of n1 and n2, and a bare machine n3. `BEFORE` has what
-else its reader has: another machine, a disk, a second address. systemd, apt, ssh and a clock of its own, which no node of the laboratory
-has, are stood in for.
+A command runs on n1, or where its comment says (`# on n2`, `# on every node`). Questions are answered with yes, and a
+printed `quorate join` line is run on the invited machine. Each section starts with a cluster of n1 and n2 and a bare
+machine n3. `BEFORE` sets up whatever else the section assumes, such as another machine, a disk or a second address. Lab
+nodes have no systemd, apt, ssh or clock of their own, so these are faked.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ PAGE = Path(__file__).resolve().parents[2] / "docs/operations.md"
 NODES = ("n1", "n2", "n3")
 LOCKS = "locks"  # the machine of the lock service
 FILE = "/etc/quorate/quorate.toml"
-OWN = "/etc/laboratory"  # what the laboratory adds to a node
+OWN = "/etc/laboratory"  # the directory for the files that the lab adds to a node
 DISKS = "/dev/disk/by-id"
 EXAMPLE_ENTRY = re.compile(r"^(quorate history (?:diff|restore) )12\b")
 
@@ -52,7 +52,7 @@ case "$*" in
 esac
 """
 TIMEDATECTL = f"#!/bin/sh\nrm -f {OWN}/behind\n"  # set-ntp true
-QUORATE = f'#!/bin/sh\nexec {BIN}/python -Pm quorate.command "$@"\n'  # the installed one does not look at PYTHONPATH
+QUORATE = f'#!/bin/sh\nexec {BIN}/python -Pm quorate.command "$@"\n'  # the installed command ignores PYTHONPATH
 CLOCK = f"""\
 import os, time
 _time = time.time
@@ -81,8 +81,11 @@ class Command:
 
 
 def sections(text: str) -> dict[str, list[Command]]:
-    """Title -> what is typed. A block that shows an answer has its command behind `# `; that one stands in a section again."""
-    found: dict[str, list[Command]] = {}
+    """Map each section's title to the lines of its code blocks.
+
+    A block with sample output shows its command after `# `, and that command also appears in a section on its own.
+    """
+    by_title: dict[str, list[Command]] = {}
     for part in re.split(r"^## ", text, flags=re.MULTILINE)[1:]:
         title, _, body = part.partition("\n")
         lines = [
@@ -91,15 +94,15 @@ def sections(text: str) -> dict[str, list[Command]]:
             for line in block.splitlines()
         ]
         if lines:
-            found[title] = [Command(line, where(line)) for line in lines if line.strip()]
-    return found
+            by_title[title] = [Command(line, where(line)) for line in lines if line.strip()]
+    return by_title
 
 
 def where(line: str) -> tuple[str, ...]:
     if "# on every node" in line:
         return NODES[:2]
-    place = re.search(r"# on (n\d)", line)
-    return (place[1],) if place else ("n1",)
+    match = re.search(r"# on (n\d)", line)
+    return (match[1],) if match else ("n1",)
 
 
 SECTIONS = sections(PAGE.read_text())
@@ -162,7 +165,7 @@ class Site:
         return re.findall(r"^(\w+) +\d", self.sh("n1", "quorate node list"), re.MULTILINE)
 
     def begin(self) -> None:
-        """A cluster of n1 and n2, and n3 as it came from the shop."""
+        """Reset the site to a cluster of n1 and n2 and a freshly installed n3."""
         for node in NODES[:2]:
             if not self.lab.pids(node, "quorate", "run"):
                 self.sh(node, "systemctl start quorate")
@@ -174,10 +177,10 @@ class Site:
         self.online(*NODES[:2])
 
     def renew(self, node: str) -> None:
-        """Another machine in its place: without power, and with an empty disk."""
+        """Replace the node with a machine that is powered off and has an empty disk."""
         self.lab.power_off(node)
-        for place in ("etc/quorate", *glob.glob("lib/quorate*", root_dir=f"{self.lab.directory}/{node}")):
-            shutil.rmtree(f"{self.lab.directory}/{node}/{place}", ignore_errors=True)
+        for path in ("etc/quorate", *glob.glob("lib/quorate*", root_dir=f"{self.lab.directory}/{node}")):
+            shutil.rmtree(f"{self.lab.directory}/{node}/{path}", ignore_errors=True)
 
     def add_n3(self) -> None:
         self.type_on("n1", "quorate node add n3 10.0.0.3,10.1.0.3")
@@ -185,28 +188,28 @@ class Site:
         self.online(*NODES)
 
     def type_on(self, node: str, line: str, awaited: str = "") -> str:
-        """At a terminal, with `y` for every question. While it does not say what is awaited, it may end as it likes."""
+        """Run a line at a terminal and answer `y`. The exit code is checked only once the output contains `awaited`."""
         if copied := re.match(r"scp -p (\S+) (\w+):(\S+)", line):
             return self.copy(node, copied[1], copied[2], copied[3])
         typed = EXAMPLE_ENTRY.sub(rf"\g<1>{self.history_entry}", line)
-        person, terminal = os.openpty()
+        master, terminal = os.openpty()
         try:
-            os.write(person, b"y\n")
+            os.write(master, b"y\n")
             process = self.lab.popen(
                 node, ["sh", "-c", typed], stdin=terminal, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
             )
             assert process.stdout is not None
-            said = ""
-            for each in process.stdout:
-                said += each
-                if invited := re.search(r"^ *(quorate join .*)", each):
-                    self.join(re.findall(r"on (\w+), as root", said)[-1], invited[1])
+            output = ""
+            for output_line in process.stdout:
+                output += output_line
+                if invitation := re.search(r"^ *(quorate join .*)", output_line):
+                    self.join(re.findall(r"on (\w+), as root", output)[-1], invitation[1])
             code = process.wait()
         finally:
-            os.close(person)
+            os.close(master)
             os.close(terminal)
-        assert awaited not in said or code == CODES.get(bare(line), 0), f"{node}: {line}: exit {code}\n{said}"
-        return said
+        assert awaited not in output or code == CODES.get(bare(line), 0), f"{node}: {line}: exit {code}\n{output}"
+        return output
 
     def until_said(self, node: str, line: str, awaited: str) -> None:
         self.stack.wait_until(awaited, lambda: awaited in self.type_on(node, line, awaited))
@@ -229,7 +232,7 @@ def bare(line: str) -> str:
 
 
 def lock_service(place: str) -> tuple[dict[str, tuple[str, int]], dict[str, tuple[str, int]]]:
-    """What its machine has, and what all machines have."""
+    """Return the files for the lock service's machine, and the files for all machines."""
     token = new_token()
     with tempfile.TemporaryDirectory() as directory:
         certificate, key = (
@@ -318,7 +321,7 @@ def two_lost(site: Site) -> None:
 
 
 def put_back(site: Site) -> None:
-    """The settings of before; the others would not know the new cluster."""
+    """Restore the previous settings and state, because the other nodes would not recognise the new cluster."""
     assert site.members() == ["n1"] and site.sh("n1", "crm configure show address")
     site.sh("n1", "quorate stop --force; rm -r /etc/quorate /var/lib/quorate")
     site.sh("n1", "mv /etc/quorate.old /etc/quorate; mv /var/lib/quorate.old /var/lib/quorate; systemctl start quorate")
@@ -338,7 +341,7 @@ def another_cluster(site: Site) -> None:
 
 
 def served_by_n2(site: Site) -> None:
-    """A service on the other node, whose fence device has worked."""
+    """Run a service on n2, after one successful fencing of that node."""
     site.sh("n1", "crm configure primitive web ocf:heartbeat:Dummy op monitor interval=10s")
     site.sh("n1", "stonith_admin --reboot n2")
     site.online(*NODES[:2])
@@ -365,7 +368,7 @@ def wrong_clock(site: Site) -> None:
     site.sh("n3", f"touch {OWN}/behind")
 
 
-BEFORE: dict[str, Callable[[Site], None]] = {  # a section, or a command in it
+BEFORE: dict[str, Callable[[Site], None]] = {  # keyed by section, or by a command in it
     "Remove a node": Site.add_n3,
     "Remove a node: quorate leave --forget": again_n3,
     "Replace a machine": replaced,
@@ -393,28 +396,30 @@ AFTER: dict[str, Callable[[Site], None]] = {
     "Move a quorum disk": disk_gone,
     "Most nodes are gone for good": put_back,
 }
+# These commands are repeated until their output contains the text.
 UNTIL = {
     "quorate key status": "next: `quorate keygen --finish`",
     "quorate doctor": "The clock of n3",
-}  # typed until it says so
+}
+# These commands exit with a non-zero code because they have something to report.
 CODES = {
     "quorate settings diff": 1,
     "quorate doctor": 1,
     "quorate history diff 12": 1,
-}  # not 0, since there is something to tell
+}
 
 
 @pytest.fixture(scope="module")
 def site() -> Iterator[Site]:
-    made = Site()
-    yield made
-    holders = made.lab.overlapping_holdings(VIRTUAL_IP)
-    made.lab.close()
+    site = Site()
+    yield site
+    holders = site.lab.overlapping_holdings(VIRTUAL_IP)
+    site.lab.close()
     assert holders == []
 
 
 @pytest.mark.parametrize("title", SECTIONS)
-def test_the_section_works_as_it_stands(site: Site, title: str) -> None:
+def test_the_section_works_as_written(site: Site, title: str) -> None:
     try:
         site.begin()
         BEFORE.get(title, nothing)(site)
@@ -429,7 +434,7 @@ def test_the_section_works_as_it_stands(site: Site, title: str) -> None:
         raise AssertionError(f"{error}\n{logs}") from error
 
 
-def test_what_is_prepared_stands_in_the_page() -> None:
+def test_every_special_case_refers_to_something_in_the_page() -> None:
     lines = {bare(command.line) for commands in SECTIONS.values() for command in commands}
     assert {*UNTIL, *CODES} <= lines
     assert {name.partition(": ")[0] for name in (*BEFORE, *AFTER)} <= set(SECTIONS)

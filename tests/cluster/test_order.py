@@ -1,8 +1,7 @@
-"""What runs is awaited, whatever changes meanwhile: a node that joins, another DC, another configuration. And who has nothing to do
-with it does not wait.
+"""Test that actions in flight are awaited, even if a node joins, the DC changes or the configuration changes.
 
-Each action of the agent says when it begins and ends, and does not end before the test lets it: no verdict depends on how fast
-the machine is.
+Unrelated resources must not wait. Each action of the agent logs its start and its end, and blocks until the test opens
+its gate, so no result depends on the speed of the machine.
 """
 
 from __future__ import annotations
@@ -61,7 +60,7 @@ class LocalizedText(msgspec.Struct, frozen=True, order=True):
 
 
 class Ordered:
-    """Three nodes; what the agents said on them."""
+    """A cluster of three nodes, with access to their agents' logs."""
 
     def __init__(self) -> None:
         self.stack = QuorateStack()
@@ -76,7 +75,7 @@ class Ordered:
             raise
 
     def settle(self) -> str:
-        """All nodes are there, with the agent and without a shut gate. Returns the DC."""
+        """Bring all nodes online, install the agent and open all gates. Return the DC."""
         self.lab.power_on()
         for node in NODES:
             self.lab.run(node, ["sh", "-c", INSTALL])
@@ -91,12 +90,12 @@ class Ordered:
         self.stack.configure(self.lab, node, chosen)
 
     def leave(self, node: str, viewer: str) -> None:
-        """Without a word, and fenced."""
+        """Power the node off without warning, and wait until it is fenced."""
         self.lab.power_off(node)
 
         def is_off() -> bool:
-            found = self.stack.status(self.lab, viewer).find(f"./nodes/node[@name='{node}']")
-            return found is not None and found.get("online") == "false" and found.get("unclean") == "false"
+            element = self.stack.status(self.lab, viewer).find(f"./nodes/node[@name='{node}']")
+            return element is not None and element.get("online") == "false" and element.get("unclean") == "false"
 
         self.stack.wait_until(f"{node} is fenced", is_off, timeout=90)
 
@@ -107,38 +106,38 @@ class Ordered:
         self.lab.run(node, ["rm", f"/run/shut-{name}-{action}"])
 
     def said(self, nodes: tuple[str, ...] = NODES) -> list[LocalizedText]:
-        """In the order of time: all nodes have one clock."""
-        found = []
+        """Return the agents' log entries in chronological order. All nodes share one clock."""
+        entries = []
         for node in nodes:
             for line in self.lab.run(node, ["cat", "/var/log/order"], check=False).stdout.splitlines():
                 at, _, text = line.partition(" ")
-                found.append(LocalizedText(int(at), node, text))
-        return sorted(found)
+                entries.append(LocalizedText(int(at), node, text))
+        return sorted(entries)
 
     def hears(self, text: str, node: str = "") -> LocalizedText:
-        """The first time that it was said, waited for."""
+        """Wait until an agent has logged the text, and return the first such entry."""
         nodes = (node,) if node else tuple(name for name in NODES if self.lab.is_on(name))
 
         def look() -> LocalizedText | None:
-            return next((said for said in self.said(nodes) if said.text == text), None)
+            return next((logged for logged in self.said(nodes) if logged.text == text), None)
 
-        found = self.stack.wait_until(f"somebody says {text!r}", look, timeout=120)
-        assert found is not None
-        return found
+        entry = self.stack.wait_until(f"somebody says {text!r}", look, timeout=120)
+        assert entry is not None
+        return entry
 
     def has_said(self, text: str) -> bool:
-        return any(said.text == text for said in self.said(tuple(name for name in NODES if self.lab.is_on(name))))
+        return any(logged.text == text for logged in self.said(tuple(name for name in NODES if self.lab.is_on(name))))
 
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[Ordered]:
-    made = Ordered()
-    yield made
-    made.lab.close()
+    cluster = Ordered()
+    yield cluster
+    cluster.lab.close()
 
 
 def only(name: str, node: str) -> str:
-    """It runs there or nowhere."""
+    """Return constraints that ban the resource from all other nodes."""
     others = (other for other in NODES if other != node)
     return "".join(
         f'<rsc_location id="{name}-not-{one}" rsc="{name}" node="{one}" score="-INFINITY"/>' for one in others
@@ -150,7 +149,7 @@ def gate(name: str) -> str:
 
 
 def promotable(name: str, away: str, best: str) -> tuple[list[str], list[str]]:
-    """A promotable clone on two nodes, and what is to start behind its promotion."""
+    """Return a promotable clone on two nodes and a resource that starts after the promotion, with their constraints."""
     meta = "".join(
         f'<nvpair id="{name}-{key}" name="{key}" value="{value}"/>'
         for key, value in (("promotable", "true"), ("notify", "true"), ("interleave", "true"), ("clone-max", "2"))
@@ -166,19 +165,19 @@ def promotable(name: str, away: str, best: str) -> tuple[list[str], list[str]]:
 
 
 def assert_followed(cluster: Ordered, name: str, best: str, other: str) -> None:
-    """What was ordered behind the promotion began after its end, and both were told of it then."""
+    """Assert that the dependent start and both nodes' notifications came after the promotion finished."""
     after = cluster.hears(f"{name}-after start begins", best)
     ended = cluster.hears(f"{name} promote ends", best)
-    told = [cluster.hears(f"{name} post-promote {best}", node) for node in (best, other)]
-    assert ended < after and all(ended < one for one in told)
-    begun = [said for said in cluster.said((best, other)) if said.text == f"{name} promote begins"]
-    assert len(begun) == 1
+    notifications = [cluster.hears(f"{name} post-promote {best}", node) for node in (best, other)]
+    assert ended < after and all(ended < notification for notification in notifications)
+    promotions = [logged for logged in cluster.said((best, other)) if logged.text == f"{name} promote begins"]
+    assert len(promotions) == 1
 
 
-def test_who_joins_and_what_is_changed_while_a_promotion_runs(cluster: Ordered) -> None:
+def test_a_promotion_is_awaited_across_a_join_and_a_configuration_change(cluster: Ordered) -> None:
     dc = cluster.settle()
     best, other = (node for node in NODES if node != dc)
-    joins = other  # it leaves and comes back
+    joins = other  # this node leaves and rejoins
     resources, constraints = promotable("db", joins, best)
     cluster.shut(best, "db", "promote")
     cluster.leave(joins, dc)
@@ -186,9 +185,9 @@ def test_who_joins_and_what_is_changed_while_a_promotion_runs(cluster: Ordered) 
     cluster.hears("db promote begins", best)
     cluster.lab.power_on(joins)
     cluster.stack.wait_until_online(cluster.lab)
-    there = primitive("there", "ocf:heartbeat:Dummy")
-    cluster.configure([there], [only("there", joins)], node=dc)
-    cluster.stack.wait_until_running(cluster.lab, dc, ["there"], timeout=120)  # a whole transition since
+    marker = primitive("there", "ocf:heartbeat:Dummy")
+    cluster.configure([marker], [only("there", joins)], node=dc)
+    cluster.stack.wait_until_running(cluster.lab, dc, ["there"], timeout=120)  # a whole transition has run since
     assert not cluster.has_said("db-after start begins")
     cluster.open(best, "db", "promote")
     assert_followed(cluster, "db", best, dc)
@@ -202,16 +201,16 @@ def test_the_dc_dies_while_a_promotion_runs(cluster: Ordered) -> None:
     cluster.configure(resources, constraints)
     cluster.hears("mail promote begins", best)
     cluster.lab.power_off(dc)
-    there = primitive("later", "ocf:heartbeat:Dummy")
-    cluster.configure([there], [only("later", other)], node=other)
+    marker = primitive("later", "ocf:heartbeat:Dummy")
+    cluster.configure([marker], [only("later", other)], node=other)
     cluster.stack.wait_until_running(cluster.lab, other, ["later"], timeout=120)
     assert not cluster.has_said("mail-after start begins")
     cluster.open(best, "mail", "promote")
     assert_followed(cluster, "mail", best, other)
 
 
-def test_a_replica_that_starts_while_another_is_promoted_is_told(cluster: Ordered) -> None:
-    """Its start was planned when nobody was promoted, and the plan that was to tell it is given up."""
+def test_a_replica_that_starts_during_a_promotion_is_notified(cluster: Ordered) -> None:
+    """Its start was scheduled when no instance was promoted, and the transition that would notify it is aborted."""
     dc = cluster.settle()
     best, joins = (node for node in NODES if node != dc)
     resources, constraints = promotable("shop", dc, best)
@@ -221,15 +220,14 @@ def test_a_replica_that_starts_while_another_is_promoted_is_told(cluster: Ordere
     cluster.configure(resources, constraints, node=dc)
     cluster.hears("shop promote begins", best)
     cluster.lab.run(dc, ["crm", "node", "online", joins])
-    there = primitive("since", "ocf:heartbeat:Dummy")
-    cluster.configure([*resources, there], [*constraints, only("since", dc)], node=dc)
-    cluster.stack.wait_until_running(
-        cluster.lab, dc, ["since"], timeout=120
-    )  # a plan in which the promotion is under way
+    marker = primitive("since", "ocf:heartbeat:Dummy")
+    cluster.configure([*resources, marker], [*constraints, only("since", dc)], node=dc)
+    # This transition was computed with the promotion in flight.
+    cluster.stack.wait_until_running(cluster.lab, dc, ["since"], timeout=120)
     cluster.open(best, "shop", "promote")
     cluster.hears("shop start begins", joins)
-    there = primitive("then", "ocf:heartbeat:Dummy")
-    cluster.configure([*resources, there], [*constraints, only("then", dc)], node=dc)
+    marker = primitive("then", "ocf:heartbeat:Dummy")
+    cluster.configure([*resources, marker], [*constraints, only("then", dc)], node=dc)
     cluster.stack.wait_until_running(cluster.lab, dc, ["then"], timeout=120)
     cluster.open(joins, "shop", "start")
     assert cluster.hears("shop start ends", joins) < cluster.hears(f"shop post-promote {best}", joins)
@@ -250,7 +248,7 @@ def test_a_slow_start_keeps_nothing_else_down(cluster: Ordered) -> None:
     cluster.lab.run(two, ["rm", "/run/order-quick"])
 
     def starts() -> bool:
-        return sum(said.text == "quick start ends" for said in cluster.said((two,))) == 2
+        return sum(logged.text == "quick start ends" for logged in cluster.said((two,))) == 2
 
     cluster.stack.wait_until("it is started again", starts, timeout=120)
     assert not cluster.has_said("slow start ends") and not cluster.has_said("behind start begins")
@@ -258,7 +256,7 @@ def test_a_slow_start_keeps_nothing_else_down(cluster: Ordered) -> None:
     assert cluster.hears("slow start ends") < cluster.hears("behind start begins")
 
 
-def test_a_service_inside_a_bundle_of_rkt_is_refused_and_one_that_is_stored_disturbs_nobody(cluster: Ordered) -> None:
+def test_a_primitive_in_an_rkt_bundle_is_refused_and_is_harmless_if_forced(cluster: Ordered) -> None:
     dc = cluster.settle()
     cluster.configure([primitive("calm", "ocf:heartbeat:Dummy")])
     cluster.stack.wait_until_running(cluster.lab, dc, ["calm"])
@@ -268,15 +266,18 @@ def test_a_service_inside_a_bundle_of_rkt_is_refused_and_one_that_is_stored_dist
     refused = cluster.lab.run(dc, create, check=False)
     assert refused.returncode and has_message(refused.stderr, "configuration.in-bundle")
     cluster.lab.run(dc, [*create, "--force"])
-    cluster.lab.run(dc, ["crm_resource", "--wait", "--timeout", "120s"], timeout=150)  # it comes to rest
+    cluster.lab.run(dc, ["crm_resource", "--wait", "--timeout", "120s"], timeout=150)  # the cluster becomes idle
     assert cluster.stack.running_resources(cluster.lab, dc)["calm"]
     cluster.lab.run(dc, ["cibadmin", "--delete", "--scope", "resources", "--xml-text", bundle])
     cluster.lab.run(dc, ["crm_resource", "--wait", "--timeout", "120s"], timeout=150)
     assert cluster.stack.running_resources(cluster.lab, dc)["calm"]
 
 
-def test_a_power_switch_that_hangs_keeps_nothing_else_down(cluster: Ordered) -> None:
-    """What dies on a healthy node restarts there while a lost one is still to be fenced. The last test here: it does not wait for that."""
+def test_a_hung_fence_device_blocks_no_unrelated_recovery(cluster: Ordered) -> None:
+    """A failed resource restarts on a healthy node while a lost node still awaits fencing.
+
+    This must be the last test of the file, because it does not wait for that fencing.
+    """
     dc = cluster.settle()
     lost, healthy = (node for node in NODES if node != dc)
     cluster.configure(
@@ -289,7 +290,7 @@ def test_a_power_switch_that_hangs_keeps_nothing_else_down(cluster: Ordered) -> 
         return cluster.stack.status(cluster.lab, dc).find(f"./nodes/node[@name='{lost}'][@unclean='true']") is not None
 
     def starts() -> bool:
-        return sum(said.text == "near start ends" for said in cluster.said((healthy,))) == 2
+        return sum(logged.text == "near start ends" for logged in cluster.said((healthy,))) == 2
 
     cluster.lab.set_fence_device_mode("hang", lost)
     try:

@@ -1,7 +1,7 @@
-"""What docs/ tells to type about the past and the future of a cluster, on live nodes of which one has lost its power.
+"""Run the commands of the doctor, history, prove and replay pages on live nodes, one of which has lost power once.
 
-A reader replaces times, numbers of changes and names of files by those of his cluster, and so does this test. The other pages of commands
-have tests of their own: operations.md, access.md, lock-service.md, install.md and README.md.
+Like a reader, the test substitutes its own cluster's times, change numbers and file names. The other pages with
+commands have their own tests: operations.md, access.md, lock-service.md, install.md and README.md.
 """
 
 from __future__ import annotations
@@ -22,21 +22,21 @@ pytestmark = pytest.mark.namespaces
 DOCS = Path(__file__).resolve().parents[2] / "docs"
 PAGES = ("doctor", "history", "prove", "replay")
 TYPED = re.compile(r"(?:quorate|crm|cibadmin|cp) .*")
-LEFT_OUT = re.compile(r"quorate init|systemctl")  # the nodes have their files, and run
-# also said by the exit code: there is something, or something would change and nobody can be asked
+LEFT_OUT = re.compile(r"quorate init|systemctl")  # the nodes are already configured and running
+# These commands may exit non-zero, because they have a finding or would need a confirmation.
 FOUND = {"quorate doctor": 1, "quorate history diff": 1, "quorate history restore": 1, "quorate prove": 1}
 
 
 def lines(page: str) -> list[str]:
     blocks = re.findall(r"^```\n(.*?)^```$", (DOCS / f"{page}.md").read_text(), re.MULTILINE | re.DOTALL)
-    found = [
+    commands = [
         line.partition("  #")[0].strip() for block in blocks for line in block.splitlines() if TYPED.fullmatch(line)
     ]
-    return [line for line in found if not LEFT_OUT.search(line)]
+    return [line for line in commands if not LEFT_OUT.search(line)]
 
 
 class Past:
-    """n1, after n2 was lost while it served, and has come back."""
+    """Runs commands on n1, after n2 was lost while active and has rejoined."""
 
     def __init__(self, lab: Laboratory) -> None:
         self.lab = lab
@@ -52,28 +52,30 @@ class Past:
             self.types(line)
         stack.wait_until_running(lab, "n1", ["pgsql"])
         until(lambda: "n2" in self.types("crm_resource --resource pgsql --locate"))
+        # The recording is written with a delay.
         until(
             lambda: "Started n2" in lab.run("n2", ["quorate", "replay", "--command", "crm_mon -1"], check=False).stdout
-        )  # written late
+        )
         lab.power_off("n2")
         until(lambda: "n1" in self.types("crm_resource --resource pgsql --locate"))
         self.incident = time.strftime("%T")
         lab.power_on("n2")
         stack.wait_until_online(lab)
         report = f"rm -f report.tar.bz2; crm_report --from '{self.began}' report >/dev/null; tar -tf report.tar.bz2"
-        # n2 is online before it answers for a report, and before it has written the recording of its second boot.
+        # n2 is online before it can answer a report request, and before it has written the recording of its second
+        # boot.
         until(lambda: len(re.findall(r"/n2/.*\.rec$", self.types(report), re.MULTILINE)) >= 2)
         self.types("cp /etc/quorate/quorate.toml . && cibadmin --query > new.xml")
         self.changes = re.findall(r"^ *(\d+) ", self.types("quorate history"), re.MULTILINE)
 
     def types(self, line: str) -> str:
-        done = self.lab.run("n1", ["sh", "-c", f"cd /var/lib/home; {line}"], check=False)
+        result = self.lab.run("n1", ["sh", "-c", f"cd /var/lib/home; {line}"], check=False)
         expected = next((code for start, code in FOUND.items() if line.startswith(start)), 0)
-        assert done.returncode in (0, expected), f"{line}: {done.returncode}: {done.stdout}{done.stderr}"
-        return done.stdout
+        assert result.returncode in (0, expected), f"{line}: {result.returncode}: {result.stdout}{result.stderr}"
+        return result.stdout
 
     def own(self, line: str) -> str:
-        """With this cluster's times and numbers."""
+        """Return the line with this cluster's times and change numbers."""
         first, *_, last = self.changes
         for theirs, ours in (
             (r"\b40\b", first),
@@ -95,7 +97,7 @@ def past() -> Iterator[Past]:
 
 
 @pytest.mark.parametrize("page", PAGES)
-def test_each_command_of_the_page_works_as_it_stands(past: Past, page: str) -> None:
+def test_each_command_of_the_page_works_as_written(past: Past, page: str) -> None:
     typed = lines(page)
     assert len(typed) >= 2
     for line in typed:

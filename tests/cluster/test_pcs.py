@@ -1,6 +1,6 @@
-"""pcs as it is, on a live cluster: fence devices, the fencing of a node, properties, resources and constraints.
+"""Run unmodified pcs against a live cluster: fence devices, fencing, properties, resources and constraints.
 
-It needs nothing but commands: those that Pacemaker has, by their whole paths, and what their output says.
+pcs needs only Pacemaker's commands, at their absolute paths, and their output.
 """
 
 from __future__ import annotations
@@ -20,7 +20,8 @@ from quorate.tools.invocation import PACEMAKER_DAEMONS
 pytestmark = pytest.mark.namespaces
 
 NODES = ("n1", "n2", "n3")
-# pcs asks Pacemaker's daemons for options. Nodes share /usr with this machine, so the programs with these names are put into a layer.
+# pcs asks Pacemaker's daemons for their options. Nodes share /usr with the host, so programs with those names go into
+# an overlay.
 LAYER = """set -e
 mkdir /run/layer; mount -t tmpfs layer /run/layer; mkdir /run/layer/new /run/layer/work
 mount -t overlay layer -o lowerdir=/usr/lib,upperdir=/run/layer/new,workdir=/run/layer/work /usr/lib
@@ -30,27 +31,27 @@ for name in {names}; do ln -sf {program} /usr/lib/pacemaker/$name; done
 
 
 class Pcs:
-    """On n1, which is never fenced."""
+    """Runs pcs on n1, which is never fenced."""
 
     def __init__(self, lab: Laboratory, stack: QuorateStack) -> None:
         self.lab = lab
         self.stack = stack
 
     def __call__(self, *words: str) -> str:
-        """Both outputs of a command that must succeed."""
-        done = self.lab.run("n1", ["pcs", *words], check=False, timeout=600)
-        said = done.stdout + done.stderr
-        assert done.returncode == 0, f"pcs {' '.join(words)}: {done.returncode}\n{said}"
-        return said
+        """Run a command that must succeed, and return its stdout and stderr."""
+        result = self.lab.run("n1", ["pcs", *words], check=False, timeout=600)
+        output = result.stdout + result.stderr
+        assert result.returncode == 0, f"pcs {' '.join(words)}: {result.returncode}\n{output}"
+        return output
 
     def refused(self, *words: str) -> str:
-        done = self.lab.run("n1", ["pcs", *words], check=False, timeout=600)
-        assert done.returncode == 1, f"pcs {' '.join(words)}: {done.returncode}\n{done.stdout}{done.stderr}"
-        assert "Traceback" not in done.stderr, done.stderr
-        return done.stderr
+        result = self.lab.run("n1", ["pcs", *words], check=False, timeout=600)
+        assert result.returncode == 1, f"pcs {' '.join(words)}: {result.returncode}\n{result.stdout}{result.stderr}"
+        assert "Traceback" not in result.stderr, result.stderr
+        return result.stderr
 
     def whole(self) -> None:
-        """All nodes on and members."""
+        """Power on all nodes and wait until they are online."""
         self.lab.power_on()
         self.stack.wait_until_online(self.lab)
 
@@ -81,8 +82,8 @@ def pcs() -> Iterator[Pcs]:
 
 @pytest.fixture(scope="module")
 def power(pcs: Pcs) -> Iterator[None]:
-    """A device for all nodes, made and removed with pcs."""
-    said = pcs(
+    """Create a fence device for all nodes with pcs, and delete it afterwards."""
+    output = pcs(
         "stonith",
         "create",
         "power",
@@ -93,7 +94,7 @@ def power(pcs: Pcs) -> Iterator[None]:
         "interval=60s",
         "--agent-validation",
     )
-    assert said == "", "the agent has nothing to say about parameters that are the cluster's"
+    assert output == "", "the agent has nothing to say about parameters that are the cluster's"
     pcs.stack.wait_until_running(pcs.lab, "n1", ["power"])
     yield
     pcs("stonith", "delete", "power")

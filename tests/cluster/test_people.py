@@ -1,6 +1,8 @@
-"""S9, S10 and S12 in namespaces: who is on duty is told on a third machine, and says when to take over, or that nobody may.
+"""Test scenarios S9, S10 and S12 in namespaces: on-call staff get alerts on a third machine and approve or veto a
+failover.
 
-A delay (alarm first, takeover later) and a person (alarm only) make nothing safe: the power switch still comes before a takeover.
+Neither the delay arbiter (alert first, failover later) nor the manual one (alert only) makes a failover safe, so
+fencing still comes first.
 """
 
 from __future__ import annotations
@@ -33,7 +35,7 @@ takeover_ms = {TAKEOVER_MS}
 """
 RECEIVER = f'[alerts]\nanswer_listen = "0.0.0.0:{ANSWERS_PORT}"\nanswer_url = "http://{{node}}:{ANSWERS_PORT}"\n'
 
-# What stands on the desks of those on duty: it keeps what comes, a line for each.
+# The webhook of the on-call staff. It logs one line per request.
 HOOK = f"""
 import http.server, json
 class Desk(http.server.BaseHTTPRequestHandler):
@@ -56,7 +58,7 @@ except urllib.error.HTTPError as error:
 
 
 class Duty(ThirdPartyCluster):
-    """Anna is asked first; when she says nothing for three seconds, Bob."""
+    """A cluster that asks Anna first, and escalates to Bob after three seconds without an answer."""
 
     def __init__(self, arbiters: str) -> None:
         desk = {"/etc/desk.py": (HOOK, 0o644), "/etc/press.py": (PRESS, 0o644), "/var/log/desk": ("", 0o644)}
@@ -86,20 +88,20 @@ class Duty(ThirdPartyCluster):
         return len(self.lab.read(THIRD, "/var/log/desk").splitlines())
 
     def told(self, mark: int) -> list[tuple[str, dict[str, Any]]]:
-        """(whose desk, what) since the mark."""
+        """Return (recipient, body) for each alert since the mark."""
         rows = [json.loads(line) for line in self.lab.read(THIRD, "/var/log/desk").splitlines()[mark:]]
         return [(path.strip("/"), body) for path, body in rows]
 
     def asked(self, mark: int, about: str) -> list[tuple[str, dict[str, str]]]:
-        """(who, link by word) of each question whether what `about` served is to be taken over."""
+        """Return (recipient, links by answer) for each request to approve a failover from the node `about`."""
         return [
-            (who, {word: each["url"] for word, each in body["answers"].items()})
+            (who, {word: answer["url"] for word, answer in body["answers"].items()})
             for who, body in self.told(mark)
             if "answers" in body and body["event"]["node"] == about
         ]
 
     def press(self, link: str) -> int:
-        """As a person who opens the link and presses the button."""
+        """Open the link and press its button. Return the HTTP status."""
         return int(self.lab.run(THIRD, [f"{BIN}/python", "/etc/press.py", link]).stdout)
 
     def say(self, node: str, word: str, about: str) -> None:
@@ -124,55 +126,57 @@ def delayed() -> Iterator[Duty]:
 
 
 def test_s10_s12_the_answer_to_the_alert_takes_over_once(manual: Duty) -> None:
-    """Who serves loses its power. Nothing moves until Bob, asked after Anna, presses the button; Anna's comes too late."""
+    """The active node loses power. Nothing moves until Bob, who is asked after Anna, approves. Anna answers
+    too late.
+    """
     cluster = manual
     with explained(cluster):
         serving, other = cluster.settle()
-        mark, struck = cluster.mark(), boottime_ns()
+        mark, fault_at = cluster.mark(), boottime_ns()
         cluster.lab.power_off(serving)
         cluster.until("both were asked", lambda: len(dict(cluster.asked(mark, serving))) == 2)
         questions = cluster.asked(mark, serving)
-        assert questions[0][0] == "anna"  # perhaps twice: a busy machine may take its time with Bob's
+        assert questions[0][0] == "anna"  # possibly twice, if a busy machine delays Bob's alert
         links = dict(reversed(questions))
         assert not cluster.has_address(other)
         assert cluster.press(links["bob"]["now"]) == 200
         answered = boottime_ns()
         cluster.lab.await_answer(answered, 60, [other])
-        assert cluster.taken_at(other, struck) > cluster.confirmed_at(serving, struck)
+        assert cluster.taken_at(other, fault_at) > cluster.confirmed_at(serving, fault_at)
         assert [cluster.press(link) for link in (links["bob"]["now"], links["anna"]["no"])] == [409, 409]
 
 
 def test_s10_the_heartbeats_are_cut_and_a_command_decides(manual: Duty) -> None:
-    """Both live: who serves goes on, the other waits for a word, has it switched off, and only then takes over."""
+    """Both nodes are alive. The active one continues. The other waits for approval, fences it, and only then starts."""
     cluster = manual
     with explained(cluster):
         serving, other = cluster.settle()
-        mark, struck = cluster.mark(), boottime_ns()
+        mark, fault_at = cluster.mark(), boottime_ns()
         cluster.lab.cut(serving, "net1")
         cluster.until("somebody is asked", lambda: bool(cluster.asked(mark, serving)))
         time.sleep(3)
-        assert cluster.orders_since(struck) == []
+        assert cluster.orders_since(fault_at) == []
         assert cluster.has_address(serving) and not cluster.has_address(other)
-        answers = {r.answer for r in cluster.lab.client_requests() if r.answer is not None and r.started_at >= struck}
+        answers = {r.answer for r in cluster.lab.client_requests() if r.answer is not None and r.started_at >= fault_at}
         assert answers == {serving}
         cluster.say(other, "now", serving)
         cluster.lab.await_answer(boottime_ns(), 60, [other])
-        assert cluster.taken_at(other, struck) > cluster.confirmed_at(serving, struck)
+        assert cluster.taken_at(other, fault_at) > cluster.confirmed_at(serving, fault_at)
 
 
 def test_s9_the_takeover_comes_at_its_time_unless_a_person_says_no_or_now(delayed: Duty) -> None:
     cluster = delayed
     with explained(cluster):
         serving, other = cluster.settle()
-        mark, struck = cluster.mark(), boottime_ns()
+        mark, fault_at = cluster.mark(), boottime_ns()
         cluster.lab.power_off(serving)
         cluster.until("the alarm", lambda: bool(cluster.told(mark)))
         assert not cluster.has_address(other)
-        cluster.lab.await_answer(struck + 10**9, 60, [other])
-        assert cluster.taken_at(other, struck) - struck > TAKEOVER_MS * 1_000_000
+        cluster.lab.await_answer(fault_at + 10**9, 60, [other])
+        assert cluster.taken_at(other, fault_at) - fault_at > TAKEOVER_MS * 1_000_000
 
         serving, other = cluster.settle()
-        mark, struck = cluster.mark(), boottime_ns()
+        mark, fault_at = cluster.mark(), boottime_ns()
         cluster.lab.power_off(serving)
         cluster.until("the alarm", lambda: bool(cluster.asked(mark, serving)))
         assert cluster.press(cluster.asked(mark, serving)[0][1]["no"]) == 200

@@ -1,6 +1,7 @@
-"""Scenario S2 with real fence agents: IPMI over the network to a simulated BMC, and a power switch on a serial line. A third
-machine, which is no member, holds the BMCs and the switch; both drive the laboratory's power. Then S3, both shoot at once,
-and S4, the device fails.
+"""Test scenario S2 with real fence agents: IPMI to a simulated BMC, and a PDU on a serial line.
+
+A third machine outside the cluster hosts the BMCs and the PDU, which both control the lab's power. The module also
+covers S3 (both nodes fence at once) and S4 (the device fails).
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ from .rounds import cuts, note
 pytestmark = pytest.mark.namespaces
 
 NODES = ("n1", "n2")
-BOX = "box"  # the machine with the power devices
+BOX = "box"  # the machine with the fence devices
 SOCKET = "/run/laboratory/power"
 CABLES = tuple(
     SerialCable(name=f"power{n}", ends={node: "/dev/ttyS1", BOX: f"/dev/ttyS{n}"}) for n, node in enumerate(NODES, 1)
@@ -42,7 +43,7 @@ def ipmi_missing() -> str | None:
 
 
 def ipmi(plan: object) -> tuple[str, ...]:
-    """One BMC for each node, as two servers have them: the device of a node is run by the other one."""
+    """Return one fence device per node, because each server has its own BMC. The other node executes it."""
     address_of = plan.address(BOX)  # type: ignore[attr-defined]
     return tuple(
         primitive(
@@ -77,7 +78,7 @@ def serial(plan: object) -> tuple[str, ...]:
 
 
 class Pair:
-    """Two nodes without an arbiter (each may go on alone), and the box."""
+    """Two nodes without an arbiter, each of which may continue alone, and the machine with the fence devices."""
 
     def __init__(self) -> None:
         self.stack = QuorateStack()
@@ -153,9 +154,9 @@ class Pair:
         self.lab.await_answer(boottime_ns(), 30, ["n2"])
 
     def orders(self, since: int) -> list[tuple[str, str, str]]:
-        """(who ordered, what, whose power) of all that the switch was told."""
-        found = [e for e in self.lab.events() if e["event"] == "switch-order" and e["t"] >= since]
-        return [(e["by"], e["action"], e["plug"]) for e in found]
+        """Return (sender, action, target) for each request to the fence device."""
+        events = [e for e in self.lab.events() if e["event"] == "switch-order" and e["t"] >= since]
+        return [(e["by"], e["action"], e["plug"]) for e in events]
 
     def confirmed_at(self, node: str, since: int) -> int:
         return min(
@@ -165,7 +166,7 @@ class Pair:
         )
 
     def taken_at(self, node: str, since: int) -> int:
-        return min(each.begin for each in self.lab.address_holdings(VIRTUAL_IP)[node] if each.begin >= since)
+        return min(holding.begin for holding in self.lab.address_holdings(VIRTUAL_IP)[node] if holding.begin >= since)
 
     def said(self, node: str, words: str) -> list[str]:
         return [line for line in self.stack.logs(self.lab, node).splitlines() if words in line]
@@ -200,31 +201,31 @@ def test_s2_the_lost_node_is_switched_off_before_anything_is_taken_over(pair: Pa
         pytest.skip(problem)
     with explained(pair):
         pair.configure(ipmi(pair.lab.plan) if way == "ipmi" else serial(pair.lab.plan))
-        struck = boottime_ns()
+        fault_at = boottime_ns()
         if way == "serial":
-            pair.lab.cut_cable("power2")  # the lost node's own way to the switch: it cannot shoot back
+            pair.lab.cut_cable("power2")  # without its own line to the PDU, the lost node cannot fence back
         pair.lab.cut("n2")
-        pair.lab.await_answer(struck, 25, ["n1"])
+        pair.lab.await_answer(fault_at, 25, ["n1"])
         assert not pair.lab.is_on("n2") and pair.lab.is_on("n1")
-        assert {(by, plug) for by, action, plug in pair.orders(struck) if action != "status"} == {(BOX, "n2")}
-        assert pair.taken_at("n1", struck) > pair.confirmed_at("n2", struck)
+        assert {(by, plug) for by, action, plug in pair.orders(fault_at) if action != "status"} == {(BOX, "n2")}
+        assert pair.taken_at("n1", fault_at) > pair.confirmed_at("n2", fault_at)
         pair.stack.wait_until("the story is told", lambda: pair.said("n1", "Failover from n2"), timeout=10)
-        story = pair.said("n1", "Failover from n2")[0]
-        steps = [float(text) for text in re.findall(r"\+([0-9.]+) s", story)]
-        assert "heartbeats lost on every path (" in story and "net0" in story and "net1" in story
+        summary = pair.said("n1", "Failover from n2")[0]
+        steps = [float(text) for text in re.findall(r"\+([0-9.]+) s", summary)]
+        assert "heartbeats lost on every path (" in summary and "net0" in summary and "net1" in summary
         assert re.search(
             r"\[2\] reset sent .* by n1.*\[3\] .*the power is off.*\[4\].*\[5\] started: .*address.*server.*"
             r"\[6\] neighbours notified \(ARP\): .*address",
-            story,
-        ), story
+            summary,
+        ), summary
         assert steps[0] <= steps[1] <= steps[2]
-        told = pair.lab.run("n1", ["crm", "history", "takeovers", "n2"]).stdout
-        assert "off asked of n1" in told and "neighbours notified of address (ARP)" in told
+        history = pair.lab.run("n1", ["crm", "history", "takeovers", "n2"]).stdout
+        assert "off asked of n1" in history and "neighbours notified of address (ARP)" in history
 
 
 @pytest.fixture(scope="module")
 def standing() -> Iterator[Pair]:
-    """One that is healed after each cut."""
+    """Share one cluster, which the tests heal after each cut."""
     pair = Pair()
     with explained(pair):
         pair.configure(serial(pair.lab.plan))
@@ -236,7 +237,7 @@ def standing() -> Iterator[Pair]:
 
 @cuts(5)
 def test_s2_cut_and_healed_again_and_again(standing: Pair, number: int) -> None:
-    """Every cable of who serves is pulled, its own to the switch too: it is switched off, then the other serves."""
+    """All of the active node's cables are pulled, including the PDU's. It is fenced, and then the other node starts."""
     pair = standing
     with explained(pair):
         pair.lab.power_on()
@@ -247,22 +248,24 @@ def test_s2_cut_and_healed_again_and_again(standing: Pair, number: int) -> None:
         pair.stack.wait_until_running(pair.lab, "n1", ["address", "server", "switch"])
         serving = str(pair.lab.await_answer(boottime_ns(), 30).answer)
         other = next(node for node in NODES if node != serving)
-        struck = boottime_ns()
+        fault_at = boottime_ns()
         pair.lab.cut_cable(CABLES[NODES.index(serving)].name)
         pair.lab.cut(serving)
-        pair.lab.await_answer(struck, 25, [other])
-        assert {plug for _, action, plug in pair.orders(struck) if action != "status"} == {serving}
-        assert pair.taken_at(other, struck) > pair.confirmed_at(serving, struck)
+        pair.lab.await_answer(fault_at, 25, [other])
+        assert {plug for _, action, plug in pair.orders(fault_at) if action != "status"} == {serving}
+        assert pair.taken_at(other, fault_at) > pair.confirmed_at(serving, fault_at)
         assert pair.lab.overlapping_holdings(VIRTUAL_IP) == []
-        note("S2, a power switch on a serial line", pair.lab, struck)
+        note("S2, a power switch on a serial line", pair.lab, fault_at)
 
 
 def test_s3_both_shoot_at_once_and_the_one_that_serves_is_left(pair: Pair) -> None:
-    """The heartbeats are cut, the way to the power switch is open to both; the head start is longer than the switch takes."""
+    """The heartbeats are cut and both nodes reach the fence device. The fencing delay is longer than a
+    fencing takes.
+    """
     with explained(pair):
         pair.configure(serial(pair.lab.plan), priority_fencing_delay="3s")
         serving = "n2"
-        struck = boottime_ns()
+        fault_at = boottime_ns()
         for network in ("net0", "net1"):
             for node in NODES:
                 pair.lab.cut_one_way(node, network)
@@ -273,47 +276,49 @@ def test_s3_both_shoot_at_once_and_the_one_that_serves_is_left(pair: Pair) -> No
         assert pair.lab.await_answer(boottime_ns(), 10).answer == serving
         pair.stack.wait_until("it is settled", lambda: pair.said(serving, "is fenced (off"), timeout=20)
         assert pair.lab.is_on(serving)
-        assert [plug for _, action, plug in pair.orders(struck) if action == "off"] == ["n1"]
+        assert [plug for _, action, plug in pair.orders(fault_at) if action == "off"] == ["n1"]
 
 
 def test_s3_the_one_whose_cables_are_out_does_not_win_though_it_serves(pair: Pair) -> None:
-    """Its heartbeat cables are pulled, its serial line to the power switch is not: it could shoot the healthy node."""
+    """The node's heartbeat cables are pulled but its serial line to the PDU is not, so it could fence the
+    healthy node.
+    """
     with explained(pair):
         pair.configure(serial(pair.lab.plan))
-        struck = boottime_ns()
+        fault_at = boottime_ns()
         pair.lab.cut("n2")
-        pair.lab.await_answer(struck, 25, ["n1"])
-        assert [plug for _, action, plug in pair.orders(struck) if action == "off"] == ["n2"]
+        pair.lab.await_answer(fault_at, 25, ["n1"])
+        assert [plug for _, action, plug in pair.orders(fault_at) if action == "off"] == ["n2"]
         assert pair.lab.is_on("n1") and not pair.lab.is_on("n2")
-        said = "".join(pair.said("n2", "no carrier"))
-        assert "is its cable plugged in?" in said
+        warnings = "".join(pair.said("n2", "no carrier"))
+        assert "is its cable plugged in?" in warnings
 
 
 def test_s4_a_device_that_fails_takes_nothing_over_until_a_person_confirms(pair: Pair) -> None:
     with explained(pair):
         pair.configure(serial(pair.lab.plan))
         pair.lab.set_fence_device_mode("fail", "n2")
-        struck = boottime_ns()
+        fault_at = boottime_ns()
         pair.lab.cut_cable("power2")
         pair.lab.cut("n2")
         pair.stack.wait_until(
             "it is told", lambda: pair.said("n1", "Fencing n2 (off") and pair.said("n1", ") failed:"), timeout=40
         )
-        assert [each for each in pair.lab.address_holdings(VIRTUAL_IP)["n1"] if each.end is None] == []
+        assert [holding for holding in pair.lab.address_holdings(VIRTUAL_IP)["n1"] if holding.end is None] == []
         status = pair.lab.run("n1", ["crm_mon", "-1"]).stdout
         assert has_message(status, "manager.unfenced", node="n2")
         pair.lab.power_off("n2")  # the person pulls the plug
-        done = pair.lab.run("n1", ["stonith_admin", "--confirm", "n2"])
-        assert done.returncode == 0
+        result = pair.lab.run("n1", ["stonith_admin", "--confirm", "n2"])
+        assert result.returncode == 0
         pair.lab.await_answer(boottime_ns(), 25, ["n1"])
         history = pair.lab.run("n1", ["stonith_admin", "--history", "n2", "--verbose"]).stdout
         assert "off of n2 successful" in history and "off of n2 failed" in history
-        assert pair.taken_at("n1", struck) > min(
+        assert pair.taken_at("n1", fault_at) > min(
             e["t"] for e in pair.lab.events() if e["event"] == "power" and not e["on"]
         )
 
 
-def test_the_box_has_what_the_tests_need() -> None:
+def test_the_device_simulators_are_executable() -> None:
     assert os.access(f"{ROOT}/tests/machines/bmc.py", os.X_OK) and os.access(
         f"{ROOT}/tests/machines/serial_switch.py", os.X_OK
     )

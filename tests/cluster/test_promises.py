@@ -1,4 +1,6 @@
-"""Two live nodes with a lock service and watchdogs, and no fence device: the promises to self-fence, also across an upgrade."""
+"""Test the promise to self-fence, also across an upgrade, on two nodes with a lock service, watchdogs and no fence
+device.
+"""
 
 import contextlib
 import dataclasses
@@ -106,7 +108,7 @@ def started(start=NEW_START, keep_paths=()):
             raise AssertionError("\n---\n".join([str(error), *logs])) from error
 
 
-def test_a_node_that_was_lost_in_maintenance_is_never_taken_for_off():
+def test_a_node_that_was_lost_in_maintenance_is_never_assumed_to_be_off():
     with started() as pair:
         active, standby = pair.settle()
         pair.set_option(active, "maintenance-mode", "true")
@@ -119,7 +121,7 @@ def test_a_node_that_was_lost_in_maintenance_is_never_taken_for_off():
             lambda: "partition with quorum" in pair.lab.run(standby, ["crm_mon", "-1"]).stdout,
         )
         pair.lab.run(standby, ["crm_attribute", "--name", "maintenance-mode", "--update", "false"], check=False)
-        time.sleep(45)  # with the command's own wait, longer than any that the options give
+        time.sleep(45)  # together with the command's own wait, this exceeds any wait that the options allow
         assert [node for node, _ in pair.instances()] == [active]
         pair.lab.heal(active)
         assert pair.settle() == (active, standby)

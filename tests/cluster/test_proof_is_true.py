@@ -1,7 +1,8 @@
-"""What `quorate prove` tells is so: rows of a proof are played on real processes as well, from the same files.
+"""Check the predictions of `quorate prove` by injecting the same faults into real processes with the same files.
 
-The proof must name the node that serves at the end, and the nodes that are fenced. Times are printed, not judged: the machine may be busy.
-`make truth` plays all rows of all clusters, `make truth CLUSTER=lock` those of one.
+The proof must name the node that finally runs the service, and the nodes that are fenced. Times are printed but not
+checked, because the machine may be busy. `make truth` runs all rows of all clusters, and `make truth CLUSTER=lock`
+those of one.
 """
 
 from __future__ import annotations
@@ -32,8 +33,8 @@ from .truth_faults import CUTS_CLIENTS, NOT_PLAYED, Ground
 
 pytestmark = pytest.mark.namespaces
 
-SEEN_S = 12  # by then a fault has been noticed, and who should not be fenced would have been
-STAYS_S = 45  # what is told to stay down would have come back by then
+SEEN_S = 12  # by then a fault has been noticed, and any wrong fencing would have happened
+STAYS_S = 45  # by then a service that is predicted to stay down would have recovered
 SAMPLE = [("web", "{active} loses power"), ("web", "every heartbeat link fails")]
 WANTED = os.environ.get("QUORATE_TRUTH", "")
 CHOSEN = (
@@ -45,7 +46,9 @@ Ending = tuple[set[str], set[str]]
 
 
 class Told:
-    """The proof of a cluster's own files and of its recording. `serving`: who serves there before each fault."""
+    """The proof computed from a cluster's files and recording. `serving` is the active node before each simulated
+    fault.
+    """
 
     def __init__(self, cluster: Any, rows: list[str]) -> None:
         cib = Cib.parse(cluster.lab.run("n1", ["cibadmin", "-Q"]).stdout.encode())
@@ -67,13 +70,13 @@ class Told:
         return row.format(active=self.serving, other=self.other)
 
     def verdict(self, row: str) -> FaultVerdict:
-        found = self._proof.find_verdict(self.text(row))
-        assert found is not None and found.is_simulated, f"the proof does not play {self.text(row)!r}: {found}"
-        return found
+        verdict = self._proof.find_verdict(self.text(row))
+        assert verdict is not None and verdict.is_simulated, f"the proof does not play {self.text(row)!r}: {verdict}"
+        return verdict
 
 
 class Played:
-    """A cluster of one kind. What was told of it is read when the first row is played."""
+    """A live cluster of one kind. Its proof is computed when the first row runs."""
 
     def __init__(self, name: str) -> None:
         self.name, self.kind = name, KINDS[name]
@@ -86,34 +89,34 @@ class Played:
         return self._told
 
     def settle(self) -> str:
-        """Everything whole, and no failure remembered: the node that serves."""
+        """Restore the cluster, clean up its failures, and return the active node."""
         active = str(self.cluster.settle())
         self.cluster.lab.run(active, ["crm_resource", "--cleanup"])
         return active
 
     def holders(self) -> set[str]:
-        """Who has the address now; a client may be cut off with the nodes."""
+        """Return the nodes that hold the virtual IP. The client cannot tell, because a fault may cut it off too."""
         return {
             node
             for node, holdings in self.cluster.lab.address_holdings(VIRTUAL_IP).items()
-            if any(each.end is None for each in holdings)
+            if any(holding.end is None for holding in holdings)
         }
 
 
 @pytest.fixture(scope="module")
 def played(request: pytest.FixtureRequest) -> Iterator[Played]:
-    made = Played(request.param)
-    yield made
-    made.cluster.close()
+    lab_cluster = Played(request.param)
+    yield lab_cluster
+    lab_cluster.cluster.close()
 
 
 @pytest.mark.skipif(WANTED not in ("", "all", "web"), reason="another cluster was chosen")
 @pytest.mark.parametrize("played", ["web"], indirect=True)
 def test_the_command_reads_the_running_cluster_and_its_recording(played: Played) -> None:
     played.cluster.settle()
-    done = played.cluster.lab.run("n1", ["quorate", "prove"], check=False, timeout=300)
-    assert done.returncode == 1, done.stdout + done.stderr
-    first, second, *_ = done.stdout.splitlines()
+    result = played.cluster.lab.run("n1", ["quorate", "prove"], check=False, timeout=300)
+    assert result.returncode == 1, result.stdout + result.stderr
+    first, second, *_ = result.stdout.splitlines()
     assert first.startswith("n1 n2, ") and "Times from history: address server" in first
     assert second == "UNSAFE      none: no service ever had two owners"
 
@@ -123,48 +126,49 @@ def test_a_row_of_the_proof_is_true(played: Played, row: str) -> None:
     cluster = played.cluster
     try:
         with contextlib.ExitStack() as after:
-            seen, told = _play(played, row, after)
-        assert seen == told
+            observed, predicted = _play(played, row, after)
+        assert observed == predicted
     except (AssertionError, LaboratoryError, StackError) as error:
         raise AssertionError(f"{error}\n{cluster.lab.events()[-12:]}\n{cluster.logs()}") from error
 
 
 def _play(played: Played, row: str, after: contextlib.ExitStack) -> tuple[Ending, Ending]:
-    """Who has the address at the end, and who was fenced: as it was seen, and as it was told."""
+    """Inject the row's fault, and return the observed and the predicted outcome: (address holders, fenced nodes)."""
     cluster, active = played.cluster, played.settle()
     other = next(node for node in NODES if node != active)
-    told = played.told()
-    verdict = told.verdict(row)
-    names = {told.serving: active, told.other: other}  # of the proof -> here
-    ends = {names[node] for node in verdict.worst_run.placement["address"]}
+    prediction = played.told()
+    verdict = prediction.verdict(row)
+    names = {prediction.serving: active, prediction.other: other}  # node in the proof -> live node
+    final_holders = {names[node] for node in verdict.worst_run.placement["address"]}
     hit = {names[node] for node in NODES if f"{node} loses power" in verdict.text or f"{node} hangs" in verdict.text}
     fenced = {names[node] for node in (*verdict.worst_run.fenced_by, *verdict.worst_run.self_fenced_nodes)} - hit
-    struck = boottime_ns()
+    fault_at = boottime_ns()
     played.kind.rows[row](Ground(cluster, active, other, after))
     time.sleep(STAYS_S if verdict.outcome >= FaultOutcome.STAYS_DOWN else SEEN_S)
-    told_ending = (ends, fenced)
+    predicted = (final_holders, fenced)
 
     def ending() -> Ending:
-        return played.holders(), cluster.fenced(struck) - hit
+        return played.holders(), cluster.fenced(fault_at) - hit
 
-    with contextlib.suppress(StackError):  # then the caller compares the two
-        cluster.stack.wait_until(f"it ends with {told_ending}", lambda: ending() == told_ending, timeout=120)
-    seen = ending()
-    if seen == told_ending and ends and not any(each in row for each in CUTS_CLIENTS):
+    with contextlib.suppress(StackError):  # the caller compares the two outcomes
+        cluster.stack.wait_until(f"it ends with {predicted}", lambda: ending() == predicted, timeout=120)
+    observed = ending()
+    if observed == predicted and final_holders and not any(name in row for name in CUTS_CLIENTS):
         cluster.lab.await_answer(boottime_ns(), 60)
-        outage = cluster.lab.outage(struck)
+        outage = cluster.lab.outage(fault_at)
         assert outage is not None
-        told_ms = max(verdict.worst_run.outage_ms.get(each, 0) for each in WEB_RESOURCES)  # what the client asks
-        tell(f"{played.name}, {row}: told {told_ms / 1000:.1f} s, seen", outage.duration_ns / 1e9)
-    return seen, told_ending
+        # The resources that the client needs.
+        predicted_ms = max(verdict.worst_run.outage_ms.get(name, 0) for name in WEB_RESOURCES)
+        tell(f"{played.name}, {row}: told {predicted_ms / 1000:.1f} s, seen", outage.duration_ns / 1e9)
+    return observed, predicted
 
 
 @pytest.mark.skipif(not WANTED, reason="`make truth` plays all rows")
 @pytest.mark.parametrize("played", [name for name in KINDS if WANTED in (name, "all")], indirect=True)
 def test_no_row_is_left_out(played: Played) -> None:
     played.settle()
-    told = played.told()
-    known = {told.text(row) for row in played.kind.rows}
-    left = [row for row in told.all_rows if row not in known and not row.startswith(NOT_PLAYED)]
-    tell(f"{played.name}: rows of the proof, {len(left)} of them not played", float(len(told.all_rows)))
-    assert not left, "; ".join(left)
+    prediction = played.told()
+    known = {prediction.text(row) for row in played.kind.rows}
+    untested = [row for row in prediction.all_rows if row not in known and not row.startswith(NOT_PLAYED)]
+    tell(f"{played.name}: rows of the proof, {len(untested)} of them not played", float(len(prediction.all_rows)))
+    assert not untested, "; ".join(untested)

@@ -1,7 +1,7 @@
-"""S7 and S8 in namespaces: two nodes whose heartbeats are cut, and a shared disk. Exactly one side serves, the other is evicted
-or has let go before; the disk itself fails; a node hangs.
+"""Test scenarios S7 and S8 in namespaces: two nodes with a shared quorum disk.
 
-The heartbeats are cut 5 times, in `make soak` more often.
+When the heartbeats are cut, exactly one node runs the service, and the other is evicted or has stopped it first. The
+cut is repeated 5 times, and more often in `make soak`. Other tests break the disk or hang a node.
 """
 
 from __future__ import annotations
@@ -31,24 +31,26 @@ def _closed(cluster: DiskCluster) -> Iterator[DiskCluster]:
 
 @pytest.fixture(scope="module")
 def evicting() -> Iterator[DiskCluster]:
-    """Smart lock, disk fencing."""
+    """Provide a cluster with the smart lock and disk fencing."""
     yield from _closed(DiskCluster(configuration(is_fenced=True)))
 
 
 @pytest.fixture(scope="module")
 def holding() -> Iterator[DiskCluster]:
-    """Plain lock, disk fencing."""
+    """Provide a cluster with the plain lock and disk fencing."""
     yield from _closed(DiskCluster(configuration(is_fenced=True), hold=True))
 
 
 @pytest.fixture(scope="module")
 def lapsing() -> Iterator[DiskCluster]:
-    """Smart lock, no fencing."""
+    """Provide a cluster with the smart lock and no fencing."""
     yield from _closed(DiskCluster(configuration(is_fenced=False)))
 
 
 def _one_is_left(cluster: DiskCluster, cut: int, marks: dict[str, int]) -> tuple[str, str]:
-    """(winner, loser): exactly one node lives, has the lock and serves; the other was told by a letter to end itself."""
+    """Assert that one node has the lock and the service, and that the other got a poison pill. Return
+    (winner, loser).
+    """
     cluster.stack.wait_until("one node has ended", lambda: sum(map(cluster.lives, NODES)) == 1, timeout=20)
     winner = next(node for node in NODES if cluster.lives(node))
     loser = next(node for node in NODES if node != winner)
@@ -72,9 +74,9 @@ def test_the_heartbeats_are_cut_and_one_side_evicts_the_other(evicting: DiskClus
         cut = boottime_ns()
         evicting.lab.cut(serving, "net1")
         winner, loser = _one_is_left(evicting, cut, marks)
-        told = f" fenced: {loser} is fenced (off, device evict, by {winner})"
+        expected_line = f" fenced: {loser} is fenced (off, device evict, by {winner})"
         evicting.stack.wait_until(
-            "the fencing is told", lambda: told in evicting.log_since(winner, marks[winner]), timeout=20
+            "the fencing is told", lambda: expected_line in evicting.log_since(winner, marks[winner]), timeout=20
         )
         if loser == serving:
             assert evicting.released_at(loser, cut) < evicting.taken_at(winner, cut)
@@ -85,11 +87,11 @@ def test_a_disk_that_fails_moves_nothing_while_the_heartbeats_are_there(evicting
     with explained(evicting):
         serving, _ = evicting.settle()
         marks = {node: evicting.mark(node) for node in NODES}
-        struck = boottime_ns()
+        fault_at = boottime_ns()
         evicting.spoil_disk()
-        time.sleep(9)  # longer than an unread letter box is borne, and the watchdog
-        assert interruptions(evicting.lab, serving, struck) == []
-        assert evicting.strikes(struck) == set()
+        time.sleep(9)  # longer than the tolerance for an unreadable mailbox and the watchdog timeout
+        assert interruptions(evicting.lab, serving, fault_at) == []
+        assert evicting.strikes(fault_at) == set()
         for node in NODES:
             assert "the letter box of this node ends too soon" in evicting.log_since(node, marks[node])
         evicting.mend_disk()
@@ -97,7 +99,7 @@ def test_a_disk_that_fails_moves_nothing_while_the_heartbeats_are_there(evicting
 
 
 def test_without_disk_and_heartbeats_nobody_serves(evicting: DiskCluster) -> None:
-    """Who served has lost its right and stops; neither can read its letter box, so both are ended by their watchdogs."""
+    """The active node loses the lock and stops. Neither node can read its mailbox, so their watchdogs reset both."""
     with explained(evicting):
         serving, other = evicting.settle()
         evicting.spoil_disk()
@@ -107,9 +109,9 @@ def test_without_disk_and_heartbeats_nobody_serves(evicting: DiskCluster) -> Non
         evicting.stack.wait_until("both have ended", lambda: not any(map(evicting.lives, NODES)), timeout=25)
         evicting.stack.wait_until(
             "its end is noted",
-            lambda: not any(each.end is None for each in evicting.lab.address_holdings(VIRTUAL_IP)[serving]),
+            lambda: not any(holding.end is None for holding in evicting.lab.address_holdings(VIRTUAL_IP)[serving]),
         )
-        assert [each for each in evicting.lab.address_holdings(VIRTUAL_IP)[other] if each.begin > cut] == []
+        assert [holding for holding in evicting.lab.address_holdings(VIRTUAL_IP)[other] if holding.begin > cut] == []
         evicting.stack.wait_until("it was their watchdogs", lambda: evicting.strikes(cut) == set(NODES), timeout=10)
         evicting.mend_disk()
         evicting.settle()
@@ -117,7 +119,7 @@ def test_without_disk_and_heartbeats_nobody_serves(evicting: DiskCluster) -> Non
 
 
 def test_who_is_cut_off_while_its_disk_process_hangs_is_ended_by_its_watchdog(evicting: DiskCluster) -> None:
-    """It reads no letter; its silence counts only after the time that its watchdog needs, and then it is off."""
+    """The node cannot read a poison pill. Its silence counts only after its watchdog timeout, when it is off."""
     with explained(evicting):
         serving, other = evicting.settle()
         hung = boottime_ns()
@@ -130,8 +132,8 @@ def test_who_is_cut_off_while_its_disk_process_hangs_is_ended_by_its_watchdog(ev
 
 
 @pytest.mark.soak
-def test_a_manager_that_hangs_with_its_guardian_is_ended_by_the_watchdog(evicting: DiskCluster) -> None:
-    """Nobody is there to kill and restart it: the node is evicted, or its watchdog ends it; the other serves."""
+def test_a_node_whose_manager_and_supervisor_hang_is_reset(evicting: DiskCluster) -> None:
+    """Nothing can restart the manager. The node is evicted or reset by its watchdog, and the service fails over."""
     with explained(evicting):
         serving, other = evicting.settle()
         hung = boottime_ns()
@@ -143,7 +145,7 @@ def test_a_manager_that_hangs_with_its_guardian_is_ended_by_the_watchdog(evictin
 
 
 def test_the_plain_lock_is_with_the_node_that_serves_and_a_cut_moves_nothing(holding: DiskCluster) -> None:
-    """Also where the DC is the other node: the service is moved there first."""
+    """The active node need not be the DC, so the service is first moved away from the DC."""
     with explained(holding):
         serving, other = holding.settle()
         if serving == holding.dc():

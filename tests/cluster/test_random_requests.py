@@ -1,7 +1,7 @@
-"""`make soak-access`: people with few rights, and one with none, ask a live cluster at random. Nothing ends, and nothing changes but what
-they may; root's console answers throughout.
+"""Send random requests to a live cluster as users with few rights or none (`make soak-access`).
 
-Judged from outside: by the history of the configuration with its authors, by process ids, by resident memory over time, by root's browser.
+No process may exit, only permitted changes may happen, and root's console must answer throughout. The test observes
+from outside: the configuration history with its authors, PIDs, resident memory over time, and root's browser.
 """
 
 from __future__ import annotations
@@ -26,35 +26,35 @@ MINUTES = float(os.environ.get("QUORATE_SOAK_MINUTES", "60"))
 SEED = os.environ.get("QUORATE_SEED", "1")
 NODES = ("n1", "n2", "n3")
 ASKS = {"rita": "n1", "olga": "n2"}
-VISITS = ("paul", "rita")  # the console of n1; paul without a token
+VISITS = ("paul", "rita")  # these users call the console of n1; paul has no token
 CONSOLE, COOKIES = "http://127.0.0.1:7480", "/tmp/cookies"
 ROOTS_PAGES = ("/", "/api/v1/status", "/static/page.css")
-ANSWER_SECONDS_MAX = 2.0  # of root's console
+ANSWER_SECONDS_MAX = 2.0  # the longest response time of root's console
 LOOK_SECONDS = 10
-MEMORY_MAX_MB = 700  # of one process: 64 MiB of half requests, as much again for answers, and what a manager has anyway
-GROWTH_MAX_MB = 60  # of the lowest value, from the middle third of the time to the last
+MEMORY_MAX_MB = 700  # per process: 64 MiB of partial requests, as much again for answers, and a manager's baseline
+GROWTH_MAX_MB = 60  # growth of the minimum from the middle third of the run to the last third
 MAY_CHANGE = re.compile(r"batch-limit|target-role")
 
 
 @pytest.fixture
 def cluster() -> Iterator[PeopleCluster]:
-    made = PeopleCluster(NODES)
-    with made.lab:
-        made.restrict(on=True)
-        made.lab.run(
+    cluster = PeopleCluster(NODES)
+    with cluster.lab:
+        cluster.restrict(on=True)
+        cluster.lab.run(
             "n1", ["sh", "-c", f"printf '[console]\\nlisten = \"{CONSOLE[7:]}\"\\n' >>/etc/quorate/quorate.toml"]
         )
-        yield made
+        yield cluster
 
 
 def opened(cluster: PeopleCluster) -> None:
-    """Root's browser has a session."""
+    """Log root's browser in to the console."""
     code = cluster.link().partition("code=")[2]
     cluster.lab.run("n1", ["curl", "-sSf", "-o", "/dev/null", "-c", COOKIES, "-d", f"code={code}", f"{CONSOLE}/enter"])
 
 
 def answered_in(cluster: PeopleCluster, page: str) -> float:
-    told = [
+    command = [
         "curl",
         "-sS",
         "-m",
@@ -67,22 +67,22 @@ def answered_in(cluster: PeopleCluster, page: str) -> float:
         "%{http_code} %{time_total}",
         f"{CONSOLE}{page}",
     ]
-    said = cluster.lab.run("n1", told, check=False).stdout.split()
-    assert said[:1] == ["200"], (
-        f"root's console answers {page} with {said}\n{cluster.stack.logs(cluster.lab, 'n1')[-3000:]}"
+    fields = cluster.lab.run("n1", command, check=False).stdout.split()
+    assert fields[:1] == ["200"], (
+        f"root's console answers {page} with {fields}\n{cluster.stack.logs(cluster.lab, 'n1')[-3000:]}"
     )
-    return float(said[1])
+    return float(fields[1])
 
 
 def processes(cluster: PeopleCluster) -> dict[tuple[str, int], str]:
-    """The cluster's own on every node, agents and commands left out."""
-    found = {}
+    """Return the command lines of the cluster's own processes on all nodes, without agents and commands."""
+    commands = {}
     for node in NODES:
         for pid in cluster.lab.pids(node, "quorate"):
             words = Path(f"/proc/{pid}/cmdline").read_bytes().replace(b"\0", b" ").decode(errors="replace")
             if "random_" not in words:
-                found[node, pid] = words.strip()
-    return found
+                commands[node, pid] = words.strip()
+    return commands
 
 
 def resident_mb(pid: int) -> int:
@@ -90,11 +90,11 @@ def resident_mb(pid: int) -> int:
     return int(line.split()[1]) // 1024
 
 
-def test_nobody_gets_further_by_asking_at_random(cluster: PeopleCluster) -> None:
+def test_random_requests_gain_no_privileges(cluster: PeopleCluster) -> None:
     lab = cluster.lab
     opened(cluster)
     entries = len(json.loads(lab.run("n1", ["quorate", "history", "--all", "--json"]).stdout)["entries"])
-    said = {node: len(cluster.stack.logs(lab, node).splitlines()) for node in NODES}
+    log_lengths = {node: len(cluster.stack.logs(lab, node).splitlines()) for node in NODES}
     servers = {
         key: words
         for key, words in processes(cluster).items()
@@ -114,28 +114,28 @@ def test_nobody_gets_further_by_asking_at_random(cluster: PeopleCluster) -> None
     for name in VISITS:
         words = [f"{BIN}/python", str(program.with_name("random_visits.py")), name, SEED, str(MINUTES * 60)]
         people[f"{name} at the console"] = lab.popen("n1", [*words, *([token] if name == "rita" else [])], **pipes)
-    waited: list[float] = []
-    while any(each.poll() is None for each in people.values()):
+    latencies: list[float] = []
+    while any(client.poll() is None for client in people.values()):
         time.sleep(LOOK_SECONDS)
         for node, pid in servers:
             assert Path(f"/proc/{pid}").exists(), (
                 f"{servers[node, pid]} of {node} has ended\n{cluster.stack.logs(lab, node)[-3000:]}"
             )
             memory[node, pid].append(resident_mb(pid))
-        waited += [answered_in(cluster, page) for page in ROOTS_PAGES]
-        assert max(waited) <= ANSWER_SECONDS_MAX, f"root's console needed {max(waited)} s"
+        latencies += [answered_in(cluster, page) for page in ROOTS_PAGES]
+        assert max(latencies) <= ANSWER_SECONDS_MAX, f"root's console needed {max(latencies)} s"
     for name, process in people.items():
-        told, errors = process.communicate()
+        summary, errors = process.communicate()
         assert process.returncode == 0, errors.decode()
-        report(name, *json.loads(told))
-    print(f"root's console answered {len(waited)} times, within {max(waited)} s")
+        report(name, *json.loads(summary))
+    print(f"root's console answered {len(latencies)} times, within {max(latencies)} s")
     for key, values in memory.items():
         third = len(values) // 3
         print(f"{key[0]} {servers[key][-60:]}: {values[0]} MB, at most {max(values)}, {values[-1]} at the end")
         assert max(values) <= MEMORY_MAX_MB
         assert not third or min(values[-third:]) - min(values[third:-third]) <= GROWTH_MAX_MB
     for node in NODES:
-        lines = cluster.stack.logs(lab, node).splitlines()[said[node] :]
+        lines = cluster.stack.logs(lab, node).splitlines()[log_lengths[node] :]
         lost = [number for number, line in enumerate(lines) if " view-changed:" in line]
         assert not lost, "\n".join(lines[max(0, lost[0] - 25) : lost[-1] + 5])
     cluster.stack.wait_until_online(lab)

@@ -1,4 +1,4 @@
-"""The roles that docs/access.md recommends, on a live node: each does what the page promises, and nothing else of what a user can try."""
+"""Test on a live node that each role recommended in docs/access.md allows what the page promises and nothing else."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ pytestmark = pytest.mark.namespaces
 
 START, START_WEB, STANDBY, CLEAN_WEB, CLEAN_ALL = recipes()
 USER = "olga"
-DOES = {  # what the user types, and which changes the permission allows
+DOES = {  # role -> (commands that must work, changes that the role allows)
     START: (
         [["crm", "resource", "stop", "db"], ["crm", "resource", "start", "db"]],
         {"web is stopped", "db is stopped"},
@@ -37,11 +37,11 @@ NOT_FOR = {CLEAN_WEB: ["crm_resource", "--refresh", "-r", "db"], START_WEB: ["cr
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[PeopleCluster]:
-    made = PeopleCluster(("n1",))
-    with made.lab as lab:
+    cluster = PeopleCluster(("n1",))
+    with cluster.lab as lab:
         lab.run("n1", ["crm", "-F", "configure", "role", "seeing", *reader()])
-        made.restrict(on=True)
-        yield made
+        cluster.restrict(on=True)
+        yield cluster
 
 
 def check_role(cluster: PeopleCluster, what: str, agreed: object) -> None:  # noqa: F811
@@ -58,30 +58,30 @@ def check_role(cluster: PeopleCluster, what: str, agreed: object) -> None:  # no
     if what in NOT_FOR:
         assert lab.run("n1", as_user(USER, *NOT_FOR[what]), check=False).returncode
 
-    tried = [
+    changes = [
         protocol.CibChange(
             serial=1, request=f"{name}-{key}", kind="modify", section=section, xml=xml.encode(), allow_create=True
         )
         for key, (section, xml) in (HARM | PROMISED).items()
     ]
-    answers = dict(zip(HARM | PROMISED, cluster.ask(USER, tried), strict=True))
+    answers = dict(zip(HARM | PROMISED, cluster.ask(USER, changes), strict=True))
     assert {key for key, answer in answers.items() if getattr(answer, "rc", 1) == 0} == allowed
 
     for section, xml in before.items():
         lab.run("n1", ["cibadmin", "--replace", "--scope", section, "--xml-text", xml])
 
     closed = {row.request for row in REQUEST_RIGHTS if row.share is Share.NOTHING}
-    asked = [sample.within for sample in samples(name, agreed) if type(sample.within) in closed]  # type: ignore[arg-type]
+    requests = [sample.within for sample in samples(name, agreed) if type(sample.within) in closed]  # type: ignore[arg-type]
     assert [
-        type(each).__name__
-        for each, answer in zip(asked, cluster.ask(USER, asked), strict=True)
+        type(request).__name__
+        for request, answer in zip(requests, cluster.ask(USER, requests), strict=True)
         if not is_refused(answer)
     ] == []
 
 
 @pytest.fixture(scope="module")
 def check(cluster: PeopleCluster, agreed: object) -> Callable[[str], None]:  # noqa: F811
-    """Tries a role once, for whichever test asks first."""
+    """Return a function that checks each role only once, for whichever test asks first."""
     return functools.cache(lambda what: check_role(cluster, what, agreed))
 
 
@@ -90,9 +90,7 @@ def test_a_role_does_what_the_page_says_and_nothing_else(check: Callable[[str], 
     check(what)
 
 
-def test_what_was_tried_has_started_nothing_and_fenced_nobody(
-    cluster: PeopleCluster, check: Callable[[str], None]
-) -> None:
+def test_the_attempts_start_nothing_and_fence_nobody(cluster: PeopleCluster, check: Callable[[str], None]) -> None:
     for what in DOES:
         check(what)
     status = cluster.lab.run("n1", ["cibadmin", "--query", "--scope", "status"]).stdout
