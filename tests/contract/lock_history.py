@@ -1,9 +1,11 @@
-"""Is a recorded history of lock requests one that a single lock could have given, one request at a time?
+"""A linearizability checker for recorded histories of lock requests.
 
-A search in the manner of Wing and Gong: each request takes effect at one instant between its call and its return; the next in
-order is one that was called before every other open one returned. The specification is a lock with a lease. The instant in which a lease
-runs out is not observed: it lies between the earliest and the latest that the chosen order allows. Requests whose answer was
-lost (the service was killed) may have taken effect or not.
+It searches in the manner of Wing and Gong. Each request takes effect at one instant between its call and its return, so
+the next request in the order must have been called before any other pending one returned.
+
+The specification is a lock with a lease. The instant at which a lease expires is not observed, so the search tracks the
+earliest and latest instants that the chosen order allows. A request whose reply was lost, because the service was
+killed, may or may not have taken effect.
 """
 
 from __future__ import annotations
@@ -13,12 +15,16 @@ from collections.abc import Iterator, Sequence
 import msgspec
 
 MS = 1_000_000
-UNKNOWN = -1  # a token that nobody was told
+UNKNOWN = -1  # a token that no client received
 
 
 class Call(msgspec.Struct, frozen=True, kw_only=True):
-    """`called`, `returned`: BOOTTIME ns of the client. `outcome`: as the service told, or "none". `token`: to renew and release
-    the one that was shown, `told`: the token in the answer, `holder` the owner in it."""
+    """One request and its reply.
+
+    `called` and `returned` are the client's BOOTTIME in ns. `outcome` is the service's result, or "none" if there was
+    no reply. `token` is the token that was sent to renew or release. `told` and `holder` are the token and the owner in
+    the reply.
+    """
 
     client: str
     operation: str
@@ -32,7 +38,9 @@ class Call(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class State(msgspec.Struct, frozen=True, kw_only=True):
-    """`least`, `most`: between them the lease runs out. `at`: no later request takes effect before."""
+    """The state of the lock. Its lease expires between `least` and `most`. No later request takes effect before
+    `at`.
+    """
 
     owner: str = ""
     token: int = 0
@@ -43,39 +51,43 @@ class State(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Restart(msgspec.Struct, frozen=True, kw_only=True):
-    """`ended`: when it was killed; `began`: when the next one was seen to answer; the first answers may be a little older."""
+    """A restart of the service.
+
+    `ended` is when it was killed. `began` is when the new process was seen to answer; its first replies may be slightly
+    earlier.
+    """
 
     ended: int
     began: int
 
 
 def effects(state: State, call: Call, restarts: Sequence[Restart]) -> Iterator[State]:
-    """The states in which the call may leave the lock, with the answer that it got; none: it cannot come next."""
+    """Yield the lock states that can follow the call, given its reply. Yield nothing if the call cannot come next."""
     early = max(state.at, call.called)
     if early > call.returned:
         return
     state = msgspec.structs.replace(state, at=early)
-    most = state.most  # a restart lets what was out run its whole time again
+    most = state.most  # a restart gives an outstanding lease its full duration again
     for restart in restarts:
         if restart.ended <= call.returned and state.owner:
             most = max(most, restart.began + (call.ttl_ms or 60_000) * MS)
-    mine = state.owner == call.client
+    is_owner = state.owner == call.client
     if call.outcome == "granted":
         yield from _grants(state, call, early, most)
     elif call.outcome == "released":
-        if mine and _same(state, call.token):
+        if is_owner and _same(state, call.token):
             yield msgspec.structs.replace(state, owner="", token=call.token, least=0, most=0)
     elif call.outcome == "held":
         if state.owner == call.holder != call.client and _same(state, call.told) and early < most:
             yield _bound(state, call.told)
     elif call.outcome == "free":
-        if not state.owner or (not (mine and state.token == call.token) and call.returned >= state.least):
+        if not state.owner or (not (is_owner and state.token == call.token) and call.returned >= state.least):
             yield state
     elif call.outcome == "lost":
         if call.operation == "renew":
-            if not (mine and state.token == call.token) or call.returned >= state.least:
+            if not (is_owner and state.token == call.token) or call.returned >= state.least:
                 yield state
-        elif state.owner and not (mine and state.token == call.token) and early < most:
+        elif state.owner and not (is_owner and state.token == call.token) and early < most:
             yield state
     elif call.outcome == "settling":
         if restarts:
@@ -84,9 +96,9 @@ def effects(state: State, call: Call, restarts: Sequence[Restart]) -> Iterator[S
         yield state  # it did not take effect
         if call.operation == "acquire":
             yield from _grants(state, msgspec.structs.replace(call, told=UNKNOWN), early, most)
-        elif call.operation == "renew" and mine and _same(state, call.token):
+        elif call.operation == "renew" and is_owner and _same(state, call.token):
             yield from _grants(state, msgspec.structs.replace(call, told=call.token), early, most)
-        elif call.operation == "release" and mine and _same(state, call.token):
+        elif call.operation == "release" and is_owner and _same(state, call.token):
             yield msgspec.structs.replace(state, owner="", token=call.token, least=0, most=0)
 
 
@@ -103,7 +115,7 @@ def _bound(state: State, token: int) -> State:
 
 
 def _grants(state: State, call: Call, early: int, most: int) -> Iterator[State]:
-    """To renew keeps the token, to acquire gives a higher one; a lease of one's own is never made shorter."""
+    """Yield the states after a grant. Renewing keeps the token, acquiring raises it, and neither shortens a lease."""
     ttl = call.ttl_ms * MS
     is_extended = state.owner == call.client and early < most
     if call.operation == "renew":
@@ -124,7 +136,7 @@ def _grants(state: State, call: Call, early: int, most: int) -> Iterator[State]:
 
 
 def first_impossible(calls: Sequence[Call], restarts: Sequence[Restart] = ()) -> Call | None:
-    """None: the history is linearizable. Else the call that no order that was tried could pass."""
+    """Return None if the history is linearizable, or else the call that no attempted order could get past."""
     ordered = sorted(calls, key=lambda call: call.called)
     count = len(ordered)
     deepest = 0
@@ -148,7 +160,7 @@ def first_impossible(calls: Sequence[Call], restarts: Sequence[Restart] = ()) ->
 def _steps(
     ordered: Sequence[Call], first: int, done: frozenset[int], state: State, restarts: Sequence[Restart]
 ) -> Iterator[tuple[int, frozenset[int], State]]:
-    """What may come next: every open call that was called before the first of them returned."""
+    """Yield the possible next steps: each pending call that was made before any pending call returned."""
     limit = ordered[first].returned
     candidates = []
     for number in range(first, len(ordered)):
@@ -164,12 +176,12 @@ def _steps(
 
 
 def double_belief(calls: Sequence[Call], usable: float) -> tuple[Call, Call] | None:
-    """Two grants of one lock that counted at the same time for two owners, by their own clocks; None: there are none."""
+    """Return two grants that different owners considered valid at the same time by their own clocks, or None."""
     grants = [call for call in calls if call.outcome == "granted"]
     ends: dict[int, tuple[int, Call]] = {}
     for call in grants:
         until = call.called + int(call.ttl_ms * MS * usable)
-        for other in calls:  # who lets go stops before it says so
+        for other in calls:  # an owner stops using the lock before it sends the release
             if (
                 other.operation == "release"
                 and other.client == call.client
@@ -190,8 +202,8 @@ def double_belief(calls: Sequence[Call], usable: float) -> tuple[Call, Call] | N
 
 
 def owners_of_tokens(calls: Sequence[Call]) -> dict[int, set[str]]:
-    found: dict[int, set[str]] = {}
+    owners: dict[int, set[str]] = {}
     for call in calls:
         if call.outcome == "granted":
-            found.setdefault(call.told, set()).add(call.client)
-    return found
+            owners.setdefault(call.told, set()).add(call.client)
+    return owners

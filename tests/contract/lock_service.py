@@ -1,4 +1,4 @@
-"""A lock service as a process of its own on the loopback, with certificates made for it."""
+"""Run a lock service as a separate process on the loopback interface, with a generated certificate."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ SOURCE = Path(__file__).resolve().parents[2] / "src"
 def write_certificate(
     directory: Path, *, host: str = "127.0.0.1", name: str = "lock.example.net", days: int = 1
 ) -> tuple[Path, Path]:
-    """(certificate, key), signed by itself, for one address and one name. `days` below 0: it has expired."""
+    """Write a self-signed certificate and its key, and return both paths. If `days` is negative, it has expired."""
     key = ec.generate_private_key(ec.SECP256R1())
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "lock service")])
     begin = datetime.datetime(2020, 1, 1, tzinfo=datetime.UTC)
@@ -59,7 +59,7 @@ def write_certificate(
 
 
 class LockServiceProcess:
-    """`clients`: names, each with a token of its own. `top`: more lines for the configuration's first part."""
+    """A lock service process. Each name in `clients` gets a token. `top` adds top-level lines to the configuration."""
 
     def __init__(
         self,
@@ -103,8 +103,8 @@ class LockServiceProcess:
         self.config.write_text("\n".join(lines) + "\n")
         self.process: subprocess.Popen[bytes] | None = None
         self.log = directory / "service.log"
-        self.run = directory / "run"  # as systemd gives it one
-        self.program = ""  # instead of the service's own, for one with a planted bug
+        self.run = directory / "run"  # the runtime directory that systemd would provide
+        self.program = ""  # Python source to run instead of the service, for a mutant
 
     @property
     def url(self) -> str:
@@ -118,7 +118,7 @@ class LockServiceProcess:
         return self.directory / f"{client}.token"
 
     def start(self, *before: str, is_first: bool = True) -> None:
-        """`before`: words in front of the command (unshare). Returns when it answers."""
+        """Start the service and wait until it answers. `before` is a command prefix, such as `unshare`."""
         state = self.directory / "state"
         if is_first and not state.exists():
             from quorate.arbiter_servers.lock_service.sqlite_store import SqliteStore
@@ -157,7 +157,7 @@ class LockServiceProcess:
         os.killpg(self.process.pid, number)
 
     def kill(self) -> None:
-        """kill -9; returns when it is gone."""
+        """Send SIGKILL and wait until the process has exited."""
         if self.process is not None and self.process.poll() is None:
             self.signal(signal.SIGKILL)
         if self.process is not None:

@@ -1,4 +1,4 @@
-"""What test_lock_service.py shares with other test files."""
+"""Record histories of random lock requests while the service is killed. Shared with test_lock_service.py."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ LOCKS = {"web": 1_500, "db": 500}  # name -> lease in ms
 
 
 class Recorder:
-    """One client: asks at random as a client would, and notes what it was told. It can only go on from what it knows."""
+    """A client that sends random requests and records the replies. It acts only on what those replies told it."""
 
     def __init__(self, service: LockServiceProcess, name: str, seed: int, leases: dict[str, int]) -> None:
         assert service.certificate is not None
@@ -37,13 +37,13 @@ class Recorder:
     async def ask(self, lock: str, operation: str) -> None:
         body = {"operation": operation, "ttl_ms": self.leases[lock], "token": self.tokens[lock]}
         called = clock.now()
-        outcome, told, holder = "none", 0, ""
+        outcome, reply_token, holder = "none", 0, ""
         try:
             async with asyncio.timeout(2):
                 answer = await self.http.ask("POST", f"/v1/locks/{lock}", self.headers, json.dumps(body).encode())
             if answer.status in (200, 409):
-                found = json.loads(answer.body)
-                outcome, told, holder = found["outcome"], found["token"], found["owner"]
+                reply = json.loads(answer.body)
+                outcome, reply_token, holder = reply["outcome"], reply["token"], reply["owner"]
             else:
                 assert answer.status == 503, answer.body
         except (OSError, HttpError):
@@ -57,12 +57,12 @@ class Recorder:
                 outcome=outcome,
                 ttl_ms=self.leases[lock],
                 token=self.tokens[lock],
-                told=told,
+                told=reply_token,
                 holder=holder,
             )
         )
         if outcome == "granted":
-            self.tokens[lock] = told
+            self.tokens[lock] = reply_token
         elif outcome in ("lost", "released", "free"):
             self.tokens[lock] = 0
 
@@ -80,31 +80,31 @@ class Recorder:
 
 
 async def trouble(service: LockServiceProcess, rounds: int, seconds: float, seed: int) -> list[Restart]:
-    """kill -9 and start again, with a boot clock that has stepped."""
-    steps, chance = (0, 86_400, 3, 1_000_000, 60), random.Random(seed)
+    """Repeatedly kill the service and restart it, with a shifted boot clock where that is possible."""
+    steps, rng = (0, 86_400, 3, 1_000_000, 60), random.Random(seed)
     restarts = []
     for number in range(rounds):
-        await asyncio.sleep(seconds * chance.uniform(0.6, 1.4))
+        await asyncio.sleep(seconds * rng.uniform(0.6, 1.4))
         service.kill()
         ended = clock.now()
         offset = steps[number % len(steps)]
-        before = (
+        prefix = (
             ("unshare", "--time", "--boottime", str(offset), "--fork", "--kill-child") if _may_step() and offset else ()
         )
-        await asyncio.to_thread(service.start, *before)
+        await asyncio.to_thread(service.start, *prefix)
         restarts.append(Restart(ended=ended, began=clock.now()))
     return restarts
 
 
 def _may_step() -> bool:
-    """Whether this machine lets us give a process another boot clock (a time namespace)."""
+    """Return whether a process can be given a different boot clock here, using a time namespace."""
     if shutil.which("unshare") is None:
         return False
     probe = ["unshare", "--time", "--boottime", "60", "--fork", "true"]
     return subprocess.run(probe, capture_output=True, check=False).returncode == 0
 
 
-OUTCOMES = {"granted", "held", "released"}  # without these a history shows little
+OUTCOMES = {"granted", "held", "released"}  # a history without these outcomes proves little
 PATIENCE_NS = 60 * SECOND
 
 
@@ -118,19 +118,19 @@ def record(
     top: str = "ttl_max_ms = 2000",
     leases: dict[str, int] = LOCKS,
 ) -> tuple[list[Recorder], list[Restart]]:
-    """Clients ask from before the first kill until some time after the last restart, however long a restart takes here."""
+    """Run the clients from before the first kill until some time after the last restart, and return their records."""
 
     async def all_of_it(service: LockServiceProcess) -> tuple[list[Recorder], list[Restart]]:
         recorders = [Recorder(service, name, seed, leases) for name in CLIENTS]
         over = asyncio.Event()
-        working = [asyncio.create_task(each.work(over)) for each in recorders]
+        tasks = [asyncio.create_task(each.work(over)) for each in recorders]
         restarts = await trouble(service, rounds, seconds, seed)
         await asyncio.sleep(seconds)
         end = clock.now() + PATIENCE_NS
         while not OUTCOMES <= outcomes_of(recorders) and clock.now() < end:
             await asyncio.sleep(seconds)
         over.set()
-        await asyncio.gather(*working)
+        await asyncio.gather(*tasks)
         return recorders, restarts
 
     with LockServiceProcess(directory, CLIENTS, top=top) as service:

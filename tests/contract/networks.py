@@ -1,7 +1,7 @@
-"""A small network of namespaces for probes: machines on one switch, each with one interface `eth0`.
+"""A small network of namespaces for probe tests: machines on one switch, each with one interface `eth0`.
 
-`with Network("a", "b") as network:` machine number i (from 1) has 10.91.0.i/24 and fd91::i/64. `inside` moves this process
-(its main thread) into a machine for a while: sockets opened there stay there.
+In `with Network("a", "b") as network:`, machine i (counted from 1) has the addresses 10.91.0.i/24 and fd91::i/64.
+`inside` temporarily moves the main thread into a machine's namespace. Sockets opened there stay in it.
 """
 
 from __future__ import annotations
@@ -66,17 +66,17 @@ class Network:
 
     @contextmanager
     def inside(self, machine: str) -> Iterator[None]:
-        home = os.open("/proc/self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
-        there = os.open(f"/run/netns/{self.namespace(machine)}", os.O_RDONLY | os.O_CLOEXEC)
+        original = os.open("/proc/self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
+        target = os.open(f"/run/netns/{self.namespace(machine)}", os.O_RDONLY | os.O_CLOEXEC)
         try:
-            _enter(there)
+            _enter(target)
             try:
                 yield
             finally:
-                _enter(home)
+                _enter(original)
         finally:
-            os.close(there)
-            os.close(home)
+            os.close(target)
+            os.close(original)
 
     def add(self, machine: str, new: str) -> None:
         self.run(
@@ -92,7 +92,7 @@ class Network:
         )
 
     def firewall(self, machine: str, rule: str) -> None:
-        """An nftables rule in chain `in` or `out`, as "in udp dport 5405 drop"."""
+        """Add an nftables rule to the chain `in` or `out`, for example "in udp dport 5405 drop"."""
         chain, _, what = rule.partition(" ")
         hook = {"in": "input", "out": "output"}[chain]
         text = f"table inet qd {{ chain {chain} {{ type filter hook {hook} priority 0; {what}; }}; }}"

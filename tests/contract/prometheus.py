@@ -1,4 +1,4 @@
-"""Debian's Prometheus on the loopback, which scrapes pages that a test gives it. Each cluster is a job, each node an instance."""
+"""Run Debian's Prometheus on loopback to scrape a test's pages. Each cluster is a job and each node an instance."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class _Talk(http.server.BaseHTTPRequestHandler):
         self.wfile.write(page or b"")
 
     def log_message(self, format: str, *args: object) -> None:
-        """Nothing: the test says what is wrong."""
+        """Suppress the request log."""
 
 
 def fetch(url: str) -> str:
@@ -52,7 +52,11 @@ def fetch(url: str) -> str:
 
 
 class Prometheus:
-    """`fetch`: how an address is read, where the server is in another network. `asked_at`: the moment about which queries ask; else now."""
+    """A client for the Prometheus API.
+
+    `fetch` reads a URL, and can be replaced if the server is in another network. Queries are evaluated at the time
+    `asked_at`, or now if it is empty.
+    """
 
     def __init__(self, url: str, fetch: Callable[[str], str] = fetch) -> None:
         self.url = url
@@ -65,23 +69,27 @@ class Prometheus:
         return json.loads(self._fetch(f"{self.url}/api/v1/{path}?{urllib.parse.urlencode(parameters)}"))["data"]
 
     def ask(self, query: str, job: str) -> dict[str, float]:
-        """The values of one job's rows, or of those without a job, by what tells them apart: their labels' values, in the order of the
-        labels' names."""
-        found = {}
+        """Return the query's values for one job, including series without a job.
+
+        The key of each value consists of its label values, sorted by label name.
+        """
+        values = {}
         for row in self.get("query", query=query.replace('instance="', f'job="{job}",instance="'))["result"]:
             if row["metric"].get("job", job) != job:
                 continue
             labels = sorted((name, value) for name, value in row["metric"].items() if name not in HIDDEN_LABELS)
-            found[" ".join(value or "-" for _, value in labels)] = float(row["value"][1])
-        return found
+            values[" ".join(value or "-" for _, value in labels)] = float(row["value"][1])
+        return values
 
 
 @contextmanager
 def prometheus(
     place: Path, targets: Mapping[tuple[str, str], bytes], rules: tuple[Path, ...] = ()
 ) -> Iterator[Prometheus]:
-    """`targets`: a page for each job and instance. Returns when all of them have been scraped; queries ask about that moment, since on a
-    busy machine a later scrape may come too late, and then the server takes the values away."""
+    """Start Prometheus and wait until it has scraped all `targets`, which map (job, instance) to a page.
+
+    Queries are evaluated at that moment. On a busy machine a later scrape may time out, which marks the values stale.
+    """
     pages = {f"/{job}/{instance}": page for (job, instance), page in targets.items()}
     with _Pages(pages) as server:
         thread = threading.Thread(target=server.serve_forever, daemon=True)
@@ -102,16 +110,18 @@ def prometheus(
             json.dumps(CONFIGURATION | {"scrape_configs": jobs, "rule_files": list(map(str, rules))})
         )
         try:
-            with _running(place) as found:
-                found.asked_at = until(lambda: _all_up_at(found, len(targets)), lambda: found.get("targets"), pause=0.2)
-                yield found
+            with _running(place) as client:
+                client.asked_at = until(
+                    lambda: _all_up_at(client, len(targets)), lambda: client.get("targets"), pause=0.2
+                )
+                yield client
         finally:
             server.shutdown()
             thread.join(PATIENCE_SECONDS)
 
 
 def _all_up_at(found: Prometheus, number: int) -> str:
-    """When it was so; empty: it is not."""
+    """Return the current timestamp if `number` targets are up, or else ""."""
     rows = found.get("query", query="up")["result"]
     return str(rows[0]["value"][0]) if sum(float(row["value"][1]) for row in rows) == number else ""
 
@@ -142,7 +152,7 @@ def _running(place: Path) -> Iterator[Prometheus]:
 
 
 def _address(log: Path) -> str:
-    """With the port that the kernel has given it; "" until it answers."""
-    said = log.read_text()
-    found = re.search(r'msg="Listening on" address=(\S+)', said)
-    return f"http://{found[1]}" if found and "Server is ready" in said else ""
+    """Return the server's URL, with the port that the kernel chose, or "" if it is not ready yet."""
+    log_text = log.read_text()
+    match = re.search(r'msg="Listening on" address=(\S+)', log_text)
+    return f"http://{match[1]}" if match and "Server is ready" in log_text else ""

@@ -1,7 +1,7 @@
-"""Corosync with its engine on each of some nodes, in network namespaces on one bridge: started, cut apart and broken.
+"""Run real Corosync and its engine in network namespaces on one bridge, and inject partitions and crashes.
 
-A namespace for each node, because Corosync's services have fixed names in it. Needs root; what is made here has names
-that begin with `qcs` and the process's id, and is removed at the end.
+Each node needs its own namespace, because Corosync's services have fixed names within one. This needs root. The names
+of the namespaces begin with `qcs` and the PID, and they are removed at the end.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ ARBITER = "10.8.0.254"
 
 
 def missing() -> str:
-    """Why this cannot run here, or nothing."""
+    """Return the reason why real Corosync cannot run here, or ""."""
     if not is_installed() or shutil.which("corosync", path=PATH) is None:
         return "Corosync is not installed (apt-get install corosync libcpg4 libquorum5 libcmap4)"
     if os.geteuid() != 0:
@@ -46,7 +46,7 @@ def missing() -> str:
 
 
 def _leave_no_memory(killed: int) -> None:
-    """A killed Corosync leaves its connections' buffers and its flight recorder behind: some 50 MB each time."""
+    """Delete the IPC buffers and the blackbox that a killed Corosync leaves in /dev/shm, about 50 MB each time."""
     for pattern in (f"qb-{killed}-*", f"qb-corosync*-{killed}-*"):
         for place in _SHARED_MEMORY.glob(pattern):
             if place.is_dir():
@@ -56,7 +56,7 @@ def _leave_no_memory(killed: int) -> None:
 
 
 class CorosyncNode(RealNode):
-    """`corosync` and `process` (the engine), both in the node's network namespace."""
+    """A node that runs `corosync` and the engine (`process`) in its network namespace."""
 
     cluster: CorosyncCluster
     corosync: subprocess.Popen[bytes] | None = None
@@ -100,13 +100,15 @@ class CorosyncNode(RealNode):
             self.device = subprocess.Popen(command, stdout=errors, stderr=errors, env={**os.environ, "PATH": PATH})
 
     def quorum_says(self, *words: str) -> bool:
-        """Whether corosync-quorumtool prints a line of these words here."""
+        """Return whether corosync-quorumtool on this node prints a line that consists of these words."""
         command = ["ip", "netns", "exec", self.namespace, "corosync-quorumtool", "-s"]
         done = subprocess.run(command, capture_output=True, text=True, check=False, env={**os.environ, "PATH": PATH})
         return [*words] in [line.split() for line in done.stdout.splitlines()]
 
     def has_devices_vote(self) -> bool:
-        """Whether votequorum counts the quorum device's vote here: this node and the arbiter have found each other."""
+        """Return whether votequorum counts the quorum device's vote, which shows that the node has reached the
+        arbiter.
+        """
         return self.quorum_says("0", "1", "Qdevice")
 
     def both(self, number: signal.Signals) -> None:
@@ -131,20 +133,20 @@ class CorosyncNode(RealNode):
         self.leave_socket()
 
 
-_NUMBERS = itertools.count()  # of the clusters of this process
-# With real-time priority several of them on one machine take the processors from everything beside them while a ring is formed.
+_NUMBERS = itertools.count()  # numbers the clusters of this process
+# Disable real-time priority. With it, several Corosyncs on one machine starve everything else while a ring forms.
 ORDINARY = "system {\n    sched_rr: no\n}\n"
 
 
 def _prefer(pid: int) -> None:
-    """Instead of that priority: a session with a large share, so that on a busy machine the token still comes round in time."""
+    """Give the process's session a large CPU share instead, so that the token circulates in time on a busy machine."""
     share = Path(f"/proc/{pid}/autogroup")
     if share.exists():
         share.write_text("-15")
 
 
 class CorosyncCluster(RealCluster):
-    """`size` nodes 10.9.0.1, 10.9.0.2, ... on one network. `quorum`: more lines for votequorum's section of corosync.conf."""
+    """`size` nodes 10.9.0.1, 10.9.0.2, ... on one network. `quorum` adds lines to corosync.conf's quorum section."""
 
     def __init__(self, directory: Path, size: int, token_ms: int, quorum: str = "") -> None:
         self.quorum = quorum
@@ -206,7 +208,7 @@ class CorosyncCluster(RealCluster):
         self.write_conf(node)
 
     def write_conf(self, node: CorosyncNode) -> None:
-        """Of what the node's quorate.toml says."""
+        """Generate the node's corosync.conf from its quorate.toml."""
         settings = Settings.parse(node.config.read_text(), str(node.config))
         key_file = node.directory / "corosync.key"
         text = corosync_conf.format_conf(settings, log_file=f"{node.directory}/corosync.log", key_file=str(key_file))
@@ -214,7 +216,7 @@ class CorosyncCluster(RealCluster):
         node.conf.write_text(text.replace(provider, provider + self.quorum) + ORDINARY)
 
     def start_arbiter(self) -> None:
-        """corosync-qnetd at ARBITER, over a cable to each node that no partition reaches."""
+        """Start corosync-qnetd at ARBITER, with a separate link to each node that partitions do not affect."""
         hub = f"{self.prefix}-hub"
         run("ip", "-n", hub, "link", "set", "lo", "up")
         run("ip", "-n", hub, "addr", "add", f"{ARBITER}/32", "dev", "lo")
@@ -253,7 +255,7 @@ def run(*command: str) -> None:
 
 
 class CorosyncDriver:
-    """Real Corosync under the contract suite (see `driver.EngineDriver`)."""
+    """The contract test driver for real Corosync (see `driver.EngineDriver`)."""
 
     is_virtual = False
 
@@ -321,13 +323,13 @@ class CorosyncDriver:
 
 
 class CorosyncChanges(CorosyncDriver):
-    """Each link has addresses of its own on the one network: 10.LINK.0.NODE, from 10.10; moved ones 10.20.0.NODE."""
+    """A driver that gives each link its own subnet: 10.(10 + LINK).0.NODE, or 10.20.0.NODE for a moved link."""
 
     least_links = (0, 1)
     keeps_first_link = True
     removes_stopped_nodes = True
     has_doubts = True
-    token_ms = 5000  # a busy machine may keep a Corosync without real-time priority waiting for seconds
+    token_ms = 5000  # without real-time priority, Corosync may wait for seconds on a busy machine
 
     def __init__(self, nodes: int) -> None:
         super().__init__(nodes, self.token_ms)

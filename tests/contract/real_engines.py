@@ -1,4 +1,4 @@
-"""Engine processes on real sockets: starts them, speaks to them as their managers would, and breaks them."""
+"""Run engine processes on real sockets, talk to them as their managers would, and inject faults."""
 
 from __future__ import annotations
 
@@ -24,12 +24,12 @@ from quorate.model.settings.agreed import AgreedSettings
 from tests.ports import free_port
 from tests.waiting import PATIENCE_SECONDS
 
-STALL_MS = 60_000  # the test's end of a socket is no manager: it does other things between two signs of life
+STALL_MS = 60_000  # the test updates the liveness timestamp far less regularly than a real manager
 _FRAME_MAX = group.MESSAGE_BYTES_MAX + 65_536
 
 
 class RealNode:
-    """One engine and the test's end of its socket. `events` is all it ever said to this manager."""
+    """An engine process and the test's connection to it. `events` holds everything received on that connection."""
 
     def __init__(self, cluster: RealCluster, number: int) -> None:
         self.cluster = cluster
@@ -65,7 +65,7 @@ class RealNode:
             self.process = subprocess.Popen(command, stderr=errors, env=environment)
 
     def connect(self) -> None:
-        """As a manager that has just started."""
+        """Connect to the engine as a newly started manager does."""
         end = clock.now() + int(PATIENCE_SECONDS * SECOND)
         while True:
             try:
@@ -74,11 +74,11 @@ class RealNode:
             except OSError:
                 assert self.process is not None and self.process.poll() is None, self.said()
                 assert clock.now() < end, self.said()
-                self.cluster.turn(0.01)  # the others' managers live meanwhile
+                self.cluster.turn(0.01)  # keep the other nodes' managers alive meanwhile
         self._reader = frames.FrameReader(_FRAME_MAX)
 
     def show_life(self) -> None:
-        """As the manager's loop does, unless the test lets it stall."""
+        """Update the manager's liveness timestamp, unless the test simulates a stall."""
         if self.is_stamping and self.connection is not None:
             if self.stamp is None:
                 self.stamp = StampWriter(self.directory / "run" / "manager.stamp", clock.now())
@@ -104,7 +104,7 @@ class RealNode:
         self.leave_socket()
 
     def leave_socket(self) -> None:
-        """As a manager that died."""
+        """Close the connection, as when the manager dies."""
         if self.connection is not None:
             self.connection.close()
             self.connection = None
@@ -125,8 +125,10 @@ class RealNode:
 
 
 class RealCluster:
-    """`size` nodes on the loopback with one link over the network, of the given kind; `devices` adds a serial link
-    between the first two, `udp` False leaves it alone."""
+    """`size` nodes on the loopback interface, with one network link of the given `kind`.
+
+    `devices` adds a serial link between the first two nodes. If `udp` is false, that is the only link.
+    """
 
     def __init__(
         self,
@@ -164,7 +166,7 @@ class RealCluster:
                 node.process.wait()
 
     def configure(self, node: RealNode, name: str | None = None, key: authkey.AuthKey | None = None) -> None:
-        """Write the node's files; `name` and `key` other than the cluster's make a stranger of it."""
+        """Write the node's files. A different `name` or `key` makes it an unknown node to the others."""
         key_file = node.directory / "authkey"
         key_file.write_text(authkey.format_key_file([key or self.key]))
         key_file.chmod(0o600)
@@ -194,7 +196,7 @@ class RealCluster:
         node.config.write_text("\n".join(lines) + "\n")
 
     def write_settings(self, node: RealNode, agreed: AgreedSettings) -> None:
-        """Nodes and links of network kind as agreed; the rest of the file stays."""
+        """Write the agreed nodes, network links and token timeout to the node's file, and keep its other keys."""
         lines = node.config.read_text().splitlines()
         lines = [line for line in lines[: lines.index("[[nodes]]")] if not line.startswith("token_ms")]
         lines += [f"token_ms = {agreed.token_ms}"]
@@ -208,7 +210,7 @@ class RealCluster:
         node.config.write_text("\n".join(lines) + "\n")
 
     def start(self) -> None:
-        """All engines, all managers joined, one view."""
+        """Start all engines, join their managers, and wait until all are in one view."""
         for node in self.nodes:
             node.start()
         for node in self.nodes:
@@ -219,16 +221,16 @@ class RealCluster:
         self.until(lambda: all(node.view is not None and node.view.members == everybody for node in self.nodes))
 
     def until(self, ready: Callable[[], bool], seconds: float = PATIENCE_SECONDS) -> None:
-        """Read what the engines say until it is so."""
+        """Read the engines' events until `ready` is true."""
         end = clock.now() + int(seconds * SECOND)
         while not ready():
             assert clock.now() < end, "\n".join(node.said()[-2000:] for node in self.nodes)
             self.turn(0.05)
 
     def turn(self, seconds: float) -> None:
-        open_ones = [node for node in self.nodes if node.connection is not None]
-        ready, _, _ = select.select([node.connection for node in open_ones], [], [], seconds)
-        for node in open_ones:
+        connected = [node for node in self.nodes if node.connection is not None]
+        ready, _, _ = select.select([node.connection for node in connected], [], [], seconds)
+        for node in connected:
             node.show_life()
             if node.connection in ready:
                 node.read()

@@ -1,4 +1,4 @@
-"""Surroundings in which an operation gets slow: disks, groups, networks and servers that a test makes for itself."""
+"""Disks, cgroups, networks and servers that a test creates to make an operation slow."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def run(*command: str) -> str:
 
 @contextlib.contextmanager
 def operation(command: str, *before: str) -> Iterator[subprocess.Popen[bytes]]:
-    """A shell that runs it, with a process group of its own, as agents have. `before`: a program that starts the shell."""
+    """Run a shell command in its own process group, as an agent is run. `before` is a command prefix."""
     process = subprocess.Popen(
         [*before, "bash", "-c", f"{command}\ntrue"],
         start_new_session=True,
@@ -42,19 +42,19 @@ def operation(command: str, *before: str) -> Iterator[subprocess.Popen[bytes]]:
 
 
 def below(pid: int) -> list[int]:
-    """The process, its children and theirs."""
-    found = [pid]
-    for each in found:
+    """Return the PIDs of a process and all its descendants."""
+    pids = [pid]
+    for parent in pids:
         with contextlib.suppress(OSError):
-            found += map(int, Path(f"/proc/{each}/task/{each}/children").read_text().split())
-    return found
+            pids += map(int, Path(f"/proc/{parent}/task/{parent}/children").read_text().split())
+    return pids
 
 
 def does(pid: int, program: str, state: str = "SD") -> bool:
-    """Whether one of these processes runs the program and waits."""
-    for each in below(pid):
+    """Return whether the process or a descendant runs `program` and is in one of the given states."""
+    for process in below(pid):
         with contextlib.suppress(OSError):
-            text = Path(f"/proc/{each}/stat").read_text()
+            text = Path(f"/proc/{process}/stat").read_text()
             if text.partition("(")[2].startswith(f"{program})") and text.rpartition(")")[2].split()[0] in state:
                 return True
     return False
@@ -62,7 +62,7 @@ def does(pid: int, program: str, state: str = "SD") -> bool:
 
 @contextlib.contextmanager
 def disk(place: Path, size: str = "64M") -> Iterator[tuple[str, Path]]:
-    """A disk of its own, with a file system: the device, and where it is mounted."""
+    """Create and mount a loop device with a file system. Yield the device and the mount point."""
     image, point = place.with_suffix(".image"), place
     run("truncate", "-s", size, str(image))
     run("mkfs.ext4", "-q", str(image))
@@ -80,7 +80,7 @@ def disk(place: Path, size: str = "64M") -> Iterator[tuple[str, Path]]:
 
 @contextlib.contextmanager
 def frozen(point: Path) -> Iterator[None]:
-    """Nobody can write there."""
+    """Freeze a file system, so that all writes to it block."""
     run("fsfreeze", "-f", str(point))
     try:
         yield
@@ -90,7 +90,7 @@ def frozen(point: Path) -> Iterator[None]:
 
 @contextlib.contextmanager
 def silent_file_system(point: Path) -> Iterator[None]:
-    """It answers that it is there, and then no more. Source: `linux/fuse.h`."""
+    """Mount a FUSE file system that completes the handshake and then never replies. Source: `linux/fuse.h`."""
     point.mkdir()
     channel = os.open("/dev/fuse", os.O_RDWR)
     options = f"fd={channel},rootmode=40000,user_id=0,group_id=0".encode()
@@ -104,26 +104,26 @@ def silent_file_system(point: Path) -> Iterator[None]:
         yield
     finally:
         libc.umount2(os.fsencode(point), 2)
-        os.close(channel)  # who waits there gets an error
+        os.close(channel)  # blocked processes get an error
 
 
 @contextlib.contextmanager
 def group(controller: str, **settings: str) -> Iterator[Path]:
-    """Of version 1. Names of settings have "__" for a dot."""
-    place = GROUPS / controller / f"slow-{os.getpid()}-{time.monotonic_ns()}"
-    place.mkdir()
+    """Create a cgroup (v1). In the names of settings, "__" stands for a dot."""
+    cgroup = GROUPS / controller / f"slow-{os.getpid()}-{time.monotonic_ns()}"
+    cgroup.mkdir()
     try:
         for name, value in settings.items():
-            (place / name.replace("__", ".")).write_text(value)
-        yield place
+            (cgroup / name.replace("__", ".")).write_text(value)
+        yield cgroup
     finally:
-        until(lambda: not (place / "cgroup.procs").read_text())
-        place.rmdir()
+        until(lambda: not (cgroup / "cgroup.procs").read_text())
+        cgroup.rmdir()
 
 
 @contextlib.contextmanager
 def network() -> Iterator[str]:
-    """A namespace in which 10.98.0.2 answers as long as `10.98.0.1`'s peer is up, and 10.98.0.9 never."""
+    """Create a namespace in which 10.98.0.2 responds while the peer interface is up, and 10.98.0.9 never does."""
     name = f"slow-{os.getpid()}"
     far = f"{name}-far"
     run("ip", "netns", "add", name)
@@ -162,15 +162,15 @@ def network() -> Iterator[str]:
 
 @contextlib.contextmanager
 def server(*, answers: bool) -> Iterator[int]:
-    """On the loopback address. It accepts, and then answers each line or nothing."""
+    """Run a loopback server that accepts connections and either echoes or stays silent. Yield its port."""
     listening = socket.create_server(("127.0.0.1", 0))
-    kept: list[socket.socket] = []
+    connections: list[socket.socket] = []
 
     def serve() -> None:
         with contextlib.suppress(OSError):
             while True:
                 connection, _ = listening.accept()
-                kept.append(connection)
+                connections.append(connection)
                 if answers:
                     threading.Thread(target=_answer, args=(connection,), daemon=True).start()
 
@@ -180,8 +180,8 @@ def server(*, answers: bool) -> Iterator[int]:
     finally:
         with contextlib.suppress(OSError):
             listening.shutdown(socket.SHUT_RDWR)
-        for each in (listening, *kept):
-            each.close()
+        for open_socket in (listening, *connections):
+            open_socket.close()
 
 
 def _answer(connection: socket.socket) -> None:

@@ -1,7 +1,7 @@
-"""A stand-in for systemd on a private bus: units with jobs that take their time, and a manager that goes away and comes back.
+"""A fake systemd on a private D-Bus. Its jobs take time, and its manager can disconnect and return.
 
-A job changes the unit's state when it ends, not when it is asked for, as systemd's do. `eager` lets a job end right after somebody has read
-the unit's state: who puts state and job together from two questions sees a former state and no job.
+As in systemd, a job changes the unit's state when it finishes, not when it is requested. With `eager`, a job finishes
+right after the unit's state is read. A client that reads state and job in two calls then sees the old state and no job.
 """
 
 # ruff: noqa: F722, F821, UP037  (D-Bus signatures stand where Python has its annotations)
@@ -28,7 +28,7 @@ NAME = "org.freedesktop.systemd1"
 
 
 class Daemon:
-    """A bus of its own at a fixed address, which can be started anew."""
+    """A private dbus-daemon at a fixed address, which can be restarted."""
 
     def __init__(self, place: Path) -> None:
         self.address = f"unix:path={place}/bus"
@@ -52,7 +52,7 @@ class Daemon:
 
 
 class Unit(ServiceInterface):
-    """`results`: the states in which its next jobs leave it, by "start" and "stop", with the jobs' results."""
+    """A fake unit. `results` maps "start" and "stop" to the (unit state, job result) of each upcoming job."""
 
     def __init__(self, name: str) -> None:
         super().__init__("org.freedesktop.systemd1.Unit")
@@ -92,14 +92,14 @@ class StandIn(ServiceInterface):
         self.address = address
         self.units: dict[str, Unit] = {}
         self.calls: list[str] = []
-        self.work_s = 0.05  # of each job
-        self.answer_s = 0.0  # before each answer to LoadUnit
+        self.work_s = 0.05  # duration of each job
+        self.answer_s = 0.0  # delay before each reply to LoadUnit
         self.eager = False
         self.signals = True
         self.reloads = True
-        self.reload_s = 0.0  # how long it reads its units
-        self.is_deaf = self._is_deaf = False  # meanwhile
-        self.starts_refused: dict[str, None] = {}  # units that were started too often
+        self.reload_s = 0.0  # duration of a reload
+        self.is_deaf = self._is_deaf = False  # whether LoadUnit blocks during a reload
+        self.starts_refused: dict[str, None] = {}  # units that hit the start rate limit
         self._jobs = 0
         self._bus: MessageBus | None = None
 
@@ -118,7 +118,7 @@ class StandIn(ServiceInterface):
         self._bus = bus
 
     async def vanish(self) -> None:
-        """Without a word to those who wait for an answer."""
+        """Disconnect from the bus without replying to pending calls."""
         if self._bus is not None:
             bus, self._bus = self._bus, None
             bus.disconnect()
@@ -174,7 +174,7 @@ class StandIn(ServiceInterface):
 
         def end() -> None:
             if unit.job != number:
-                return  # replaced, or over
+                return  # the job was replaced or has already finished
             unit.when_read, unit.job = None, 0
             results = unit.results[what]
             unit.active, result = results.pop(0) if len(results) > 1 else results[0]

@@ -1,5 +1,8 @@
-"""A node's address goes and comes back while its engine runs. A program for `unshare --net`: it changes the loopback's
-addresses, which no other process may see. Arguments: a directory and what the nodes are linked by."""
+"""Remove and restore a node's IP address while its engine runs.
+
+Run this program under `unshare --net`, because it changes interfaces and addresses. Its arguments are a directory and
+the kind of link.
+"""
 
 from __future__ import annotations
 
@@ -43,7 +46,7 @@ def main(directory: Path, by: str) -> None:
                 if node.number in numbers
             )
 
-        if by == "multicast6":  # the kernel goes on sending from an IPv6 address that has gone: the interface must go
+        if by == "multicast6":  # the kernel still sends from a removed IPv6 address, so take the interface down
             ip("link", "set", "net0", "down")
             cluster.until(lambda: members(1) and members(2) and members(3))
             ip("link", "set", "net0", "up")

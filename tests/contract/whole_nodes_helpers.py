@@ -1,4 +1,4 @@
-"""What test_whole_nodes.py shares with other test files."""
+"""A complete node with its supervisor, shared by test_whole_nodes.py and other test files."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ from tests.waiting import until as wait_until
 
 from .real_engines import RealNode
 
-STALL_MS = 10_000  # of real managers
+STALL_MS = 10_000  # the stall timeout for real managers
 
 
 class WholeNode:
-    """One node: its supervisor, and what its processes are."""
+    """A node's supervisor and its child processes."""
 
     def __init__(self, node: RealNode) -> None:
         self.node = node
@@ -36,16 +36,16 @@ class WholeNode:
             self.process = subprocess.Popen(command, stderr=errors, env=environment)
 
     def children(self) -> dict[str, int]:
-        """Process ids of what the supervisor runs, by the name that `ps` shows."""
+        """Return the PIDs of the supervisor's children, by the name that `ps` shows."""
         assert self.process is not None
-        found = {}
+        pids = {}
         with open(f"/proc/{self.process.pid}/task/{self.process.pid}/children") as file:
             for process in file.read().split():
                 try:
-                    found[Path(f"/proc/{process}/comm").read_text().strip()] = int(process)
+                    pids[Path(f"/proc/{process}/comm").read_text().strip()] = int(process)
                 except (FileNotFoundError, ProcessLookupError):
-                    continue  # it has just ended
-        return found
+                    continue  # the process has just exited
+        return pids
 
     def kill(self, name: str) -> int:
         process = self.children()[name]

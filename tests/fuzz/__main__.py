@@ -25,13 +25,13 @@ from . import decoders, manager, patterns, store
 from .target import HANG_SECONDS, Finding, Hang, Target, interrupted_after
 
 FINDINGS = Path("build/fuzz")
-MEMORY_BYTES_MAX = 2 << 30  # an input that needs more is a finding, and no danger for the machine
-ATTEMPTS_MAX = 10  # rounds for a target that has accepted nothing yet, so that an unlucky seed is no failure
+MEMORY_BYTES_MAX = 2 << 30  # an input that needs more counts as a finding, and cannot exhaust the machine
+ATTEMPTS_MAX = 10  # rounds for a target that has accepted nothing yet, so that an unlucky seed does not fail
 
 
 @dataclass
 class Tally:
-    """`findings`: the first line of each distinct one, by the file that holds its case."""
+    """Counts per target. `findings` maps the case file of each distinct finding to its title."""
 
     cases: Counter[str] = field(default_factory=Counter)
     accepted: Counter[str] = field(default_factory=Counter)
@@ -44,7 +44,7 @@ def all_targets() -> list[Target]:
 
 
 def identify(error: BaseException) -> str:
-    """Return what makes a finding distinct: its kind, and the last function of the product on its way."""
+    """Return what identifies a finding: its kind, or the exception type and the innermost quorate function."""
     if isinstance(error, Finding):
         return error.kind
     frames = traceback.extract_tb(error.__traceback__)
@@ -84,7 +84,7 @@ def run_round(target: Target, seed: str, tally: Tally) -> None:
         drawn.append(case)
 
     collect()
-    for case in drawn:  # outside Hypothesis, which raises the limit of recursion while it runs
+    for case in drawn:  # outside Hypothesis, which raises the recursion limit while it runs
         try_case(target, case, tally)
 
 

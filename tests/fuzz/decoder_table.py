@@ -1,4 +1,4 @@
-"""What the fuzzer cannot learn about a decoder from the source. The keys are "module:function"."""
+"""Facts about decoders that the fuzzer cannot derive from the source. The keys are "module:function"."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ KEY = b"k" * 32
 SYSFS_BYTES_MAX = 4096
 HEADER = Header(disk=b"d" * 16, key=KEY, block_bytes=512, cluster="c", created_at=1, base_term=1, nodes=(1, 2))
 CONTEXT = ParseContext(find_element=lambda id: None, resolve_agent=lambda spec: ("ocf", "heartbeat", spec))
-# Parameters beside the input, by name.
+# Values for a decoder's other parameters, by name.
 ARGUMENTS: dict[str, Any] = {
     "source": "fuzz",
     "agent": "fence_x",
@@ -91,7 +91,7 @@ def _history_record(module: Any, case: Any) -> object:
 
 
 def is_refusal(result: object) -> bool:
-    """Return whether a result is one by which a decoder refuses its input."""
+    """Return whether a result means that the decoder rejected its input."""
     return (
         result is None
         or isinstance(result, Fault)
@@ -99,7 +99,7 @@ def is_refusal(result: object) -> bool:
     )
 
 
-# Decoders that take more than bytes or a text, and parsers with other names. Each call gets the module and the case.
+# Decoders that take more than bytes or text, and parsers with unusual names. Each call gets the module and the case.
 CALLS: dict[str, Callable[[Any, Any], object]] = {
     "checks.sandbox_init:parse_mounts": lambda module, case: module.parse_mounts(_mount_table(case)),
     "core.arbitration.disk_format:read_again": lambda module, case: module.read_again(as_bytes(case), HEADER),
@@ -137,7 +137,7 @@ CALLS: dict[str, Callable[[Any, Any], object]] = {
     "tools.shell.main:parse_command_line": lambda module, case: module.parse_command_line(_words(case)),
 }
 
-# Exceptions by which a decoder refuses its input, where its docstring does not name them.
+# The exceptions with which a decoder rejects its input, if its docstring does not name them.
 REFUSALS: dict[str, str] = {
     "analysis.proof.runs:decode_run": "DecodeError",
     "console.web.guard:parse_form": "RequestRefused",
@@ -180,7 +180,7 @@ def _each(module: str, functions: str, reason: str) -> dict[str, str]:
     return {f"{module}:{function}": reason for function in functions.split()}
 
 
-# What looks like a decoder and has no target of its own, with the reason.
+# Functions that look like decoders but have no target of their own, with the reason.
 EXEMPT: dict[str, str] = {
     "checks.programs:_parse_sandbox_reply": "It reads what `sandbox_init` has written with `json.dumps`.",
     "console.pages.actions:parse_action": "It gets the fields of a form that Starlette has parsed, from a user who has logged in.",
@@ -354,7 +354,7 @@ _DENIALS = (
     '1700000001.5 n1 audit[8]: AVC apparmor="DENIED" operation="open" profile="quorate-console" name=2F6120620A pid=8 comm="a"',
     'type=AVC msg=audit(1700000000.2:91): avc:  denied  { read } for comm="a" name="b" scontext=u:r:quorate_engine_t:s0 tcontext=u:r:t:s0',
 )
-# Good inputs, in which the fuzzer replaces a few words.
+# Valid inputs, in which the fuzzer replaces a few words.
 SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     "arbiter_servers.lock_service.config:_parse_address": ("127.0.0.1", "::1"),
     "console.metrics.pacemaker:_parse_timestamp": ("Sat Nov 21 11:59:11 2026",),

@@ -40,7 +40,7 @@ _WIRE_DECODERS = (msgspec.msgpack.Decoder, msgspec.json.Decoder)
 def _is_decoder(function: ast.FunctionDef) -> bool:
     if re.match(r"_?(decode|parse)(_|$)", function.name):
         return True
-    first = next((each for each in function.args.args if each.arg not in ("self", "cls")), None)
+    first = next((argument for argument in function.args.args if argument.arg not in ("self", "cls")), None)
     if first is None or first.annotation is None or first.arg in _PATHS:
         return False
     return bool(
@@ -52,7 +52,7 @@ def _is_decoder(function: ast.FunctionDef) -> bool:
 @functools.cache
 def in_source() -> tuple[str, ...]:
     """Return all decoders of the source as "module:function"."""
-    found = []
+    names = []
     for path in sorted(SOURCE.rglob("*.py")):
         module = ".".join(path.relative_to(SOURCE).with_suffix("").parts).removesuffix(".__init__")
         text = path.read_text()
@@ -60,17 +60,21 @@ def in_source() -> tuple[str, ...]:
             continue
         for node in ast.parse(text).body:
             prefix, members = (f"{node.name}.", node.body) if isinstance(node, ast.ClassDef) else ("", [node])
-            found += [
-                f"{module}:{prefix}{each.name}"
-                for each in members
-                if isinstance(each, ast.FunctionDef) and _is_decoder(each)
+            names += [
+                f"{module}:{prefix}{member.name}"
+                for member in members
+                if isinstance(member, ast.FunctionDef) and _is_decoder(member)
             ]
-    return tuple(found)
+    return tuple(names)
 
 
 @dataclass(frozen=True)
 class Decoder:
-    """`call` takes the input as a recipe. `kinds`: types of what it decodes. `words`: the string constants of its module."""
+    """A decoder under test.
+
+    `call` takes the input as a recipe (see values.py). `kinds` are the types that it decodes, and `words` are the
+    string constants of its module.
+    """
 
     name: str
     call: Callable[[Any], object]
@@ -79,7 +83,7 @@ class Decoder:
     words: tuple[str, ...]
 
     def run(self, case: Any) -> int:
-        """Return 1 if the decoder accepts the case. A result that it gives for garbage too, such as an empty table, does not count."""
+        """Return 1 if the decoder accepts the case. A result that it also gives for garbage does not count."""
         result = self._result(case)
         return int(not is_refusal(result) and result != self._result(_GARBAGE))
 
@@ -96,14 +100,20 @@ class Decoder:
 
 
 def _call_of(function: Any) -> Callable[[Any], object]:
-    """Return how to call a function whose first parameter of bytes or text is the input. Raises LookupError if there is no way."""
-    required = [each for each in inspect.signature(function).parameters.values() if each.default is each.empty]
-    unknown = [each for each in required if each.name not in ARGUMENTS]
+    """Return a callable that passes a case as the function's bytes or text parameter. Raises LookupError if it
+    cannot.
+    """
+    required = [
+        parameter
+        for parameter in inspect.signature(function).parameters.values()
+        if parameter.default is parameter.empty
+    ]
+    unknown = [parameter for parameter in required if parameter.name not in ARGUMENTS]
     if len(unknown) != 1 or not re.match(r"(bytes|str)\b", str(unknown[0].annotation)):
-        raise LookupError(f"it takes {', '.join(each.name for each in required)}")
+        raise LookupError(f"it takes {', '.join(parameter.name for parameter in required)}")
     convert = as_bytes if str(unknown[0].annotation).startswith("bytes") else as_text
     return lambda case: function(
-        *(ARGUMENTS[each.name] if each.name in ARGUMENTS else convert(case) for each in required)
+        *(ARGUMENTS[parameter.name] if parameter.name in ARGUMENTS else convert(case) for parameter in required)
     )
 
 
@@ -111,7 +121,7 @@ def _kinds_of(module: Any, function: Any) -> Iterator[Any]:
     kinds = [each.type for each in vars(module).values() if isinstance(each, _WIRE_DECODERS)]
     try:
         kinds += [typing.get_type_hints(function)["return"]] * max(1, len(kinds))
-    except (NameError, KeyError):  # its annotations name what is imported only for the type checker
+    except (NameError, KeyError):  # its annotations use names imported only for type checking
         pass
     kinds += [
         each
@@ -155,13 +165,13 @@ def of_attributes() -> tuple[Decoder, ...]:
 def _mutated(source: Source, sample: str | bytes) -> Joined:
     """Replace a few words of a sample. Its punctuation mostly stays, or the input would fail at the syntax."""
     parts: list[Any] = re.findall(r"\w+|\W", as_text(sample))
-    words = [place for place, part in enumerate(parts) if part[0].isalnum()] or [0]
+    words = [index for index, part in enumerate(parts) if part[0].isalnum()] or [0]
     for _ in range(source.pick((0, 1, 1, 1, 1, 2, 4))):
-        place = source.pick(range(len(parts)) if source.one_in(5) else words)
-        if as_text(parts[place]).isdigit() and source.one_in(2):
-            parts[place] = source.pick((*map(str, NUMBERS), *_ODD_DIGITS))
+        index = source.pick(range(len(parts)) if source.one_in(5) else words)
+        if as_text(parts[index]).isdigit() and source.one_in(2):
+            parts[index] = source.pick((*map(str, NUMBERS), *_ODD_DIGITS))
         else:
-            parts[place] = source.word() if source.one_in(3) else source.hostile_text()
+            parts[index] = source.word() if source.one_in(3) else source.hostile_text()
     return Joined(tuple(parts))
 
 

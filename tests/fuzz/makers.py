@@ -57,7 +57,7 @@ from .values import (
 
 Maker = Callable[[Source], Any]
 _CHANGES = (0, 1, 1, 1, 2, 3)
-_MAC_AT, _MAC_BYTES, _BLOCK_BYTES = 492, 16, 512  # the layout in the docstring of `disk_format`
+_MAC_AT, _MAC_BYTES, _BLOCK_BYTES = 492, 16, 512  # the layout is described in the docstring of `disk_format`
 _ADDRESSES = (
     "0.0.0.0",
     "::",
@@ -80,7 +80,7 @@ def _places(tree: Any) -> Iterator[tuple[Any, Any]]:
 
 
 def _hostile_like(source: Source, value: Any) -> Any:
-    """Draw a replacement for a value. It mostly has the same type, or the input would fail at the check of types."""
+    """Draw a replacement for a value. It usually has the same type, so that the input passes type validation."""
     if source.one_in(8):
         return source.pick(WRONG_TYPES)
     match value:
@@ -102,7 +102,7 @@ def _hostile_like(source: Source, value: Any) -> Any:
 
 
 def _changed_tree(source: Source, tree: Any) -> Any:
-    """Replace or remove a few values of a tree, which the caller must have made for this."""
+    """Replace or remove a few values of a tree, in place."""
     places = list(_places(tree))
     for container, key in [source.pick(places) for _ in range(source.pick(_CHANGES))]:
         if isinstance(container, dict) and (key not in container or source.one_in(8)):
@@ -154,7 +154,7 @@ def _session_cookie(source: Source) -> str:
 
 
 def _disk_block(source: Source, valid: bytes) -> bytes:
-    """Change a block of a quorum disk, and compute its MAC and CRC again."""
+    """Change a block of a quorum disk, and recompute its MAC and CRC."""
     content = _changed_bytes(source, valid[:_MAC_AT], span=source.pick((96, 300)))
     content += hmac.digest(HEADER.key, content, "sha256")[:_MAC_BYTES]
     return content + struct.pack("<I", zlib.crc32(content))
@@ -208,7 +208,7 @@ def _journal(source: Source) -> bytes:
 
 
 def _stream(encode: Callable[[bytes], bytes]) -> Maker:
-    """Return the maker of a stream with a few frames, some of them damaged."""
+    """Return a maker for a stream of a few frames, some of them damaged."""
     return lambda source: _changed_bytes(
         source, b"".join(encode(as_bytes(source.text())) for _ in range(source.pick((1, 2, 3))))
     )
@@ -262,7 +262,7 @@ def _enrolment_code(source: Source) -> str:
 
 
 def _snapshot(source: Source) -> Packed:
-    """Draw a replicated state whose CIB is mostly valid, so that the rows behind it are read."""
+    """Draw a replicated state whose CIB is usually valid, so that the fields after it are decoded too."""
     node = state.NodeRecord(name="n1", id=1)
     valid = state.ReplicatedState(cib=Cib.parse(CIB.encode()), nodes={"n1": node})
     row = msgspec.msgpack.decode(valid.encode())
@@ -284,7 +284,7 @@ def _recording(source: Source) -> bytes:
 
 
 def _document(text: str, kind: Any) -> Maker:
-    """Return the maker of a TOML file with the shape `kind`: the valid `text` with a few changes, or any values for the real keys."""
+    """Return a maker for a TOML file of type `kind`: the valid `text` with a few changes, or random values."""
     return lambda source: Toml(source.message(kind) if source.one_in(5) else _changed_tree(source, tomllib.loads(text)))
 
 

@@ -1,7 +1,8 @@
-"""Fuzzes `Manager.handle` in a running simulated cluster: two members, a remote node, users with ACLs, alerts and an update.
+"""Fuzzes `Manager.handle` in a simulated cluster with two members, a remote node, ACL users, alerts and an update.
 
-Every value passes the decoder that it passes on a real node. What the manager makes of it must be fit for the log, the sockets and the
-recording. No node may end, both members must hold the same configuration, and they must answer a status query afterwards.
+Every value goes through the same decoder as on a real node. The manager's output must be encodable for the log, the
+sockets and the recording. No node may stop, both members must hold the same configuration, and both must answer a
+status query afterwards.
 """
 
 from __future__ import annotations
@@ -66,9 +67,9 @@ RULE = """<rsc_location id="site-ping" rsc="site"><rule id="site-ping-rule" scor
 def own_attributes() -> tuple[str, ...]:
     """Return the names of attributes that quorate reads itself. Those with its own prefixes are found in the source."""
     files = (path for part in ("model", "core") for path in (Path(quorate.__file__).parent / part).rglob("*.py"))
-    found = {name for path in files for name in re.findall(r'"((?:#|quorate-)[a-z][a-z_-]+)"', path.read_text())}
+    names = {name for path in files for name in re.findall(r'"((?:#|quorate-)[a-z][a-z_-]+)"', path.read_text())}
     return (
-        *sorted(found),
+        *sorted(names),
         "standby",
         "maintenance",
         "terminate",
@@ -198,12 +199,12 @@ PLAUSIBLE: Plausible = {
     "rc": (0, 1, 2, 5, 6, 7, 8, 9, 190, 255),
     "action": ("reboot", "off", "on"),
 }
-# An agent chooses its exit code, its texts and how it ends. The other fields of these events are the driver's own.
+# An agent controls its exit code, its output and how it exits. The driver sets these other fields itself.
 _OF_THE_DRIVER = ("key", "agent", "said", "started_at", "execution_ms", "exit_code", "is_still_alive", "is_refused")
 
 
 def _fields(source: Source, kind: type, skipped: tuple[str, ...] = ()) -> dict[str, Any]:
-    """Draw values for a few fields of a message. The other fields stay as the simulated sender has them."""
+    """Draw values for a few fields of a message. The other fields keep the simulated sender's values."""
     fields = [field for field in type_info(kind).fields if field.name not in skipped]
     chosen = [source.pick(fields) for _ in range(source.pick((1, 2, 4)))]
     return {field.encode_name: source.value(field.type, 2, (field.name,), 1) for field in chosen}
@@ -263,7 +264,7 @@ def _step(source: Source) -> tuple[Any, ...]:
             return "user_asks", member, source.pick(USERS), _request(source, protocol.Request)
         case "attribute":  # agents run as root, and set attributes
             request = source.message(protocol.AttributeSet) | {"user": ""}
-            if request.get("name") != "shutdown":  # as in Pacemaker, that is root's order to leave the cluster
+            if request.get("name") != "shutdown":  # as in Pacemaker, this tells the node to leave the cluster
                 return "user_asks", member, "root", request
         case "agent":
             kind = source.pick((ev.AgentExited, ev.AgentExited, ev.AlertExited, ev.MetadataLoaded, ev.AgentSlow))
@@ -289,8 +290,8 @@ def _case(source: Source) -> tuple[str, list[tuple[Any, ...]]]:
 
 @functools.cache
 def _cib() -> bytes:
-    luck = random.Random(1)
-    pieces = [configuration.database(MEMBERS, luck), configuration.remote_site(luck)]
+    rng = random.Random(1)
+    pieces = [configuration.database(MEMBERS, rng), configuration.remote_site(rng)]
     options = {"enable-acl": "true", "node-health-strategy": "migrate-on-red", "placement-strategy": "balanced"}
     text = configuration.format_cib(MEMBERS, pieces, options, 1, [REMOTE]).decode()
     return (
@@ -332,14 +333,14 @@ class _CheckedManager:
         effects: list[fx.Effect] = []
         for event in self._spoil(genuine):
             with timed(type(getattr(event, "request", event)).__name__):
-                wanted = self._manager.handle(event, now)
-            check_effects(now, event, wanted)
-            effects += wanted
+                new_effects = self._manager.handle(event, now)
+            check_effects(now, event, new_effects)
+            effects += new_effects
         return effects
 
 
 class _Link:
-    """The connection to the remote node, as far as `Calls` writes to it."""
+    """A fake connection to the remote node, with only the method that `Calls` uses."""
 
     def send(self, data: bytes) -> None:
         remote.decode_to_remote(data)
@@ -367,12 +368,12 @@ class FuzzedCluster:
         self._run_until(lambda: bool(self.cluster.owners("site")), "the cluster does not start")
 
     def begin_update(self, verb: str) -> None:
-        """Plan an update whose first node is the remote one, and begin it if the verb says so."""
+        """Plan an update that starts with the remote node. Also start it if `verb` is "begin"."""
         if verb == "none":
             return
-        for name, place in self.cluster.all_nodes.items():
-            if name != REMOTE or verb == "begin":  # or else the plan waits for the word of the remote node
-                SimulatedUpdater(self.cluster, place, UpdateTaskModel())
+        for name, node in self.cluster.all_nodes.items():
+            if name != REMOTE or verb == "begin":  # otherwise the plan waits for the remote node's result
+                SimulatedUpdater(self.cluster, node, UpdateTaskModel())
         turns = tuple(update.NodeUpdateTurn(node=name, has_work=name == REMOTE) for name in (REMOTE, *MEMBERS))
         self._ask(MEMBERS[0], protocol.UpdateChange, request="plan", verb="plan", run_id="u", turns=turns)
         if verb == "begin":
@@ -415,8 +416,8 @@ class FuzzedCluster:
         self._refresh(None)
 
     def kernel_tells(self, member: str, tree: Any, name: Any) -> None:
-        if (news := self._decoded(_event_decoder(ev.ServiceStopHint), tree)) is not None:
-            self.cluster.nodes[member].deliver(msgspec.structs.replace(news, name=kernel.decode_name(as_bytes(name))))
+        if (hint := self._decoded(_event_decoder(ev.ServiceStopHint), tree)) is not None:
+            self.cluster.nodes[member].deliver(msgspec.structs.replace(hint, name=kernel.decode_name(as_bytes(name))))
 
     def wait(self, seconds: float) -> None:
         end = self.world.now + int(seconds * SECOND)
@@ -426,7 +427,7 @@ class FuzzedCluster:
                 self.world.step()
 
     def check_status(self) -> None:
-        """Every member that is on answers a status query, and the members agree on the configuration."""
+        """Check that every running member answers a status query and that the members agree on the configuration."""
         for node in self._joined():
             answer = self._ask(node.name, protocol.StatusQuery)
             if not isinstance(answer, protocol.StatusReply):
@@ -458,7 +459,7 @@ class FuzzedCluster:
         return message
 
     def _spoil(self, member: str, event: ev.Outer) -> list[ev.Outer]:
-        """Return what the manager hears in place of an event of the simulator."""
+        """Return the events that the manager receives in place of one from the simulator."""
         match event:
             case ev.RemoteHeard(message=remote.ActionOutcome(entry=result)):
                 self._key = result.key
@@ -479,7 +480,7 @@ class FuzzedCluster:
         return [event]
 
     def _refresh(self, resource: str | None) -> None:
-        """Make agents run."""
+        """Refresh a resource, or all resources, so that agents run."""
         for node in self._joined()[:1]:
             serial, request = self.cluster.new_request("refresh")
             node.ask(1, protocol.ClearHistory(serial=serial, request=request, resource=resource, failures_only=False))
@@ -508,7 +509,7 @@ def _tree(message: msgspec.Struct) -> dict[str, Any]:
 
 
 def _event_decoder(kind: type) -> Callable[[bytes], Any]:
-    """Return what makes an event of the driver. The driver hands on only text that is UTF-8."""
+    """Return a decoder for a driver event. The driver passes on only valid UTF-8."""
     return functools.partial(decode_msgpack, value_type=kind)
 
 

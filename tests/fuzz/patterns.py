@@ -33,7 +33,7 @@ EXEMPT = {
 
 
 class Expression(NamedTuple):
-    """A regular expression of the source. `methods` are those of `re.Pattern` with which it is tried."""
+    """A regular expression from the source. `methods` are the `re.Pattern` methods to try it with."""
 
     location: str
     text: str

@@ -1,7 +1,8 @@
-"""Fuzzes the store's machine with hostile requests, on two nodes that hold few or many keys.
+"""Fuzzes the store's state machine with hostile requests, on two nodes that hold few or many keys.
 
-Both nodes must end with the same values, and what they have written must be readable again. Watches begin and end between the requests,
-and their readers pause. Each must get exactly the changes of its keys, in order, until it is cancelled.
+Both nodes must end up with the same values, and everything they write must be decodable. Watches start and stop between
+the requests, and their readers pause. Each watch must get exactly the changes to its keys, in order, until it is
+cancelled.
 """
 
 from __future__ import annotations
@@ -26,8 +27,8 @@ from .values import HOLE, Binary, Deep, Many, Plausible, Source, cases, packed
 
 NODES = ("n1", "n2")
 STEPS = 14
-WATCH_NUMBERS = 5  # fewer than the steps, so that a number is used again
-QUESTION_BYTES_MAX = 2 * entries.REQUEST_BYTES_MAX  # more than the socket takes
+WATCH_NUMBERS = 5  # fewer than the steps, so that numbers are reused
+QUESTION_BYTES_MAX = 2 * entries.REQUEST_BYTES_MAX  # more than the socket accepts
 _KEYS = tuple(Binary(key) for key in ("/", "/a", "/k00001", "/k5", "/z", "quorate/", "quorate/claims/a"))
 PLAUSIBLE: Plausible = {
     "": ("a", "b", "/a", "n1"),
@@ -38,11 +39,11 @@ PLAUSIBLE: Plausible = {
     "start_revision": (0, 0, 0, 1, 2, 3, 5, 100, 102),
     "CancelWatchRequest.number": tuple(range(WATCH_NUMBERS)),
 }
-Case = tuple[int, int, list[tuple[str, Any, int]]]  # keys at the start, bytes of the watches' backlog, and steps
+Case = tuple[int, int, list[tuple[str, Any, int]]]  # initial keys, watch backlog in bytes, steps
 
 
 def _many(source: Source, item: Any, counts: tuple[int, ...]) -> Many:
-    """Repeat an item as often as one of the counts says, or as a request has room for."""
+    """Repeat an item by one of the given counts, limited to what fits into a request."""
     return Many(item, min(source.pick(counts), entries.REQUEST_BYTES_MAX // len(packed(item))))
 
 
@@ -101,7 +102,7 @@ def _case(source: Source) -> Case:
 
 @dataclass
 class _Reader:
-    """The client of one watch. It is owed the changes from the revision `since` on."""
+    """The client of one watch. It must receive all changes from the revision `since` on."""
 
     request: requests.WatchRequest
     since: int
@@ -123,7 +124,7 @@ class _Reader:
 
 
 class Watches:
-    """The watches of one node, and every event that they could have got."""
+    """The watches of one node, and every event that they could have received."""
 
     def __init__(self, store: Store) -> None:
         self._store, self._changes = store, watches.ChangeFeed(store.log.table)
@@ -160,12 +161,12 @@ class Watches:
             self.deliver(1)
         for reader in self._readers:
             key, end = reader.request.key, reader.request.end
-            owed = [
+            expected = [
                 event
                 for event in self._events
                 if event.revision >= reader.since and entries.is_key_in_range(event.key, key, end)
             ]
-            if reader.events != (owed[: len(reader.events)] if reader.has_ended else owed):
+            if reader.events != (expected[: len(reader.events)] if reader.has_ended else expected):
                 raise Finding("a watch got other events than happened", repr(reader.request)[:200])
 
 

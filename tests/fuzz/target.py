@@ -1,4 +1,4 @@
-"""What a fuzz target is, and what counts as a finding beside an exception."""
+"""The definition of a fuzz target, and the kinds of finding other than an exception."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ PART_DISABLED = "part-disabled"
 
 
 class Finding(Exception):
-    """The product has misbehaved without an exception. `kind` tells such findings apart."""
+    """A misbehaviour that raised no exception of its own. `kind` distinguishes such findings."""
 
     def __init__(self, kind: str, detail: str = "") -> None:
         super().__init__(f"{kind}: {detail}")
@@ -26,7 +26,11 @@ class Finding(Exception):
 
 @dataclass(frozen=True)
 class Target:
-    """`run` takes one of `cases` and returns the number of inputs that passed the decoder. `examples`: cases in one round."""
+    """Something to fuzz.
+
+    `run` takes one of `cases` and returns the number of inputs that passed the decoder. `examples` is the number of
+    cases per round.
+    """
 
     name: str
     cases: SearchStrategy[Any]
@@ -36,7 +40,7 @@ class Target:
 
 @contextmanager
 def timed(step: str) -> Iterator[None]:
-    """Raise `Finding` if the block takes more than a second of processor time. The load of the machine does not count."""
+    """Raise `Finding` if the block takes more than a second of CPU time. Machine load does not affect this."""
     began = time.process_time()
     yield
     if (took := time.process_time() - began) > STEP_SECONDS_MAX:
@@ -44,12 +48,12 @@ def timed(step: str) -> Iterator[None]:
 
 
 class Hang(BaseException):
-    """A case does not end. No handler of the product catches this."""
+    """Raised when a case does not finish. It is a BaseException, so that quorate's handlers do not catch it."""
 
 
 @contextmanager
 def interrupted_after(seconds: float) -> Iterator[None]:
-    """Raise `Hang` in the block when it has used so much processor time."""
+    """Raise `Hang` inside the block once it has used this much CPU time."""
 
     def interrupt(number: int, frame: object) -> None:
         raise Hang(f"more than {seconds:.0f} s of processor time")

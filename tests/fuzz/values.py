@@ -1,7 +1,7 @@
-"""Hostile values, generated from the types of messages, so that a new field needs no change here.
+"""Hostile values, generated from the message types, so that a new field needs no change here.
 
-A case is a tree of plain values and of the small recipes below. `packed`, `as_text` and `as_bytes` make the input from it. Most fields of
-a message get a plausible value, or no message would pass its decoder and the checks of rights behind it.
+A case is a tree of plain values and of the small recipes below. `packed`, `as_text` and `as_bytes` build the input from
+it. Most fields get a plausible value, because otherwise no message would pass its decoder and the permission checks.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from msgspec import inspect
 
 from quorate.model.files.toml import quote_toml_string
 
-Live = Mapping[str, str]  # what stands for a placeholder such as "@boot" when the case runs
+Live = Mapping[str, str]  # the run-time values of placeholders such as "@boot"
 NO_PLACEHOLDERS: Live = {}
 
 
@@ -76,7 +76,7 @@ class Quoted:
 
 @dataclass(frozen=True)
 class Deep:
-    """Nested lists; with `around`, that tree nested in itself at the place of `HOLE`."""
+    """Deeply nested lists. If `around` is given, that tree is nested in itself at the position of `HOLE`."""
 
     depth: int
     around: Any = None
@@ -130,7 +130,7 @@ _DEPTH_MAX = 6
 
 
 def as_text(tree: Any, live: Live = NO_PLACEHOLDERS) -> str:
-    """Return the text of a recipe. Bytes that are no UTF-8 are surrogates in it, as in a file name."""
+    """Return the text of a recipe. Bytes that are not valid UTF-8 become surrogates, as in a file name."""
     match tree:
         case str():
             return live.get(tree, tree)
@@ -164,7 +164,7 @@ def as_bytes(tree: Any, live: Live = NO_PLACEHOLDERS) -> bytes:
 
 
 def packed(tree: Any, live: Live = NO_PLACEHOLDERS) -> bytes:
-    """Return a tree as msgpack, also one that no encoder would write."""
+    """Encode a tree as msgpack, even one that a real encoder would refuse."""
     match tree:
         case dict():
             return (
@@ -246,7 +246,10 @@ Plausible = Mapping[str, Sequence[Any] | Callable[["Source"], Any]]
 
 
 class Source:
-    """Draws values with Hypothesis. `plausible`: good values by "Class.field" or "field"; those of "" serve for every other text."""
+    """Draws values with Hypothesis.
+
+    `plausible` holds valid values, keyed by "Class.field" or "field". Those under "" are used for all other text.
+    """
 
     def __init__(self, draw: st.DrawFn, plausible: Plausible) -> None:
         self.draw, self._plausible = draw, plausible

@@ -1,4 +1,4 @@
-"""What test_cib_operations.py shares with other test files."""
+"""A helper for comparing CIBs, shared by test_cib_operations.py and other test files."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from quorate.model.cib.document import Element
 
 
 def plain(cib: Cib) -> object:
-    """The document as nested values; the order of attributes does not count."""
+    """Return the document as nested values that compare equal regardless of attribute order."""
 
     def walk(element: Element) -> object:
         return (str(element.tag), dict(element.attrib), element.text or "", [walk(child) for child in element])

@@ -1,4 +1,4 @@
-"""Random valid documents and operations on them, for the property tests of the CIB."""
+"""Hypothesis strategies for valid CIBs and for operations on them."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def primitive(draw: st.DrawFn, id: str, values: st.SearchStrategy[str] = VALUES)
 
 @st.composite
 def documents(draw: st.DrawFn, *, values: st.SearchStrategy[str] = VALUES, comments: bool = True) -> Cib:
-    """`values`: what pairs may hold; some of Pacemaker's tools print < and & unescaped."""
+    """Draw a valid CIB. `values` limits the nvpair values, because some Pacemaker tools print < and & unescaped."""
     cib = Cib.empty("3.16.1", draw(st.sampled_from((None, "c"))))
     resources = cib.section("resources")
     assert resources is not None
@@ -83,7 +83,7 @@ def _xml(element: Element) -> bytes:
 
 @st.composite
 def operations(draw: st.DrawFn) -> Operation:
-    """Sensible and senseless operations, about half of which the documents above accept."""
+    """Draw a valid or invalid operation. The documents above accept about half of them."""
     kind = draw(st.sampled_from(("create", "modify", "modify", "replace", "delete", "delete-all", "bump")))
     what = draw(st.sampled_from(("primitive", "nvpair", "location", "node_state", "group", "odd")))
     id = draw(st.sampled_from(NAMES))

@@ -1,6 +1,6 @@
-"""Random clusters of richer shapes: bundles, tickets, rules with dates and attributes, utilization, sets, templates, fencing.
+"""Generate random CIBs with bundles, tickets, date and attribute rules, utilization and resource sets.
 
-Written with the names of Pacemaker 2.1, so that its crm_simulate reads the same text.
+They use the names of Pacemaker 2.1, so that its crm_simulate can read the same XML.
 """
 
 from __future__ import annotations

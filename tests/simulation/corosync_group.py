@@ -1,4 +1,4 @@
-"""The engine on the model of Corosync, without a manager: its nodes, its checker and its cluster, for `run_group_seed`."""
+"""Nodes, checker and cluster for running `run_group_seed` on simulated Corosync, without real managers."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ MachineFactory = Callable[[NodeId, int], CorosyncGroup]
 
 
 class CorosyncNode:
-    """One computer with Corosync and the engine on it, as `campaigns.group.cluster.EngineNode` is with the embedded one."""
+    """A computer that runs Corosync and its engine. It is the counterpart of `campaigns.group.cluster.EngineNode`."""
 
     def __init__(
         self, world: World, corosync: SimulatedCorosync, node: int, token_ms: int, make_machine: MachineFactory
@@ -28,7 +28,7 @@ class CorosyncNode:
         self.id = node
         self.computer = Computer(world, f"n{node}")
         self.listener: Listener = lambda event: None
-        self.engine = None  # there is no embedded one
+        self.engine = None  # this node has no embedded engine
         self.machine: CorosyncGroup | None = None
         self.reports: dict[str, int] = {}
         self._corosync = corosync
@@ -94,7 +94,7 @@ class CorosyncNode:
         self.computer.receive(lambda: self.handle(event))
 
     def _tick(self) -> None:
-        """The driver's clock: shows when this computer did not run."""
+        """Run the driver's periodic timer, which detects that this computer was paused."""
         gap = self.world.now - self._tick_at
         self._tick_at = self.world.now + 50 * MILLISECOND
         if gap > self._token_ms * MILLISECOND // 2:
@@ -104,7 +104,7 @@ class CorosyncNode:
     def handle(self, event: interface.Event) -> None:
         gap = self.world.now - self._tick_at
         if gap > self._token_ms * MILLISECOND // 2:
-            self._tick()  # the pause is noticed before anything else
+            self._tick()  # report the pause before any other event
         events: deque[interface.Event] = deque([event])
         while events and self.machine is not None:
             for effect in self.machine.handle(events.popleft(), self.world.now):
@@ -132,11 +132,11 @@ class CorosyncNode:
 
 
 class CorosyncChecker(GroupChecker):
-    """The checker of the group layer, with one exception for Corosync: where nodes part, the last messages of a view may be in another
-    order on the other side.
+    """The group layer's checker, relaxed for Corosync: the last messages of a view may be ordered differently per
+    partition.
 
-    Corosync sends in the new ring, before it tells of it, what was queued in the old one. Nodes that go on together, or are together at the
-    end, have delivered exactly the same.
+    Corosync sends messages that were queued in the old ring in the new one, before it announces that ring. Nodes that
+    stay together, or are together at the end, must still have delivered exactly the same messages.
     """
 
     def __init__(self, world: World, network: Network, token_ns: int) -> None:
@@ -146,7 +146,7 @@ class CorosyncChecker(GroupChecker):
     def _on_view(self, node: int, run: _ManagerRun, view: group.View) -> None:
         former = run.view
         if former is not None and view.id.minor > former.id.minor + 1 and view.transitional == (node,):
-            run.view = None  # the others went on without it while it did not run; it came along from nowhere
+            run.view = None  # the others moved on while it was paused, so it has no previous view
         super()._on_view(node, run, view)
 
     def _check_entry(self, node: int, run: _ManagerRun, key: ViewKey, entry: str) -> None:
@@ -169,7 +169,7 @@ class CorosyncChecker(GroupChecker):
                 self._compare(mine.previous_view, (node, run.run_number), (int(other), theirs.run_number))
 
     def _compare(self, key: ViewKey, one: tuple[int, int], other: tuple[int, int]) -> None:
-        """Compares what two nodes have seen since the last change of a view in which both stayed to its end."""
+        """Compare what two nodes saw since the last membership change of a view that both stayed in until its end."""
         ends = [_since_last_change(self._seen.get((key, *each), [])) for each in (one, other)]
         if ends[0] != ends[1]:
             self._fail(one[0], f"{one[0]} and {other[0]} were in view {key} to its end and saw different messages")
@@ -191,7 +191,7 @@ def _since_last_change(entries: list[str]) -> list[str]:
 
 
 class CorosyncCluster(GroupCluster):
-    """N nodes on simulated Corosync with stub managers, under the same checker."""
+    """A cluster of nodes on simulated Corosync, with stub managers and `CorosyncChecker`."""
 
     def __init__(
         self,

@@ -1,4 +1,4 @@
-"""What test_group.py shares with other test files."""
+"""Helpers for simulated group clusters, shared by test_group.py and other test files."""
 
 from __future__ import annotations
 
@@ -21,17 +21,17 @@ def settle_ms(cluster: GroupCluster, seconds: float = 20) -> float:
 
 
 def listened(cluster: GroupCluster, node: int) -> list[group.EngineEvent]:
-    """What the engine of a node tells its manager from now on."""
-    told: list[group.EngineEvent] = []
-    inner = cluster.nodes[node].listener
+    """Return a list that collects the events which a node's engine sends to its manager from now on."""
+    events: list[group.EngineEvent] = []
+    original_listener = cluster.nodes[node].listener
 
     def listen(event: group.EngineEvent) -> None:
-        told.append(event)
-        inner(event)
+        events.append(event)
+        original_listener(event)
 
     cluster.nodes[node].listener = listen
-    return told
+    return events
 
 
 def diagnoses(told: list[group.EngineEvent]) -> list[tuple[str, int | None, str | None]]:
-    return [(each.code, each.peer, each.link) for each in told if isinstance(each, group.Diagnosis)]
+    return [(event.code, event.peer, event.link) for event in told if isinstance(event, group.Diagnosis)]

@@ -1,4 +1,4 @@
-"""The same program under several PYTHONHASHSEED: what a seed decides must not depend on the order of a set."""
+"""Run a program under several values of PYTHONHASHSEED, to check that a simulation does not depend on set order."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import sys
 
 
 def outputs(program: str) -> set[str]:
-    """What `python -c program` prints, once for each hash seed; one element if it never differs."""
+    """Return the distinct outputs of `python -c program` under each hash seed."""
     return {
         subprocess.run(
             [sys.executable, "-c", program],

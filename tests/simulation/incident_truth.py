@@ -1,7 +1,7 @@
-"""Simulated incidents with their truth: which fault was injected when, and when each service answered a client that stands outside.
+"""Simulated incidents with their ground truth: when each fault was injected, and when each service was reachable.
 
-The client reaches the nodes over the same network as they reach each other. A service answers it from the end of its start to the
-beginning of its stop, as long as its machine has power and can be reached.
+An external client reaches the nodes over the cluster's own network. A service answers it from the end of its start
+until the beginning of its stop, as long as its node has power and is reachable.
 """
 
 from __future__ import annotations
@@ -59,11 +59,15 @@ CIB = f"""<cib epoch="1" num_updates="0" admin_epoch="0" validate-with="pacemake
 </configuration><status/></cib>""".encode()
 
 Service = tuple[str, bool]
-Instance = tuple[Service, str]  # on a node
+Instance = tuple[Service, str]  # a service and its node
 
 
 class Truth(Observer):
-    """`away`: of each service the times without an answer. `worked_at`: when the last action or fencing ended that came of the faults."""
+    """Observes the ground truth of an incident.
+
+    `away` lists the outages of each service. `worked_at` is when the last action or fencing caused by the faults
+    finished.
+    """
 
     def __init__(self, cluster: SimulatedCluster) -> None:
         self._cluster = cluster
@@ -72,7 +76,7 @@ class Truth(Observer):
         self._silent: dict[Service, int] = {}
         self._booted: set[str] = set()
         self.away: list[tuple[Service, int, int | None]] = []
-        self.answered_at: dict[Instance, int] = {}  # its monitor, or its start
+        self.answered_at: dict[Instance, int] = {}  # last successful monitor or start
         self.last_answer: dict[tuple[Service, int], int] = {}
         self.worked_at = 0
 
@@ -154,7 +158,7 @@ class Truth(Observer):
 
 
 class Told(msgspec.Struct, frozen=True, kw_only=True):
-    """What an account has to say of one incident. Times in ns of simulated time; `ends` None: it is not over."""
+    """What an incident report must say. Times are simulated ns, and `ends` is None if the incident is not over."""
 
     cause: IncidentCause
     about: str  # the node or the service
@@ -165,7 +169,7 @@ class Told(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Play:
-    """One cluster, one fault, and what it leads to."""
+    """A simulated cluster into which one fault is injected."""
 
     def __init__(self, seed: int) -> None:
         self.luck = random.Random(seed)
@@ -190,7 +194,7 @@ class Play:
         self.world.run_until(self.world.now + int(seconds * SECOND))
 
     def rest(self) -> None:
-        """Until nothing has gone on for so long that every monitor has run."""
+        """Run until the cluster has been idle for long enough that every monitor has run."""
         deadline = self.world.now + 300 * SECOND
         quiet = 0
         while quiet <= MONITOR_S + 1 and self.world.now < deadline:
@@ -204,7 +208,7 @@ class Play:
         return self.luck.choice(("address", "server", "mail"))
 
     def a_node(self) -> str:
-        """That runs one of them."""
+        """Return the node that runs a randomly chosen service."""
         return self.served_by(self.a_service())
 
     def other(self, node: str) -> str:
@@ -263,8 +267,10 @@ class Play:
         return IncidentCause.SERVICE_FAILED, service
 
     def promoted(self) -> str:
-        lives = {name: node.machine.services for name, node in self.cluster.nodes.items()}
-        return next(name for name, found in lives.items() if any(life.is_promoted for life in found.values()))
+        services_by_node = {name: node.machine.services for name, node in self.cluster.nodes.items()}
+        return next(
+            name for name, services in services_by_node.items() if any(life.is_promoted for life in services.values())
+        )
 
     def promoted_dies(self) -> tuple[IncidentCause, str]:
         self.cluster.crash_service(self.promoted(), "base")
@@ -304,7 +310,7 @@ class Play:
         return IncidentCause.NODE_LOST, node
 
     def loses_power_and_waits_for_a_person(self) -> tuple[IncidentCause, str]:
-        """The fence device does not work. Somebody looks, and confirms that the node is off."""
+        """Power off a node while the fence device is broken. An operator later confirms that the node is off."""
         node = self.a_node()
         self.cluster.devices[DEVICE] = FenceDevice(fail_probability=1.0)
         self.cluster.nodes[node].is_unplugged = True
@@ -377,7 +383,7 @@ FAULTS = (
 
 
 def played(seed: int, directory: Path) -> tuple[str, str, Told]:
-    """An incident, recorded in `directory`: the fault's name, a node that was there to the end, and the truth."""
+    """Simulate an incident and record it in `directory`. Return the fault's name, a surviving node and the truth."""
     play = Play(seed)
     fault = FAULTS[seed % len(FAULTS)]
     begins = play.world.now
@@ -387,14 +393,14 @@ def played(seed: int, directory: Path) -> tuple[str, str, Told]:
     truth.ends()
     play.tapes.write(directory)
     is_over = all(until is not None for _, _, until in truth.away) and fault is not Play.loses_power_for_good
-    teller = next(
+    survivor = next(
         name
         for name, node in play.cluster.nodes.items()
         if name not in truth._booted and name not in truth._unreachable
     )
     return (
         fault.__name__,
-        teller,
+        survivor,
         Told(
             cause=cause,
             about=about,
@@ -407,7 +413,7 @@ def played(seed: int, directory: Path) -> tuple[str, str, Told]:
 
 
 def _shown(away: list[tuple[Service, int, int | None]]) -> Iterator[tuple[Service, int, int | None]]:
-    """Of a database only the times without a promoted instance."""
+    """Yield the outages to report. For a promotable clone, only the times without a promoted instance count."""
     promoted = {name for (name, is_promoted), _, _ in away if is_promoted}
     for (name, is_promoted), since, until in sorted(away, key=lambda each: (each[1], each[0])):
         if (is_promoted or name not in promoted) and since != until:

@@ -1,4 +1,4 @@
-"""Small clusters to be proved, each with what a test changes about them."""
+"""Builders for the settings and CIBs of the small clusters that the tests of `quorate prove` use."""
 
 from __future__ import annotations
 
@@ -31,12 +31,12 @@ def pairs(holder: str, tag: str, **values: str) -> str:
 
 
 def device(name: str, agent: str = "fence_ipmilan", **values: str) -> str:
-    watched = f'<operations><op id="{name}-m" name="monitor" interval="60s"/></operations>'
-    return f'<primitive id="{name}" class="stonith" type="{agent}">{pairs(name, "instance_attributes", **values)}{watched}</primitive>'
+    operations = f'<operations><op id="{name}-m" name="monitor" interval="60s"/></operations>'
+    return f'<primitive id="{name}" class="stonith" type="{agent}">{pairs(name, "instance_attributes", **values)}{operations}</primitive>'
 
 
 def devices(count: int = 2, **values: str) -> str:
-    """A management controller for each node."""
+    """Build an IPMI fence device for each node."""
     return "".join(device(f"fence-{name}", pcmk_host_list=name, **values) for name in NODES[:count])
 
 
@@ -65,7 +65,7 @@ def cib(
     nodes: dict[str, str] | None = None,
     **options: str,
 ) -> Cib:
-    """`nodes`: what stands within the elements of some of them."""
+    """Build a CIB. `nodes` maps a node's name to the XML inside its `node` element."""
     inner = nodes or {}
     listed = "".join(
         f'<node id="{i + 1}" uname="{name}">{inner.get(name, "")}</node>' for i, name in enumerate(NODES[:count])
@@ -85,7 +85,7 @@ def given(configuration: Cib, chosen: Settings | None = None) -> ProofInputs:
 
 
 def failed(node: str, resource: str) -> str:
-    """A status in which a start has failed on a node, and nobody has cleaned up."""
+    """Build a node status with a failed start that has not been cleaned up."""
     number = NODES.index(node) + 1
     pair = f'<nvpair id="f-{number}" name="fail-count-{resource}#start_0" value="INFINITY"/>'
     when = f'<nvpair id="l-{number}" name="last-failure-{resource}#start_0" value="1700000000"/>'
@@ -94,10 +94,10 @@ def failed(node: str, resource: str) -> str:
 
 
 def took(node: str, resource: str, **ms: int) -> str:
-    """A status in which actions of a resource took so long."""
+    """Build a node status in which each named action of a resource took the given number of milliseconds."""
     records = "".join(
-        f'<lrm_rsc_op id="{resource}_{name}" operation="{name}" call-id="1" rc-code="0" op-status="0" exec-time="{each}"/>'
-        for name, each in ms.items()
+        f'<lrm_rsc_op id="{resource}_{name}" operation="{name}" call-id="1" rc-code="0" op-status="0" exec-time="{duration_ms}"/>'
+        for name, duration_ms in ms.items()
     )
     history = f'<lrm_resource id="{resource}" class="ocf" provider="heartbeat" type="Dummy">{records}</lrm_resource>'
     return f'<node_state id="1" uname="{node}"><lrm id="1"><lrm_resources>{history}</lrm_resources></lrm></node_state>'

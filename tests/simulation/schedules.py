@@ -1,4 +1,6 @@
-"""A cluster in which n1 serves, for tests that play a fixed schedule of faults under all checkers of the random runs."""
+"""A simulated cluster with n1 active, for tests that run a fixed fault schedule under the random campaigns'
+checkers.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +15,7 @@ from quorate.simulation.observers import Observer
 
 
 class Schedule(Observer):
-    """Plays faults and commands, and remembers which nodes were fenced or reset."""
+    """Injects faults, sends commands, and records which nodes were fenced or self-fenced."""
 
     def __init__(
         self, recipe: str, size: int, *, failover_time: str = AUTO, engine: str = "heartbeat", seed: int = 1
@@ -60,7 +62,7 @@ class Schedule(Observer):
         self.cluster.world.run_until(self.cluster.world.now + int(seconds * SECOND))
 
     def wait_for_failover(self, away_from: str = "n1", longest_s: int = 120) -> float:
-        """Return after how many seconds another node runs the service."""
+        """Wait until another node runs the service, and return how many seconds that took."""
         world, began = self.cluster.world, self.cluster.world.now
         while not set(self.owners) - {away_from}:
             assert world.now - began < longest_s * SECOND, f"no failover within {longest_s} s"
@@ -84,6 +86,6 @@ class Schedule(Observer):
         self.cut_from_arbiters()
 
     def switch_off_and_confirm(self, node: str, through: str) -> None:
-        """Pull the node's plug and tell the cluster so, as an operator does."""
+        """Power off a node and confirm that to the cluster, as an operator would."""
         self.cluster.nodes[node].power_off()
         self.cluster.confirm_off(through, node)

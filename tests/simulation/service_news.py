@@ -1,17 +1,18 @@
-"""One node's executor with services that end. Some are started again by a supervisor, and news of their ends are lost, doubled, late and
-false.
+"""Simulates one node's executor with services that die and unreliable notifications of their deaths.
 
-`python -m tests.simulation.service_news --seeds 10000` runs many seeds, and ends with 1 if a rule is broken. The rules:
+A supervisor restarts some of the services. Notifications may be lost, duplicated, late or false.
 
-| Code | What happened |
+`python -m tests.simulation.service_news --seeds 10000` runs many seeds and exits with 1 if a rule is violated:
+
+| Code | Violation |
 |---|---|
-| `failed-without-agent` | A service counts as failed, and no agent has found it so |
-| `supervised-failed` | A monitor that an event began made a failure of a service that was started again within two seconds |
-| `late` | A dead service was noticed later than its news and one monitor allow |
-| `later-than-polling` | A dead service was noticed later than by the ordinary monitors alone |
-| `storm` | Events began more than one monitor a second, or more than ten a minute |
-| `began-in-action` | An event began a monitor just after a start |
-| `failed-at-shutdown` | A monitor that an event began made a failure of what ended while the machine stops |
+| `failed-without-agent` | A service counts as failed although no agent found it dead |
+| `supervised-failed` | An event-triggered monitor failed a service that was restarted within two seconds |
+| `late` | A dead service was detected later than its notification plus one monitor allow |
+| `later-than-polling` | A dead service was detected later than the recurring monitors alone would have |
+| `storm` | Events triggered more than one monitor a second, or more than ten a minute |
+| `began-in-action` | An event triggered a monitor just after a start |
+| `failed-at-shutdown` | An event-triggered monitor failed a service that died during system shutdown |
 """
 
 from __future__ import annotations
@@ -33,20 +34,23 @@ from quorate.model.ids import MILLISECOND, SECOND
 
 NODE = "a"
 LENGTH_NS = 600 * SECOND
-MONITOR_NS = 300 * MILLISECOND  # a monitor takes no longer
-NEWS_NS = 60 * MILLISECOND  # news that is not late needs no longer
+MONITOR_NS = 300 * MILLISECOND  # the longest duration of a monitor
+NEWS_NS = 60 * MILLISECOND  # the longest delay of a timely notification
 SETTLES_NS = 3 * SECOND
 SUPERVISED_NS = 2 * SECOND
 NOT_RUNNING = 7
 
 
 class Broken(Exception):
-    """A rule is broken: its code, and when."""
+    """A rule was violated. The message gives its code and the time."""
 
 
 class Service(msgspec.Struct):
-    """What is true of it. `died`: since when it is dead; `is_told`: news of that came in time and nothing held it up. `due`: when its next
-    ordinary monitor begins at the latest. `restarts`: when its supervisor has started it again."""
+    """The true state of a service.
+
+    `died` is when it died, and `is_told` is whether the notification of that arrives on time. `due` is the latest start
+    of its next recurring monitor. `restarts` lists when its supervisor restarted it.
+    """
 
     name: str
     interval: int
@@ -54,19 +58,19 @@ class Service(msgspec.Struct):
     lives: bool = False
     died: int = 0
     is_told: bool = False
-    is_watched: bool = False  # by a monitor of the cluster
+    is_watched: bool = False  # the cluster runs a recurring monitor for it
     started: int = -LENGTH_NS
     due: int = 0
     deaths: list[int] = []
     restarts: list[int] = []
-    early: list[int] = []  # when monitors began before their time
+    early: list[int] = []  # start times of monitors that ran early
     events: list[int] = []
-    is_early: bool = False  # of the monitor that runs
-    found_dead: bool = False  # by an agent
+    is_early: bool = False  # the current monitor started early
+    found_dead: bool = False  # an agent has found it dead
 
 
 class Run:
-    """One seed."""
+    """The simulation of one seed."""
 
     def __init__(self, seed: int) -> None:
         self._random = random.Random(seed)
@@ -85,7 +89,7 @@ class Run:
         }
 
     def play(self) -> None:
-        """Plays the seed. Raises Broken if a rule is broken."""
+        """Run the simulation. Raises Broken if a rule is violated."""
         self._give(ev.ManagerStarted(boot_id="b", incarnation=1, stored=NOTHING, wall_time=5_000))
         self._give(RIGHTS)
         for service in self._services.values():
@@ -116,7 +120,7 @@ class Run:
             service.restarts.append(self._now)
 
     def _tell(self, service: Service) -> bool:
-        """Whether it comes in time."""
+        """Send the notification of a death, which may be lost, late or duplicated. Return whether it is on time."""
         if self._random.random() < self._lost:
             return False
         is_late = self._random.random() < self._late
@@ -128,7 +132,7 @@ class Run:
         return not is_late
 
     def _lies(self, service: Service) -> None:
-        """News of nothing, now and then a storm of them."""
+        """Send a false notification, or occasionally a storm of them."""
         self._after(self._random.randrange(5, 100) * SECOND, lambda: self._lies(service))
         for _ in range(200 if self._random.random() < 0.1 else 1):
             self._after(self._random.randrange(0, 3 * SECOND), lambda: self._hear(service))
@@ -138,7 +142,7 @@ class Run:
         self._give(ev.ServiceStopHint(subject_kind="service", name=service.name, is_supervised=service.is_supervised))
 
     def _stops(self) -> None:
-        """The machine shuts down, and what is not the cluster's to stop ends first."""
+        """Begin a system shutdown, in which the services die before the cluster stops them."""
         self._is_stopping = True
         for service in self._services.values():
             self._after(self._random.randrange(0, 5 * SECOND), lambda each=service: self._dies(each))  # type: ignore[misc]
@@ -245,12 +249,12 @@ class Run:
             self._break("failed-without-agent", service)
         if service.is_early and self._is_stopping:
             self._break("failed-at-shutdown", service)
-        lately = [at for at in service.deaths if self._now - at < 5 * SECOND]
+        recent_deaths = [at for at in service.deaths if self._now - at < 5 * SECOND]
         if (
             service.is_early
             and service.is_supervised
-            and len(lately) == 1
-            and any(at >= lately[0] for at in service.restarts)
+            and len(recent_deaths) == 1
+            and any(at >= recent_deaths[0] for at in service.restarts)
         ):
             self._break("supervised-failed", service)
 
@@ -258,11 +262,13 @@ class Run:
         if self._now - service.started < SETTLES_NS:
             self._break("began-in-action", service)
         if service.is_supervised:
-            return  # it is asked again after a bad answer
-        lately = [at for at in service.early if self._now - at < 59 * SECOND]
+            return  # a supervised service is monitored again after a bad result
+        recent_monitors = [at for at in service.early if self._now - at < 59 * SECOND]
         if (
-            len(lately) > 10 or len(lately) > 1 and lately[-1] - lately[-2] < SECOND - 2 * MONITOR_NS
-        ):  # the first had to wait
+            len(recent_monitors) > 10
+            or len(recent_monitors) > 1
+            and recent_monitors[-1] - recent_monitors[-2] < SECOND - 2 * MONITOR_NS
+        ):  # the earlier of the two may have been delayed
             self._break("storm", service)
 
     def _check(self) -> None:
@@ -300,7 +306,7 @@ RIGHTS = ev.ClusterSituation(
 
 
 def broken(seeds: Sequence[int]) -> str:
-    """The first broken rule, with its seed; "" if all hold."""
+    """Return the first violation with its seed, or "" if there is none."""
     for seed in seeds:
         try:
             Run(seed).play()
@@ -315,10 +321,10 @@ def main() -> int:
     )
     parser.add_argument("--seeds", type=int, default=1000, help="how many; default: 1000")
     parser.add_argument("--first", type=int, default=0, help="the first one")
-    chosen = parser.parse_args()
-    found = broken(range(chosen.first, chosen.first + chosen.seeds))
-    print(found or f"{chosen.seeds} seeds, no rule broken")
-    return 1 if found else 0
+    arguments = parser.parse_args()
+    violation = broken(range(arguments.first, arguments.first + arguments.seeds))
+    print(violation or f"{arguments.seeds} seeds, no rule broken")
+    return 1 if violation else 0
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Bugs that are planted into the rules for news of services: `service_news` must find each of them."""
+"""Mutants of the code that handles service notifications. `service_news` must catch each of them."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from quorate.model.ids import SECOND
 
 
 def _event_is_the_judge(self: Executor, event: ev.ServiceStopHint, now: int) -> None:
-    """No agent is asked."""
+    """Report a failure on the notification alone, without running an agent."""
     for instance in list(early_monitors.affected_queues(event, self._queues.values())):
         for monitor in list(instance.recurring_monitors.values()):
             if instance.current_job is None and monitor.reported_outcome != (7, 0, ""):
@@ -29,14 +29,14 @@ def _counts_at_shutdown(monitor: RecurringMonitor, has_failed: bool, system_stop
 
 
 def _puts_off_the_next(monitor: RecurringMonitor, now: int) -> int:
-    """The ordinary monitor comes an interval after one that an event has begun."""
+    """Postpone the recurring monitor until a full interval after an event-triggered one."""
     if monitor.early_check is None:
         monitor.due_at = 0
     return _next_at(monitor, now)
 
 
 _counts, _next_at = early_monitors.accept_result, early_monitors.next_run_time
-# name: where, which name there, what stands in its place
+# name -> (object to patch, attribute, replacement)
 BUGS: Mapping[str, tuple[Any, str, Any]] = {
     "event-is-the-judge": (Executor, "_on_service_event", _event_is_the_judge),
     "supervisor-not-awaited": (early_monitors, "SUPERVISED_PAUSES_NS", ()),
@@ -51,10 +51,10 @@ BUGS: Mapping[str, tuple[Any, str, Any]] = {
 
 @contextmanager
 def planted(name: str) -> Iterator[None]:
-    where, what, bug = BUGS[name]
-    former = getattr(where, what)
-    setattr(where, what, bug)
+    owner, attribute, replacement = BUGS[name]
+    original = getattr(owner, attribute)
+    setattr(owner, attribute, replacement)
     try:
         yield
     finally:
-        setattr(where, what, former)
+        setattr(owner, attribute, original)

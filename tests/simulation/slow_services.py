@@ -1,13 +1,13 @@
-"""One node's executor with a service whose monitors run out of time, and looks at them that are lost, late, doubled and out of date.
+"""Simulates one node's executor with monitors that time out, and samples that are lost, late, duplicated or stale.
 
-`python -m tests.simulation.slow_services --seeds 10000` runs many seeds, and ends with 1 if a rule is broken. The rules:
+`python -m tests.simulation.slow_services --seeds 10000` runs many seeds and exits with 1 if a rule is violated:
 
-| Code | What happened |
+| Code | Violation |
 |---|---|
-| `failure-hidden` | It was only told that a monitor ran out of time, against the wish, the clients' experience or the disk's state |
-| `slow-failed` | It counted as a failure, though it was to be told, and the last look showed a service that is only slow |
-| `told-for-ever` | A service was only told for longer than an hour |
-| `unexplained` | The history does not say what the last look has seen |
+| `failure-hidden` | A timeout was tolerated although the setting, the clients or the disk's state forbid that |
+| `slow-failed` | A timeout that should be tolerated counted as a failure, although the last sample was only slow |
+| `told-for-ever` | Timeouts were tolerated for more than an hour |
+| `unexplained` | The operation history does not say what the last sample showed |
 """
 
 from __future__ import annotations
@@ -43,9 +43,10 @@ _WORDS = {
 
 
 class Truth(msgspec.Struct, frozen=True):
-    """The real state of the service.
+    """The true state of the service.
 
-    `kind`: what the monitor waits for. `answers`: to clients. `is_stopped`: the disk of the service has, whatever the monitor does.
+    `kind` is what the monitor waits for. `answers` is whether the service answers its clients. `is_stopped` is whether
+    the service's disk has stalled, regardless of what the monitor does.
     """
 
     kind: str
@@ -84,7 +85,7 @@ class Truth(msgspec.Struct, frozen=True):
 
 
 class Run:
-    """One seed."""
+    """The simulation of one seed."""
 
     def __init__(self, seed: int) -> None:
         self._random = random.Random(seed)
@@ -92,13 +93,13 @@ class Run:
         self._tells = self._random.random() < 0.8
         self._executor = Executor(NODE, lambda resource: 20_000, tolerates_timeout=lambda resource: self._tells)
         self._timer = ""
-        self._old: list[str] = []  # keys of runs that have ended
+        self._old: list[str] = []  # keys of finished monitors
         self._told_since = 0
         self._recorded: ActionResult | None = None
         self._is_steady = self._random.random() < 0.2  # always slow, for hours
 
     def play(self) -> None:
-        """Plays the seed. Raises Broken if a rule is broken."""
+        """Run the simulation. Raises Broken if a rule is violated."""
         self._give(ev.ManagerStarted(boot_id="b", incarnation=1, stored=NOTHING, wall_time=5_000))
         self._give(RIGHTS)
         request = ActionRequest(
@@ -150,11 +151,11 @@ class Run:
 
     def _judge(self, last: Truth | None, *, is_new: bool) -> None:
         assert self._recorded is not None
-        was_told = self._recorded.rc == DEGRADED
+        was_tolerated = self._recorded.rc == DEGRADED
         is_slow = self._tells and last is not None and last.is_only_slow
-        if was_told and not is_slow:
+        if was_tolerated and not is_slow:
             self._break("failure-hidden")
-        if was_told:
+        if was_tolerated:
             self._told_since = self._told_since or self._now
             if self._now - self._told_since > HOUR_NS:
                 self._break("told-for-ever")
@@ -162,17 +163,17 @@ class Run:
             self._break("slow-failed")
         else:
             self._told_since = 0
-        self._has_failed_before = not was_told
+        self._has_failed_before = not was_tolerated
         if is_new and last is not None and _WORDS[last.kind] not in self._recorded.reason:
             self._break("unexplained")
 
-    _has_failed_before = False  # then there is nothing left that is only slow
+    _has_failed_before = False  # after a failure, a timeout is no longer tolerated
 
     def _break(self, code: str) -> None:
         raise Broken(f"{code} at {self._now / SECOND:.0f} s")
 
     def _give(self, event: ev.Event | ev.InternalEvent) -> fx.RunAgent | None:
-        """The run that begins."""
+        """Feed the executor an event, and return the agent run that it starts, if any."""
         run = None
         for effect in self._executor.handle(event, EventContext(self._now)):
             match effect:
@@ -189,7 +190,7 @@ class Run:
 
 
 def broken(seeds: Sequence[int]) -> str:
-    """The first broken rule, with its seed; "" if all hold."""
+    """Return the first violation with its seed, or "" if there is none."""
     for seed in seeds:
         try:
             Run(seed).play()
@@ -203,9 +204,9 @@ def main() -> None:
     parser.add_argument("--seeds", type=int, default=1000)
     parser.add_argument("--first", type=int, default=0)
     arguments = parser.parse_args()
-    found = broken(range(arguments.first, arguments.first + arguments.seeds))
-    print(found or f"{arguments.seeds} seeds, no rule broken")
-    sys.exit(1 if found else 0)
+    violation = broken(range(arguments.first, arguments.first + arguments.seeds))
+    print(violation or f"{arguments.seeds} seeds, no rule broken")
+    sys.exit(1 if violation else 0)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Bugs that are planted into the rules for slow services: `slow_services` must find each of them."""
+"""Mutants of the code that handles slow services. `slow_services` must catch each of them."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def _looks_of_any_run(self: Executor, event: ev.AgentSlow, now: int) -> None:
 
 
 _judged = queue.diagnose
-# name: where, which name there, what stands in its place
+# name -> (object to patch, attribute, replacement)
 BUGS: Mapping[str, tuple[Any, str, Any]] = {
     "stopped-disk-is-slow": (slowness, "_STALLED_STORAGE_CODES", frozenset()),
     "silent-service-is-slow": (queue, "is_merely_slow", lambda look, found: found.code in slowness._SLOW_CODES),
@@ -39,10 +39,10 @@ BUGS: Mapping[str, tuple[Any, str, Any]] = {
 
 @contextmanager
 def planted(name: str) -> Iterator[None]:
-    where, what, bug = BUGS[name]
-    former = getattr(where, what)
-    setattr(where, what, bug)
+    owner, attribute, replacement = BUGS[name]
+    original = getattr(owner, attribute)
+    setattr(owner, attribute, replacement)
     try:
         yield
     finally:
-        setattr(where, what, former)
+        setattr(owner, attribute, original)

@@ -1,4 +1,4 @@
-"""What test_started_anew.py shares with other test files."""
+"""The two-node settings that test_started_anew.py shares with other test files."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Managers of a simulated cluster that are recorded as the daemon records them, and played again."""
+"""Record the managers of a simulated cluster as the daemon does, and replay the recordings."""
 
 from __future__ import annotations
 
@@ -20,7 +20,10 @@ _MODULE_NAME = re.compile(rb"quorate\.(core|model)\.[\w.]+")
 
 
 class Taped:
-    """A manager and its tape: pieces that begin with a checkpoint. Events are written at the end, as if the disk had been slow."""
+    """A manager and its recording, in segments that each begin with a checkpoint.
+
+    Events are encoded only at the end, as if the disk had been slow.
+    """
 
     def __init__(self, configuration: ManagerConfiguration, every: int) -> None:
         self._manager = Manager(configuration)
@@ -41,7 +44,7 @@ class Taped:
 
 
 class Tapes:
-    """`make` is for the simulator."""
+    """The recordings of all managers in a simulation. Use `make` as the simulator's manager factory."""
 
     def __init__(self, every: int = 400) -> None:
         self._every = every
@@ -52,20 +55,24 @@ class Tapes:
         return self.all[-1]
 
     def differing(self) -> list[str]:
-        """What came out otherwise when everything was played again, and how many events that were."""
-        return [found for tape in self.all for piece in tape.pieces if (found := _first_difference(*piece))]
+        """Replay all segments, and return the first difference of each segment that has one."""
+        return [
+            difference for tape in self.all for segment in tape.pieces if (difference := _first_difference(*segment))
+        ]
 
     def write(self, directory: Path, ahead_ns: Mapping[str, int] | None = None) -> None:
-        """As a report holds them: NODE/recording/*.rec. `clock_offset_ns`: by how much the clocks of nodes are wrong."""
+        """Write the recordings in the layout of a report: NODE/recording/*.rec. `ahead_ns` is each node's clock
+        offset.
+        """
         number = 0
         for tape in self.all:
             node = tape.configuration.node
-            place = directory / node / DIRECTORY
-            place.mkdir(parents=True, exist_ok=True)
-            for began, (start, heard) in zip(tape.began, tape.pieces, strict=True):
+            recording_dir = directory / node / DIRECTORY
+            recording_dir.mkdir(parents=True, exist_ok=True)
+            for began, (start, events) in zip(tape.began, tape.pieces, strict=True):
                 number += 1
                 frames = FrameEncoder()
-                opening = RecordingHeader(
+                header = RecordingHeader(
                     release=__version__,
                     cluster="simulated",
                     node=node,
@@ -74,8 +81,8 @@ class Tapes:
                     wall_ns=WALL_EPOCH * SECOND + began + (ahead_ns or {}).get(node, 0),
                     checkpoint=start,
                 )
-                (place / f"{number:08}.rec").write_bytes(
-                    frames.encode_header(opening) + frames.encode_frame(moments.encode_events(heard))
+                (recording_dir / f"{number:08}.rec").write_bytes(
+                    frames.encode_header(header) + frames.encode_frame(moments.encode_events(events))
                 )
 
     @property
