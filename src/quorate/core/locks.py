@@ -1,25 +1,26 @@
 """The decision logic of the lock service, without I/O: a request and the current time give a reply and the lock's new
 state.
 
-This module decides when a lease is granted, extended, refused, released or taken over; which token a grant carries;
-what an older configuration may no longer do; and what holds after a restart. Who may ask, and how the state gets to the
-disk before the reply is sent, is up to the service, `quorate.arbiter_servers.lock_service`.
+A cluster uses the lock service as a tie-breaker: after a split, the partition that gets the lock continues. A lock is
+held as a *lease*, which expires unless its owner extends it. Each lease has a number, its fencing *token*. A request
+also says how new the client cluster's configuration is, with the two counters *lineage* and *epoch* (the lineage is
+compared first). So a node that has missed a configuration change cannot win the lock and continue with the old
+configuration.
 
-A *token* is a fencing token: the number of a lease. *Lineage* and *epoch* are two counters that together give the
-version of the client cluster's configuration; the lineage is compared first.
+This module decides when a lease is granted, extended, refused, released or taken over. Who may ask, and how the state
+gets to the disk before the reply is sent, is up to the service, `quorate.arbiter_servers.lock_service`.
 
 Rules:
-
 * A lease is active until its duration has passed, counted from the moment of the decision. Meanwhile only its owner may
-extend it. No request ever shortens it.
+  extend it. No request ever shortens it.
 * Every acquisition gets a new token, higher than any earlier token of any lock. This also applies to an owner that
-acquires again: its release of the previous lease may still be in flight, and must not end the new one.
+  acquires again: its release of the previous lease may still be in flight, and must not end the new one.
 * A lock's (lineage, epoch) only increases. A request with a lower pair is refused (`STALE`) before any other check. A
-request without one counts as the lowest.
+  request without one counts as the lowest.
 * Stored times are meaningless after a restart. Every lease on disk is treated as just granted, and no new lease is
-granted until the longest of them has expired. Owners may renew or acquire again meanwhile.
+  granted until the longest of them has expired. Owners may renew or acquire again meanwhile.
 * The state is *in doubt* while the disk may hold outdated data. The recorded owner may have lost its lock since, so it
-gets more time only if it presents the token of the lease that it still holds.
+  gets more time only if it presents the token of the lease that it still holds.
 * Time never goes backwards: a time earlier than the latest one seen is treated as the latest.
 """
 

@@ -1,8 +1,9 @@
 """The witness's decisions for one cluster: which partition continues, and which nodes are powered off.
 
-The witness is a tie-breaker service outside the cluster (`quorate.arbiter_servers.witness`). This module is pure logic.
-All that the witness knows about the cluster is what the nodes report, which partitions (`Partition`) contend, and which
-nodes are to be powered off.
+The witness is a tie-breaker service outside the cluster (`quorate.arbiter_servers.witness`). After a split, each
+partition asks it for permission to continue. The witness chooses one, and can power off the nodes of the others through
+their fence devices. This module is its logic, without I/O. It knows the cluster only from what the nodes report about
+themselves and from their requests.
 
 Terms:
 - grant: the permission for a partition to continue. It is a lock in `core/locks`, which expires unless it is extended.
@@ -202,7 +203,7 @@ class Witness:
                 holder=partition.holder,
                 members=partition.members,
                 node=name,
-                said=last_status,
+                said=last_status,  # The placeholder for what the node last reported.
             )
             orders.append(PowerOffOrder(node=name, boot_id=last_report.state.boot_id, reason=reason))
         return orders

@@ -166,7 +166,7 @@ def attribute_limit_refusal(xml: bytes | None) -> ChangeRefusal | None:
         return None  # The error is reported when the change is applied.
     for element in root.iter(etree.Element):
         if (len(element) if element.tag == "change-list" else len(element.attrib)) > ATTRIBUTES_MAX:
-            # `flaw_of_crowded` builds the diagnostic for an element with too many attributes.
+            # `said` is the diagnostic's localized message.
             return ChangeRefusal(RC_DATA, too_many_attributes_diagnostic(element, ATTRIBUTES_MAX).said)
     return None
 

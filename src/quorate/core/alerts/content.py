@@ -1,10 +1,15 @@
-"""The content of alerts for operations, fencing and reports of the manager (the node's main daemon). A *report* is a
-log message with a code and fields.
+"""Defines what alerts say, and which of the cluster's log messages become alerts.
 
-This module defines the values that an alert agent sees, worded as in Pacemaker (`CRM_alert_*`, without the prefix), and
-which reports become alerts of quorate's own kinds (`RULES_BY_CODE`). It also suppresses alerts for the short outage
-when the *engine*, the membership and messaging process, is reloaded (`PlannedOutages`). `machine` decides whether an
-event is new. A *subject* is something whose last reported state is remembered, such as a link or a resource on a node.
+Alerts about resource operations and fencing give the alert agent the same values as in Pacemaker (the `CRM_alert_*`
+variables, named here without the prefix).
+
+quorate has further kinds of alert. They are made from *reports*: log messages, each with a code and fields, of the
+manager (the node's main daemon). `RULES_BY_CODE` says which. For example, the report "link-down" becomes an alert of
+the kind "link" with the task "down". Its *subject* is that link. The last state of each subject is remembered, so that
+`machine` can tell whether an event is new.
+
+`PlannedOutages` suppresses the alerts for the short outage when the *engine*, the membership and messaging process, is
+reloaded.
 
 Source: calls of alert agents recorded on a Pacemaker 2.1.5 cluster; Pacemaker Administration, "Alert Agents".
 """

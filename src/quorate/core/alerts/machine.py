@@ -1,27 +1,29 @@
-"""The alerts of one node: detect the events that are new, and queue each of them once for its recipients.
-
-Terms:
-- manager: the node's main state machine. `Alerts` is one of its *parts* (components).
-- driver: the I/O layer, which executes the effects that `Alerts` returns.
-- engine: the node's membership and messaging process. A *view* is a membership that it reports.
-- report: a log message with a code and fields.
-- `ClusterSituation`: an event with the current membership, DC and quorum.
-- subject: something whose state can be derived again (members, links, quorum, fencing). Examples are `node:NAME`, and
-  `owed:NAME` for a node that still has to be fenced.
-- lane: the queue of one recipient of one alert, identified by (alert id, recipient id).
-- question: an alert that asks an operator whether a postponed failover should go ahead. Names and codes call a failover
-  a "takeover", and the operator's answer a "word".
+"""Sends the alerts of one node: it detects the events that are new, and queues each of them once for its recipients.
 
 The work is divided among the nodes as in Pacemaker. Every node sends alerts for membership changes and for fencing. The
 executing node sends the alert for an operation's result, and the node on which an attribute was set sends the alert for
 it. The DC of each partition sends alerts about the cluster as a whole. Each node sends alerts about what it observes
 itself (links, its own configuration).
 
-A restart of the manager neither loses an event nor repeats an old one. The last reported state of each subject is
-stored in a journal, and an alert is sent only when the state differs from it. An operation's result is stored before it
-is submitted to the replicated log. The driver writes records in the order of the effects, so each is written before
-anything that follows it. Alerts that were queued in an earlier boot of the machine are still sent within their
-`quorate-max-age`, but say nothing about the current state.
+A restart of the *manager*, the node's main cluster process, must neither lose an event nor repeat an old one. For
+example, a restarted manager finds that a node is offline, but must not alert again if it has done so before. Anything
+whose state can be derived again like this (members, links, quorum, fencing) is a *subject*. Subjects have names such as
+`node:NAME`, or `owed:NAME` for a node that still has to be fenced. The last reported state of each subject is stored in
+a journal, and an alert is sent only when the state differs from it.
+
+An operation's result is stored before it is submitted to the replicated log. The *driver*, the I/O layer that executes
+the effects, writes records in the order of the effects, so each is written before anything that follows it. Alerts that
+were queued in an earlier boot of the machine are still sent within their `quorate-max-age`, but say nothing about the
+current state.
+
+Other terms:
+- part: a component of the manager, such as `Alerts`.
+- engine: the node's membership and messaging process. A *view* is a membership that it reports.
+- report: a log message with a code and fields.
+- `ClusterSituation`: an event with the current membership, DC and quorum.
+- lane: the queue of one recipient of one alert, identified by (alert id, recipient id).
+- question: an alert that asks an operator whether a postponed failover should go ahead. Names and codes call a failover
+  a "takeover", and the operator's answer a "word".
 
 Bounds: `SUBJECTS_MAX` subjects, and the bounds of the queue. Nothing is stored while no alert is configured.
 """

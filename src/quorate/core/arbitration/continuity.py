@@ -1,8 +1,13 @@
-"""Tracks whether another partition can have had quorum since this one last had it.
+"""Tracks whether another partition can have had quorum since this one last had it, and so whether a node that was
+stopped can still be assumed to be stopped.
 
-A node that was known to be stopped may boot, get an arbiter's grant (a lease on its votes) and start services. It
-therefore counts as stopped only while this partition is sure that no other has held the grant (rule 8 of
+An *arbiter* is an external tie-breaker. It leases its votes to one partition at a time, and that lease is a *grant*.
+Suppose that node A has fenced node B, and then cannot reach the arbiter for a while. B may boot, get the grant and
+start services without A noticing. When A gets the grant back, it must treat B as lost again (rule 8 of
 docs/decisions/0500-self-fencing-promises.md).
+
+A short interruption is harmless. If this partition was without quorum for less than the length of a lease, no other
+partition can have acquired the grant and let it expire. `arbitration/machine` asks this module whether that is so.
 """
 
 from __future__ import annotations

@@ -1,13 +1,16 @@
-"""The lease on a quorum disk: it has one holder at a time, among nodes that can only read and write blocks.
+"""Lets a quorum disk act as a tie-breaker, by choosing one node at a time as the holder of a lease on its votes.
 
-This module decides who holds each term of the lease, when the next term may begin, and how an arbiter request is
-answered. `disk` decides when blocks are written and read, and `core/arbitration` decides what a grant means for quorum.
+Unlike a lock server, a disk cannot decide anything: the nodes can only read and write its blocks. This module decides
+who holds the lease, when another node may take it, and how a request for it is answered. `disk` decides when blocks are
+written and read, and `core/arbitration` decides what the lease means for quorum.
 
 Terms:
 - arbiter: a third party, here the disk, that gives its votes to one node at a time. A successful request to it gets the
   *grant*.
 - slot: the block that one node writes.
 - term: a numbered period with one holder.
+- ballot: a node's numbered attempt to have the holder of the next term chosen, as in Paxos. It is written into the
+  node's slot.
 - lineage, epoch: together, the version of the requester's cluster configuration. A request with an older version than
   the holder's is rejected as `STALE`.
 

@@ -1,10 +1,15 @@
-"""The arbitration state machine of one node: when arbiters are asked, what their answers count for and how long, and
-which failovers are delayed.
+"""The state machine that deals with one node's *arbiters*: the third parties, such as a lock service or a quorum disk,
+that help to decide which partition continues after a split.
 
-An *arbiter* is a third party. A voting arbiter gives its votes to one partition at a time, a vetoing arbiter may object
-to a partition, and a postponing arbiter delays the failover of a lost node. `host/arbiters` talks to them, and
-`core/quorum` derives the partition's permissions to run resources and to fence. This machine runs in the *manager*, the
-node's main cluster process.
+For example, two nodes that lose contact have one vote each, so neither has quorum. Both ask the arbiter for its vote,
+only one gets it, and that one continues. There are three kinds of arbiter:
+- A voting arbiter gives its votes to one partition at a time.
+- A vetoing arbiter may object to a partition.
+- A postponing arbiter delays the failover of a lost node.
+
+This module decides when arbiters are asked, what their answers count for and how long, and which failovers are delayed.
+It runs in the *manager*, the node's main cluster process. `host/arbiters` talks to the arbiters, and `core/quorum`
+derives the partition's permissions to run resources and to fence.
 
 Terms:
 - grant: a lease on a voting arbiter's votes. The node that has it is the *holder*. A member *counts* a grant when it
@@ -476,7 +481,7 @@ class Arbitration:
             return []
         try:
             verdict = Verdict(entry.verdict)
-        except ValueError:
+        except ValueError:  # In the message code, "word" means verdict.
             return [fx.Report(severity="error", code="arbiter-word-unknown", fields={"arbiter": entry.arbiter})]
         own_expiry = state.grant_expiry_by_request.pop(entry.key, None) if is_from_this_node else None
         until = own_expiry if own_expiry is not None else now + entry.counts_ms * MILLISECOND - self._token_ns

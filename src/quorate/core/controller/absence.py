@@ -1,16 +1,19 @@
-"""How long the DC waits before it acts against absent nodes, and when they count as stopped without fencing.
+"""Decides how long the DC waits before it acts against an absent node, and when that node counts as stopped if fencing
+is disabled.
 
-The controller uses this module to start four of the waits in `arbitration/lost_node_waits`: for nodes never seen, after
-quorum is regained, for a manager (a node's main cluster process) that has exited, and for a node that left with running
-services.
+Fencing every absent node at once would often hit a healthy one that is about to join. The DC therefore waits in four
+cases (`arbitration/lost_node_waits` defines for how long):
+- A node has not been seen yet, and may still be booting (`AbsentNodeWaits`).
+- This partition has only just regained quorum (`AbsentNodeWaits`).
+- A node is up, but its manager, the main cluster process, has exited (`ManagerGrace`).
+- A node that left the cluster with its services running is now to be fenced (`RejoinWait`).
 
-Terms:
-- spared: a lost node is spared while its fencing is held back.
-- promise: a node's guarantee to self-fence within a known time.
-- lapse: with fencing disabled, an absent node lapses when the cluster begins to count it as stopped. That happens when
-  its promise has expired. If the cluster uses no promises, the node is merely assumed to be off because of
-  `stonith-enabled=false`, and a warning says so.
-- unproven: a lost node is unproven if fencing is disabled and no wait can prove that it has stopped.
+A lost node whose fencing is held back is called *spared*.
+
+With fencing disabled, no device confirms that a node is off. The moment at which the DC begins to count it as stopped
+is called its *lapse*. If the node has made a *promise*, a guarantee to self-fence within a known time, it lapses when
+that time is over. If no wait can prove that it has stopped, it is *unproven*, and does not lapse. In a cluster that
+uses no promises, the node is merely assumed to be off because of `stonith-enabled=false`, and a warning says so.
 
 `ClusterSituation` is an event with the current membership and the partition's permissions (`rights`).
 """
@@ -166,7 +169,7 @@ class AbsentNodeWaits:
                 self.awaits_lapse = True  # the next ClusterSituation says what the absent node promised
                 continue
             self._lapse_entries_in_flight.add(node_boot)
-            # the node self-fences in time, so this is proof and not a mere assumption
+            # "right-lapsed": the node's promise has expired, which is proof and not a mere assumption
             if lapsed_at is not None:
                 self._effects.report("warning", "right-lapsed", node=name)
             else:

@@ -168,7 +168,7 @@ def unanswered_action_result(request: entries.ActionRequest, wall: int) -> entri
         execution_ms=request.timeout_ms,
         migrate_source=request.meta.get("migrate_source"),
         migrate_target=request.meta.get("migrate_target"),
-        said=reason,
+        said=reason,  # the reason as a localized message
     )
 
 

@@ -1,7 +1,9 @@
-"""Restoration of the tickets that the last node saved when the whole cluster was stopped (`model/cib/held_tickets`).
+"""Grants the multi-site tickets again after a restart of the whole cluster during which its services kept running.
 
-Tickets are Pacemaker's multi-site tickets, and the "held" ones were saved in a node attribute. The controller restores
-them on the DC before it runs the scheduler.
+Tickets are stored in the status section of the CIB, which does not survive such a restart (for example, an upgrade in
+maintenance mode). A service that depends on a ticket would then be stopped, or its node fenced. So the last node to
+leave saves the granted tickets in a node attribute (`model/cib/held_tickets`); the code calls them the "held" tickets.
+The DC's controller restores them from there before it runs the scheduler.
 """
 
 from __future__ import annotations

@@ -281,7 +281,7 @@ def _check_dcs(nodes: Sequence[NodeObservation]) -> Iterator[DetectorFinding]:
             state=PluginState.WARNING,
             code="dc-unclear",
             subject="DC",
-            problem=say("detector.dc-unclear", said=statements),
+            problem=say("detector.dc-unclear", said=statements),  # `said`: which DC each node names
             remedy=say("detector.wait-for-dc"),
         )
 

@@ -1,17 +1,18 @@
-"""Tracks service outages that an event reported, so that reacting to the event never does more harm than polling would.
+"""Keeps the fast detection of failures from turning a short, intentional outage of a service into a failover.
 
-An *event* is a notification from the kernel or systemd that a service may have stopped. It triggers an early run of the
-monitor. Events reveal every outage (*gap*), including an intentional one that polling would usually miss, such as a
-restart by an administrator or a package upgrade. Therefore, from an event until the next regular monitor, the node:
+An *event* is a notification from the kernel or systemd that a service may have stopped. It makes the service's monitor
+run early. Events reveal every outage (*gap*), including one that the regular monitor would usually miss: an
+administrator runs `systemctl restart`, or a package upgrade does. Reacting to an event must never do more harm than
+polling would. So from an event until the next regular monitor, the node:
 - *holds* a failed monitor result back from the replicated log, unless the service has crashed or would only be
-  restarted in place,
-- probes the service before the recovery stops it, because it may have come back since it failed,
-- retries a stop or a start of the recovery if it fails,
-- limits the *ban* that a failed start causes to this node, and has that ban cleared later,
+  restarted in place;
+- probes the service before the recovery stops it, because it may have come back since it failed;
+- retries a stop or a start of the recovery if it fails;
+- keeps a failed start from *banning* the service from any node but this one, and has that failure cleared later;
 - probes the service for a while after it was stopped here, because the person or script that stopped it may yet start
   it again.
 
-A `RecoveryKind` says how the cluster would recover from a failure:
+How long a result is held depends on how the cluster would recover from the failure (`RecoveryKind`):
 - "restart": it restarts the service on its node.
 - "move": it moves the service to another node.
 - "lasting": it does something that cannot be undone, such as promoting another instance, fencing the node or blocking

@@ -1,7 +1,9 @@
-"""Finds the onset of a service's failure: the kernel or systemd event with which it began.
+"""Finds out when and how a service's failure began (its *onset*), so that the failure can be reported with its cause.
 
-The result of the failed monitor carries that event to all nodes. Events can be false, so an event is discarded if a
-monitor that began after it finds the service healthy.
+A failed monitor only says that the service is down. Often the kernel or systemd has reported an *event* before, such as
+the exit of a process or the removal of an address or a mount. This module picks the event that belongs to the failure,
+and the monitor's result carries it to all nodes. Events can be false, so an event is discarded if a monitor that began
+after it finds the service healthy.
 
 This module only observes. `early_monitors` decides when a monitor runs and which of its results are logged.
 """

@@ -107,7 +107,7 @@ def exit_outcome(event: AgentExited, request: ActionRequest) -> ActionOutcome:
     # a notification always counts as a success, because the action that it announces must not depend on it
     if request.operation == "notify":
         return OCF_OK, COMPLETE, ""
-    exit_reason = event.said or event.reason
+    exit_reason = event.said or event.reason  # `said` is a localized reason from quorate, not from the agent
     if event.is_refused:
         return refused_outcome(exit_reason)
     if event.is_not_installed:

@@ -812,7 +812,7 @@ class FenceExecution:
             at=self._wall.seconds(now),
             void=void,
             took_ms=took_ms or msgspec.UNSET,
-            said=entries.localized_field(truncate_reason(reason)),
+            said=entries.localized_field(truncate_reason(reason)),  # The reason as a localized message.
         )
         job.is_result_submitted = True
         self.unapplied_results[request.id] = result

@@ -716,7 +716,7 @@ class Fencer(ManagerPart):
             cause=in_words(due_request.cause),
             at=self._wall.seconds(now),
             attempt=attempt,
-            said=entries.localized_field(due_request.cause),
+            said=entries.localized_field(due_request.cause),  # `cause` as a localized message.
         )
         self._submitted_requests[request.id] = due_request
         if due_request.by_operator:
@@ -810,7 +810,7 @@ class Fencer(ManagerPart):
             unknown=True,
             reason=in_words(reason),
             at=self._wall.seconds(now),
-            said=entries.localized_field(reason),
+            said=entries.localized_field(reason),  # The reason as a localized message.
         )
 
     def _load_agent_metadata(self, state: ReplicatedState) -> None:

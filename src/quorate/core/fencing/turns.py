@@ -1,9 +1,12 @@
-"""Decides when each of two partitions in a fence race may retry after a failed attempt.
+"""Keeps two partitions that are trying to fence each other from both succeeding when they retry.
 
-A failed fence device may work again at any moment, and a command to it cannot be revoked. The partitions therefore take
-turns. Each counts from its own first request, in steps of the fencing delay (`race`). The favored partition has the
-even steps, and the other has the odd steps. A turn stays open for as long as a fencing that begins in it is certain to
-finish before the other partition's next turn.
+In such a *fence race*, one partition is *favored*, and the other waits for a fencing delay before its first attempt
+(`race`). That is not enough if the fence devices fail at first. They may work again at any moment, and a command to a
+device cannot be revoked, so two simultaneous retries could power off both partitions.
+
+The partitions therefore take *turns*, each counting from its own first request. With a fencing delay of 10 s, the turns
+of the favored partition begin at 0 s, 20 s, 40 s and so on, and those of the other at 10 s, 30 s and 50 s. A turn stays
+open for as long as a fencing that begins in it is certain to finish before the other partition's next turn.
 
 Source: docs/decisions/0122-how-long-the-head-start-is.md.
 """

@@ -9,8 +9,8 @@ It also acts when an arbiter objects to this node: the node stops its services, 
 `reboot`. If the services do not stop in time, the process that feeds the watchdog resets the node (`core/promises`).
 
 The *engine* is the membership process, and a *view* is a membership that it has agreed. A lost node is *spared* if only
-its engine seems to have exited, so that it is expected back. A node is *graced* if its manager has exited and still has
-time to come back.
+its engine seems to have exited, so that it is expected back. A node is in its *grace period* if its manager has exited
+and still has time to come back.
 """
 
 from __future__ import annotations

@@ -1,10 +1,15 @@
-"""Sends the feeder, the real-time process that feeds the watchdog, its instructions (*terms*).
+"""Keeps the *feeder*, the real-time process that feeds the watchdog, informed of when it must let the node be reset.
 
-The feeder enforces this node's *promise* to run no services once `off_ms` have passed since the last *renewal*, which
-is an answer from a majority of the votes. A lease (*grant*) from an arbiter, a voting third party, counts as its
-answer. The terms say what is promised, whether services may run here, and which answers count as a renewal. They hold
-two promises: the *owed* one, on which the other nodes may rely, and the *requested* one, which the feeder is asked to
-enforce and which is at least as strong.
+A node *promises* to run no services once it has had no answer from a majority of the votes for `off_ms`, so that the
+other nodes can fail over after waiting that long. Each such answer is a *renewal*. An arbiter (an external tie-breaker)
+answers by leasing its votes, which is called a *grant*. The feeder enforces the promise even if the manager, the node's
+main cluster process, hangs.
+
+The feeder knows nothing about the cluster, so the manager sends it instructions, the *terms*. They say:
+- whether services may be running here;
+- whose answers count as a renewal, and with how many votes;
+- the *owed* promise, on which the other nodes may rely;
+- the *requested* promise, which the feeder is asked to enforce. It is at least as strong as the owed one.
 
 The terms come first among the effects of an event, so the feeder knows of a start before the agent runs (rule 2 of
 docs/decisions/0500-self-fencing-promises.md).
@@ -53,6 +58,7 @@ def start_refusal_event(
     start may run.
     """
     reason = start_refusal(terms, renewals, feeder, now)
+    # `said` is the reason for the exit, as a localized message
     return None if reason is None else ev.AgentExited(key=key, rc=RC_REFUSED, said=reason, is_refused=True)
 
 

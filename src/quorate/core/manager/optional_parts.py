@@ -1,7 +1,10 @@
-"""Prevents an exception in an optional part of the manager, such as alerts, from crashing the manager.
+"""Keeps a bug in a non-essential component, such as the alerts, from crashing the *manager*, the node's main cluster
+process.
 
-An optional part reads the replicated state, and changes it only through the log. So one node can disable such a part,
-and its replica stays identical to the others. docs/decisions/0600-optional-parts.md gives the reasons.
+An exception normally makes the manager exit. If it is raised in an *optional part*, only that component is disabled.
+This is safe because such a part reads the replicated state, but changes it only through the replicated log. So the
+node's copy of the state stays identical to the others' without it. docs/decisions/0600-optional-parts.md gives the
+reasons.
 """
 
 from __future__ import annotations

@@ -1,17 +1,25 @@
-"""Manages this node's promise to self-fence, and decides when a change of that promise takes effect.
+"""Changes this node's promise to self-fence in such a way that the other nodes never rely on more than the node
+enforces.
 
-A node promises that it runs no services once `off_ms` have passed since a majority of the votes last answered it (a
-renewal). An `off_ms` of 0 promises nothing. The feeder, a separate process, enforces the promise with the watchdog. A
-node either *states* its promise in the replicated log, or the promise is *assumed* from the cluster options, as for
-earlier releases.
+A node promises that it runs no services once it has had no answer from a majority of the votes for `off_ms` (0 promises
+nothing). The other nodes wait that long before they fail over. The *feeder*, a separate process, enforces the promise
+with the watchdog. The node *states* its promise in the replicated log. Until it does, and for earlier releases, the
+promise is *assumed* from the cluster options.
 
-The options determine the *desired* promise. The node is bound by the *owed* promise, on which other nodes may rely. The
-feeder is asked to enforce the stronger of the two. One promise *covers* another if it is at least as strong.
+A change of the options cannot simply take effect. If `off_ms` grows from 10 s to 60 s and the node is cut off before
+the others know, they start its services after 10 s while it still runs them. So the order matters (rules 5 and 6 of
+docs/decisions/0500-self-fencing-promises.md):
+- A stronger promise, such as a shorter `off_ms`, is enforced and written to disk before it is stated.
+- A weaker promise is stated first, and takes effect only when a majority of the votes has *recorded* it. A node records
+  it on disk. An arbiter (an external tie-breaker with votes) does so by confirming a new version of the cluster's
+  state, called a lineage (see `promise_records`).
 
-A stronger promise is enforced and written to disk before it is stated (rule 5). A weaker one is stated first, and takes
-effect only when a majority of the votes has *recorded* it (rule 6). Nodes record it on disk. An arbiter (a voting third
-party) records it by confirming a new version of the cluster's state, called a lineage. The rules are in
-docs/decisions/0500-self-fencing-promises.md.
+The code therefore distinguishes three promises:
+- The *desired* promise is the one that the options ask for.
+- The *owed* promise is the one on which other nodes may still rely.
+- The *requested* promise is the stronger of those two. The feeder is asked to enforce it.
+
+One promise *covers* another if it is at least as strong.
 """
 
 from __future__ import annotations

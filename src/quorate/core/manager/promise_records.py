@@ -1,16 +1,21 @@
 """Keeps this node's table of all nodes' self-fencing promises up to date and on disk.
 
-A promise is a node's guarantee that it runs no services once it has been cut off for a set time. The node either states
-it in the replicated log, or it is assumed from the cluster options. At the start of each view (an agreed membership),
-the members exchange their tables in their first message, the hello.
+A *promise* is a node's guarantee that it runs no services once it has been cut off for a set time. The other nodes wait
+that long before they fail over. A lost node cannot be asked what it promised, so every node keeps all promises. A node
+either states its promise in the replicated log, or the promise is assumed from the cluster options. At the start of
+each *view* (an agreed membership), the members exchange their tables in their first message, the *hello*.
 
-Each view has an epoch, which numbers its section of the log. A lineage is an epoch in which the configuration could be
-changed, comparable to a Raft term. An arbiter (a tie-breaker that is not a node) records the newest lineage, and
-refuses to grant its vote to a partition with an older one.
+This module implements three rules of docs/decisions/0500-self-fencing-promises.md:
+- It decides when a promise is *recorded*: when so many voters have it that every later partition with quorum will know
+  it (rule 6).
+- It decides which lineage (see below) is presented to the arbiters (rule 7).
+- It makes this node self-fence on learning that the others presumed it off while it still ran services (rule 9).
 
-This module decides when a promise counts as recorded by a majority of the votes (rule 6), and which lineage is
-presented to the arbiters (rule 7). It also makes this node self-fence if the other nodes presumed it off while it still
-ran services (rule 9). The rules are in docs/decisions/0500-self-fencing-promises.md.
+An *arbiter*, a tie-breaker that is not a node, has votes but cannot store promises. It stores a number instead. Each
+view has a number, its *epoch*, and the *lineage* is the epoch of the last view that could change the configuration
+(comparable to a Raft term). An arbiter remembers the newest lineage, and refuses its vote to a partition with an older
+one. So members that need its vote to record a promise *open* a new lineage and have the arbiter confirm it. A node that
+missed the promise then has an older lineage, and cannot get that vote.
 """
 
 from __future__ import annotations
@@ -355,6 +360,7 @@ class PromiseRecords(ManagerPart):
         services = " ".join(self._covered_services())
         if not services:
             return []
+        # "taken-for-off": the other nodes have presumed this node off
         return [
             fx.Report(severity="critical", code="taken-for-off", fields={"resources": services}),
             fx.StopNode(

@@ -1,8 +1,10 @@
-"""Restores what a manager (a node's main cluster process) knows from before its start, and saves what the next manager
-will need.
+"""Lets a restarted *manager* (a node's main cluster process) continue where the previous one stopped.
 
-There are two sources: the configuration on disk (`restore_configuration`), and the "facts" that a previous manager saved during the
-same boot (`RestartFacts`), such as which nodes are lost or fenced and which services may be running here.
+Services keep running when the manager crashes or is replaced. Its successor must not forget, for example, that a
+service may be running here, or that a lost node has already been fenced. So the manager saves such "facts" whenever
+they change, and the next manager of the same boot loads them (`RestartFacts`). Facts from another boot are ignored.
+
+The configuration is stored separately, and survives a reboot. `restore_configuration` loads it.
 
 Terms:
 - engine: the membership and messaging process. A view is one membership that it reports.

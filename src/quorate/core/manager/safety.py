@@ -1,16 +1,16 @@
-"""Maintains the option that blocks services in a cluster with no protection against split brain.
-
-Without protection against split brain, exclusive services are not started until the operator explicitly accepts the
+"""Keeps a cluster that has no protection against split brain from starting services until the operator accepts the
 risk.
 
-If only fencing keeps two partitions apart (`relies_on_fencing`), the configuration carries the cluster option
-`two-nodes-without-defence`. A new cluster starts with the value `refused`. The only configuration change that removes
-this value is to set it to `accepted`. That is the operator's decision, and the cluster never alters it
+For example, two nodes with `two_node`, no tie-breaker and `stonith-enabled=false` would both start the same service
+when they lose contact. The cluster option `two-nodes-without-defence` guards against that:
+- `refused`: while fencing is disabled, the scheduler starts no *exclusive* service, meaning one that must run on only
+  one node (`scheduler/constraints/defence`).
+- `accepted`: the operator has accepted the risk. The cluster never alters that decision.
+
+The configuration has this option whenever only fencing keeps two partitions apart (`relies_on_fencing`), and a new
+cluster starts with `refused`. The only configuration change that removes this value is to set it to `accepted`
 (`replication/guard`). The DC adds the option when a protection is removed from the settings, and deletes `refused` when
 there is a protection again.
-
-The scheduler acts on the option (`scheduler/constraints/defence`): while fencing is disabled and the value is
-`refused`, it starts no exclusive service.
 """
 
 from __future__ import annotations

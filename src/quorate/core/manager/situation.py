@@ -1,7 +1,9 @@
 """Computes the node's current `ClusterSituation`: which nodes are present, which is the DC, and what this partition may do.
 
-The partition's `compute_rights` are its permissions to keep services, to fence, to change the configuration and to take over
-services. This module also has the timer that wakes the manager when a date rule changes the cluster options.
+What the partition may do is given by its `rights`: the permissions to keep services, to fence, to change the
+configuration and to take over services. The situation is the summary on which the components of the manager, the node's
+main cluster process, base their decisions. This module also has the timer that wakes the manager when a date rule
+changes the cluster options.
 
 Terms:
 - engine: the membership and messaging layer. A view is one membership that it reports.

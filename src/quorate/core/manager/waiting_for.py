@@ -10,7 +10,8 @@ be running services alone. It does not wait for a node that a fence device or an
 An arbiter is a tie-breaker that is not a node. The engine is the membership and messaging process. A promise is a
 node's guarantee to self-fence within a known time.
 
-`say` builds a localized message from its code. The placeholder `look` holds a hint about what to check.
+`say` builds a localized message from its code, and fields named `said` hold one. The placeholder `look` holds a hint
+about what to check.
 """
 
 from __future__ import annotations

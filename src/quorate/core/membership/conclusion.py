@@ -1,17 +1,22 @@
-"""Computes the outcome of a membership round as a pure function, from the states of all members to the new view.
+"""Computes the outcome of a membership change: the new member list, and which messages each member must still deliver
+before it moves on. This is a pure function of the states that the members report.
 
-A view is an agreed member list, and a round is one attempt to agree on a view. Within a view, senders make numbered
-submissions, which are ordered into numbered blocks. A run is one incarnation of a node's engine (the membership and
-messaging process), and its *mark* is its highest submission that has been ordered.
+A *view* is an agreed member list, and a *round* is one attempt to agree on the next. Within a view, messages travel in
+consecutively numbered *blocks*. When the view ends, its members may have received different blocks, yet they must all
+deliver the same ones. They therefore agree on a *cut*: the highest number up to which they together hold every block.
+If A has blocks 1 to 7, and B has 1 to 5 and 8, the cut is 8. Each fetches what it lacks, delivers exactly up to the
+cut, and only then installs the new view.
 
-The members may come from several old views. For each old view, this module computes a `ViewCut`, which the code calls a
-*section* of the result. It holds the *cut*, the highest number up to which the members from that view together hold
-every block. It also says which member can supply which blocks, and which members go through the change together.
-Finally, the marks are merged and the protocol version is chosen.
+When partitions merge, the members come from several old views, and each old view gets its own `ViewCut` (the code calls
+it a *section* of the result). Besides the cut, it says which member can supply which blocks, and which members go
+through the change together.
 
-A member installs the new view only after it has delivered its old view exactly up to the cut. Two members that move
-from the same view to the same next view have therefore delivered the same messages. A submission that any member
-regards as ordered is never sent again.
+A message must not be delivered twice either. Each sender numbers its *submissions*, the messages that it wants ordered.
+A sender is identified by its node and its *run*, one incarnation of the node's membership and messaging process. Its
+*mark* is the number of its last submission that has been ordered. The members' marks are merged, so a submission that
+any member regards as ordered is never sent again.
+
+The outcome also names the protocol version of the new view.
 """
 
 from __future__ import annotations

@@ -1,11 +1,13 @@
-"""Collects which nodes each node hears, and chooses from that the members of this node's next view (agreed member
-list).
+"""Chooses the members of this node's next *view* (agreed member list), also when only some nodes can hear each other.
 
-Each node reports in its heartbeats (beats) which nodes it hears, and relays the reports of those nodes. For a node that
-is heard here, its own report is used. For any other node, the latest relayed report is used for one token (the failure
-detection timeout). So if A and C both hear B but not each other, all three still choose the same groups.
+The members of a view must all hear each other. If A and C both hear B but not each other, the view is either A and B,
+or B and C, and all three must make the same choice. So each node reports in its heartbeats (*beats*) which nodes it
+hears, and also relays the reports of those nodes. Every node then applies the same criteria, which are listed under
+"Member selection" below.
 
-Nodes that failed to do their part in a membership round are shunned (left out of the choice) for a while.
+For a node that is heard here, its own report is used. For any other node, the latest relayed report is used for one
+*token* (the failure detection timeout). A node that failed to do its part in agreeing on a view is *shunned*: it is
+left out of the choice for a while.
 
 Handling a beat that repeats the previous one costs the same regardless of the number of nodes. Relayed reports are
 searched only when the members have to be chosen again.

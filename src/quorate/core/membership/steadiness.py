@@ -1,8 +1,10 @@
-"""The adaptive timeout of one link to one peer, based on how regularly its packets arrive.
+"""Adapts the timeout of one link to one peer to how regularly its packets arrive.
 
-The timeout starts at the token (the configured failure detection timeout). When a gap between two packets is longer
-than the timeout divided by `GAP_FACTOR`, the timeout is doubled at once until it is `GAP_FACTOR` times that gap. It is
-halved after a calm period: one in which no gap would have made the halved timeout grow again.
+On a steady link a dead peer can be detected quickly, but the same short timeout would cause false alarms on a link with
+jitter. The timeout starts at the *token*, the configured failure detection timeout, and then changes as follows:
+- If a gap between two packets is longer than the timeout divided by `GAP_FACTOR`, the timeout is doubled at once,
+  repeatedly, until it is at least `GAP_FACTOR` times that gap or has reached its upper limit.
+- The timeout is halved after a *calm* period: one in which no gap would have made the halved timeout grow again.
 
 links.py decides when a peer is lost, using the longest timeout in the whole cluster.
 """

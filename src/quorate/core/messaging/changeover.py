@@ -1,8 +1,9 @@
-"""Moves an engine from its current settings to new ones without losing any node.
+"""Switches a running *engine* (the node's membership and messaging process) to new settings without losing any node.
 
-Nodes receive a change at different times, some of them seconds late. Each node therefore uses both the old and the new
-settings until every peer that it hears has the new ones and is heard on their links, and then for one more token (the
-failure detection timeout). During this changeover:
+Nodes receive a change at different times, some of them seconds late. If one node adopted a shorter *token* (failure
+detection timeout) or another link at once, it would declare the others lost. Each node therefore uses both the old and
+the new settings until every peer that it hears has the new ones and is heard on their links, and then for one more
+token. During this *changeover*:
 
 * nodes and links that the new settings lack are heard and used as before (`is_leaving`), and new ones are used at once;
 * the heartbeat interval is derived from the shorter token, and timeouts from the longer one; the timeout adapts to the

@@ -1,16 +1,16 @@
-"""The data structures behind the total order of messages in one view (agreed member list).
+"""The data structures by which all members of one *view* (agreed member list) deliver messages in the same order.
 
-`OrderedDelivery` uses them in the engine, the node's messaging layer. The messages come from the manager, the node's
-cluster manager process. A message that the manager has handed over is a *submission*. The manager labels each with a
-token (a number) so that it can match the outcome.
+One member, the *coordinator*, numbers everything that is sent. A message takes this path:
+1. The manager (the node's main cluster process) hands it over as a *submission*, labelled with a number, its *token*,
+   so that it can match the outcome. `SubmissionQueue` packs or splits submissions into *blocks*, which go to the
+   coordinator. So far a block has only a *stream number*, its position among its sender's blocks in this view.
+2. On the coordinator, `Sequencer` takes the senders in turn and gives each block its number in the total order. *Bulk*
+   blocks have low priority.
+3. On every member, `OrderLog` holds the numbered blocks and finds those that are missing. It keeps a block until it is
+   *stable*, which means that all members have received it.
 
-Messages are packed or split into blocks, and the view's coordinator gives each block one number. Before that, a block
-has only a *stream number*, its position among its sender's blocks in this view. A block is *stable* once all members
-have received it, and *bulk* if it has low priority. `OrderLog` holds a member's numbered blocks, `Sequencer` assigns
-the numbers on the coordinator, and `SubmissionQueue` holds the messages that wait to be ordered.
-
-This module decides the numbering, which blocks are missing or stable, and which sender is next. It does not decide when
-a view begins and ends (core/membership), or what delivery involves (`OrderedDelivery`).
+`OrderedDelivery` drives these structures and does the delivering. `core/membership` decides when a view begins and
+ends.
 
 Bounds: no number is assigned beyond stable + `window`, or while `window_bytes` are not yet stable. A sender has at most
 `submit_window` blocks in flight, so the coordinator's queues hold at most members x `submit_window` blocks.

@@ -1,11 +1,14 @@
-"""Derives renewals of this node's self-fencing promise from heartbeats.
+"""Works out from heartbeats when each peer last confirmed this node as a member.
 
-The promise is that the node self-fences within a set time unless a majority keeps confirming it as a member. Each such
-confirmation is a renewal.
+A node may promise to self-fence unless a majority keeps confirming it, so that the others can fail over after a known
+wait. Each such confirmation is a *renewal* of that promise.
 
-A heartbeat echoes the timestamps of the heartbeats that its sender has received. If the sender is in this node's view
-(agreed member list), the echo proves that it still counted this node as a member when the echoed heartbeat was sent.
-The process that feeds the watchdog counts the votes (`core/promises/feeding`).
+Renewals need no packets of their own, because a heartbeat echoes the timestamps of the heartbeats that its sender has
+received. Suppose that this node sends a heartbeat at time T, and a peer in the same view (agreed member list) echoes T.
+That proves that the peer still counted this node as a member at T, however late the echo arrives.
+
+This module only records T for each peer. The process that feeds the watchdog checks whether those peers are a majority
+(`core/promises/feeding`).
 """
 
 from __future__ import annotations

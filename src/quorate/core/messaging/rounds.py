@@ -1,26 +1,32 @@
-"""The view change protocol: which node proposes a view (member list) and when, what a member promises, and when the
-view is installed.
+"""The protocol by which the nodes agree on a new *view* (member list) when a node is lost or joins.
 
-Each change is one round. The candidate, which is the node with the lowest ID among the desired members, proposes the
-view. Each member freezes its current view and replies with its state. From all states, the candidate computes the
-`InstallView` packet (conclusion.py). Each member then delivers the old view's messages up to the agreed last one (the cut)
-and installs the new view. A "run" is one incarnation of a node's engine (its messaging layer).
+All members must change to the same view, and must first finish delivering the messages of the old one. One attempt to
+do so is a *round*:
+1. The *candidate*, the node with the lowest ID among the desired members, proposes the view.
+2. Each member *freezes* its current view (stops delivering), and replies with its *state*, which says what it has
+   received.
+3. From all states, the candidate computes the `InstallView` packet (conclusion.py), and sends it to the members.
+4. Each member delivers the old view's messages up to the agreed last one (the *cut*), and installs the new view.
 
+A proposal names each member together with its *run*, the incarnation of its engine (its messaging layer), so a restart
+also causes a round.
+
+These rules handle competing rounds and unresponsive nodes:
 * By answering a proposal, a member promises to ignore lower rounds, as in Paxos. It installs only the round that it
-promised last, because the state that it sent in that round must stay true.
+  promised last, because the state that it sent in that round must stay true.
 * A member answers only if it hears every proposed member itself. All nodes in a view therefore hear each other in both
-directions.
-* A change is delayed by `hold_down_ns` so that further changes can join it, unless all remaining nodes report that they hear
-exactly each other.
+  directions.
+* A change is delayed by `hold_down_ns` so that further changes can join it, unless all remaining nodes report that they
+  hear exactly each other.
 * A member that does not answer within `answer_timeout_ns` is left out of the next round, and so is a candidate that
-does not propose within `proposer_timeout_ns`. Both are shunned (excluded) only temporarily. If several candidates in a
-row fail to propose, they are shunned together. Otherwise a node that none of them can reach would wait for the first
-candidate again as soon as it had given up on the last.
+  does not propose within `proposer_timeout_ns`. Both are *shunned* (excluded) only temporarily. If several candidates
+  in a row fail to propose, they are shunned together. Otherwise a node that none of them can reach would wait for the
+  first candidate again as soon as it had given up on the last.
 * While the configured set of nodes is changing, no view may drop a former member that is still heard, because that
-member may not know the new nodes yet.
+  member may not know the new nodes yet.
 * After this node was paused, it asks for a new round and takes no part in earlier ones. For a while, it also proposes
-and accepts no view that drops a former member that it still hears. That member may have dropped this node for good
-reason, and will readmit it.
+  and accepts no view that drops a former member that it still hears. That member may have dropped this node for good
+  reason, and will readmit it.
 """
 
 from __future__ import annotations
@@ -241,11 +247,11 @@ class ViewChangeProtocol:
         if now >= max(self._keep_members_after_pause_until, self._keep_members_until) and not adds_outdated_node:
             return ()
         dropped_members = (
-            n
-            for n in view.nodes
-            if n not in members and n != self._own_id and n not in self._configuration.leaving_nodes
+            member
+            for member in view.nodes
+            if member not in members and member != self._own_id and member not in self._configuration.leaving_nodes
         )
-        return tuple(n for n in dropped_members if self._detector.hears(n))
+        return tuple(member for member in dropped_members if self._detector.hears(member))
 
     def _has_older_settings(self, node: NodeId) -> bool:
         """Return whether a node has older settings than this one."""

@@ -1,10 +1,16 @@
-"""The decisions of the watchdog feeder: when the node was last renewed, whether to feed the watchdog, and whether a
-service may start.
+"""Decides whether to keep feeding the watchdog, and whether a service may start, on a node that has promised to
+self-fence when it is cut off.
 
-A node promises that its services are off within `off_ms` after its last renewal, which is the last time that a majority
-confirmed it. It *owes* a promise while other nodes may still rely on it. The feeder is a process that enforces the
-promise by ceasing to feed the watchdog, or by self-fencing. It gets its instructions (the *terms*) from the manager,
-the node's main cluster process. A *grant* is the vote of an arbiter (an external tie-breaker).
+The *promise* is that the node's services are off within `off_ms` after its last *renewal*, the last time that a
+majority of the votes answered it. The other nodes fail over after that time, so the promise must hold even if the
+manager, the node's main cluster process, hangs. A small separate process, the *feeder*, therefore enforces it.
+
+For example, take an `off_ms` of 10 s and a watchdog timeout of 5 s. The feeder stops feeding 5 s after the last
+renewal, so that the watchdog resets the node in time. If a renewal still arrives, feeding resumes. If the node is still
+up after 10 s, the feeder self-fences it. While the node runs no services, there is normally no deadline.
+
+The feeder gets its instructions (the *terms*) from the manager. A node *owes* a promise while other nodes may still
+rely on it. A *grant* is the vote of an arbiter (an external tie-breaker).
 
 The daemon and the simulator both use this module. It implements rules 1, 2 and 5 of
 docs/decisions/0500-self-fencing-promises.md, and the first half of rule 9. `choice` decides which promise a node makes.

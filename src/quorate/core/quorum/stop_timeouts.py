@@ -1,4 +1,8 @@
-"""How long a node's resources may take to stop, according to their configured timeouts."""
+"""Computes how long a node's resources may take to stop, according to their configured timeouts.
+
+A node that loses quorum stops its services. These times say how long it must be given for that before it self-fences,
+or before the other nodes assume that it has finished.
+"""
 
 from __future__ import annotations
 

@@ -1,13 +1,15 @@
-"""Removes the secrets from a recording, so that it still replays exactly.
+"""Removes the secrets, such as passwords, from a recording in such a way that it can still be replayed exactly.
 
 A recording consists of a checkpoint (the saved state of a manager, a node's main cluster process) and the events that
 the manager handled afterwards. Each event has a digest of the effects that it caused.
 
 Replacing the secret values is not enough. Nodes compare digests of the configuration, and masking a secret changes
-those digests. A manager that receives a digest other than its own behaves differently. Two managers are therefore
-replayed side by side, one with the secrets and one without. The messages that they send differ only in digests, which
-shows what to replace each digest with in all later events. Each event is then stored with the digest of the effects
-that it caused in the manager without secrets.
+those digests. In a replay, the recorded messages of the peers would still carry the old digest, and the manager would
+conclude that its configuration differs from theirs.
+
+Two managers are therefore replayed side by side, one with the secrets and one without. The messages that they send
+differ only in digests, which shows what to replace each digest with in all later events. Each event is then stored with
+the digest of the effects that it caused in the manager without secrets.
 
 The caller defines what is secret (`SecretMasks`).
 """

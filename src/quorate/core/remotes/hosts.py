@@ -636,7 +636,7 @@ class RemoteConnections(ManagerPart):
             started_at=wall,
             changed_at=wall,
             digest=request_digest(request),
-            said=entries.localized_field(reason),
+            said=entries.localized_field(reason),  # the reason as a localized message
         )
 
     def _unreachable_result(

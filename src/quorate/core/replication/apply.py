@@ -227,7 +227,7 @@ def _apply_change(state: ReplicatedState, entry: entries.Change, rules: ApplyCon
         state.position = Position(state.position.lineage, state.position.index + 1)
         if entry.forced and not rules.can_commit_configuration:
             state.fork_name = f"{entry.origin} by {entry.user or entry.client} at {_format_ctime(entry.at)}"
-    state.record_request_outcome(entry.request, outcome.rc, outcome.said)
+    state.record_request_outcome(entry.request, outcome.rc, outcome.said)  # `said` is the localized message
     # restoring the histories may have added to the document
     has_changed = outcome.changed or saved_histories is not None
     return EntryOutcome(

@@ -1,6 +1,13 @@
-"""Takes the entries of the replicated log from their delivery to their commit.
+"""Applies the entries of the replicated log as they are delivered, and decides when each is committed.
 
-`EntryLog` extends `Replica`, which holds this node's copy of the state and defines the attributes used here.
+Every member applies an entry to its copy of the cluster state at once, but the entry can still be lost if the cluster
+splits. It is *committed* when enough members have acknowledged it, and only then may it have side effects, such as
+starting a resource:
+- A configuration change is committed when members with a majority of the votes have it on disk. Without a majority, it
+  is committed when all synced members have it on disk, but only if it was forced or every absent node is known to be
+  stopped or to have left.
+- Any other entry that needs acknowledgement (`NEEDS_ACK`) is committed when a majority of the votes, or all synced
+  members, have received it. Whether the partition may then act on it is decided in `core/quorum`.
 
 Terms:
 - view: an agreed membership. Each member opens it with a hello message, and the *plan* says whose state all start from.
@@ -8,14 +15,8 @@ Terms:
 - lineage: a stretch of the log, comparable to a Raft term.
 - void: an entry is void if it no longer applies to the current state. Its submitter must compute a new one.
 
-The rules for committing are:
-- A configuration change is committed when members with a majority of the votes have it on disk. Without a majority, it
-  is committed when all synced members have it on disk, but only if it was forced or every absent node is known to be
-  stopped or to have left.
-- Any other entry that needs acknowledgement (`NEEDS_ACK`) is committed when a majority of the votes, or all synced
-  members, have received it. Whether the partition may then act on it is decided in `core/quorum`.
-
-`commits` tracks the progress of the entries, and `saving` decides what is written to disk.
+`EntryLog` extends `Replica`, which holds this node's copy of the state and defines the attributes used here. `commits`
+tracks the progress of the entries, and `saving` decides what is written to disk.
 """
 
 from __future__ import annotations

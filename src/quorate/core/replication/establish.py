@@ -1,9 +1,14 @@
-"""Computes the starting state of a new view (agreed membership). The result is the same on every member.
+"""Computes the one state from which all members continue after a membership change.
 
-Each member begins a view with a hello message that describes its state. From the hellos, `make_plan` chooses the
-source, the member whose state all start from. Once a member has that state, and before it applies the first log entry,
-`establish_view_state` updates the status of every node, keeps, replaces or erases its operation history, and cancels
-obsolete requests (rules of the log 4, 5, 6 and 8, in docs/rules.md).
+The members of a new *view* (agreed membership) may know different things: one has just booted, and another comes from a
+different partition. So each begins by sending a *hello*, a message that describes its state. Every member then takes
+the same two steps, and gets the same result:
+1. `make_plan` chooses the *source*, the member with the newest state. Members whose state differs get a snapshot of it.
+2. `establish_view_state` adapts that state to the new membership, before the first log entry is applied. It updates the
+   status of every node, keeps, replaces or erases its operation history, and cancels obsolete requests. For example, a
+   node that has rebooted loses its history, so that it is probed again.
+
+These are rules 4, 5, 6 and 8 of the log, in docs/rules.md.
 
 Terms:
 - manager: a node's main cluster process.
@@ -437,7 +442,7 @@ def _void_obsolete_fencings(
                 void=True,
                 reason=in_words(cause),
                 at=request.at,
-                said=entries.localized_field(cause),
+                said=entries.localized_field(cause),  # `reason` as a localized message
             )
             fence.result = fence_result_for_rules(rules_version, result)
 

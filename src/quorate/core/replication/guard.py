@@ -142,6 +142,7 @@ def _apply_internal_change(cib: Cib, operation: Operation) -> CibResult:
     renamed in, or removed from, the configuration.
     """
     if not is_valid_update_step(cib, operation):
+        # `said` is the localized message for the client
         return CibResult(rc=ExitCode.OLD, said=say("update.overtaken"))
     try:
         proposed_settings = agreement.proposed_settings(operation.xml)

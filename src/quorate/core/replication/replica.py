@@ -1,9 +1,11 @@
-"""The base class of a node's replica of the cluster state: what it holds, which members are in sync, and what it sends.
+"""The base class of a *replica*, a node's copy of the cluster state that the replicated log keeps equal on all members.
 
-The replica is part of the manager, the node's main cluster process. This module decides whether the configuration may
-change, which node is DC, and when this node must leave the group and resynchronize.
+The replica is part of the manager, the node's main cluster process. `entry_log` and `machine` extend this class. It
+holds the attributes that they share, and decides whether the configuration may change, which node is DC, and when this
+node must leave the group and resynchronize.
 
-A *view* is an agreed membership, and its number is its *epoch*. Each member opens a view with a *hello* message.
+A *view* is an agreed membership, and its number is its *epoch*. Each member opens a view with a *hello*, a message that
+describes its state. The member is *synced* once it has the view's starting state on disk.
 
 A configuration's *lineage* is comparable to a Raft term: it is the epoch of the last view that was allowed to change
 the configuration. When partitions merge, the configuration with the higher lineage wins. A configuration that has

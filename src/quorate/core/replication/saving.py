@@ -1,15 +1,19 @@
 """Decides what a replica (this node's copy of the cluster state) writes to disk, and tracks the writes in flight.
 
-The disk holds:
+After a restart, a node must have its configuration, and be able to tell whether that is newer than another node's. The
+disk therefore holds:
 - a *generation*, which is a full copy of the configuration, and a journal of later changes;
-- the *promised epoch*: the number of the newest view (agreed membership) that this node has taken part in;
-- the *lineage*: the epoch of the last view that was allowed to change the configuration;
+- the *promised epoch*: the number of the newest view (agreed membership) that this node has taken part in. Later views
+  get higher numbers;
+- the *lineage*: the epoch of the last view that was allowed to change the configuration. When nodes meet, the
+  configuration with the higher lineage wins;
 - two *marks*, which say that the stored configuration is not the cluster's: `dirty` (it has uncommitted changes) and
   the name of a *fork* (it has diverged);
 - the *holders*: the nodes that left the cluster with resources still running. After a restart of the whole cluster
   there may be no other record of them.
 
-A configuration that loses when partitions merge is saved separately, as a fork.
+A configuration that loses when partitions merge is not just overwritten, because it may have changes that the winner
+lacks. It is saved separately, as a fork (`fork_effects`).
 """
 
 from __future__ import annotations

@@ -75,6 +75,7 @@ def entry_for_rules(rules_version: int, entry: _EntryWithReason) -> _EntryWithRe
 
     Fields that an older member would drop are removed, because the replicas would otherwise differ.
     """
+    # `said` is the localized form of the entry's reason
     return entry if rules_version >= entries.LOCALIZED_REASONS else msgspec.structs.replace(entry, said=msgspec.UNSET)
 
 

@@ -1,7 +1,10 @@
-"""Maintains the status marks for resources that were never seen running on a node (`model/cib/status_marks`).
+"""Marks the failures of a resource that was never seen running on a node, so that the scheduler does not assume that it
+runs there.
 
-If the first probe after a boot fails, that is no evidence that the resource runs there. The records of that probe, and
-of a stop after it, are marked "never seen" so that the scheduler knows.
+An agent may need a daemon or a mount that comes up later than the cluster. Its first probe after a boot then fails, and
+perhaps the following stop too. A failed probe normally means that the resource may be active, but here nothing has
+started it. So the records of that probe and that stop are marked "never seen" in the status section
+(`model/cib/status_marks`). The marks go away when the agent gives a definite result.
 
 This is only safe on a *followed* node: one for which the replicated log has every action since its boot. A node becomes
 followed when its manager (main cluster process) joins for the first time after a boot. It stops being followed when

@@ -1,12 +1,12 @@
-"""The state machine of a node whose key-value store has been disabled after an internal error.
+"""The stand-in for a node's replica of the two-node key-value store, after an internal error has disabled that replica.
 
-Terms:
-- claim: a named lock that at most one node holds.
-- guardian: the process that supervises a job that runs under a claim.
-- view: one membership of the store's process group. Each node describes its state in a hello when a view starts.
+The failed replica may have applied half an entry, so it must not continue. The stand-in has no values and applies no
+entries, so it cannot diverge from the other node's replica. It stays in the store's process group, and asks the other
+node to continue alone. It does so in its *hello*, the message that each node sends when a *view* (a membership of that
+group) starts.
 
-The disabled store has no values and applies no entries, so it cannot diverge from the other replica. It asks the other
-node to continue alone, and makes the local guardians stop their jobs. A guardian releases its claim only after the
+This node may still hold *claims*: named locks that at most one node holds. A job that runs under a claim is supervised
+by a *guardian* process. The stand-in makes the guardians stop their jobs. A guardian releases its claim only after the
 job's last process has exited, and the other node then deletes the claim. Until then this node keeps the claim, so
 granting it elsewhere never depends on a clock.
 """

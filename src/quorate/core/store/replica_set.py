@@ -1,10 +1,15 @@
-"""Pure functions that decide when a store node may continue alone, and whose state wins when the two nodes reconnect.
+"""Pure functions that decide when one node of the two-node key-value store may continue alone, and whose state wins
+when the nodes reconnect.
 
-A `ReplicaSet` is the in-sync replica set: the disks that must have every acknowledged change. A node is *unbroken* if, during
-its current boot, it has had the complete state and the two-disk replica set on its disk. A node may continue alone only
-once the other is powered off. An unbroken node has been up the whole time, so it knows that the other did not continue
-without it.
+Two nodes have no majority once one is gone, so a node may continue alone when the other is powered off. But that is not
+enough. Suppose that A goes down, B accepts changes alone and goes down too, and then A boots. The other node is off,
+yet A lacks B's changes and must not continue. Two facts tell such cases apart:
+- The *replica set* (`ReplicaSet`) names the disks that must have every acknowledged change. Its *generation* grows each
+  time it changes.
+- A node is *unbroken* if, during its current boot, it has had the complete state and the two-disk replica set on its
+  disk. It has been up ever since, so it knows that the other node did not continue without it.
 
+The rules are:
 * A node whose replica set is just its own disk has continued alone, and has every change.
 * A node with the two-disk replica set may continue alone only if it is unbroken. After a reboot it cannot know whether
   the other node did.

@@ -1,8 +1,12 @@
 """Detects lost client connections of a volume export, the device between a storage volume and its multipath clients.
 
-During a switchover the export holds (queues) requests. A client that is lost during such a hold may have retried its
-requests over its other path. A storage target cannot tell which requests are stuck, so a connection counts as lost
-until I/O has flowed for `FORGET_LOST_CLIENT_NS` without it.
+During a switchover the export *holds* (queues) requests. A client that loses its connection meanwhile may retry them
+over its other path, and go on to write newer data. If the queued requests were then executed, they would overwrite that
+data. So the export's state machine must know whether any client was lost. If so, it closes the sessions and fails the
+queued requests.
+
+A storage target cannot tell which requests are stuck, so a connection counts as lost until I/O has flowed for
+`FORGET_LOST_CLIENT_NS` without it.
 
 A client that disconnects cleanly counts as lost too. The only cost is that, if a hold begins within those seconds, the
 clients must log in again at its end.

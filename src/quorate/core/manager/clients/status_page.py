@@ -2,13 +2,13 @@
 other clients.
 
 A *banner* is a warning at the top of the status. It is a localized message (`Sentence`), which `say` builds from its
-code.
+code. Fields named `said` hold such a message.
 
 The facts come from the components (*parts*) of the manager, the node's main state machine, and from the *engine*, the
 membership and messaging process. A *view* is a membership that the engine reports, and the *replica* is this node's
-copy of the replicated log. An *arbiter* is a tie-breaker that is not a node. A *graced* node is up, but its manager has
-exited and still has time to come back. A *promise* is a node's guarantee to self-fence within `off_ms` of being cut
-off.
+copy of the replicated log. An *arbiter* is a tie-breaker that is not a node. A node is in its *grace period* if it is
+up, but its manager has exited and still has time to come back. A *promise* is a node's guarantee to self-fence within
+`off_ms` of being cut off.
 """
 
 from __future__ import annotations

@@ -290,6 +290,6 @@ class SettingsRequests:
             message=in_words(message),
             agreed=agreed,
             nodes=self._files.node_settings(agreed),
-            said=message if isinstance(message, Sentence) else None,
+            said=message if isinstance(message, Sentence) else None,  # `message` in localized form
         )
         return fx.AnswerClient(client=client, answer=answer)

@@ -1,15 +1,18 @@
-"""Follows the settings that the cluster has agreed on, and passes them to the engine and the driver.
+"""Puts the cluster-wide settings (nodes, links, timeouts and so on) into effect on this node once the cluster has
+agreed on them.
+
+Each node has these settings in its quorate.toml, but nodes that count votes differently could each find a majority. So
+the settings that count are those agreed through the replicated log. A change takes two log entries, its *steps*. After
+the first, quorum needs a majority under both the former and the new settings. The second finishes or undoes the change.
+
+This module passes new settings to the engine and the driver when a change is finished and committed. From then on no
+view change can undo it, and no node counts votes according to the former settings.
 
 Terms:
 - engine: the membership and messaging process (quorate's own, or Corosync). A view is one membership that it reports.
 - driver: the program that runs the manager (a node's main cluster process) and does its I/O.
 - situation: the manager's summary of the membership and of what this partition may do (its `rights`).
-- step: one of the two log entries of a settings change. After the first step, quorum needs a majority under both the
-  former and the new settings. The second step finishes or undoes the change.
 - epoch: the version number of the settings. It increases with each change.
-
-The engine and the driver get new settings when a change is finished and committed. From then on no view change can undo
-it, and no node counts votes according to the former settings.
 
 The other modules of this package do the rest:
 - `steps` has the changes that the DC logs on its own.
