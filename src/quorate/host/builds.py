@@ -1,5 +1,8 @@
-"""Pins a long-running process to a copy of the installed package, so that an upgrade cannot mix its modules with newer
-files.
+"""Makes a long-running process import quorate from a private copy of the installed package.
+
+Python loads some modules only when they are first needed. If the package were upgraded under a running daemon, such an
+import would mix new code with old. The copy does not change, so the process stays on one *build* (one installed state
+of the package's files).
 
 Each build is copied once, by the first process that needs it, and deleted when a later build is copied and no process
 uses it any more. A process marks the copy that it uses with a file lock. `quorate._build` defines the directory layout,

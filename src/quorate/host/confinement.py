@@ -1,12 +1,12 @@
 """Lets a network-facing process enter its SELinux domain or AppArmor profile, by itself and irreversibly.
 
-A process confines itself after it has opened its sockets, and before it reads from them. This is the same for forked
-processes and separate programs. Because nothing is inherited from a parent, the supervisor (the node's parent process),
-the manager (which runs resources) and all agents stay unconfined.
+This limits the damage if such a process is compromised. It confines itself after it has opened its sockets, and before
+it reads from them, whether it is a fork or a separate program. No confinement is inherited from a parent, so the
+supervisor (the node's parent process), the manager (which runs resources) and all agents stay unconfined.
 
-A forked child first enters the confinement as a trial, and tests everything that the process needs with the current
-settings. If anything is denied, the process stays unconfined and continues, so a policy never keeps a node from running
-(docs/decisions/0430-processes-confine-themselves.md).
+A policy that does not fit the node's settings must never keep the node from running. So the process first forks a
+child, which enters the confinement as a trial and tests every path that the process needs. If anything is denied, the
+process continues unconfined (docs/decisions/0430-processes-confine-themselves.md).
 
 A `role` is the kind of process (such as "engine"). A `Need` is a path that the process must be able to use, and
 `Unconfined` is a reason to stay unconfined.

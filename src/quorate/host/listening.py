@@ -1,13 +1,14 @@
-"""Helpers that reserve a node's network ports, and that store the random ID of the web console's listening socket.
+"""Keeps other local users from taking a node's network ports while its processes restart.
 
-Any local user could take a port that is free for a moment. The supervisor (the node's parent process) therefore binds
-the node's TCP ports, and holds them while its child processes are replaced or crash (`supervisor/listeners`).
+Any local user could bind a port that is free for a moment. There are three protections:
 
-Heartbeat ports cannot be held that way, because a peer must notice at once when the engine (the membership and
-messaging process) no longer has them open. They are reserved by a guard socket, which receives nothing.
-
-The console's socket gets a new ID each time it is bound. Whatever a browser has sent to that socket without TLS is
-valid only as long as the ID is unchanged.
+- TCP ports: the supervisor (the node's parent process) binds them, and holds them while its child processes are
+  replaced or crash (`supervisor/listeners`).
+- UDP heartbeat ports: these cannot be held that way, because a peer must notice at once when the engine (the membership
+  and messaging process) no longer has them open. A *guard socket*, which receives nothing, reserves them.
+- The web console's port: its socket gets a new random ID each time it is bound. While the port was free, another
+  program may have received a browser's session cookie. So a session without TLS is valid only as long as the ID is
+  unchanged.
 """
 
 from __future__ import annotations

@@ -3,8 +3,8 @@ alerts or recording) from crashing that process.
 
 The failed part is disabled instead. The counterpart in the manager's state machine is `core/manager/optional_parts`.
 
-Code enters a part through `OptionalPartGuard.call` or a method marked `@guarded`. The part gets a `GuardedLoop`, which guards its
-callbacks.
+Code enters a part through `OptionalPartGuard.call` or a method marked `@guarded`. The part gets a `GuardedLoop`, which
+guards its callbacks.
 """
 
 from __future__ import annotations

@@ -1,8 +1,9 @@
-"""Spare files in the run directory, for when its file system has no space or no inodes left.
+"""Keeps a node working when /run is full, with a reserve of preallocated *spare files* in its run directory.
 
-Whatever fills /run also takes every page that is freed. A spare file is therefore not deleted to make room, but
-overwritten and renamed. Spare files are deleted only to make room for things that a rename cannot create, such as a
-socket.
+A node must still write small files there when the file system has no space or no inodes left. Deleting a spare file to
+make room would not help, because whatever fills /run also takes every page that is freed. So `write` overwrites a spare
+file and renames it into place. Spare files are deleted only to make room for things that a rename cannot create, such
+as a socket (`with_room`).
 
 Every process of a node may use spare files. The manager (the node's main cluster daemon), or the daemon of a remote
 node, recreates them when there is room again.

@@ -1,7 +1,9 @@
-"""Support for spare processes, which are started before they are needed.
+"""Lets a new process load completely before it replaces a running one, so that the gap between them is short.
 
-A spare loads everything that it uses, shows that it is ready, and waits for a signal to begin. It can therefore replace
-a process almost at once, however slowly the machine loads programs.
+`quorate reload` uses this for the programs that must not pause for long, such as the one that sends heartbeats. The
+successor is started as a *spare* (with `WAIT`): it imports everything that it uses, shows that it is ready by changing
+its process name, and waits for `START_SIGNAL`. It can then begin almost at once, however slowly the machine loads
+programs.
 """
 
 from __future__ import annotations

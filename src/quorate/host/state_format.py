@@ -1,11 +1,13 @@
-"""The format version of a node's state directory.
+"""Records the format version of a node's state directory, so that an older release refuses a directory that it cannot
+use safely.
 
-A release of quorate that does not know the version reports an error and changes nothing. Errors are raised as
-`PlaceError`, which means that a file or directory of the node cannot be used.
+A release that does not know the version changes nothing, and raises `PlaceError` (a file or directory of the node
+cannot be used).
 
-A node can promise the other nodes that it will self-fence within a given time, and they rely on that. Earlier releases
-would not keep some of these promises. The newest version is written only while the node has made such a promise, so
-that those releases refuse to start.
+The version also guards against an unsafe downgrade. A node can promise the other nodes that it will self-fence within a
+given time, and they rely on that. Earlier releases would not keep some of these promises. So `NEWEST_FORMAT` is written
+while the node is bound by such a promise, which makes those releases refuse to start. At other times the version is
+`FORMAT_WITHOUT_PROMISE`.
 """
 
 from __future__ import annotations

@@ -9,7 +9,7 @@ Terms:
 - detached: a lab that keeps running after the process that started it has exited.
 
 Example:
-    with Laboratory(Plan(nodes=("n1", "n2"))) as lab:
+    with Laboratory(LabPlan(nodes=("n1", "n2"))) as lab:
         lab.power_on("n1", "n2")
         lab.run("n1", ["ping", "-c1", "n2"])
 """

@@ -1,5 +1,7 @@
-"""Makes an ordinary user root in a user namespace, which is enough to run a lab (a test cluster on this machine)
-because its nodes are namespaces too.
+"""Lets an ordinary user run a lab (a test cluster in Linux namespaces) without sudo.
+
+The command re-executes itself in a user namespace, in which the user is root. That is enough, because the lab's nodes
+are namespaces too.
 
 All labs of a user share one user namespace, because a node cannot be entered from outside that namespace.
 """

@@ -1,9 +1,11 @@
-"""The socket through which operators' answers to alerts reach the manager (quorate's main daemon).
+"""Relays an operator's answer to an alert, such as "fail over now", to the manager (quorate's main daemon).
 
-An answer is a signed token. A network-facing process, the receiver, accepts it. The receiver has no privileges, so it
-passes the token to this socket, which the peer RPC service serves. This module decides nothing. It forwards the token
-and drops whatever else the receiver sends, and the manager does only what the cluster has signed. Each connection
-carries one request and one reply, as frames (`frames`).
+The operator clicks a link in the alert, which sends a signed token to a small web server, the receiver
+(`host/alerts/receiver`). The receiver faces the network and has no privileges. So it passes the token to the socket in
+this module, which the peer RPC service serves.
+
+This module decides nothing. It forwards the token and drops whatever else the receiver sends, and the manager does only
+what the cluster has signed. Each connection carries one request and one reply, as frames (`frames`).
 """
 
 from __future__ import annotations

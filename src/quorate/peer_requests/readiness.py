@@ -1,8 +1,8 @@
-"""Checks whether this node could start certain services, for `quorate drill` (a failover rehearsal).
+"""Answers the question of `quorate drill` (a failover rehearsal): could this node start these services?
 
-It assembles the parameters and environment that each primitive's agent would get. It then passes them to a separate
-program, which runs the checks. The request is a `CouldStart`. The program's input is a `Look`: a plan of the checks,
-with one `Candidate` for each primitive.
+The question arrives as a `CouldStart` request. For each primitive, this module assembles the parameters and the
+environment that its agent would get (a `Candidate`). It passes them, together in a `Look`, to a separate program that
+runs the checks (`host/readiness/look`), and returns that program's `Readiness` report.
 """
 
 from __future__ import annotations

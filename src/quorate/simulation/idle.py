@@ -1,6 +1,8 @@
 """Determines whether the simulated cluster is idle, and checks what must hold when it is.
 
-In an idle cluster everything that can run is running as configured, and the cluster knows it.
+The cluster is idle when all running nodes have joined and applied the same log entries, there is exactly one DC, and no
+transition, fencing or agent action other than a monitor is in progress. Simulations wait for that state and then check
+the result: everything that can run is running as configured, and the cluster's status shows it.
 """
 
 from __future__ import annotations

@@ -2,15 +2,15 @@
 the daemon drives them.
 
 The node passes events (`ev`) to the manager, and executes the effects (`fx`) that the manager returns. It makes no
-cluster decisions itself. Power and processes are modelled in `supervisor`, and `SimulatedAgentRunner` runs the agents. A
-subclass in `engines` adds the engine, which is the membership and messaging process.
+cluster decisions itself. Power and processes are modelled in `supervisor`, and `SimulatedAgentRunner` runs the agents.
+A subclass in `engines` adds the engine, which is the membership and messaging process.
 
 Terms:
 - run, incarnation: numbers that identify one run of a process, so that events for an earlier run are dropped.
 - feeder: the process that feeds the watchdog. It does so while peers answer this node's heartbeats. Those answers are
   the renewals.
-- promise: in `SaveSelfFencePromises`, a node's commitment to self-fence when it is cut off. In `SavePromisedEpoch`, the highest
-  epoch of the replicated log that the node has promised.
+- promise: in `SaveSelfFencePromises`, a node's commitment to self-fence when it is cut off. In `SavePromisedEpoch`, the
+  highest epoch of the replicated log that the node has promised.
 - lineage: a stretch of the replicated log, comparable to a Raft term. An epoch is its number.
 - arbiter: an external tie-breaker.
 

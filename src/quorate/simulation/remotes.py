@@ -2,9 +2,9 @@
 control it.
 
 This module makes no cluster decisions. `SimulatedRemote` drives `core/remotes/node` as the daemon does, with the agents
-of the simulated cluster. `RemoteConnections` carries the messages of both ends, in order and with a delay, as long as the
-machine's network cable is plugged in and both processes are alive. The manager's events and effects name a connection a
-"call".
+of the simulated cluster. `RemoteConnections` carries the messages of both ends, in order and with a delay, as long as
+the machine's network cable is plugged in and both processes are alive. The manager's events and effects name a
+connection a "call".
 """
 
 from __future__ import annotations

@@ -2,8 +2,8 @@
 
 A kind of agent is named by its type (`ocf:simulated:TYPE`). It defines its OCF actions, their durations, its required
 parameter, and whether it can reload. The real state of a service is in its `RunningService`: its role, its parameters,
-and the node that it was instructed to follow. A test can override durations and failures (`SimulatedAgents.duration_override`,
-`SimulatedAgents.failing_actions`).
+and the node that it was instructed to follow. A test can override durations and failures
+(`SimulatedAgents.duration_override`, `SimulatedAgents.failing_actions`).
 """
 
 from __future__ import annotations

@@ -1,9 +1,11 @@
-"""What the store process runs after an unexpected exception (a fault) has disabled the node's replicated key-value
-store.
+"""The stand-in that runs in place of the replicated key-value store after an unexpected exception (a *fault*) has
+disabled it on this node.
 
-It runs `core/store/disabled`, and reports the fault to the cluster manager. It opens none of the store's files and
-never exits by itself. The bug may be in code that it shares with the working store, so each task is retried separately
-while the others keep running.
+The stand-in serves no data. Its state machine (`core/store/disabled`) asks the other node to continue alone, and has
+the local jobs stopped that run under the store's locks. This module also reports the fault to the cluster manager.
+
+It opens none of the store's files and never exits by itself. The bug may be in code that it shares with the working
+store, so each task is retried separately while the others keep running.
 """
 
 from __future__ import annotations

@@ -1,12 +1,13 @@
-"""Exchange facts between the two-node replicated store and the manager (the cluster resource manager) of its node.
+"""Connects the two-node replicated key-value store to the manager (the cluster resource manager) of its node.
 
-From the manager, the store learns which boot of the other node is off, and whether this partition may take over. "Off"
-means that a fence device or an operator has confirmed a power cut or a reset. A device that only takes away a disk or a
-network port says nothing about the node's memory, and does not count. Neither does the expiry of a watchdog wait.
+The store may continue on one node only when the other one certainly cannot. So it follows the manager's status to learn
+which boot of the other node is off, and whether this partition may fail over. "Off" means that a fence device or an
+operator has confirmed a power cut or a reset. A device that only takes away a disk or a network port says nothing about
+the node's memory, and does not count. Neither does the expiry of a watchdog wait.
 
-In turn, the store reports this node's holdings: its claims (named locks) and its won keys. A won (or contested) key has
-a lease and was created on the condition that it did not exist, like Patroni's leader key. The holdings help to decide
-which node fences first when the two lose contact.
+In the other direction, the store reports this node's *holdings*, which help to decide which node fences first when the
+two lose contact. They are its claims (named locks) and its *won* keys. A won (or contested) key has a lease and was
+created on the condition that it did not exist, like Patroni's leader key.
 
 In the manager's status, a node's `presence` is "lost" if it must still be fenced, "down" if it was fenced or confirmed
 off, and "left" if it has shut down cleanly.

@@ -1,7 +1,12 @@
-"""The records that a failed process of the replicated key-value store leaves in the run directory for its successor.
+"""Lets a crashed process of the replicated key-value store tell its successor what happened, through files in the run
+directory.
 
-The next process finds the fault record, deletes it, and runs as a disabled store (`disabled`). Because the record is
-then gone, the process that `quorate reload` starts later tries the real store again.
+After an unexpected exception (a *fault*), a plain restart might run into the same bug again. So the process writes a
+fault record and exits. The next process finds the record, deletes it, and runs a stand-in that serves no data
+(`disabled`). Because the record is then gone, the process that `quorate reload` starts later tries the real store
+again.
+
+A second file counts how often the process has stalled recently, because repeated stalls also disable the store.
 """
 
 from __future__ import annotations

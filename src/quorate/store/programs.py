@@ -1,12 +1,16 @@
-"""Serve the local clients of the replicated key-value store: their connections, requests, replies and watches.
+"""Serves the programs on this node that use the replicated key-value store: their connections, requests, replies and
+watches.
 
-Terms:
-- gateway: the process that serves etcd's API. It has a socket of its own. It serves many users and is unprivileged, so
-  it gets no access to claims or other internal data of the store.
-- claim: a named lock under which a job runs. The job's guardian process repeats the claim once a second.
-- member: a member of the group haclient. A restricted member is one to whom the cluster's ACLs apply.
-- authorization table (`STORE`, `STORE_FOR_GATEWAY`): who may make which request, and how much each user may hold.
-- slice: the bounded amount of events that is delivered to watches in one iteration of the event loop.
+Clients connect to `store.sock`. The etcd gateway, the process that serves etcd's API, has a socket of its own. The
+gateway serves many users and is unprivileged, so it gets no access to the store's internal data, such as *claims*. A
+claim is a named lock under which a job runs; the process that guards the job repeats the claim once a second.
+
+The authorization table (`STORE`, `STORE_FOR_GATEWAY`) says who may make which request, and how much each user may hold.
+In this module, a *member* is a user in the group haclient, and is *restricted* if the cluster's ACLs apply to that
+user.
+
+Watches get their events in *slices*, a bounded amount in each iteration of the event loop, so that they cannot hold up
+other requests.
 """
 
 from __future__ import annotations

@@ -1,7 +1,9 @@
-"""Keep the recent changes of the key-value store, and deliver them to watches in bounded slices.
+"""Implements watches on the key-value store: as in etcd, a client subscribes to a range of keys and receives their
+changes.
 
-A commit only appends to the history. Each watch has a position in it, and `deliver` advances the watches in turn. A
-watch gets every change once, in order and in whole revisions, or it is cancelled with `WatchEnded`.
+A commit only appends to a history of recent changes. Each watch has a position in that history, and `deliver` advances
+the watches in turn, by a bounded amount (a *slice*) per call. A watch gets every change once, in order and in whole
+revisions, or it is cancelled with `WatchEnded`.
 
 The history lets a program read everything and then watch from that revision on. After a restart, the history holds the
 last revision without its deletions. A program that has read everything already knows about those.

@@ -5,8 +5,8 @@ directory, so it does not survive a reboot. The switch becomes final when the no
 engine.
 
 If the nodes do not find each other on the new engine, the manager reverts the request. In case no manager is able to,
-the supervisor also reverts a switch that is not agreed within `AGREEMENT_TIMEOUT_NS`. Normally that timeout does not expire,
-because the cluster agrees on the engine or the manager repeats the request.
+the supervisor also reverts a switch that is not agreed within `AGREEMENT_TIMEOUT_NS`. Normally that timeout does not
+expire, because the cluster agrees on the engine or the manager repeats the request.
 """
 
 from __future__ import annotations

@@ -1,10 +1,12 @@
-"""Waits for the first heartbeat link when a node starts and all its addresses and serial devices are missing.
+"""Delays the start of a node until one of its heartbeat links can be opened, as when the node boots before its network
+addresses or serial devices exist.
 
 Nothing else is started in the meantime, because a node without any link would consider the other nodes lost and might
 fence them. No watchdog is armed.
 
-An address that the cluster has agreed on is merely late, so the node waits for it indefinitely. Any other address may
-be a typo, so the start fails after a short time, which is long enough for IPv6 duplicate address detection.
+If the cluster's stored settings contain one of the node's addresses, that address is merely late, and the node waits
+indefinitely. Otherwise the addresses may be typos, so the start fails after `MISSING_LINK_TIMEOUT_NS`, which is long
+enough for IPv6 duplicate address detection.
 """
 
 from __future__ import annotations

@@ -1,8 +1,12 @@
 """The supervisor's part in `quorate reload`, which puts a newly installed version into use on a running node.
 
-On a request, the running supervisor tests the installed version (`trial`) and then execs it (`handover`). The new
-supervisor continues the reload by replacing the other processes (`ProcessReplacement`). Each step is reported to the waiting
-command (`reloading`). Any failure before the exec leaves everything unchanged.
+The supervisor is the parent of the node's other processes. A reload has three stages:
+1. The running supervisor tests the installed version (`trial`). A failure here leaves everything unchanged, as does any
+   other failure before the exec.
+2. It execs the installed version (`handover`), while its children keep running.
+3. The new supervisor replaces the children one at a time (`ProcessReplacement`).
+
+Each step is reported to the waiting command (`reloading`).
 
 A child is either a separately executed program or a fork of the supervisor. The successor of a program is started with
 the option `WAIT`: it loads, but opens nothing until it gets `START_SIGNAL`. The child named "watchdog" is the watchdog

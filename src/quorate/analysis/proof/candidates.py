@@ -1,9 +1,9 @@
 """Proposes candidate remedies for a fault that ends badly in `quorate prove`, which simulates faults on a cluster's own
 configuration.
 
-A `FaultVerdict` is the outcome of one simulated fault, and a `Proof` holds the verdicts of all faults. A candidate is only a
-guess, written as lines that an administrator would type. The module `remedies` simulates it to find out whether it
-helps.
+A `FaultVerdict` is the outcome of one simulated fault, and a `Proof` holds the verdicts of all faults. A candidate is
+only a guess, written as lines that an administrator would type. The module `remedies` simulates it to find out whether
+it helps.
 
 The simulation would accept some harmful changes, because it does not know what one service needs from another, or that
 a machine has two power supplies. So this module must never propose a change that lets a service run without its data,

@@ -1,8 +1,8 @@
 """Runs the simulation behind `quorate prove`: forms a simulated cluster once, then simulates each fault with each
 random seed in a forked copy of that cluster.
 
-A `FaultCase` is one fault, a `CaseRun` is the result of simulating it with one seed, and a `FaultVerdict` is its outcome over all
-seeds. The `Proof` holds all verdicts.
+A `FaultCase` is one fault, a `CaseRun` is the result of simulating it with one seed, and a `FaultVerdict` is its
+outcome over all seeds. The `Proof` holds all verdicts.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
 """Finds remedies for the faults that end badly in `quorate prove`, and verifies each in the simulated cluster before it
 is shown.
 
-A `FaultVerdict` is the outcome of one simulated fault. A `RemedyCandidate` is a few lines that an administrator would type. The
-real `crm` shell executes its commands on a copy of the configuration. Then the fault is simulated again, together with
-similar ones. A candidate is reported only if it helps and makes nothing worse.
+A `FaultVerdict` is the outcome of one simulated fault. A `RemedyCandidate` is a few lines that an administrator would
+type. The real `crm` shell executes its commands on a copy of the configuration. Then the fault is simulated again,
+together with similar ones. A candidate is reported only if it helps and makes nothing worse.
 """
 
 from __future__ import annotations

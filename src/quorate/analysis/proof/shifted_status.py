@@ -1,7 +1,8 @@
-"""Freezes the time-dependent parts of a CIB at one moment for `quorate prove`.
+"""Removes the dependence of a CIB on the current time, so that `quorate prove` can simulate faults on it.
 
-The simulated cluster always runs at the same fixed date, so it would judge them wrongly. Therefore date rules are
-evaluated here, and expired failures are removed.
+The simulated cluster always runs at the same fixed date. It would therefore misjudge a rule such as "only on weekdays",
+and whether a failure has expired. So each date condition is evaluated here at the real time, and replaced with one that
+is always true or always false. Expired failures are removed.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Plans a rolling update for `quorate update`: the order of the nodes, the services to try on updated nodes, the risks
 while each node is out, and the reasons not to start.
 
-A *run* is one update of all nodes, and a *turn* is one node's part of it. A `PackageSurvey` lists the packages that a node
-would install. A *trial* moves a service to an updated node to show that it still works.
+A *run* is one update of all nodes, and a *turn* is one node's part of it. A `PackageSurvey` lists the packages that a
+node would install. A *trial* moves a service to an updated node to show that it still works.
 """
 
 from __future__ import annotations

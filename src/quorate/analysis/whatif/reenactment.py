@@ -1,8 +1,8 @@
 """Re-enacts a recorded incident in the simulator for `quorate what-if`, with the same nodes, services and faults, under
 the original or another configuration.
 
-The input is a `IncidentScript`, which has the incident's external events and action results. The output is a list of `Fact`s:
-events such as a lost node or a finished action, in the same form as those that are read from a real recording.
+The input is an `IncidentScript`, which has the incident's external events and action results. The output is a list of
+`Fact`s: events such as a lost node or a finished action, in the same form as those that are read from a real recording.
 
 Agents and fence devices take as long as they did in the incident. The real duration of an action that timed out is
 unknown, so the caller supplies an assumption.

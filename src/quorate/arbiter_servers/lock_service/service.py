@@ -5,9 +5,9 @@ A request that arrives while a batch is being written waits for the next batch. 
 one transaction by a separate thread, and only then answered. That includes refusals, so no answer depends on something
 that a crash could undo.
 
-A batch that cannot be written is rolled back and answered with `ServiceUnavailable`. If the contents of the disk are in doubt,
-the service exits. After a start on a new or restored store, the service is *settling*: it grants nothing new until all
-earlier leases must have expired.
+A batch that cannot be written is rolled back and answered with `ServiceUnavailable`. If the contents of the disk are in
+doubt, the service exits. After a start on a new or restored store, the service is *settling*: it grants nothing new
+until all earlier leases must have expired.
 
 The service has two interfaces, each with its own table of locks: the JSON API, and the *plain* text interface for
 scripts.

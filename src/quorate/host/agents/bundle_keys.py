@@ -1,8 +1,11 @@
 """Writes the key file for a bundle's container before the container starts, and removes it when the container stops.
 
-The key authenticates only the connection to this one replica. A cluster member derives it from the cluster key. A
-remote node receives it together with the request to start the container. Like other secrets, it comes from the node
-that hosts the remote node's connection.
+As in Pacemaker, a bundle's container runs a remote daemon, through which the cluster manages the service inside. The
+key authenticates the cluster's connection to that daemon, and is valid for this one replica only.
+
+If the container runs on a cluster member, that member derives the key from the cluster key. If it runs on a remote
+node, the key arrives with the request to start the container. Like other secrets, it then comes from the member that
+holds the connection to the remote node.
 """
 
 from __future__ import annotations
@@ -20,7 +23,8 @@ from quorate.model.words import SaidError
 
 SECRET = "bundle-key"  # The key's name among the container's secrets on a remote node.
 
-# Takes the container and the guest node, and returns the file's text. Raises SaidError.
+# Takes the container and the guest node, and returns the file's text. Raises SaidError (an error whose field `said` is
+# a localized message).
 KeyProvider = Callable[[str, str], str]
 
 

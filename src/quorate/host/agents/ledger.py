@@ -1,8 +1,10 @@
-"""Records the agent actions in flight, in files that outlive the cluster manager process.
+"""The ledger: an on-disk list of the agent actions in flight, so that a restarted manager (the node's main cluster
+daemon) can clean up after its predecessor.
 
-An entry is written before the agent is executed and removed afterwards. A restarted manager kills the process groups of
-the actions that its predecessor left unfinished. It never kills a service that an agent started and left running, nor
-an unrelated process that reuses the PID (the start time distinguishes them).
+If the manager dies during a `start`, the agent keeps running and could collide with the next manager's actions. So an
+entry is written before each agent is executed, and removed afterwards. A restarted manager kills the process groups of
+the actions that still have an entry. It never kills a service that an agent started and left running, nor an unrelated
+process that reuses the PID (the start time distinguishes them).
 
 The files are RUN_DIR/ledger/NUMBER, with tab-separated fields; a second line is added once the process exists. They
 need no fsync, because neither the processes nor the files in /run survive a reboot.

@@ -1,9 +1,9 @@
 """A D-Bus connection to systemd that all unit resources share: method calls, job results, and signals of units that
 stop on their own.
 
-Only a reply from systemd itself, a result or a refusal, counts as an answer. Every other failure raises `NoSystemdReply`,
-which says nothing about any unit: the bus is not up yet, the bus was restarted, or systemd is re-executing itself
-(`daemon-reexec`, on each systemd upgrade). The caller should retry.
+Only a reply from systemd itself, a result or a refusal, counts as an answer. Every other failure raises
+`NoSystemdReply`, which says nothing about any unit: the bus is not up yet, the bus was restarted, or systemd is
+re-executing itself (`daemon-reexec`, on each systemd upgrade). The caller should retry.
 
 Source: org.freedesktop.systemd1(5); D-Bus Specification, "Message Bus Messages".
 """

@@ -1,10 +1,14 @@
-"""Builds the links in alerts: a link to the incident in the web console, and signed links with which an operator
-answers an alert that asks for a decision. The alert runner and the alert service use it.
+"""Builds the two kinds of link that an alert can contain, for the alert runner and the alert service.
 
-The incident link gives the on-call operator read-only access without a session. The peer RPC service stores the signing
-key and the console's URL in a file, the console registry (`Book`, see `peer_requests/console`). If no console is
-reachable from other machines, there is no incident link. The console looks up the incident only when the link is
-opened, because the alert is sent while the incident is still in progress.
+An *incident link* opens the incident in the web console, and gives the on-call operator read-only access without a
+login. The console looks up the incident only when the link is opened, because the alert is sent while the incident is
+still in progress. If no console is reachable from other machines, there is no incident link.
+
+An *answer link* lets an operator answer an alert that asks for a decision, such as whether to fail over now. It carries
+the decision as a signed token.
+
+The console's URL and the key that signs incident links come from the console registry (the class `Book`), a file that
+`peer_requests/console` maintains.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Runs one round of the probes of the split-brain detector (`quorate detect`), on all nodes, services and virtual
 (floating) IPs in detect.toml.
 
-The probes run concurrently, each with its own timeout. Their results form an `ClusterObservation`, which `core/detector`
+The probes run concurrently, each with its own timeout. Their results form a `ClusterObservation`, which `core/detector`
 evaluates. Most results are a `ProbeAnswer`: YES, NO or UNKNOWN. A probe that could not be run is reported as a
 `ProbeFailure`.
 """

@@ -1,8 +1,8 @@
 """Formats the findings of the split-brain detector (`quorate detect`) as text, as JSON, as a monitoring plugin's status
 line, or as Prometheus metrics.
 
-An `ClusterObservation` holds the raw results of one round of probes, and a `DetectorFinding` is one finding that was derived from
-them.
+A `ClusterObservation` holds the raw results of one round of probes, and a `DetectorFinding` is one finding that was
+derived from them.
 """
 
 from __future__ import annotations

@@ -1,9 +1,12 @@
-"""The list of quorum disks that a pending settings change adds. The supervisor (the node's parent process) starts a
-disk process for each of them before the new settings take effect.
+"""A file that lists the quorum disks that are being added to a running cluster. A quorum disk is a shared disk whose
+vote helps to decide which partition may run resources. Each node accesses it through a dedicated *disk process*.
 
-The new settings need the disk's vote even before the change is complete. If a node is lost during the change, only the
-disk can give the remaining nodes quorum. The manager daemon records a disk here when it queries the disk and finds no
-disk process. The supervisor then starts one, and clears the list when the settings are in effect.
+A new disk's vote is needed before the settings change that adds it is complete: if a node is lost during the change,
+only the disk can give the remaining nodes quorum. Its disk process must therefore start early.
+
+When the manager (the node's main cluster daemon) queries such a disk and finds no disk process, it records the disk in
+this file. The supervisor (the node's parent process) then starts one, and clears the list once the new settings are in
+effect.
 """
 
 from __future__ import annotations

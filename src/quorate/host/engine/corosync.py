@@ -9,8 +9,8 @@ the manager does not read is buffered here up to a limit, beyond which the manag
 Corosync itself is a separate program (see `corosync_process`). While it is not running, this process waits for it. When
 it dies, the manager is notified at once that it has no engine, and all handles are recreated.
 
-When the cluster has agreed on new settings, the manager passes them to the engine with `ReconfigureRequest`. Their `epoch` is
-their version number.
+When the cluster has agreed on new settings, the manager passes them to the engine with `ReconfigureRequest`. Their
+`epoch` is their version number.
 """
 
 from __future__ import annotations

@@ -1,19 +1,22 @@
-"""Online rotation of the cluster key: decides which key epoch the engine (the membership and messaging process) sends
-with, which epochs it accepts, and which peers to wait for.
+"""Replaces the cluster key while the cluster runs, without any node losing contact. This module decides which key the
+engine (the membership and messaging process) sends with, which keys it accepts, and which peers to wait for.
 
-An epoch is a key's generation number, and an incarnation is one run of a node's engine. The key file holds one key or,
-during a rotation, the older and the newer one. This module decides only from the packets received. It knows no secret,
-and the engine process does all reading, encrypting and sending.
+The nodes receive the new key at different times, so an engine must not send with it before its peers can decrypt it.
+During a rotation, the key file therefore holds both the older and the newer key. A key is identified by its *epoch*
+(its generation number), and one run of a node's engine by its *incarnation*.
 
 * An engine with both keys accepts both and sends with the older. Once a second it sends a probe (a `Challenge`) with
-the newer. A peer that can decrypt the probe answers with the same epoch, which proves that it holds that key.
+  the newer. A peer that can decrypt the probe answers with the same epoch, which proves that it holds that key.
 * The engine switches to the newer key when all configured peers are known to hold it, or when a live peer already sends
-with it.
+  with it.
 * A key file without the older key finishes the rotation. The engine sends with the newer key at once, unless a live
-peer lacks it, in which case the file is refused. It accepts the older key until no peer sends with it any more, and
-then drops it.
+  peer lacks it, in which case the file is refused. It accepts the older key until no peer sends with it any more, and
+  then drops it.
 * A peer only moves forward. Once it sends with the newer key, packets with the older key from the same incarnation are
-invalid.
+  invalid.
+
+This module learns about the peers only from the packets received. It knows no secret, and the engine process does all
+reading, encrypting and sending.
 
 If the file cannot be used, the running keys stay in use. Sequence numbers continue across epochs, so one replay window
 per peer, incarnation and link covers all epochs.

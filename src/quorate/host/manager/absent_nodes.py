@@ -1,5 +1,8 @@
-"""Collects signs of life from nodes that are not in the cluster, such as an echo reply or a refused heartbeat. It runs
-in the manager daemon.
+"""Looks for signs that a node is still alive although it is not in the cluster. It runs in the manager (the node's main
+cluster daemon).
+
+The signs hint at what keeps the node from joining, and let the cluster check an operator's claim that the node is off.
+Examples are a reply to a ping, or an ICMP error with which its kernel refuses a heartbeat.
 
 While a node is offline, its addresses are pinged about every two seconds, and the reports of the engine (the membership
 and messaging process) about its packets and links are recorded. The signs are published to all members as a node

@@ -1,7 +1,7 @@
 """Measures how long this node's resource agents take, and keeps the statistics on disk (`model/state/durations`).
 
-`AgentDurationRecorder` sits between the manager daemon and the agent runner. It writes its file periodically in a thread, and on
-exit. A machine crash loses at most an hour of measurements.
+`AgentDurationRecorder` sits between the manager daemon and the agent runner. It writes its file periodically in a
+thread, and on exit. A machine crash loses at most an hour of measurements.
 """
 
 from __future__ import annotations

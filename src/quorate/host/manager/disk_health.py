@@ -4,8 +4,8 @@ The result is published in the node attribute `#health-disk`, as Pacemaker's hea
 the system and of services that run here, and yellow for other disks. The cluster's `node-health-strategy` determines
 the consequences.
 
-A disk counts as frozen if it has had pending requests for `FROZEN_AFTER_NS` without completing any, or has been suspended for
-that long. The check does no disk I/O and uses only the kernel's counters.
+A disk counts as frozen if it has had pending requests for `FROZEN_AFTER_NS` without completing any, or has been
+suspended for that long. The check does no disk I/O and uses only the kernel's counters.
 
 Source: Documentation/block/stat.rst and Documentation/ABI/stable/sysfs-block-device of Linux.
 """

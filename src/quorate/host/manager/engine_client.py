@@ -1,9 +1,9 @@
 """The manager daemon's client for the engine's socket. It connects, reconnects, and reports when the engine is gone.
 
-The engine is the process that provides membership and ordered messages. The manager sends `JoinRequest` once. The client keeps
-that request until the manager sends `LeaveRequest`, and resends it after every reconnect or when the engine itself
-reports `EngineDied`. While there is no engine, each `SubmitRequest` (a message for the group) is answered with
-`SubmissionLost`, because the engine contract requires exactly one outcome for every submission.
+The engine is the process that provides membership and ordered messages. The manager sends `JoinRequest` once. The
+client keeps that request until the manager sends `LeaveRequest`, and resends it after every reconnect or when the
+engine itself reports `EngineDied`. While there is no engine, each `SubmitRequest` (a message for the group) is answered
+with `SubmissionLost`, because the engine contract requires exactly one outcome for every submission.
 """
 
 from __future__ import annotations

@@ -1,9 +1,13 @@
-"""The manager daemon's side of the memory that it shares with the watchdog feeder, the process that keeps the watchdog
-from resetting this node.
+"""Connects the manager (the node's main cluster daemon) to the watchdog feeder, through shared memory.
 
-The manager writes the feeder's terms: the conditions under which the watchdog may be fed. It passes the feeder's
-reports to the core, its I/O-free state machine. Before each resource start, it uses the terms and the node's lease
-renewals to check that the start is allowed.
+The feeder is the process that feeds the watchdog. It stops doing so when a node that runs services has had no *renewal*
+(confirmation by a majority of the votes) for too long, so that the node resets before the others take over.
+
+This module does three things for the manager's I/O-free state machine (the core):
+- It publishes the feeder's instructions, the *terms* (`FeederTerms`), which say when the watchdog may be fed.
+- It passes the feeder's reports back to the core.
+- Just before a resource is started or promoted, it checks the terms, the renewals and the feeder's state, and refuses
+  the action if it is not allowed now.
 """
 
 from __future__ import annotations

@@ -1,8 +1,9 @@
-"""The long-term history of the configuration. It covers months, whereas the state directory keeps only ten generations.
+"""Writes the long-term history of the configuration, which `quorate history` shows. It covers months, whereas the
+manager's own state (`storage`) keeps only the last ten saved copies of the CIB.
 
 A history file is a series of records. Each is either a whole configuration (`HistorySnapshot`) or one change
-(`HistoryStep`). Records are identified by their position in a lineage, which is a stretch of the replicated log
-comparable to a Raft term.
+(`HistoryStep`). A record is identified by its position in the log through which the nodes replicate the CIB. A
+*lineage* is a stretch of that log, comparable to a Raft term.
 
 The storage thread writes the history after the manager's state is durable. Nothing here is flushed, because after a
 power failure the next start stores the whole configuration again. The history is bounded by the total size and by the

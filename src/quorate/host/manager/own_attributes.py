@@ -1,12 +1,17 @@
-"""Transient node attributes in which the manager daemon publishes facts about its own node that the other nodes rely
-on.
+"""Publishes facts about this node as transient node attributes, so that the other nodes can rely on them. It runs in
+the manager (the node's main cluster daemon).
 
-They cover a watchdog that is not armed, disk fencing without a watchdog script, lost configuration changes, processes
-that a stop left running, and the memory and CPU usage of the node's services.
+The facts are:
+- The watchdog is not armed.
+- A disk fence agent such as fence_scsi is configured, but the script that resets a fenced node is missing.
+- This node has lost configuration changes in a split.
+- A resource's stop has left processes running.
+- The memory and CPU time that the node's services use.
 
-An attribute is set when its value changes, once after each start, and after each membership change. A new manager does
-not know what its predecessor published, and the other nodes forget the attributes of a node that was separated from
-them. The core (the manager's I/O-free state machine) keeps each update until it can be written to the replicated log.
+An attribute is set when its value changes. It is also set once after each start, because a new manager does not know
+what its predecessor published. And it is set after each membership change, because the other nodes forget the
+attributes of a node that was separated from them. The core (the manager's I/O-free state machine) keeps each update
+until it can be written to the replicated log.
 """
 
 from __future__ import annotations

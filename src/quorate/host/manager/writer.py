@@ -35,7 +35,7 @@ LogCallback = Callable[[str, str, dict[str, str]], None]
 
 
 class StateStore(Protocol):
-    """The part of the interface of `host/manager/storage.Storage` that this thread uses. Every method may raise."""
+    """The methods of `host/manager/storage.StateStorage` that this thread uses. Every method may raise."""
 
     def save_state(self, promised_epoch: int, position: Position, xml: bytes) -> None: ...
 

@@ -1,8 +1,9 @@
-"""Finds the files from which a service loads code or configuration, for the readiness check (which tests whether a node
-could start a service).
+"""Finds the files from which a service loads code or configuration, so that the readiness check (could this node start
+the service?) can tell whether it is safe to test the service.
 
-The readiness check runs the service's own configuration test, and any user who can write one of these files controls
-what that test does. Data files are left out, because a web server that runs as root may serve any user's files.
+The check runs the service's own configuration test, such as `nginx -t` (see `sandboxed_tests`). Any user who can write
+one of these files controls what that test does, so the test runs only if the files can be trusted. Data files are left
+out, because a web server that runs as root may serve any user's files.
 """
 
 from __future__ import annotations

@@ -1,8 +1,12 @@
-"""Collects a node's facts about a set of services, for the readiness check: could this node start them?
+"""The program behind the readiness check (`quorate drill --check`), which finds out whether this node could start a set
+of services.
 
-`python -m quorate.host.readiness.look` reads a request from standard input and writes a `Readiness` report. The request
-lists the candidates, which are the services to check. The report consists of facts: observations (kind, name, value,
-origin) that can be compared between nodes.
+It collects *facts* about what each service needs, such as the owner of a configuration file, the version of a package,
+or whether a port is free. A fact has a kind, a name, a value and an origin. Comparing the facts of the nodes then
+reveals what would break a failover.
+
+`python -m quorate.host.readiness.look` reads a request (`Look`) from standard input and writes a `Readiness` report.
+Each service in the request is a `Candidate`.
 
 The check changes nothing. It is a separate process with a low priority, so that it delays nothing else.
 """

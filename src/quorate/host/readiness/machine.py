@@ -1,8 +1,8 @@
 """Readiness facts about the machine itself: kernel settings and modules, file systems, disks, free space, locales and
 systemd units.
 
-A `ReadinessFact` is one observation: its kind, the name of the thing, its value ("" if it is missing), and what refers to it.
-The readiness check compares these facts between nodes to find out whether a node could start a service.
+A `ReadinessFact` is one observation: its kind, the name of the thing, its value ("" if it is missing), and what refers
+to it. The readiness check compares these facts between nodes to find out whether a node could start a service.
 """
 
 from __future__ import annotations

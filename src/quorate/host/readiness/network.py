@@ -1,8 +1,8 @@
 """Readiness facts about the network: whether a service's ports are free, whether an interface is in its address's
 subnet, and the host names that it uses.
 
-A `ReadinessFact` is one observation: its kind, the name of the thing, its value ("" if it is missing), and what refers to it.
-The readiness check compares these facts between nodes to find out whether a node could start a service.
+A `ReadinessFact` is one observation: its kind, the name of the thing, its value ("" if it is missing), and what refers
+to it. The readiness check compares these facts between nodes to find out whether a node could start a service.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Readiness facts about packages (dpkg or rpm): which ones a service needs, their versions, and whether their files are
 unmodified.
 
-A `ReadinessFact` is one observation (kind, name, value). The readiness check compares these facts between nodes to find out
-whether a node could start a service.
+A `ReadinessFact` is one observation (kind, name, value). The readiness check compares these facts between nodes to find
+out whether a node could start a service.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Finds the files and directories that a service needs, and collects readiness facts about them.
 
-A `ReadinessFact` is one observation: its kind, the path, its value, and the parameter or file that names the path. The facts
-here are each path's type, mode and owner, and a digest of its text. The digest leaves out comments, secrets and
+A `ReadinessFact` is one observation: its kind, the path, its value, and the parameter or file that names the path. The
+facts here are each path's type, mode and owner, and a digest of its text. The digest leaves out comments, secrets and
 node-specific names. The readiness check compares the facts between nodes to find out whether a node could start the
 service.
 """

@@ -1,8 +1,8 @@
 """Readiness facts about what may block a fully installed service: the firewall, AppArmor and SELinux, and its users and
 groups with their limits.
 
-A `ReadinessFact` is one observation (kind, name, value). The readiness check compares these facts between nodes to find out
-whether a node could start a service.
+A `ReadinessFact` is one observation (kind, name, value). The readiness check compares these facts between nodes to find
+out whether a node could start a service.
 """
 
 from __future__ import annotations

@@ -2,8 +2,8 @@
 agent's `validate-all`, and the service's own configuration test.
 
 All of them run in a sandbox, never directly on the machine. The candidate is the service to check. Each result is a
-`ReadinessFact`, an observation that is compared between nodes. A check that cannot be run safely yields a message (`LocalizedText`)
-instead.
+`ReadinessFact`, an observation that is compared between nodes. A check that cannot be run safely yields a message
+(`LocalizedText`) instead.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Kills what is left of a service (a resource's processes) after its agent has reported a successful stop.
+"""Kills the processes of a service (a resource) that are still running after its agent has reported a successful stop.
+
+An agent can miss processes, for example the workers of a daemon that has crashed. They could keep using the service's
+port or data while it starts elsewhere. They get SIGTERM first and SIGKILL later, within the time that is left of the
+stop's timeout.
 
 `core/leftovers.py` decides which processes belong to the service. This module decides when they get which signal. A
 main process is one that an agent's action left running and whose parent is not part of the service.

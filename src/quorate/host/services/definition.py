@@ -1,4 +1,8 @@
-"""What the configuration of a resource reveals about its processes."""
+"""The parts of a resource's configuration that help to recognize its processes.
+
+For example, the parameter `binfile=/usr/sbin/nginx` suggests that a process that runs `nginx` belongs to the resource.
+A checksum of the agent and its parameters shows whether running processes were started with the current configuration.
+"""
 
 from __future__ import annotations
 

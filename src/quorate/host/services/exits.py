@@ -1,9 +1,12 @@
-"""Selects the processes of a service (a resource) that the kernel watches, and reports their exits and what they mean
-for the service.
+"""Notices at once when a process of a service (a resource) exits, so that the cluster need not wait for the next
+recurring monitor. This module selects the processes to watch, and reports each exit as a `ServiceStopHint`.
 
-A main process is one that an agent's action left running and whose parent is not part of the service. A process's
-supervisors are its watched ancestors within the same service; they are unrelated to quorate's own supervisor. An exit
-is benign if the service keeps running.
+It watches each *main process*: one that an agent's action left running and whose parent is not part of the service.
+Below that it watches the only child, that child's only child, and so on. For example, both mysqld_safe and its child
+mysqld are watched.
+
+The watched ancestors of a process (here mysqld_safe) are its *supervisors*, because they may restart it. They are
+unrelated to quorate's own supervisor. An exit is *benign* if the service keeps running.
 
 Watching is optional: after an internal error it is disabled, and methods marked `@guarded(x)` then return x.
 """

@@ -1,4 +1,7 @@
-"""Tracks the processes that resource stop actions have left running on purpose, until they exit.
+"""Tracks the processes that a resource has started and that were deliberately not killed at its stop, until they exit.
+
+An example is a daemon such as rpcbind, which an agent starts on demand but which serves the whole machine.
+`core/leftovers` decides which processes are spared, and a node attribute reports them to the cluster.
 
 They are stored in the run directory, so that a restarted manager daemon knows them until the next reboot. A failed
 write is retried at each poll.

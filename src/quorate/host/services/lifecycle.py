@@ -1,6 +1,9 @@
-"""Follows this node's services (resources) through their actions: what a start, a monitor, a probe and a stop mean for
-their processes. The agent runner calls it. Nothing here can fail an action: a service whose processes are unknown is
-still run.
+"""Keeps track of which processes belong to each service (resource) on this node, as its agent starts, monitors and
+stops it.
+
+Knowing the processes lets the node notice a crash without waiting for the next monitor, and kill what a stop leaves
+behind. The agent runner reports each action to `ServiceTracker`. The tracking is not a precondition for running a
+service: one whose processes are unknown is still run.
 
 Terms:
 - main process: a process that an action left running and whose parent is not part of the service.

@@ -1,8 +1,8 @@
 """Run package managers unattended for the updater (the per-node service behind `quorate update`): apt, dnf, zypper, or
 a program that the user supplies.
 
-Each one lists the available updates as a `PackageSurvey`, downloads exactly those versions, and installs them. None removes a
-package or replaces a configuration file that was changed locally. Every method raises `TaskFailed`.
+Each one lists the available updates as a `PackageSurvey`, downloads exactly those versions, and installs them. None
+removes a package or replaces a configuration file that was changed locally. Every method raises `TaskFailed`.
 """
 
 from __future__ import annotations

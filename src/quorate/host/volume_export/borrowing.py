@@ -1,8 +1,9 @@
-"""The iSCSI initiator of a volume export: access to a volume that the other storage controller owns.
+"""Logs in to the other storage controller over iSCSI, so that this one can forward its clients' I/O to a volume that
+the other one owns.
 
-A volume export is the device between a volume and the iSCSI targets that clients use. The owner "lends" the volume
-through a private target, and this controller "borrows" it by logging in. This code runs in the holder process, which
-owns all exports of this node.
+The owner "lends" the volume through a private target, and this controller "borrows" it by logging in. The borrowed disk
+then backs the *volume export*, the device between a volume and the iSCSI targets that clients use. This code runs in
+the holder process, which owns all exports of this node.
 
 The session has short timeouts. I/O that it cannot send returns to the export device, which queues it or sends it to the
 local volume. iscsid would log in again by itself, but once the owner has stopped lending, that target name no longer
@@ -121,7 +122,7 @@ class VolumeInitiator:
 
     def attach(self) -> str:
         """Return the lent disk, scanning for it if the kernel does not have it yet. Return "" without a session. Raises
-        StepFailed.
+        ExportStepFailed.
         """
         sessions = self._sessions()
         if not sessions or self.lent_disk_name():

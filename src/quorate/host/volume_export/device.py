@@ -1,8 +1,8 @@
 """The device-mapper device of a volume export, which sits between a volume and its iSCSI targets and decides where the
 clients' I/O goes.
 
-Its table (`DeviceMapperTable`) is one of four: REAL sends I/O to the local volume, REMOTE to the disk that the other storage
-controller provides, WAIT queues it, and FAIL fails it. The devices are named "front-...".
+Its table (`DeviceMapperTable`) is one of four: LOCAL sends I/O to the local volume, REMOTE to the disk that the other
+storage controller provides, QUEUE queues it, and FAIL fails it. The devices are named "front-...".
 
 It uses the `multipath` target in `bio` mode, which works on top of any block device. Without a path, it queues I/O
 (`queue_if_no_path`) or fails it. Tables are changed with --noflush, so that unfinished I/O is sent to the next table.
@@ -65,7 +65,7 @@ def format_table(target: str | None, sectors: int, *, queues_io: bool) -> str:
 class ExportDevice:
     """The device-mapper device of one volume export.
 
-    `name` is the device's name (front-...), and `volume` is the device-mapper name of the logical volume.
+    `name` is the device's name (front-...), and `volume_device_name` is the logical volume's device-mapper name.
     """
 
     def __init__(self, system: SystemAccess, name: str, volume_device_name: str) -> None:

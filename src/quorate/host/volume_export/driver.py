@@ -1,16 +1,17 @@
-"""Drive the state machine of one volume export inside the holder process, which owns all exports of this node.
+"""Connects the state machine of one volume export (`core/volume_export`) to the kernel and to the export's resource
+agent.
 
-Terms:
-- volume export ("front" in names): the device between a volume and its iSCSI targets.
-- borrow, lend: the storage controller that owns a volume lends it over iSCSI, and the other controller borrows it. In
-  the state REAL an export sends I/O to the local volume, and in REMOTE to the borrowed one.
-- path: the export's device-mapper path to that volume.
-- step: an operation on the kernel that the state machine requests.
-- facts: the state of the export in the kernel (`KernelState`).
-- journal copies: the number of up-to-date copies of the write-back journal of the volume's RAID set.
+A volume export ("front" in names) is the device between a volume and its iSCSI targets. The storage controller that
+owns the volume *lends* it over iSCSI, and the other controller *borrows* it. In the state LOCAL an export sends I/O to
+the local volume, and in REMOTE to the borrowed one. This code runs in the holder process, which owns all exports of
+this node.
 
-The export's state machine gets the result of a kernel poll once a second. Each step runs in its own thread, so a kernel
-call that hangs delays only this export.
+The state machine receives the agent's actions, and once a second the result of a kernel poll. The poll shows whether
+the export's device-mapper *path* to the volume works, and whether a client or the borrower has gone silent. It also
+counts the up-to-date copies of the write-back journal of the volume's RAID set (the *journal copies*).
+
+The state machine requests *steps*, which are operations on the kernel that change the export's `KernelState`. Each step
+runs in its own thread, so a kernel call that hangs delays only this export.
 """
 
 from __future__ import annotations
@@ -181,7 +182,7 @@ class ExportDriver:
         path_works = (
             is_path_active if step_counter == self.step_counter and self._state_machine.step_in_flight is None else None
         )
-        # Ask the RAID array only in the state REAL. While it starts or stops, it answers no sooner than its slowest
+        # Ask the RAID array only in the state LOCAL. While it starts or stops, it answers no sooner than its slowest
         # disk.
         copies = self._kernel.journal_copy_count() if self._state_machine.state is ExportState.LOCAL else None
         self._dispatch(

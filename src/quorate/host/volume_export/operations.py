@@ -1,11 +1,11 @@
-"""Execute the steps of one volume export on the kernel, and read the export's state (`KernelState`) back from it.
+"""Executes the *steps* of one volume export on the kernel, and reads the export's state (`KernelState`) back from it.
 
-A volume export is the device between a volume and its iSCSI targets. The holder process owns all exports of a node. The
-controller that owns the volume "lends" it over iSCSI, and the other one "borrows" it. The export's device-mapper table
-is REAL while I/O goes to the local volume, and REMOTE while it goes to the borrowed one.
+A volume export is the device between a volume and its iSCSI targets. A step is one operation that the export's state
+machine (`core/volume_export`) requests, such as loading a device-mapper table, closing the clients' sessions, or
+setting the journal mode of the RAID set. This code runs in the holder process, which owns all exports of a node.
 
-A step is one operation on the kernel. The steps are chosen by the state machine in `core/volume_export`. They include
-setting the journal mode of the export's RAID set.
+The storage controller that owns the volume "lends" it over iSCSI, and the other one "borrows" it. The export's
+device-mapper table is LOCAL while I/O goes to the local volume, and REMOTE while it goes to the borrowed one.
 """
 
 from __future__ import annotations
@@ -96,7 +96,7 @@ class LinuxKernelOperations:
 
     def execute(self, step: interface.ExportStep, has_lost_client: Callable[[], bool]) -> bool:
         match step:
-            # With `checked`, the table is switched only if no client was lost since I/O last flowed.
+            # With `only_if_no_client_lost`, the table is switched only if no client was lost since I/O last flowed.
             case interface.LoadTable(table=table, only_if_no_client_lost=checked):
                 remote_disk = self._initiator.attach() if table is DeviceMapperTable.REMOTE else ""
                 return self._device.switch_table(table, remote_disk, lambda: not (checked and has_lost_client()))

@@ -1,8 +1,9 @@
-"""The life cycle of the watchdog in the feeder (the process that feeds it): arm it, set its timeout, feed it, hand it
-over, and disarm it.
+"""Arms the watchdog, sets its timeout, feeds it, hands it over at a reload, and disarms it. The feeder process
+(`feeder`) decides when.
 
-The timeout is derived from the node's promise. That is its commitment to the cluster to self-fence within a given time
-after its last renewal. A renewal is a confirmation of the node by a majority.
+The timeout follows from the node's *promise*: its commitment to the other nodes to self-fence within a given time after
+a majority last confirmed it (a *renewal*). The watchdog is still fed for a while after each renewal, and its timeout
+must fit into the rest of the promised time.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""The feeder: the process that keeps this node's promise to self-fence, using a watchdog if there is one.
+"""The feeder: the process that feeds the watchdog, and that makes this node self-fence when it is cut off.
+
+As with SBD, the other nodes may start a lost node's services after a wait, without a fence device. That is safe only if
+the lost node has stopped them by then, even if its other processes hang. The feeder ensures this by no longer feeding
+the watchdog, or by resetting the node itself if there is no watchdog.
 
 Terms:
 - renewal: a confirmation of this node by a majority.
@@ -11,9 +15,9 @@ Terms:
 - supervisor: the feeder's parent process. The feeder is orphaned if the supervisor has exited while services may still
   be running.
 
-The feeder reads the terms and the renewals, and does what the `PromiseEnforcer` of `core/promises/feeding` decides. It also
-stops feeding when a disk process is unhealthy (`core/arbitration/disk`). It has real-time priority and never accesses a
-disk.
+The feeder reads the terms and the renewals, and does what the `PromiseEnforcer` of `core/promises/feeding` decides. It
+also stops feeding when a disk process is unhealthy (`core/arbitration/disk`). It has real-time priority and never
+accesses a disk.
 
 The watchdog is armed once the manager has published terms and every disk process has written its liveness timestamp,
 because a node that cannot even start runs no services. Only a clean shutdown (SIGTERM from the supervisor) disarms it.

@@ -1,5 +1,7 @@
-"""Apply the authorization table, which says what each role may request from each of a node's listeners, to the routes
-of an HTTP server.
+"""Restricts an HTTP server to the URL paths that the authorization table (`model/access`) lists for it.
+
+That table says what each role may request from each of a node's sockets (a `Listener`). A route that is missing from it
+is not served, even if the server's code defines it.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Random but realistic configurations for the daily campaign: a few services of different kinds, drawn from the seed.
 
-Each function in `PIECE_BUILDERS` returns one piece: a top-level element of the resources section, with its constraints. Pieces
-are requested by the names of these functions.
+Each function in `PIECE_BUILDERS` returns one piece: a top-level element of the resources section, with its constraints.
+Pieces are requested by the names of these functions.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
-"""Daily-campaign scenarios about split-brain protection ("defence"): a stop that fails, a fence device that fails for a
-while, and no fencing at all.
+"""Simulation scenarios that test the cluster's protection against split brain (its "defence"): a stop that fails, a
+fence device that fails for a while, and no fencing at all.
 
-A `SimulatedDay` is one simulated run with its cluster and helpers. `day.crm` runs a command and returns its exit code, so a true
-result means failure. Resource ids such as "one", "vip" and "mail" come from the module `configuration`. Each scenario
-returns a description of what it did, or "" if it could not run.
+A scenario takes a `SimulatedDay`: one run of `quorate simulate --daily`, with its cluster and helpers. It returns a
+description of what it did, or "" if it could not run. `day.crm` runs a command and returns its exit code, so a true
+result means failure. Resource ids such as "one", "vip" and "mail" come from the module `configuration`.
 """
 
 from __future__ import annotations

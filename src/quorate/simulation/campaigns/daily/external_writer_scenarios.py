@@ -3,9 +3,9 @@
 Booth writes tickets, agents write attributes, and other programs or old files write constraints that the shell would
 have spelled differently.
 
-A `SimulatedDay` is one simulated run with its cluster and helpers. `day.crm` runs a command and returns its exit code, so a true
-result means failure. Resource ids such as "one", "vip" and "mail" come from the module `configuration`. Each scenario
-returns a description of what it did, or "" if it could not run.
+A `SimulatedDay` is one simulated run with its cluster and helpers. `day.crm` runs a command and returns its exit code,
+so a true result means failure. Resource ids such as "one", "vip" and "mail" come from the module `configuration`. Each
+scenario returns a description of what it did, or "" if it could not run.
 """
 
 from __future__ import annotations

@@ -1,9 +1,10 @@
-"""Daily-campaign scenarios about what must wait for fencing and what need not. They are drawn only when they are
-requested by name.
+"""Simulation scenarios about what must wait for fencing and what need not. In one, for example, two nodes are
+partitioned while the fence device refuses the first requests, and the node that runs the services must still survive.
+They run only when they are requested by name.
 
-A `SimulatedDay` is one simulated run with its cluster and helpers. `day.crm` runs a command and returns its exit code, so a true
-result means failure. "one" is the id of a plain primitive in the module `configuration`. Each scenario returns a
-description of what it did, or "" if it could not run.
+A scenario takes a `SimulatedDay`: one run of `quorate simulate --daily`, with its cluster and helpers. It returns a
+description of what it did, or "" if it could not run. `day.crm` runs a command and returns its exit code, so a true
+result means failure. "one" is the id of a plain primitive in the module `configuration`.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
-"""Daily-campaign scenarios for a remote node. They are drawn only if the cluster of the `SimulatedDay` (one simulated run) has
-one.
+"""Daily-campaign scenarios for a remote node. They are drawn only if the cluster of the `SimulatedDay` (one simulated
+run) has one.
 
 A remote node's *host* is the cluster node that runs its connection. "site" is the id of the service that prefers the
 remote node. Each scenario returns a description of what it did, or "" if it could not run.

@@ -1,8 +1,8 @@
 """The basic scenarios of the daily campaign: an administrator's commands in typical combinations, and small faults.
 
-A scenario takes the `SimulatedDay` (one simulated run, with its cluster and helpers) and returns a description of what it did,
-or "" if it could not run. The name of its function, with hyphens, is its name in `--acts`. Resource names such as
-"mail" and "big" are those of the random configurations in `configuration`.
+A scenario takes the `SimulatedDay` (one simulated run, with its cluster and helpers) and returns a description of what
+it did, or "" if it could not run. The name of its function, with hyphens, is its name in `--acts`. Resource names such
+as "mail" and "big" are those of the random configurations in `configuration`.
 
 `day.crm` runs a command and returns its exit code, so a true result means failure. `day.wait` takes a range of
 milliseconds. The manager is a node's main daemon, and the engine is its membership layer.

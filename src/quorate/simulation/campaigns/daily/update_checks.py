@@ -1,9 +1,17 @@
-"""The invariants of a rolling update (`quorate update`), checked against the ground truth of the simulated machines.
+"""Checks that a simulated rolling update (`quorate update`) is safe, judged by the real state of the simulated
+machines.
 
-Each step of an update gives the nodes an instruction, called an *order*, which `job.key` identifies. On each node, an
-updater process executes the order as a series of tasks, such as leaving the cluster and installing packages. The class
-in this module supplies the durations and results of those tasks, and checks the invariants. A `SimulatedDay` is one simulated
-run.
+The main rules, with their violation codes, are:
+- Only one node is out for an update or a reboot at a time ("two-out").
+- A node runs no services when it leaves ("not-empty"), and installs only after it has left ("installs-as-member").
+- No service starts on an updated node before that node was checked ("unchecked").
+- After a failure, no further node is updated ("goes-on").
+- A node leaves only for an order that a majority has stored ("uncommitted"), and leaves or installs only once for each
+  order ("twice").
+
+An *order* is the instruction that one step of the update gives the nodes, and `job.order_key` identifies it. On each
+node, an updater process executes the order as a series of tasks, such as leaving the cluster and installing packages.
+The class in this module also supplies the durations and results of those tasks. A `SimulatedDay` is one simulated run.
 """
 
 from __future__ import annotations

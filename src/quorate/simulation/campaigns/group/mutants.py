@@ -1,17 +1,20 @@
 """Mutants (deliberate bugs) of the group layer (membership and ordered messaging), which show that its checkers detect
 real errors.
 
-A mutant replaces a function of the core for the duration of a `with` block, so the core needs no hooks for it. The
-private functions below are the replacements, and `MUTANTS` describes the bug of each. `quorate simulate --mutants`
-lists that registry, and the test applies its entries one by one.
+For example, the mutant "over-gaps" skips a gap in the order of the messages, and the simulation must then report a
+violation. A mutant replaces a function of the core for the duration of a `with` block, so the core needs no hooks for
+it. The private functions below are the replacements, and `MUTANTS` gives the name of each and describes its bug.
+`quorate simulate --mutants` lists that registry, and the test applies its entries one by one.
 
-The members agree on their next *view* (membership) in a *round*. A member *promises* a round by answering its proposal,
-and then stops delivering. Before they install the new view, all members deliver the old view's messages up to the same
-one, the *cut*.
-
-One member, the sequencer, numbers the messages. They travel as *blocks*, and a block is *stable* once all members have
-it. A sender's *mark* is its high-water mark: the number of its highest submission in one run of its manager (the
-layer's client).
+The descriptions use the terms of the protocol:
+- view: an agreed membership.
+- round: one attempt of the members to agree on their next view. A member *promises* a round by answering its proposal,
+  and then stops delivering.
+- cut: the last message of the old view. All members deliver up to it before they install the new view.
+- sequencer: the member that numbers the messages.
+- block: the unit in which messages travel. It is *stable* once all members have it.
+- submission: a message that the manager (the layer's client) has handed in for sending.
+- mark: a sender's high-water mark, which is the number of its highest submission in one run of its manager.
 """
 
 from __future__ import annotations

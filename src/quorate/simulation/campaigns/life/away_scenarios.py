@@ -1,10 +1,12 @@
-"""Lifecycle scenarios that change the membership or the quorum rules, mostly while a node is offline.
+"""Scenarios of the cluster lifecycle simulation (`quorate simulate --life`) that change the membership or the quorum
+rules, mostly while a node is offline ("away").
 
-Each change is made while one node is stopped, lost or online ("here"). The cluster may have a tie-breaker, or an
-arbiter (a third party that decides a split). No fault is injected during the change. So no online node may lose its
-permission to run resources (`rights.may_keep_services`), and no node may self-fence later.
+For example, an arbiter (a third party that decides a split) is added while one node has no power. `CHANGES` lists the
+changes by scenario name. Each is made while one node is stopped, lost or online ("here"), in a cluster that may have a
+tie-breaker or an arbiter.
 
-A node's manager is its main daemon.
+No fault is injected during the change. So no online node may lose its permission to run resources
+(`rights.may_keep_services`), and no node may self-fence later. A node's manager is its main daemon.
 """
 
 from __future__ import annotations

@@ -2,11 +2,12 @@
 them.
 
 Each function returns the patches of one mutant, and its name, with hyphens, is the mutant's name on the command line.
-Its decorator describes the bug and lists the scenarios that expose it.
+Its decorator describes the bug and lists the scenarios that expose it. For example, `former-ignored` counts only the
+new voters while the set of voters changes, and the scenarios "grow" and "votes" must detect that.
 
-The *epoch* of the settings is their version number. A change takes two steps. Between them, `previous_settings` holds the old
-settings, and both the old and the new *electorate* (the voters from which quorum is computed) count. An arbiter is a
-third party that decides a split, and the engine is the membership and messaging layer.
+The *epoch* of the settings is their version number. A change takes two steps. Between them, `previous_settings` holds
+the old settings, and both the old and the new *electorate* (the voters from which quorum is computed) count. An arbiter
+is a third party that decides a split, and the engine is the membership and messaging layer.
 """
 
 from __future__ import annotations

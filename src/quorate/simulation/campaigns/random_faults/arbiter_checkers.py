@@ -1,7 +1,14 @@
-"""Check the rules about arbiters, and the permissions to run resources and to fence that follow from them.
+"""Checks that the nodes obey their arbiters, in the simulation with random faults.
 
-The random-faults simulation installs this checker. An arbiter is a third party that decides a split. It *grants* its
-vote to one partition for the time of a lease, objects to a failover, or postpones it.
+An arbiter is a third party that decides a split. It *grants* its vote to one partition for the time of a lease, objects
+to a failover, or postpones it. The rules, with their violation codes, are:
+- Two partitions never count the same arbiter's vote ("two-grants").
+- Of two nodes with a voting arbiter or a tie-breaker, only one may fence the other ("two-rights", "fenced-each-other").
+- With last_man_standing, a node soon gives up quorum if a larger partition has it too ("two-electorates").
+- A node that lacks the votes stops its exclusive resources in time ("kept-without-right").
+- A node waits for an arbiter's decision only for a limited time ("thinks-too-long").
+- No node fences despite a lasting objection ("fenced-despite-objection"), or while the failover is postponed
+  ("not-postponed").
 
 A node's manager is its main daemon. Its `situation` holds what it knows about the cluster, including its view (the
 agreed membership) and its `rights` (its current permissions). A node is *deliberating* while it keeps its resources and

@@ -1,7 +1,8 @@
 """Mutants (deliberate bugs) of the cluster core. The simulator must catch each one, or its passing runs prove nothing.
 
-A mutant patches functions of the core for the duration of a run, so the core needs no hooks for it. The decorator
-describes the bug and says which runs expose it. The mutant's name is its function name with hyphens.
+A mutant patches functions of the core for the duration of a run, so the core needs no hooks for it. Its name is its
+function name with hyphens, and its decorator describes the bug and says which runs expose it. For example,
+`always-quorate` gives every partition quorum, and is exposed by partitions of three or five nodes.
 
 A node's manager is its main daemon, and its engine is its membership layer. A *view* is an agreed membership, and its
 *epoch* is its number.

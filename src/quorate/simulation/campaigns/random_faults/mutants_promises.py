@@ -1,14 +1,19 @@
-"""Mutants (deliberate bugs) of the self-fencing promises. Each removes one part of a numbered rule of
-docs/decisions/0500-self-fencing-promises.md. See `mutants` for the decorator.
+"""Mutants (deliberate bugs) of self-fencing, which the simulation must catch. For example, `fed-without-renewal` keeps
+feeding the watchdog of a node that is cut off.
 
-A *promise* is a node's guarantee that it resets itself within a stated time unless it is *renewed*. A renewal is an
-answer from a majority of the votes: by heartbeats, or by the *grant* of an arbiter (a third party that gives its vote
-to one partition). The *feeder* is the process that feeds the watchdog, and so enforces the promise.
+The other nodes may take over from a lost node without a fence device, because that node has made a *promise*: it resets
+itself within a stated time (`off_ms`) after its last *renewal*. A renewal is an answer from a majority of the votes,
+given by heartbeats or by the *grant* of an arbiter (a third party that gives its vote to one partition). The *feeder*
+is the process that feeds the watchdog, and so enforces the promise.
 
 A node *states* its promise to the others, which *record* it. A stronger promise guarantees more, for example a shorter
 time. The `owed` promise is the one that currently binds the node.
 
-A node's manager is its main daemon. A lineage identifies the history of the replicated log.
+Each mutant removes one part of a numbered rule of docs/decisions/0500-self-fencing-promises.md. Its decorator (see
+`mutants`) describes the bug, and names the faults (`kinds`) and the cluster setups (`recipes`) that expose it. A recipe
+whose name ends in "-lapse" has no fence device.
+
+A node's manager is its main daemon. A lineage is a stretch of the replicated log, comparable to a Raft term.
 """
 
 from __future__ import annotations

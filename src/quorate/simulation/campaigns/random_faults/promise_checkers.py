@@ -1,15 +1,14 @@
-"""Check the rules about self-fencing: promises are kept, and no node is reset or fenced without need.
+"""Checks self-fencing in the simulation with random faults: a node resets itself when it must, and no node is reset or
+fenced without need.
 
-The random-faults simulation installs these checkers.
+The other nodes may take over from a lost node without a fence device, because that node has made a *promise*: it resets
+itself within a stated time (`off_ms`) after its last *renewal*. A renewal is an answer from a majority of the votes,
+given by heartbeats or by the *grant* of an arbiter (a third party that gives its vote to one partition). The *feeder*
+is the process that feeds the watchdog, and so enforces the promise.
 
-A *promise* is a node's guarantee that it resets itself within a stated time (`off_ms`) unless it is *renewed*. A
-renewal is an answer from a majority of the votes: by heartbeats, or by the *grant* of an arbiter (a third party that
-gives its vote to one partition). A node states its promise to the others, and its `owed` promise is the one that
-currently binds it.
-
-The *feeder* is the process that feeds the watchdog, and so enforces the promise. Its `terms` are its instructions from
-the manager (the node's main daemon). A view is an agreed membership, and the *serving* node is the one that runs the
-services.
+A node states its promise to the others, and its `owed` promise is the one that currently binds it. The feeder's `terms`
+are its instructions from the manager (the node's main daemon). A view is an agreed membership, and the *serving* node
+is the one that runs the services.
 """
 
 from __future__ import annotations

@@ -301,7 +301,7 @@ def send_failover_decision(cluster: PlannedCluster, rng: random.Random) -> str:
 
 
 class FaultKind(msgspec.Struct, frozen=True):
-    """Something that can be injected: a single fault from `FAULTS`, or a scenario." """
+    """Something that can be injected: a single fault from `FAULTS`, or a scenario."""
 
     # injects it and returns a description, or "" if it could do nothing
     inject: Callable[[PlannedCluster, random.Random], str]

@@ -5,8 +5,8 @@ defaults in their most dangerous combination: the client pings after 5 s of sile
 after the last ping that reached the controller. `docs/decisions/0170-storage-fronts.md` explains why that limit
 matters.
 
-`DiskShelf` models the shared disks. `KernelState` is the state of a controller's volume export, which is the device between
-the volume and its clients.
+`DiskShelf` models the shared disks. `KernelState` is the state of a controller's volume export, which is the device
+between the volume and its clients.
 """
 
 from __future__ import annotations

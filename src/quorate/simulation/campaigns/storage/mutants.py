@@ -1,7 +1,9 @@
-"""Mutants (deliberate bugs) of the volume export (`VolumeExport`). The storage simulation must catch each of them.
+"""Mutants (deliberate bugs) of `VolumeExport`, the state machine that routes clients' I/O on each of two storage
+controllers. The storage simulation must catch each of them.
 
-Each function returns the patches of one mutant, and its name is the mutant's name on the command line. Its decorator
-gives a description and the names of the scenarios that expose it.
+Each function returns the patches of one mutant, and its name, with hyphens, is the mutant's name on the command line.
+Its decorator gives a description and the names of the scenarios that expose it. For example, `hold-without-end` queues
+requests without a time limit, and the scenarios "move" and "between" must detect that.
 
 Two controllers share a volume, and a holder process runs the volume export on each. While the volume moves between
 them, a controller queues ("holds") its clients' requests. The controller that owns the disks exports ("lends") the

@@ -1,7 +1,8 @@
 """One run of the storage simulation, in which two controllers share a RAID set ("the set") and one client writes to it.
 
-An administrator moves the set, controllers and cables fail, and further faults overlap. After each scenario all faults
-are healed, and the pair must serve writes again.
+An administrator moves the set, controllers and cables fail, and further faults overlap. No acknowledged write may be
+lost, and no old write may overwrite newer data. After each scenario all faults are healed, and the pair must serve
+writes again.
 
 Terms:
 - hold: a controller queues its clients' requests during a move.

@@ -1,8 +1,12 @@
-"""The shared disks of both controllers: which controller may write, what was written, and what was acknowledged to the
-client.
+"""The simulated disks that two storage controllers share. They know which controller may write, what was written, and
+what was acknowledged to the client, and so detect data corruption.
 
-Every write carries a sequence number for its block. A block whose number goes backwards reveals a request that was
-forwarded too late. Blocks are written atomically here; torn blocks are a concern of real disks.
+Every write carries a sequence number for its block. There are two violations:
+- "ghost-write": a block's number goes backwards, because an old request was forwarded too late and overwrote newer
+  data.
+- "lost-write": a block holds a lower number than was acknowledged to the client.
+
+Blocks are written atomically here; torn blocks are a concern of real disks.
 """
 
 from __future__ import annotations

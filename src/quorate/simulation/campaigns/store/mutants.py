@@ -1,10 +1,13 @@
-"""Mutants (deliberate bugs) of the two-node store. The store simulation must catch each of them.
+"""Mutants (deliberate bugs) of the two-node replicated key-value store. The store simulation must catch each of them.
 
-Each function returns the patches of one mutant, and its name is the mutant's name on the command line. Its decorator
-gives a description and the names of the scenarios that expose it (see `scenarios`). Terms:
+Each function returns the patches of one mutant, and its name, with hyphens, is the mutant's name on the command line.
+Its decorator gives a description and the names of the scenarios that expose it (see `scenarios`). For example,
+`one-disk` commits a change that only one disk has, and the scenarios "power" and "cable" must detect that.
 
-- replica set: the disks that must have every acknowledged change. Its generation grows with each change of the set. The
-  joint replica set has both disks. `replica_rules` is the module `core.store.replica_set`.
+The descriptions and names use these terms:
+
+- replica set ("crew" in names): the disks that must have every acknowledged change. Its generation grows with each
+  change of the set. The joint replica set has both disks. `replica_rules` is the module `core.store.replica_set`.
 - continue alone: to serve requests without the peer.
 - joiner, source: when the nodes synchronise, they exchange hellos, which describe their disks. Then the joiner copies
   the state of the source. Scenario names call this a meeting.

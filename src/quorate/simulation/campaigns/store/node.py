@@ -1,8 +1,8 @@
 """One of the two simulated nodes of the replicated key-value store: its power, its disk, the store process, and what
 its cluster manager reports.
 
-The node also holds the `ContinuityMarker`, which records that it has missed no acknowledged change. That marker is in the
-run directory, so it survives a restart of the process but not a reboot.
+The node also holds the `ContinuityMarker`, which records that it has missed no acknowledged change. That marker is in
+the run directory, so it survives a restart of the process but not a reboot.
 
 If the store raises an exception, the process leaves a crash record. The next process finds that record, and runs a
 `DisabledStore` in place of the store.

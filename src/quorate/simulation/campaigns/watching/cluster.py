@@ -1,9 +1,12 @@
-"""The simulated cluster of `quorate simulate --services`. Its server resource has processes, and its kernels report
-events about services (`ServiceStopHint`).
+"""The simulated cluster of `quorate simulate --services`, which tests how the cluster reacts when a service is
+restarted by hand, upgraded or crashes.
 
-The real code (`core/leftovers`) decides which processes a stop must kill. A "gap" is a period in which a service is
-down because of something outside the cluster, such as a manual restart. A "helper" is a process that was started with
-the server, but serves other programs too.
+It adds two things to `SimulatedCluster`. The resource "server" has simulated processes, and the real code
+(`core/leftovers`) decides which of them a stop must kill. And each node's kernel reports when a service may have
+stopped (`ServiceStopHint`).
+
+A "gap" is a period in which a service is down because of something outside the cluster, such as a manual restart. A
+"helper" is a process that was started with the server, but serves other programs too.
 """
 
 from __future__ import annotations

@@ -2,8 +2,8 @@
 `quorate simulate --services`.
 
 Most of them open a "gap": a period of `Plan.gap_ns` in which the service is down and some agent actions fail.
-`GapExitCodes` maps (resource, operation) to the exit code of such an action. `ServiceStopHint` is a kernel event about a
-service, an address or a mount.
+`GapExitCodes` maps (resource, operation) to the exit code of such an action. `ServiceStopHint` is a kernel event about
+a service, an address or a mount.
 """
 
 from __future__ import annotations

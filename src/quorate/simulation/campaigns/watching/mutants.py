@@ -1,11 +1,14 @@
-"""Mutants (deliberate bugs) of the rules for service events and for processes that survive a stop.
+"""Mutants (deliberate bugs) of two sets of rules: how a node reacts when its kernel reports that a service may have
+stopped, and which processes it kills after a stop.
 
-`quorate simulate --services` must catch each of them. The name of a function is the mutant's name on the command line.
-Each decorator gives a description and the disturbances that expose the bug.
+`quorate simulate --services` must catch each of them. The name of a function, with hyphens, is the mutant's name on the
+command line. Each decorator gives a description and the disturbances that expose the bug. For example, `crash-held`
+mistakes a crash for an intended restart, and the disturbance "crash" must detect that.
 
 Terms:
 - event: a report from the kernel that a service, an address or a mount may have stopped (`ServiceStopHint`).
-- gap: a period in which a service is down on purpose, for example during a manual restart. `ServiceGapTracker` has the rules for it.
+- gap: a period in which a service is down on purpose, for example during a manual restart. `ServiceGapTracker` has the
+  rules for it.
 - hold: during a gap, the node waits before it reports a failed monitor as a failure.
 - supervisor: a service's own parent process that restarts its child, such as mysqld_safe.
 """

@@ -1,5 +1,8 @@
-"""The plan of one seed of `quorate simulate --services`: a group of an address, a mount and a server, and one
-disturbance of it.
+"""The random choices for one seed of `quorate simulate --services`: the cluster, its service, and one disturbance of
+that service, such as a manual restart or a crash.
+
+The service is a resource group of a virtual IP, a mount and a server. In the scenario "primary-restart" it is a
+promotable database instead.
 """
 
 from __future__ import annotations
