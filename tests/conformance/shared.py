@@ -1,6 +1,7 @@
-"""Where the data lies that is not part of the project: beside the checkout, in `../shared`, or where the environment says.
+"""Locate the conformance data, which is not part of the project. By default it is in `../shared`.
 
-`QUORATE_SHARED` names the folder that has `corpus`, `vectors` and `conformance` in it, `QUORATE_VECTORS` the recordings alone.
+`QUORATE_SHARED` names another directory that contains `corpus`, `vectors` and `conformance`. `QUORATE_VECTORS`
+overrides only the directory of the recorded answers.
 """
 
 from __future__ import annotations
@@ -17,9 +18,9 @@ def shared() -> Path:
 
 
 def recorded(name: str) -> Path | None:
-    """A file of recordings, None where it is absent."""
-    places = (Path(os.environ.get("QUORATE_VECTORS") or "/nonexistent"), shared() / "vectors")
-    return next((place / name for place in places if (place / name).is_file()), None)
+    """Return the path of a file of recorded answers, or None if it is missing."""
+    directories = (Path(os.environ.get("QUORATE_VECTORS") or "/nonexistent"), shared() / "vectors")
+    return next((directory / name for directory in directories if (directory / name).is_file()), None)
 
 
 def has_judge(name: str) -> bool:
@@ -27,11 +28,11 @@ def has_judge(name: str) -> bool:
 
 
 def judge(name: str) -> ModuleType:
-    """The program of the shared data that compares."""
-    place = shared() / "conformance" / f"{name}.py"
-    if str(place.parent) not in sys.path:
-        sys.path.insert(0, str(place.parent))
-    spec = importlib.util.spec_from_file_location(f"shared_{name}", place)
+    """Import a comparison program from the shared data."""
+    path = shared() / "conformance" / f"{name}.py"
+    if str(path.parent) not in sys.path:
+        sys.path.insert(0, str(path.parent))
+    spec = importlib.util.spec_from_file_location(f"shared_{name}", path)
     assert spec is not None and spec.loader is not None
     module = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(module)

@@ -1,4 +1,4 @@
-"""The distribution's Chromium, driven by Playwright."""
+"""Start the distribution's Chromium under Playwright."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ FLAGS = ("--disable-background-networking", "--disable-component-update", "--dis
 
 
 def problem() -> str:
-    """Why there is none."""
+    """Return the reason why Chromium cannot be used, or ""."""
     if not any(map(shutil.which, NAMES)):
         return "needs Chromium: apt-get install chromium"
     return (

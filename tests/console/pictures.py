@@ -1,4 +1,4 @@
-"""The pictures of the manual, taken of the pages with the samples of the tests: `make pictures`, after a change of the pages."""
+"""Take the manual's screenshots of the console from the test samples. Run `make pictures` after changing a page."""
 
 from __future__ import annotations
 

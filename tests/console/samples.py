@@ -1,4 +1,4 @@
-"""Clusters as the console sees them, for tests and for the pictures of the manual."""
+"""Sample cluster data for the console, used by the tests and for the manual's screenshots."""
 
 from __future__ import annotations
 
@@ -204,7 +204,7 @@ FAILED = replace(
 
 
 def hostile() -> Status:
-    """Each text that comes from outside is an attack on the page, or very long."""
+    """Return a status in which every externally supplied text is an injection attempt or very long."""
     name = "x" * 120
     bad = Text(text=HOSTILE, level="error", command=HOSTILE)
     place = (Place(node=HOSTILE, role=HOSTILE),)

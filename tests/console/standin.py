@@ -1,4 +1,4 @@
-"""A cluster that only remembers what it was asked, and a server with the pages in front of it."""
+"""A fake cluster that records the console's requests, and a web server that serves the console's pages from it."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ TOKEN = "a-token"
 
 
 class StandIn:
-    """`status_now` may be exchanged; `refuses` is raised by what acts."""
+    """The fake cluster. A test may replace `status_now`, or set `refuses` to the error that actions raise."""
 
     def __init__(self, status: Status = samples.HEALTHY) -> None:
         self.status_now = status
@@ -104,14 +104,17 @@ class StandIn:
 
 
 class Entrance:
-    """As the door's guard, but everybody is let in as `who`. While it hangs it answers nobody, as a machine without power."""
+    """Replaces the console's authentication middleware and treats every request as coming from `who`.
+
+    While `is_hanging` is set it does not respond, like a machine without power.
+    """
 
     def __init__(self, app: ASGIApp, headers: dict[str, str]) -> None:
         self._app = app
         self._headers = [(name.lower().encode(), value.encode()) for name, value in headers.items()]
         self.who = Principal("root", "configure")
         self.is_hanging = False
-        self.is_busy = False  # it refuses, as the guard does who counts the requests
+        self.is_busy = False  # reject requests as the rate limiter does
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if self.is_busy:
@@ -137,7 +140,7 @@ def application(cluster: StandIn, headers: dict[str, str] | None = None) -> Entr
 
 @contextmanager
 def served(app: ASGIApp) -> Iterator[str]:
-    """On a free port of the loopback interface, in a thread."""
+    """Serve the application on a free loopback port in a thread, and yield its URL."""
     server = uvicorn.Server(
         uvicorn.Config(app, host="127.0.0.1", port=0, log_level="warning", timeout_graceful_shutdown=0, lifespan="off")
     )

@@ -1,4 +1,4 @@
-"""What test_commands_peer.py shares with other test files."""
+"""Random command lines for comparing quorate's commands with Pacemaker's. Shared with test_commands_peer.py."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from quorate.tools.invocation import capturing_invocation
 from tests.property.cluster_shapes import shaped
 from tests.property.scheduler_helpers import settled
 
-LINES = 25  # for each command; QUORATE_PEER_LINES=1000 is a campaign
+LINES = 25  # command lines per command; set QUORATE_PEER_LINES=1000 for a long run
 
 SECTIONS = "bans counts dc failcounts failures nodes operations options resources stack summary tickets times attributes".split()
 
 
 class Cluster:
-    """A random cluster, and names to ask it for (a few that it does not have)."""
+    """A random cluster and the names to use in commands. A few of the names that it picks do not exist."""
 
     def __init__(self, seed: int) -> None:
         self.rnd = random.Random(f"commands {seed}")

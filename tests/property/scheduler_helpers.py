@@ -1,4 +1,4 @@
-"""What test_scheduler.py shares with other test files."""
+"""Generate, settle and disturb random clusters. Shared by test_scheduler.py and other test files."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def _resource(rnd: random.Random, number: int) -> str:
 
 
 def cluster(seed: int, nodes: int) -> etree._Element:
-    """A random CIB of all kinds of resources with locations, colocations and orders between them."""
+    """Build a random CIB with primitives, groups and clones, and location, colocation and order constraints."""
     rnd = random.Random(seed)
     count = rnd.randint(1, 6)
     resources = [_resource(rnd, number) for number in range(count)]
@@ -77,16 +77,18 @@ def cluster(seed: int, nodes: int) -> etree._Element:
 
 
 def settled(root: etree._Element) -> etree._Element:
-    """The CIB after the transition that it leads to."""
-    done = schedule(root, NOW)
-    assert done.working_set is not None
+    """Return the CIB after its next transition has been simulated."""
+    scheduled = schedule(root, NOW)
+    assert scheduled.working_set is not None
     result = deepcopy(root)
-    TransitionSimulator(result, done.working_set, lambda _: None, (), NOW).run(done.graph)
+    TransitionSimulator(result, scheduled.working_set, lambda _: None, (), NOW).run(scheduled.graph)
     return result
 
 
 def disturbed(root: etree._Element, seed: int) -> etree._Element:
-    """Something happens to a cluster at rest: a node leaves or goes into standby, a resource is stopped, a node forbidden."""
+    """Return the CIB after one random change: a node leaves or goes into standby, or a resource is stopped or
+    banned.
+    """
     rnd = random.Random(seed)
     result = deepcopy(root)
     node = rnd.choice(list(result.iterfind("configuration/nodes/node")))

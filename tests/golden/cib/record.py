@@ -1,7 +1,7 @@
-"""Records what cibadmin of the installed Pacemaker does with the cases below: `python tests/golden/cib/record.py`.
+"""Record what the installed Pacemaker's cibadmin does with the cases below: `python tests/golden/cib/record.py`.
 
-Each case starts from one of the documents in STARTS and runs its operations one after the other on a file
-(CIB_file). For each the exit code and the document afterwards are kept in cibadmin.json.
+Each case starts from one of the documents in STARTS and applies its operations in order to a file (CIB_file). The exit
+code and the resulting document of each operation are saved in cibadmin.json.
 """
 
 # ruff: noqa: E501 (the cases are data)
@@ -266,7 +266,7 @@ FLAGS = {
 
 
 def expand(xml: str | None) -> str | None:
-    """START name epoch=.. num_updates=..: that start with another version."""
+    """Expand "START name epoch=.. num_updates=.." to the named start document with that version."""
     if xml is None or not xml.startswith("START "):
         return xml
     _, name, *changes = xml.split()

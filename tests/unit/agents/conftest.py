@@ -14,7 +14,7 @@ from tests.unit.host.agents.conftest import rig  # noqa: F401 - a fixture
 
 @pytest.fixture
 def alerting(monkeypatch: pytest.MonkeyPatch) -> ModuleType:
-    """What the shipped alert agents share."""
+    """Return the module that the shipped alert agents share."""
     monkeypatch.setattr(sys, "dont_write_bytecode", True)
     monkeypatch.syspath_prepend(REPO_ROOT / "agents" / "alert")
     return importlib.import_module("alerting")
@@ -22,5 +22,5 @@ def alerting(monkeypatch: pytest.MonkeyPatch) -> ModuleType:
 
 @pytest.fixture
 def storage(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Storage:
-    """Two controllers and the disks that both see."""
+    """Return two simulated storage controllers with shared disks."""
     return Storage(tmp_path, monkeypatch, capsys)

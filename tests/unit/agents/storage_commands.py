@@ -1,7 +1,7 @@
-"""mdadm, vgchange, lvm, dmsetup, drbdadm, modprobe and crm_node of a simulated controller, as programs that keep their state in files.
+"""Fake mdadm, vgchange, lvm, dmsetup, drbdadm, modprobe and crm_node commands that keep their state in files.
 
-STORAGE_ROOT is the controller's directory (see storage_shelf). `broken` in it has a line for each call that is to fail, by the words it
-begins with. Each call is written to `calls`.
+STORAGE_ROOT is the simulated controller's directory (see storage_shelf). Each line of its file `broken` is a regular
+expression for calls that must fail. Every call is appended to its file `calls`.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ def group_text(name: str, owner: str, volumes: list[str]) -> str:
 
 
 def write_group(path: Path, name: str, owner: str, volumes: list[str], *, at: int = 512) -> None:
-    """As LVM lays it out. `at`: where the text begins in the ring; one that is near its end wraps round."""
+    """Write volume group metadata in LVM's format. `at` is the text's offset in the ring buffer, where it may wrap."""
     text = group_text(name, owner, volumes).encode()
     label = b"LABELONE" + struct.pack("<QII", 1, 0, 32) + b"LVM2 001"
     header = (
@@ -108,7 +108,7 @@ class Machine:
                 file.write_bytes(data[:4128] + f"any:{name}".encode().ljust(32, b"\0") + data[4160:])
         (array / "md").mkdir(parents=True)
         (array / "holders").mkdir()
-        told = {
+        attributes = {
             "array_state": "read-auto",
             "level": "raid5",
             "raid_disks": size,
@@ -116,7 +116,7 @@ class Machine:
             "sync_action": "idle",
             **({"journal_mode": "[write-through] write-back"} if journal else {}),
         }
-        for name, value in told.items():
+        for name, value in attributes.items():
             (array / "md" / name).write_text(f"{value}\n")
         for each in disks + journal:
             (array / "md" / f"dev-{each}").mkdir()
@@ -167,7 +167,7 @@ class Machine:
                 self.remove_volume(names[word])
 
     def lvm(self, words: list[str]) -> None:
-        """A script ends with the first command that fails."""
+        """Run `lvm systemid` or an LVM script. A script stops at the first command that fails."""
         if words == ["systemid"]:
             print(f"  system ID: {self.node}")
             return
@@ -213,7 +213,7 @@ def call(root: Path, command: str, words: list[str]) -> None:
 
 
 def answer(root: Path, command: str, words: list[str]) -> int:
-    """What the program `command` does there; its exit code."""
+    """Run a fake command on the controller at `root` and return its exit code."""
     try:
         call(root, command, words)
     except Refusal as refusal:

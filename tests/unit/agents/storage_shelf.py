@@ -1,8 +1,8 @@
-"""A shelf of SCSI disks and the controllers that see it, simulated behind the ioctl by which the agent speaks to disks.
+"""A simulated shelf of SCSI disks and its controllers, behind the ioctl that the agent uses to talk to disks.
 
-The disks follow SCSI-3's rules for persistent reservations as far as type 5 needs them: registrations belong to a login (I_T nexus), the
-reservation to one of them, and what changes for a login is told to it once, by a unit attention. Their state lies in files, so that the
-simulated commands see it (storage_commands).
+The disks follow the SCSI-3 rules for persistent reservations as far as type 5 needs them. A registration belongs to a
+login (I_T nexus), and the reservation belongs to one registration. A login learns of a change once, through a unit
+attention. The state is kept in files, so that the fake commands in storage_commands can read it.
 """
 
 from __future__ import annotations
@@ -43,7 +43,11 @@ DEGRADED = 190
 
 
 class SimulatedDisk:
-    """`keys`: login -> key. `holder`: the login that has the reservation. `dead`: no answer. `plain`: knows no reservations."""
+    """A disk whose state is in a JSON file.
+
+    `keys` maps a login to its key, and `holder` is the login that holds the reservation. A `dead` disk does not
+    respond. A `plain` disk does not support reservations.
+    """
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -52,8 +56,8 @@ class SimulatedDisk:
             self.save({"keys": {}, "holder": None, "type": 0, "told": {}, "dead": False, "plain": False})
 
     def load(self) -> dict[str, Any]:
-        found: dict[str, Any] = json.loads(self._state.read_text())
-        return found
+        state: dict[str, Any] = json.loads(self._state.read_text())
+        return state
 
     def save(self, state: dict[str, Any]) -> None:
         self._state.write_text(json.dumps(state))
@@ -74,9 +78,9 @@ class SimulatedDisk:
         state = self.load()
         if state["plain"]:
             return CHECK_CONDITION, UNKNOWN_COMMAND, b""
-        news = state["told"].setdefault(login, [POWER_ON])
-        if news:
-            sense = tuple(news.pop(0))
+        unit_attentions = state["told"].setdefault(login, [POWER_ON])
+        if unit_attentions:
+            sense = tuple(unit_attentions.pop(0))
             self.save(state)
             return CHECK_CONDITION, sense, b""
         if command[0] == 0x5E:
@@ -106,7 +110,7 @@ def _write(state: dict[str, Any], login: str, action: int, kind: int, key: int, 
             keys[login] = other
         elif keys.pop(login, None) is not None and state["holder"] == login:
             state["holder"] = None
-            _tell(state, [each for each in keys if each != login], RELEASED)
+            _tell(state, [other_login for other_login in keys if other_login != login], RELEASED)
         return True
     if keys.get(login) != key:
         return False
@@ -116,14 +120,16 @@ def _write(state: dict[str, Any], login: str, action: int, kind: int, key: int, 
         state["holder"], state["type"] = login, kind
         return True
     assert action in (4, 5)  # preempt, preempt and abort
-    gone = [each for each, theirs in keys.items() if theirs == other and each != login]
-    takes = state["holder"] is not None and keys[state["holder"]] == other
-    if not gone and not takes:
+    preempted = [
+        other_login for other_login, registered_key in keys.items() if registered_key == other and other_login != login
+    ]
+    takes_reservation = state["holder"] is not None and keys[state["holder"]] == other
+    if not preempted and not takes_reservation:
         return False
-    for each in gone:
-        del keys[each]
-    _tell(state, gone, PREEMPTED)
-    if takes:
+    for other_login in preempted:
+        del keys[other_login]
+    _tell(state, preempted, PREEMPTED)
+    if takes_reservation:
         state["holder"], state["type"] = login, kind
     return True
 
@@ -134,8 +140,10 @@ def _tell(state: dict[str, Any], logins: list[str], news: tuple[int, int, int]) 
 
 
 def md_superblock(name: str, uuid: str, number: int, roles: tuple[int, ...] = (0, 1, 2), events: int = 40) -> bytes:
-    """Format 1.2, as it lies 4 KiB behind the beginning of a disk. `roles`: of each disk that the array ever had, by its number;
-    0xFFFE: broken."""
+    """Build an md superblock of format 1.2, which is stored 4 KiB from the start of a disk.
+
+    `roles` gives the role of every disk that the array ever had, by device number. 0xFFFE means faulty.
+    """
     data = bytearray(4096)
     struct.pack_into("<II", data, 0, 0xA92B4EFC, 1)
     data[16:32], data[32:64] = uuid.encode().ljust(16, b"\0"), f"any:{name}".encode().ljust(32, b"\0")
@@ -148,7 +156,7 @@ def md_superblock(name: str, uuid: str, number: int, roles: tuple[int, ...] = (0
 
 
 class Shelf:
-    """Disks d0, d1, ... that all controllers see as sda, sdb, ... The first three hold the array md11 with the group vmd11."""
+    """Disks d0, d1, ..., seen by all controllers as sda, sdb, ... The first three hold array md11 with VG vmd11."""
 
     def __init__(self, root: Path, disks: int = 5) -> None:
         self.root = root
@@ -166,7 +174,7 @@ class Shelf:
 
 
 class Controller:
-    """One machine: its files, its commands, its login to the disks."""
+    """A storage controller with its own file tree, fake commands and login to the disks."""
 
     def __init__(self, root: Path, name: str, shelf: Shelf) -> None:
         self.root, self.name, self.shelf = root, name, shelf
@@ -214,7 +222,7 @@ class Controller:
         return str(self.root / "dev/disk" / f"wwn-{number}")
 
     def mirror(self, state: str = "UpToDate/UpToDate", role: str = "Secondary") -> str:
-        """The journal's DRBD device."""
+        """Create the DRBD device for the journal and return its path."""
         (self.root / "dev/drbd11").touch()
         (self.root / "dev/own").write_bytes(bytes(4096) + md_superblock("md11", "u11", 0))
         (self.root / "proc/drbd").write_text(
@@ -226,18 +234,18 @@ class Controller:
         return self.root / "sys/class/block/md11/md" / name
 
     def breaks(self, *calls: str) -> None:
-        """Regular expressions; what was to fail before does no longer."""
+        """Make the calls that match these regular expressions fail. This replaces the previous list."""
         (self.root / "broken").write_text("\n".join(calls))
 
     def calls(self) -> list[str]:
-        """Since they were asked for last."""
+        """Return the commands that were run since the last call of this method."""
         file = self.root / "calls"
-        found = file.read_text().splitlines() if file.exists() else []
+        lines = file.read_text().splitlines() if file.exists() else []
         file.write_text("")
-        return found
+        return lines
 
     def restart(self) -> None:
-        """The power was cut, and comes back: nothing is assembled, and the login may be another."""
+        """Simulate a power cycle, after which no array is assembled and no volume is active."""
         block = self.root / "sys/class/block"
         for directory in (*block.glob("md*"), *block.glob("dm-*")):
             shutil.rmtree(directory)
@@ -247,7 +255,7 @@ class Controller:
 
 @cache
 def agent_modules() -> dict[str, ModuleType]:
-    """The agent and what it consists of, loaded once: compiling them for each test would take longer than the tests."""
+    """Load the agent and its modules once. Compiling them for each test would take longer than the tests."""
     with pytest.MonkeyPatch.context() as patch, TemporaryDirectory() as place:
         patch.setenv("HA_RSCTMP", place)  # for the compiled modules
         patch.setattr(sys, "dont_write_bytecode", True)
@@ -261,8 +269,10 @@ def agent_modules() -> dict[str, ModuleType]:
 
 
 class Storage:
-    """Two controllers and their shelf, and the agent of this process. The simulated commands are answered here too, unless
-    `starts_programs`."""
+    """Two controllers and their shelf. Calling this object runs the agent in the test process.
+
+    The fake commands also run in this process, unless `starts_programs` is set.
+    """
 
     starts_programs = False
 
@@ -282,7 +292,7 @@ class Storage:
         monkeypatch.setattr(self.modules["raid_set"], "LATE_SECONDS", 0)
         monkeypatch.setattr(
             self.modules["raid_set"], "SCRIPT_LINE_CHARS_MAX", 253 + len(str(self.c1.root))
-        )  # devices have short names
+        )  # the temporary root does not count towards the line length
         monkeypatch.setattr(self.modules["raid_set"], "system_id", lambda: self._here.name)
 
     def _count_up(self) -> None:
@@ -290,7 +300,7 @@ class Storage:
             disk.path.write_bytes(bytes(4096) + md_superblock("md11", "u11", number, events=44))
 
     def on(self, controller: Controller) -> None:
-        """What is done now is done there."""
+        """Make the agent run on this controller from now on."""
         self._here = controller
         for name in ("sys", "dev", "proc"):
             self.patch.setattr(self.modules["block_devices"], name.upper(), str(controller.root / name))
@@ -304,15 +314,15 @@ class Storage:
             self.patch.setenv(name, value)
 
     def __call__(self, machine: Controller, action: str, /, **parameters: object) -> tuple[int, str]:
-        """Exit code and exit reason. Without other parameters it is the set md11."""
+        """Run an action and return its exit code and exit reason. The parameters default to the set md11."""
         self.on(machine)
-        every = parameters.pop("interval", 10_000 if action == "monitor" else 0)
+        interval_ms = parameters.pop("interval", 10_000 if action == "monitor" else 0)
         given: dict[str, object] = {"set": "md11", "disks": " ".join(machine.disk(each) for each in range(3))}
         given = {**({} if "controller" in parameters else given), **parameters}
         meta = {
             "CRM_meta_on_node": machine.name,
             "CRM_meta_timeout": 60_000,
-            **({"CRM_meta_interval": every} if every else {}),
+            **({"CRM_meta_interval": interval_ms} if interval_ms else {}),
         }
         for name in [each for each in os.environ if each.startswith("OCF_RESKEY_")]:
             self.patch.delenv(name)
@@ -355,15 +365,15 @@ class Storage:
 
 
 def writers(storage: Storage) -> str:
-    """Who may write to the set's disks; "-" for a disk that anybody may write to."""
+    """Return the controllers that may write to the set's disks, or "-" if both may."""
     rights = {tuple(each for each in ("c1", "c2") if disk.may_write(each)) for disk in storage.shelf.disks[:3]}
     assert len(rights) == 1, rights
-    found = " ".join(rights.pop())
-    return "-" if found == "c1 c2" else found
+    names = " ".join(rights.pop())
+    return "-" if names == "c1 c2" else names
 
 
 def is_clean(storage: Storage, controller: Controller) -> bool:
-    """Nothing of the set is left there."""
+    """Return whether the controller has no array, volume, state file or registration left."""
     block = controller.root / "sys/class/block"
     left = [*block.glob("md*"), *block.glob("dm-*"), *(controller.root / "run").iterdir()]
     return not left and not any(controller.login in disk.load()["keys"] for disk in storage.shelf.disks)

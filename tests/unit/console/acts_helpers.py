@@ -1,4 +1,4 @@
-"""What test_acts.py shares with other test files."""
+"""A helper for posting to the console API, shared by test_acts.py and other test files."""
 
 from __future__ import annotations
 

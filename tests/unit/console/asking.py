@@ -1,4 +1,4 @@
-"""Asks an ASGI application as a server would, without one."""
+"""Call an ASGI application directly, without a server."""
 
 from __future__ import annotations
 
@@ -49,11 +49,13 @@ def scope_of(method: str, path: str, headers: Mapping[str, str], scheme: str = "
 async def asked(
     app: ASGIApp, method: str, path: str, *, headers: Mapping[str, str] | None = None, body: bytes = b""
 ) -> Answer:
-    """The whole answer. `body` has its length announced unless `headers` say something else."""
+    """Send one request and return the whole response. Content-Length is set from `body` unless `headers` override
+    it.
+    """
     head: Message = {}
     pieces: list[bytes] = []
     waiting: list[Message] = [{"type": "http.request", "body": body, "more_body": False}]
-    given = {"content-length": str(len(body))} if body else {}
+    default_headers = {"content-length": str(len(body))} if body else {}
 
     async def receive() -> Message:
         if waiting:
@@ -68,9 +70,9 @@ async def asked(
             pieces.append(message.get("body", b""))
 
     async with asyncio.timeout(PATIENCE_SECONDS):
-        await app(scope_of(method, path, given | dict(headers or {})), receive, send)
-    found = {name.decode(): value.decode() for name, value in head["headers"]}
-    return Answer(head["status"], found, b"".join(pieces))
+        await app(scope_of(method, path, default_headers | dict(headers or {})), receive, send)
+    response_headers = {name.decode(): value.decode() for name, value in head["headers"]}
+    return Answer(head["status"], response_headers, b"".join(pieces))
 
 
 def ask(app: ASGIApp, method: str, path: str, *, headers: Mapping[str, str] | None = None, body: bytes = b"") -> Answer:

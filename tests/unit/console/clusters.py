@@ -1,6 +1,6 @@
-"""A cluster of two nodes in several states, as its manager tells them: for the tests of the metrics.
+"""Status replies of a two-node cluster in several states, for the tests of the metrics.
 
-`vip` and `site` are a group, `pg` is promotable, `ping` runs on every node, `report` is disabled.
+`vip` and `site` form a group, `pg` is promotable, `ping` runs on every node, and `report` is disabled.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from tests.build import meta, monitored
 
 NOW = 1_800_000_000
 FENCED_AT = NOW - 600
-CHANGED_AT = NOW - 600  # of the configuration
+CHANGED_AT = NOW - 600  # the last configuration change
 
 SETTINGS = """
 cluster = "shop"
@@ -59,7 +59,7 @@ def demo_settings() -> Settings:
 
 
 def history(name: str, *operations: tuple[str, int]) -> str:
-    """Of one resource on one node: task and exit code, in their order."""
+    """Build the history of one resource on one node from (task, exit code) pairs, oldest first."""
     lines = []
     for call, (task, code) in enumerate(operations, 10):
         interval = 10_000 if task == "monitor" else 0
@@ -87,7 +87,7 @@ def pair(name: str, value: str) -> str:
 
 
 def demo_cib(states: str, *, pg: str = "", options: str = "") -> bytes:
-    """`pg`: the target role of the promotable clone."""
+    """Build the cluster's CIB. `pg` is the target role of the promotable clone."""
     target = {"target_role": pg} if pg else {}
     resources = (
         f'<group id="web">{monitored("vip")}{monitored("site")}</group>'
@@ -184,7 +184,7 @@ HEALTHY = protocol.StatusReply(
         + state(2, ON_DB2, pair("pgsql-status", "HS"))
     ),
 )
-# db2 does not answer, its fencing is under way, and `site` has failed twice on the node that is left
+# db2 is lost and is being fenced. `site` has failed twice on db1.
 NODE_LOST = msgspec.structs.replace(
     HEALTHY,
     votes=2,
@@ -198,7 +198,7 @@ NODE_LOST = msgspec.structs.replace(
     wait_reasons=(protocol.WaitReason(code="fencing", text="db2 IS LOST"),),
     cib=demo_cib(state(1, SITE_FAILED, pair("fail-count-site#monitor_10000", "2")) + state(2, ON_DB2, is_up=False)),
 )
-# `crm resource stop pg-clone`: two instances without a node
+# After `crm resource stop pg-clone`: both instances are stopped.
 STOPPED = msgspec.structs.replace(
     HEALTHY,
     links=links(True, False),

@@ -1,4 +1,4 @@
-"""What test_pages.py shares with other test files."""
+"""A helper for fetching and parsing console pages, shared by test_pages.py and other test files."""
 
 from __future__ import annotations
 

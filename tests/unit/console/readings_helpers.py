@@ -1,4 +1,4 @@
-"""What test_readings.py shares with other test files."""
+"""Builders for status replies, shared by test_readings.py and other test files."""
 
 from __future__ import annotations
 

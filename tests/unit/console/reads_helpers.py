@@ -1,4 +1,4 @@
-"""What test_reads.py shares with other test files."""
+"""Helpers for calling the console API, shared by test_reads.py and other test files."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ async def _refused(request: Request, error: Exception) -> Response:
 
 
 def app(found: LiveCluster, who: Principal = ROOT) -> ASGIApp:
-    """The API as behind the door."""
+    """Return the API application with every request authenticated as `who`."""
     inner = Starlette(routes=routes(found), exception_handlers={RequestRefused: _refused})
 
     async def outer(scope: Scope, receive: Receive, send: Send) -> None:

@@ -1,4 +1,4 @@
-"""A manager for the console's tests: the real core of node n1 behind a socket, in a cluster whose engine and disks are ideal."""
+"""A manager for console tests: the real core of node n1 behind a socket, with an ideal engine and ideal disks."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from tests.unit.core.manager.arbitration_inputs_helpers import WithArbiters
 from tests.unit.core.manager.fates_helpers import Several
 
 BEGAN = 1_700_000_000
-NOBODY = 65_520  # the console has no rights of its own: it names the user for whom it asks
+NOBODY = 65_520  # the console is unprivileged and names the user that it acts for
 OPTIONS = b"""<crm_config><cluster_property_set id="o"><nvpair id="e" name="enable-acl" value="true"/>
 <nvpair id="s" name="stonith-enabled" value="false"/><nvpair id="u" name="run-without-defence" value="true"/>
 </cluster_property_set></crm_config>"""
@@ -35,7 +35,7 @@ ACLS = b"""<acls><acl_role id="all"><acl_permission id="a1" kind="read" xpath="/
 
 
 class Standing:
-    """`asked`: every request. `nodes`: to let something happen, followed by `flush`."""
+    """Serves n1's manager to clients. `asked` records every request. After driving `nodes` directly, call `flush`."""
 
     def __init__(self, nodes: Several) -> None:
         self.nodes = nodes
@@ -61,7 +61,7 @@ class Standing:
             writer.close()
 
     def flush(self) -> None:
-        """What the manager has said since."""
+        """Send clients the replies that the manager has produced since the last call."""
         effects = self.nodes.effects["n1"]
         for effect in effects[self._told :]:
             if isinstance(effect, fx.AnswerClient) and effect.client in self._writers:
@@ -95,7 +95,7 @@ class Standing:
         reason: str = "",
         interval_ms: int = 0,
     ) -> None:
-        """The cluster has run an operation there."""
+        """Record the result of an operation in every node's CIB."""
         result = entries.ActionResult(
             key="1:1:0:u",
             node=node,
@@ -122,7 +122,7 @@ class Standing:
 
 
 def cluster(count: int = 2, *arbiters: Any) -> Standing:
-    """n1 and the others, with two resources that run on n1."""
+    """Return a cluster of `count` nodes with two resources that run on n1."""
     nodes = WithArbiters(*arbiters, count=count)
     nodes.views(tuple(range(1, count + 1)))
     standing = Standing(nodes)
@@ -137,10 +137,10 @@ def cluster(count: int = 2, *arbiters: Any) -> Standing:
 async def live(standing: Standing, directory: Path, **more: Any) -> AsyncIterator[LiveCluster]:
     path = directory / "manager.sock"
     server = await asyncio.start_unix_server(standing.client, str(path))
-    found = LiveCluster(path, **more)
+    live_cluster = LiveCluster(path, **more)
     try:
-        yield found
+        yield live_cluster
     finally:
-        await found.close()
+        await live_cluster.close()
         server.close()
         standing.hang_up()

@@ -1,4 +1,4 @@
-"""The courier's part in a visit of the console: its own porter, without a manager, for tests of the door."""
+"""The peer RPC service's side of console authentication, without a manager, for tests of the console's login."""
 
 from __future__ import annotations
 
@@ -20,7 +20,9 @@ from quorate.peer_requests.visitors.judge import Authenticator, UserGroupCache
 
 
 class Courier:
-    """`users`: who has an account, with his groups; None: everybody."""
+    """The real authenticator and its socket handler. `users` maps accounts to groups; if it is None, all users
+    exist.
+    """
 
     def __init__(self, directory: Path, now: Callable[[], int], *, is_plain: bool = False) -> None:
         self.users: dict[str, tuple[str, ...]] | None = None
@@ -38,25 +40,25 @@ class Courier:
         return self.users[user]
 
     def say(self, book: Book) -> None:
-        """What the cluster has agreed on."""
+        """Write the registry that the cluster has agreed on."""
         self.where.console_dir.mkdir(exist_ok=True)
         new = self.where.console_dir / "new"
         new.write_bytes(msgspec.json.encode(book))
         new.replace(self.where.console_dir / REGISTRY_FILE)
 
     async def ask(self, request: visits.Request) -> protocol.Answer:
-        """As the console does over its socket."""
-        near, far = socket.socketpair()
-        porter = asyncio.create_task(self.porter.on_connection(*await asyncio.open_unix_connection(sock=far)))
-        reader, writer = await asyncio.open_unix_connection(sock=near)
+        """Send a request as the console does over its socket, and return the reply."""
+        client_end, server_end = socket.socketpair()
+        handler = asyncio.create_task(self.porter.on_connection(*await asyncio.open_unix_connection(sock=server_end)))
+        reader, writer = await asyncio.open_unix_connection(sock=client_end)
         writer.write(frame(visits.encode(request)))
         try:
             return protocol.decode_answer(await reader.readexactly(int.from_bytes(await reader.readexactly(4), "big")))
         finally:
             writer.close()
-            await porter
+            await handler
 
     def cookie(self, entry: SessionAuthenticator, user: str, scope: TokenScope = "configure") -> str:
-        """Of a browser that this user has opened."""
+        """Log in as this user and return the browser's session cookie."""
         code = self.judge.create_login_code(user, scope, "root")
         return asyncio.run(entry.redeem_link(code)).partition(";")[0]

@@ -1,4 +1,4 @@
-"""What test_memory.py shares with the program that it starts."""
+"""A helper that test_memory.py shares with the program that it starts."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What test_work.py shares with other test files."""
+"""A template for quorate.toml, shared by test_work.py and other test files."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A store that goes on with one node, in memory, and the process that speaks to clients of etcd before it: on loopback, in a thread."""
+"""An in-memory store that runs on a single node, and its etcd-compatible front end, served on loopback in a thread."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ ME = pwd.getpwuid(os.getuid()).pw_name
 
 
 class Alone:
-    """`node`: the store's machine, whose disk answers at once."""
+    """A store without its peer. `node` is its state machine, and disk writes complete immediately."""
 
     def __init__(self, image: StoreSnapshot = StoreSnapshot()) -> None:
         self.node = Store("n1", "n2", "b1", "d1", image, None, seed=7, now=clock.now())
@@ -59,7 +59,7 @@ class Alone:
 
 
 class Client:
-    """As programs ask etcd. Keys and values in clear text; other bytes as they are."""
+    """A minimal etcd client. It base64-encodes keys and values, and sends a body of bytes unchanged."""
 
     def __init__(self, port: int) -> None:
         self.port = port
@@ -107,7 +107,7 @@ def plain(text: str) -> str:
 
 @contextmanager
 def served(store: Alone, directory: Path, allow: dict[str, str] | None = None) -> Iterator[Client]:
-    """`allow`: for the user who runs the tests, all keys that begin with a slash."""
+    """Serve the store and yield a client. By default, `allow` gives the current user all keys that begin with "/"."""
     begun = threading.Event()
     made: list[tuple[asyncio.AbstractEventLoop, asyncio.Event, int]] = []
 
@@ -139,7 +139,7 @@ def served(store: Alone, directory: Path, allow: dict[str, str] | None = None) -
         server.should_exit = True
         await asyncio.wait({*linked, served})
         inner.close()
-        await asyncio.sleep(0.01)  # the last transports close
+        await asyncio.sleep(0.01)  # let the last transports close
 
     thread = threading.Thread(target=lambda: asyncio.run(serve()))
     thread.start()

@@ -1,4 +1,4 @@
-"""What test_store_service.py shares with other test files."""
+"""A builder for a `StoreService`, shared by test_store_service.py and other test files."""
 
 from __future__ import annotations
 

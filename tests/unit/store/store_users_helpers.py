@@ -1,4 +1,4 @@
-"""What test_store_users.py shares with other test files."""
+"""A store with clients of different users, shared by test_store_users.py and other test files."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ class Client:
 
 
 class Rig:
-    """An open store with a clock that stands still, whose clients have the users that a test chooses."""
+    """An open store with a frozen clock. The test chooses the UID of each client."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.now = clock.now()

@@ -1,4 +1,4 @@
-"""What test_bad_input.py shares with other test files."""
+"""CIB builders and a crm_verify helper, shared by test_bad_input.py and other test files."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from tests.build import primitive
 
 
 def two_nodes(resources: str, constraints: str = "", options: str = "", schema: str = "pacemaker-3.9") -> str:
-    """Both are online, and fencing is off."""
+    """Build a CIB with two online nodes and fencing disabled."""
     header = build.VALIDATED | build.QUORATE | {"validate-with": schema}
     options = build.nvpairs("f", {"stonith-enabled": "false"}) + options
     return build.cib_xml(
@@ -18,7 +18,7 @@ def two_nodes(resources: str, constraints: str = "", options: str = "", schema: 
 
 
 def a_with(name: str, value: str) -> str:
-    """The resource `a` with one meta attribute."""
+    """Build the resource `a` with one meta attribute."""
     return primitive("a", build.attribute_set("meta_attributes", "m", {name: value}))
 
 

@@ -1,4 +1,4 @@
-"""What test_commands.py shares with other test files."""
+"""A sample CIB file and a command runner, shared by test_commands.py and other test files."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ CIB = """<cib crm_feature_set="3.20.1" validate-with="pacemaker-3.9" epoch="1" n
 
 
 class Shell:
-    """Runs commands on one file."""
+    """Runs Pacemaker-compatible commands on one CIB file."""
 
     def __init__(self, path: Path) -> None:
         self.path = path

@@ -1,7 +1,8 @@
-"""A manager of one's own on a Unix socket: the protocol of model/messages/protocol.py over a CIB in memory, for the tools' tests.
+"""A fake manager for the tests of the tools. It serves model/messages/protocol.py on a Unix socket from an in-memory
+CIB.
 
-`drop_next`: the next change is made but the connection closes before its answer (a lost answer); with `forget_next` its
-fate is forgotten too.
+With `drop_next`, the next change is applied but the connection closes before the reply. With `forget_next`, the outcome
+of that change is also forgotten.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ CIB = b"""<cib crm_feature_set="3.20.1" validate-with="pacemaker-3.9" epoch="5" 
 
 
 class FakeManager:
-    """Use as a context manager; `asked` holds every request."""
+    """The fake manager, used as a context manager. `asked` records every request."""
 
     def __init__(self, directory: str) -> None:
         self.directory = directory
@@ -40,7 +41,7 @@ class FakeManager:
         self.fates: dict[str, protocol.Reply] = {}
         self.drop_next = False
         self.forget_next = False
-        self.refuse: dict[str, protocol.Reply] = {}  # request's tag -> answer
+        self.refuse: dict[str, protocol.Reply] = {}  # request tag -> error reply
         self.fences: tuple[protocol.FenceRecord, ...] = ()
         self.banners: tuple[str, ...] = ()
         self.promises: tuple[protocol.NodePromise, ...] = ()
@@ -75,7 +76,7 @@ class FakeManager:
             threading.Thread(target=self._serve, args=(connection,), daemon=True).start()
 
     def _serve(self, connection: socket.socket) -> None:
-        with suppress(ConnectionError), connection:  # whoever asked may end at any time
+        with suppress(ConnectionError), connection:  # a client may exit at any time
             while True:
                 header = connection.recv(4, socket.MSG_WAITALL)
                 if len(header) < 4:

@@ -1,4 +1,4 @@
-"""What test_nearby.py shares with other test files."""
+"""A helper that locates a resource, shared by test_nearby.py and other test files."""
 
 from __future__ import annotations
 

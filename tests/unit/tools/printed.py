@@ -1,7 +1,8 @@
-"""The commands in messages: found in the source, made concrete, and parsed by the product's own parsers.
+"""Find the commands that quorate's messages suggest, and check them with quorate's own parsers.
 
-A command counts when it stands in backticks, or when a string (or what follows its colon or bracket) begins with one. What an
-f-string fills in becomes a sample word; words in capitals are the reader's to fill in and become one, too.
+A command is recognized in backticks, at the start of a string, or after a colon or an opening parenthesis. The fields
+of an f-string are replaced by sample words. Words in capitals are placeholders for the reader, and count as sample
+words too.
 """
 
 from __future__ import annotations
@@ -56,13 +57,13 @@ PAGES = (
     "reference/settings.py",
     "reference/access.py",
     "arbiters/reference.py",
-)  # they print documents
+)  # these generate documentation
 SAMPLE = "n1"
 NUMBER = "1"
-_FIELD = re.compile(r"\{(\w*)\}")  # what `format` fills in
-_SIGNS = re.compile(r"[|&;<>()$*?!{}`\[\]]")  # ... and words in capitals are for the reader to fill in
+_FIELD = re.compile(r"\{(\w*)\}")  # a `str.format` field
+_SIGNS = re.compile(r"[|&;<>()$*?!{}`\[\]]")  # shell metacharacters
 _USAGE = re.compile(r"usage:|version:|\[-", re.IGNORECASE)
-# The name of a command, where a whole line cannot be given: what it answers without words tells how it goes on.
+# Commands that are mentioned without their arguments, with the reason. Run that way, they explain what to add.
 NAMED = {
     "quorate takeover": "a text that replicas keep, equal in all releases",
     "quorate init": "answers with an example",
@@ -104,19 +105,19 @@ def _docstrings(tree: ast.Module) -> Iterator[int]:
 
 
 def strings(path: Path) -> Iterator[tuple[int, str]]:
-    """Line and text of what is written in the file, but for what documents the code."""
+    """Yield the line number and text of each string in a file, except docstrings."""
     source = path.read_text()
     if _LIKELY.search(source) is None:
         return
     samples = SAMPLES | HERE.get(path.name, {})
     tree = ast.parse(source)
-    passed = set(_docstrings(tree))
+    skipped = set(_docstrings(tree))
     for node in ast.walk(tree):
-        text = None if id(node) in passed else _string(node, samples)
+        text = None if id(node) in skipped else _string(node, samples)
         if text in SAMPLES.values():
             continue
         if text is not None:
-            passed |= {id(part) for part in ast.walk(node)}
+            skipped |= {id(part) for part in ast.walk(node)}
             yield node.lineno, text  # type: ignore[attr-defined]
 
 
@@ -124,12 +125,12 @@ def commands_in(text: str) -> Iterator[str]:
     if _USAGE.search(text):
         return
     yield from _IN_TICKS.findall(text)
-    for found in _BARE.findall(_IN_TICKS.sub("", text)):
-        words = found.split()
+    for candidate in _BARE.findall(_IN_TICKS.sub("", text)):
+        words = candidate.split()
         if len(words) < 2:
-            continue  # the name of a program, with which something else begins
+            continue  # only a program's name, not a command
         if words[0] not in ("quorate", "crm") or words[1] in SUBCOMMANDS or words[1] in levels.MODULE_BY_LEVEL:
-            yield re.split(r"  |, | or | then | on | # |\. ", found)[0].rstrip(".,")
+            yield re.split(r"  |, | or | then | on | # |\. ", candidate)[0].rstrip(".,")
 
 
 def printed() -> list[Printed]:
@@ -143,8 +144,8 @@ def printed() -> list[Printed]:
 
 
 def parse_command(text: str) -> None:
-    """Raises when a shell would not give these words to the program, or the program would not take them."""
-    text = re.sub(r" [<>] \S+$", "", text)  # the file that it reads or writes
+    """Raise if a shell would not pass these words on unchanged, or if the program would reject them."""
+    text = re.sub(r" [<>] \S+$", "", text)  # drop a redirection
     bare = re.sub(r"'[^']*'", "", text)
     signs = _SIGNS.search(re.sub(r'"[^"$`]*"', "", bare))
     if signs is not None:
@@ -162,7 +163,7 @@ def parse_command(text: str) -> None:
 
 def _parse_click(command: click.Command, words: list[str]) -> None:
     if isinstance(command, click.Group) and not words:
-        return None  # it shows what there is
+        return None  # a group without arguments prints its help
     if isinstance(command, click.Group) and not words[0].startswith("-"):
         inner = command.get_command(click.Context(command), words[0])
         if inner is None:
@@ -197,12 +198,12 @@ def _parse_crm(arguments: list[str]) -> None:
 
 
 def documented(page: Path) -> Iterator[Printed]:
-    """Commands in backticks, and those that begin a line of a code block. What is in brackets shows the forms of a command."""
+    """Yield the commands on a page: in backticks, or at the start of a code line. Skip synopses, which contain `[`."""
     for number, block, text in _pieces(page.read_text()):
-        found = (
+        commands = (
             [_AFTER.split(match[1])[0] for match in [_TYPED.match(text)] if match] if block else _IN_TICKS.findall(text)
         )
-        yield from (Printed(f"{page.name}:{number}", each) for each in found if "[" not in each)
+        yield from (Printed(f"{page.name}:{number}", command) for command in commands if "[" not in command)
 
 
 _TYPED = re.compile(rf"\s*(?:[#$] )?({_PROGRAM} (?!=).*)")
@@ -210,7 +211,7 @@ _AFTER = re.compile(r"\s{2,}|\s+#|\s[|<>]\s| && ")
 
 
 def _pieces(text: str) -> Iterator[tuple[int, bool, str]]:
-    """Line by line, with whether it is in a code block; a line that ends in a backslash goes on."""
+    """Yield (line number, is in a code block, text) for each line. Continuation lines are joined."""
     block = False
     for number, line in enumerate(text.replace("\\\n", "").replace("\\|", "|").splitlines(), 1):
         if line.startswith("```"):

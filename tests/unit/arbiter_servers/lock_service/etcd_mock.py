@@ -1,6 +1,6 @@
-"""etcd's JSON gateway on the loopback, as far as the lock store uses it: keys with revisions, compaction, users, a quota.
+"""A mock of the parts of etcd's JSON gateway that the lock store uses: revisions, compaction, users and a quota.
 
-Its refusals have the status and the words of etcd 3.5: the gateway answers them as {"error", "code", "message"}.
+It listens on loopback. Its errors have the status and text of etcd 3.5, in the form {"error", "code", "message"}.
 """
 
 from __future__ import annotations
@@ -21,13 +21,17 @@ class Refused(Exception):
 
 
 class EtcdMock(http.server.ThreadingHTTPServer):
-    """`users`: name -> password; empty: etcd asks for none. `may_compact`: False as for a user without the role root."""
+    """The mock server.
+
+    `users` maps names to passwords; if it is empty, authentication is off. Set `may_compact` to False to simulate a
+    user without the root role.
+    """
 
     daemon_threads = True
 
     def __init__(self) -> None:
         super().__init__(("127.0.0.1", 0), _Talk)
-        self.rows: dict[str, tuple[str, int]] = {}  # key -> value, revision; in base64, as on the wire
+        self.rows: dict[str, tuple[str, int]] = {}  # key -> (value, revision); base64, as on the wire
         self.revision = 1
         self.compacted: list[int] = []
         self.may_compact = True
@@ -107,10 +111,10 @@ class _Talk(http.server.BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         try:
-            status, found = 200, self.server.answer(self.path, body, self.headers.get("Authorization", ""))
+            status, reply = 200, self.server.answer(self.path, body, self.headers.get("Authorization", ""))
         except Refused as error:
-            status, found = error.status, {"error": str(error), "code": 2, "message": str(error)}
-        data = json.dumps(found).encode()
+            status, reply = error.status, {"error": str(error), "code": 2, "message": str(error)}
+        data = json.dumps(reply).encode()
         self.send_response(status)
         self.send_header("Content-Length", str(len(data)))
         self.end_headers()

@@ -1,4 +1,4 @@
-"""One node's alerts, driven by hand: what agents are called with, what is kept, and a restart from it."""
+"""A rig for one node's alerts. It records the agent calls and the journal, and can restart from that journal."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def cib_with_alerts(alerts: str) -> Cib:
 
 
 class AlertsRig(Rig):
-    """n1 of n1, n2, n3. Agents end when told to (`end`), with `rc`."""
+    """The alerts of n1 in a cluster of n1, n2 and n3. An agent runs until the test calls `end`."""
 
     def __init__(
         self, alerts: str, kept: list[model.JournalRecord] | None = None, boot: str = "boot1", wall: int = WALL
@@ -69,10 +69,10 @@ class AlertsRig(Rig):
         return call
 
     def all_told(self) -> list[fx.RunAlert]:
-        told = []
+        calls = []
         while self.running:
-            told.append(self.end())
-        return told
+            calls.append(self.end())
+        return calls
 
     def view(self, *ids: int) -> None:
         self.view_number += 1
@@ -157,7 +157,7 @@ def action(
 
 
 def restarted(node: AlertsRig, alerts: str, *, boot: str = "", later: int = 0) -> AlertsRig:
-    """Another manager of the same node, from what was kept; the replicated state is what it was."""
+    """Return the rig after a manager restart, with the same journal and the same fencing and node records."""
     after = AlertsRig(alerts, kept=node.kept, boot=boot or node.boot, wall=node.wall + later)
     after.state.fences = node.state.fences
     after.state.nodes = node.state.nodes

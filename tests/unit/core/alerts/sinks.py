@@ -1,4 +1,4 @@
-"""Where shipped alert agents send to: a small SMTP server and a small HTTP server on the loopback, which keep what comes."""
+"""Small SMTP and HTTP servers on loopback that record what the shipped alert agents send."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from cryptography.x509.oid import NameOID
 
 
 def certificate(directory: Path) -> tuple[Path, Path]:
-    """(certificate, key) for 127.0.0.1, which signs itself."""
+    """Write a self-signed certificate for 127.0.0.1 and its key, and return both paths."""
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "sink")])
     made = (
@@ -43,8 +43,11 @@ def certificate(directory: Path) -> tuple[Path, Path]:
 
 
 class SmtpSink(socketserver.ThreadingTCPServer):
-    """`refuse`: the code with which recipients are refused. `greeting`, `farewell`: the codes of the first line, and for QUIT; no
-    farewell: it is silent then."""
+    """An SMTP server that records mails.
+
+    If `refuse` is set, recipients are rejected with that code. `greeting` and `farewell` are the codes of the first
+    line and of the reply to QUIT. If `farewell` is 0, QUIT gets no reply.
+    """
 
     daemon_threads = True
     allow_reuse_address = True
@@ -75,7 +78,7 @@ class _SmtpTalk(socketserver.StreamRequestHandler):
 
     def finish(self) -> None:
         super().finish()
-        if isinstance(self.request, ssl.SSLSocket):  # the server knows the plain one
+        if isinstance(self.request, ssl.SSLSocket):  # the server closes only the plain socket
             self.request.close()
 
     def handle(self) -> None:
@@ -132,7 +135,7 @@ class HttpSink(http.server.ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), _HttpTalk)
         self.posts: list[tuple[dict[str, str], bytes]] = []  # headers in lower case, body
         self.status = 200
-        self.length = 0  # of a body that is promised and never comes
+        self.length = 0  # Content-Length of a response body that is never sent
 
     @property
     def url(self) -> str:

@@ -1,7 +1,8 @@
-"""A rig for the controller and the fencer of one node: a replicated state of its own, a log that answers at once.
+"""A rig for one node's controller and fencer, with its own replicated state and a log that commits immediately.
 
-What the machines log is applied with the real `apply` and told to both as Applied and Committed, in order; everything
-else is kept in `effects`. With `hold` set, entries stay in transit until `deliver` or `lose`.
+Submitted entries are applied with the real `apply_entry` and reported to both state machines as applied and committed,
+in order. All other effects are collected in `effects`. While `hold` is set, entries stay in transit until `deliver` or
+`lose` is called.
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ WALL = 1_700_000_000
 def cib_with(
     options: dict[str, str] | None = None, resources: str = "", topology: str = "", constraints: str = ""
 ) -> Cib:
-    """The CIB of the rig's three nodes. `topology`: the fencing levels."""
+    """Build a CIB for the rig's three nodes. `topology` holds the fencing levels."""
     levels = f"<fencing-topology>{topology}</fencing-topology>" if topology else ""
     return build.cib(resources, constraints, options=options or {}, nodes=3, sections=levels)
 
@@ -68,14 +69,14 @@ class ControllerRig(Rig):
         self.logged: list[entries.Entry] = []
         self.transit: deque[entries.Entry] = deque()
         self.hold = False
-        self.metadata: bytes | None = agent_metadata()  # what agents answer; None: nothing comes
+        self.metadata: bytes | None = agent_metadata()  # the agents' metadata; None means no reply
         self.rights = RIGHTS
         self.dc: str | None = node
         self.exclusive = True  # no other partition has the right to fence
         self.synced = True
         self._view = 0
         self._index = 0
-        self.trace: list[object] = []  # effects and entries in the order in which they were asked for
+        self.trace: list[object] = []  # effects and entries, in the order they were emitted
         self._queue: deque[ev.Event | ev.InternalEvent] = deque()
         stored = ev.StoredState(promised_epoch=0, position=entries.Position(0, 0), cib=None)
         self.give(ev.ManagerStarted(boot_id="boot-1", incarnation=7, stored=stored, wall_time=WALL))
@@ -88,7 +89,7 @@ class ControllerRig(Rig):
         return [*self.fencer.handle(event, self.moment), *self.controller.handle(event, self.moment)]
 
     def give(self, event: ev.Event | ev.InternalEvent) -> list[fx.Effect]:
-        """Run one event and all that follows from it inside the node; the effects for the driver."""
+        """Process an event and everything that it triggers inside the node. Return the effects for the driver."""
         start = len(self.effects)
         self._queue.append(event)
         while self._queue:
@@ -98,7 +99,7 @@ class ControllerRig(Rig):
         return self.effects[start:]
 
     def take(self, effects: Iterable[fx.Effect]) -> list[fx.Effect]:
-        """Entries go to the log, and are not among the effects."""
+        """Send submitted entries to the log, and record only the other effects."""
         effects = list(effects)
         entries_logged = [effect.entry for effect in all_of(effects, fx.SubmitEntry)]
         self.trace += [effect.entry if isinstance(effect, fx.SubmitEntry) else effect for effect in effects]
@@ -111,7 +112,7 @@ class ControllerRig(Rig):
             self._queue.append(ev.MetadataLoaded(agent=effect.agent, xml=self.metadata))
 
     def carry(self, effects: list[fx.Effect]) -> None:
-        """Effects of a call that is no event (`want`, `asked`)."""
+        """Process the effects of a direct method call, such as `request_fencing`."""
         self.take(effects)
         if not self.hold:
             self.deliver()
@@ -139,7 +140,7 @@ class ControllerRig(Rig):
         ]
 
     def deliver(self) -> list[fx.Effect]:
-        """What was in transit takes its place."""
+        """Apply and commit the entries that are in transit."""
         start = len(self.effects)
         held, self.hold = self.hold, False
         waiting, self.transit = list(self.transit), deque()
@@ -154,11 +155,11 @@ class ControllerRig(Rig):
         return [effect for entry in waiting for effect in self.give(ev.EntryLost(entry=entry, cause=cause))]
 
     def foreign(self, entry: entries.Entry) -> list[fx.Effect]:
-        """An entry that another node submitted."""
+        """Apply and commit an entry that another node submitted."""
         return [effect for event in self._apply(entry, mine=False) for effect in self.give(event)]
 
     def presence(self, **presences: str) -> None:
-        """Set presences by node, e.g. n1="online"."""
+        """Set the presence of nodes, for example n1="online"."""
         for name, presence in presences.items():
             record = self.state.record(name)
             record.presence = Presence(presence)
@@ -168,7 +169,7 @@ class ControllerRig(Rig):
             write_node_state(self.state, name)
 
     def situation(self, **changes: object) -> list[fx.Effect]:
-        """Tell the situation as it follows from the presences."""
+        """Send the `ClusterSituation` that follows from the nodes' presences, with `changes` applied."""
         self._view += 1
         present = self.state.presences
         view = View(id=ViewId(self._view, 1), nodes=(), members=(), transitional=())
@@ -192,7 +193,7 @@ class ControllerRig(Rig):
         return self.situation()
 
     def runs(self) -> list[int]:
-        """Keys of the scheduler's runs asked for."""
+        """Return the keys of the scheduler runs that were requested."""
         return [effect.key for effect in self.all_of(fx.RunScheduler)]
 
     def requests(self) -> list[entries.ActionRequest]:
@@ -202,17 +203,17 @@ class ControllerRig(Rig):
         return self.all_of(fx.RunFenceAgent)
 
     def schedule(self, *synapses: Synapse, **options: object) -> list[fx.Effect]:
-        """Answer the last run of the scheduler."""
+        """Finish the latest scheduler run with a graph of these synapses."""
         graph = Graph(synapses=synapses, **options)  # type: ignore[arg-type]
         return self.give(ev.SchedulerFinished(key=self.runs()[-1], graph=graph))
 
     def result(self, key: str, rc: int = 0, status: int = 0) -> list[fx.Effect]:
-        """The executor's result of a request."""
+        """Commit the executor's result for the request with this key."""
         request = next(request for request in self.requests() if request.key == key)
         return self.foreign(result_of(request, rc, status))
 
     def again(self, action: Action) -> Action:
-        """The same operation as one that is under way, as the scheduler marks it."""
+        """Mark an action as the continuation of an operation in flight, as the scheduler does."""
         same = (action.node, action.resource, action.operation)
         key = next(
             key for key, one in self.state.pending_actions.items() if (one.node, one.resource, one.operation) == same
@@ -220,7 +221,7 @@ class ControllerRig(Rig):
         return msgspec.structs.replace(action, in_flight_key=key)
 
     def agent_exits(self, rc: int = 0, **facts: object) -> list[fx.Effect]:
-        """The last fence agent ends."""
+        """Report that the most recent fence agent has exited."""
         return self.give(ev.AgentExited(key=self.agents()[-1].key, rc=rc, **facts))  # type: ignore[arg-type]
 
 
@@ -287,7 +288,7 @@ def fencing(number: int, node: str, action: str = "reboot", **attributes: str) -
 
 
 def active(cib: object = None) -> ControllerRig:
-    """A rig whose node is DC of three, with an idle cluster."""
+    """Return a rig whose node is the DC of an idle three-node cluster."""
     rig = ControllerRig(cib)  # type: ignore[arg-type]
     rig.all_online()
     rig.schedule()
@@ -299,7 +300,7 @@ _numbers = itertools.count(1)
 
 
 def change(section: str = "resources", number: int = 0) -> entries.Change:
-    """One that changes something; with the same number a second time it changes nothing."""
+    """Build a configuration change. Repeating it with the same `number` changes nothing."""
     number = number or next(_numbers)
     return entries.Change(
         request="",

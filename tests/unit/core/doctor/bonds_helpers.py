@@ -1,4 +1,4 @@
-"""What test_bonds.py shares with other test files."""
+"""Builders for resources and constraints, shared by test_bonds.py and other test files."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from tests.build import parameters, primitive
 
 
 def heartbeat(name: str, agent: str, **values: str) -> str:
-    """A primitive with an agent of the provider heartbeat, and these parameters."""
+    """Build a primitive with an ocf:heartbeat agent and these parameters."""
     return primitive(name, parameters(name, **values), f"ocf:heartbeat:{agent}")
 
 

@@ -1,4 +1,4 @@
-"""A sound cluster of two nodes, and ways to take something away from it."""
+"""A healthy two-node cluster for the doctor's tests, and builders for introducing defects into it."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ ARBITRATED = SETTINGS.replace("two_node = true", "") + LOCK
 
 
 def sized(count: int) -> str:
-    """Settings of so many nodes."""
+    """Return the settings for a cluster of `count` nodes."""
     text = SETTINGS if count == 2 else three()
     for i in range(4, count + 1):
         text = text.replace("[[links]]", f'[[nodes]]\nname = "n{i}"\nid = {i}\n[[links]]', 1)
@@ -84,7 +84,7 @@ STICKY = '<rsc_defaults><meta_attributes id="d"><nvpair id="d-s" name="resource-
 
 
 def _serving(resources: str) -> str:
-    """All services run on n2."""
+    """Build a node status in which all OCF resources run on n2."""
     names = re.findall(r'<primitive id="([^"]*)" class="ocf" provider="([^"]*)" type="([^"]*)"', resources)
     histories = "".join(
         f'<lrm_resource id="{name}" class="ocf" provider="{provider}" type="{agent}"><lrm_rsc_op id="{name}_last_0" operation="start" '
@@ -99,7 +99,7 @@ def _serving(resources: str) -> str:
 
 
 def pair_cib(*resources: str, status: str = "", constraints: str = "", defaults: str = STICKY, **options: str) -> Cib:
-    """Two nodes, of which n2 runs all services."""
+    """Build a two-node CIB in which n2 runs all services."""
     all_resources = "".join(resources)
     chosen = build.dashed({"priority_fencing_delay": "2s"} | options)
     return build.cib(
@@ -108,7 +108,7 @@ def pair_cib(*resources: str, status: str = "", constraints: str = "", defaults:
 
 
 def started(name: str) -> str:
-    """The status in which the device runs on n1."""
+    """Build a node status in which the fence device runs on n1."""
     return (
         '<node_state id="1" uname="n1"><lrm id="1"><lrm_resources>'
         f'<lrm_resource id="{name}" class="stonith" type="fence_apc"><lrm_rsc_op id="{name}_last_0" operation="start" call-id="1" '
@@ -146,15 +146,15 @@ def status(**changes: object) -> protocol.StatusReply:
 
 
 def facts(text: str = SETTINGS, configuration: Cib | None = None, **changes: object) -> DoctorFacts:
-    """Sound, but for what is given."""
-    found = DoctorFacts(
+    """Return the facts of a healthy cluster, with the given changes."""
+    healthy = DoctorFacts(
         settings=Settings.parse(text, "quorate.toml"),
         cib=configuration or pair_cib(POWER, WEB, status=started("power")),
         now=NOW,
         fencing_attempts=tried(),
         running_cluster=RunningClusterFacts(status=status()),
     )
-    return msgspec.structs.replace(found, **changes)  # type: ignore[arg-type]
+    return msgspec.structs.replace(healthy, **changes)  # type: ignore[arg-type]
 
 
 def codes(given: DoctorFacts) -> list[str]:

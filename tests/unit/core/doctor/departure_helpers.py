@@ -1,4 +1,4 @@
-"""What test_departure.py shares with other test files."""
+"""Builders for clusters of up to four nodes, shared by test_departure.py and other test files."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ FOUR = (
 
 
 def running(*where: tuple[str, str], count: int = 4, constraints: str = "", **options: str) -> Cib:
-    """`where`: services and the nodes that they run on."""
+    """Build a CIB with running services. `where` holds (resource, node) pairs."""
     names = NAMES[:count]
     history = {name: "" for name in names}
     for rsc, node in where:

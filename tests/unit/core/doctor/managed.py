@@ -1,4 +1,4 @@
-"""What a real manager says of a made-up state: the core of n1, in a cluster whose engine and disks are ideal, with the state's document."""
+"""Get a real manager's status reply for a constructed CIB. The cluster has an ideal engine and ideal disks."""
 
 from __future__ import annotations
 
@@ -25,7 +25,11 @@ def said(
     arbiter: Arbiter | None = None,
     silent: bool = False,
 ) -> protocol.StatusReply:
-    """`presences`: of n1, n2, ... `fences`: begun after the last loss. `arbiter`: there is one, perhaps `silent`."""
+    """Return the status reply of n1.
+
+    `presences` are those of n1, n2, ... `fences` are fencing operations that began after the last node loss. `arbiter`
+    adds an arbiter, which does not respond if `silent` is set.
+    """
     states = dict(enumerate(presences, 1))
     nodes = WithArbiters(
         *([] if arbiter is None else [arbiter]), count=len(states), two_node=len(states) == 2 and arbiter is None
@@ -38,9 +42,9 @@ def said(
         for i, presence in states.items():
             if presence in _GONE:
                 manager.state.record(f"n{i}").presence = Presence(presence)
-    away = [(i,) for i, presence in states.items() if presence != "online"]
-    if away:
-        nodes.views(tuple(i for i in states if (i,) not in away), *away)
+    offline = [(i,) for i, presence in states.items() if presence != "online"]
+    if offline:
+        nodes.views(tuple(i for i in states if (i,) not in offline), *offline)
     nodes.later(1000)
     _load(nodes, cib)
     for manager in nodes.managers.values():
@@ -52,7 +56,7 @@ def said(
 
 
 def _load(nodes: WithArbiters, cib: Cib) -> None:
-    """Each has a copy of its own."""
+    """Give each manager its own copy of the CIB."""
     for manager in nodes.managers.values():
         manager.state.cib = Cib.parse(cib.serialize())
 

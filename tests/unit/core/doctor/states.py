@@ -1,4 +1,4 @@
-"""Clusters in a state: a small document with what the nodes have run, and what their manager says of them."""
+"""Builders for cluster states: a small CIB with operation histories, and the manager's status reply for it."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ STATES = {
     "lost": build.LOST,
     "down": build.OFFLINE,
     "left": build.OFFLINE,
-}  # by the words of `Presence`
+}  # keyed by the values of `Presence`
 
 
 def resource(name: str, agent: str = build.DUMMY, **meta: str) -> str:
-    """A primitive with these meta attributes and a monitor."""
+    """Build a primitive with these meta attributes and a monitor."""
     return build.primitive(name, build.meta(name, **meta) + build.operations(build.op(name, interval="9s")), agent)
 
 
@@ -42,7 +42,7 @@ POWER = resource("power", "stonith:fence_test")
 def ran(
     name: str, task: str, rc: int = 0, *, at: int = AT, interval_ms: int = 0, reason: str = "", status: int = 0
 ) -> str:
-    """One record of a history. What was later has a higher number."""
+    """Build one history entry. Later entries get higher call IDs."""
     key = f"{name}_{task}_{interval_ms}"
     id = f"{name}_last_failure_0" if rc not in (0, 8, 193) and task != "stop" else key
     return build.lrm_rsc_op(
@@ -65,7 +65,7 @@ def history(name: str, *records: str, agent: str = DUMMY) -> str:
 
 
 def up(*names: str) -> str:
-    """They run there."""
+    """Build the histories of resources that are running on a node."""
     return "".join(history(name, ran(name, "start"), agent=DEVICE if name == "power" else DUMMY) for name in names)
 
 
@@ -74,7 +74,7 @@ def promoted(name: str) -> str:
 
 
 def failed(name: str, *, at: int = AT, reason: str = "") -> str:
-    """Its start has failed, and it was stopped afterwards."""
+    """Build the history of a resource whose start failed and that was then stopped."""
     agent = DEVICE if name == "power" else DUMMY
     return history(name, ran(name, "start", 1, at=at, reason=reason), ran(name, "stop", at=at + 1), agent=agent)
 
@@ -91,9 +91,9 @@ class State(msgspec.Struct, frozen=True, kw_only=True):
         fences: Sequence[protocol.FenceRecord] = (),
         **more: Any,
     ) -> protocol.StatusReply:
-        """What the manager of n1 says (`managed.said`). `more`: what it says otherwise."""
+        """Return the status reply of n1's manager (see `managed.said`). `more` overrides its fields."""
         reply = managed.said(self.cib, self.presences, fences=fences, arbiter=arbiter, silent=silent)
-        seen = Cib.parse(reply.cib or b"")  # as a manager gives it to its readers
+        seen = Cib.parse(reply.cib or b"")  # set have-quorum as a manager does for its clients
         seen.root.set("have-quorum", "1" if reply.quorate else "0")
         return msgspec.structs.replace(reply, **{"cib": seen.serialize(), **more})
 
@@ -109,20 +109,23 @@ def cluster(
     attributes: Mapping[int, Mapping[str, str]] | None = None,
     **options: str,
 ) -> State:
-    """`histories`: of n1, n2, ... `fails`: on which nodes a resource could not be started, and may not be until somebody cleans up. `away`:
-    nodes that are "lost", "down" or "left"."""
+    """Build a cluster state.
+
+    `histories` are those of n1, n2, ... `fails` maps a resource to the nodes where its start failed, which ban it until
+    a cleanup. `away` maps a node to "lost", "down" or "left".
+    """
     numbers = range(1, size + 1)
     presences = tuple((away or {}).get(i, "online") for i in numbers)
     states, nodes = "", ""
     for i, presence in zip(numbers, presences, strict=True):
         names = [name for name, places in (fails or {}).items() if i in places]
         known = dict((attributes or {}).get(i, {})) | {f"fail-count-{name}#start_0": "INFINITY" for name in names}
-        began = {"power": NOW - 20}  # a fence device is tried again every 30 s
+        began = {"power": NOW - 20}  # a fence device is retried every 30 s
         inside = "".join(histories[i - 1 : i]) + "".join(failed(name, at=began.get(name, AT) + i) for name in names)
         transient = f'<transient_attributes id="{i}">{build.attribute_set("instance_attributes", f"t{i}", known)}</transient_attributes>'
         states += build.node_state(i, build.lrm(i, inside) + transient, STATES[presence])
-        rests = build.attribute_set("instance_attributes", f"s{i}", {"standby": "on"}) if i in standby else ""
-        nodes += f'<node id="{i}" uname="n{i}">{rests}</node>'
+        standby_xml = build.attribute_set("instance_attributes", f"s{i}", {"standby": "on"}) if i in standby else ""
+        nodes += f'<node id="{i}" uname="n{i}">{standby_xml}</node>'
     defaults = f"<rsc_defaults>{build.meta('d', resource_stickiness=100)}</rsc_defaults>"
     header = {"crm_feature_set": "3.19.0"} | build.VALIDATED | build.QUORATE | {"epoch": "5", "num_updates": "1"}
     cib = build.cib(

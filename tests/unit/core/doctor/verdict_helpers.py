@@ -1,4 +1,4 @@
-"""What test_verdict.py shares with other test files."""
+"""The matrix of cluster states and expected verdict codes, shared by test_verdict.py and other test files."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ APART = '<rsc_colocation id="c" rsc="app" with-rsc="web" score="-INFINITY"/>'
 MARKED = '<lrm_rsc_op never-seen="served-elsewhere" never-begun="true"'
 FAILS_THERE = history("app", ran("app", "monitor", 1)).replace("<lrm_rsc_op", MARKED)
 
-# what has happened: the cluster, what else its manager says, the codes in their order
+# The cluster state, the other arguments of `State.reply`, and the expected codes in order.
 Row = tuple[State, dict[str, Any], str]
 MATRIX: dict[str, Row] = {
     "all is well": (cluster(ALL_UP), {}, "well"),

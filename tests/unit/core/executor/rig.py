@@ -1,4 +1,4 @@
-"""An executor by itself: a rig on which time moves only when told, and the entries that it is given."""
+"""A rig for one executor with a manual clock, and builders for the entries that it receives."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ METADATA = b"""<?xml version="1.0"?>
 
 
 class ExecutorRig(Rig):
-    """One executor on node "a", with the agents' metadata known; time moves only when told."""
+    """The executor of node "a", with the agents' metadata available."""
 
     def __init__(self, *, take_over: bool = True, keep: bool = True, metadata: bytes | None = METADATA) -> None:
         super().__init__(1_000 * SECOND)
@@ -29,7 +29,7 @@ class ExecutorRig(Rig):
         self.rights(take_over=take_over, keep=keep)
 
     def handle(self, event: ev.Event | ev.InternalEvent) -> list[fx.Effect]:
-        """A question for metadata is answered at once; the effects of the answer take its place."""
+        """Handle an event. A metadata request is answered at once and replaced by the effects of the answer."""
         effects = self.executor.handle(event, EventContext(self.now))
         for effect in list(effects):
             if isinstance(effect, fx.LoadMetadata) and self.metadata is not None:
@@ -71,7 +71,7 @@ class ExecutorRig(Rig):
         return self.give(ev.AgentExited(key=run.key, rc=rc, **values))  # type: ignore[arg-type]
 
     def done(self, entry: ActionRequest, rc: int = 0, **more: object) -> list[fx.Effect]:
-        """Commit, run, end."""
+        """Commit a request, let its agent exit with `rc`, and return the resulting effects."""
         return self.exit(only(self.commit(entry), fx.RunAgent), rc, **more)
 
 

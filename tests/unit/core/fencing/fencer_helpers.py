@@ -1,4 +1,4 @@
-"""What test_fencer.py shares with other test files."""
+"""Helpers for driving the fencer, shared by test_fencer.py and other test files."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def rig_with(resources: str = DEVICE, node: str = "n1", topology: str = "") -> C
 
 
 def want(rig: ControllerRig, target: str = "n3", action: str = "reboot", delay_ms: int = 0) -> None:
-    """As the controller does: the effects go the usual way."""
+    """Request fencing as the controller does, and process the effects."""
     effects = rig.fencer.request_fencing(
         target, action, cause="lost", delay_ms=delay_ms, timeout_ms=60_000, now=rig.now, state=rig.state
     )

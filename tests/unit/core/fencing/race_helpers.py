@@ -1,4 +1,4 @@
-"""What test_race.py shares with other test files."""
+"""Helpers for two-node fencing races, shared by test_race.py and other test files."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from tests.unit.core.controller.rig import WALL, ControllerRig, cib_with
 
 from .fencer_helpers import want
 
-# With a token of a second, and a device that nobody has seen working:
+# The fencing delay with a token timeout of one second and a device whose speed has never been measured.
 HEAD_START_MS = DETECTION_SKEW_TOKENS * 1_000 + DEFAULT_POWER_OFF_MS + UNMEASURED_RETRIES_MS
 
 
 def started(rig: ControllerRig, node: str, resource: str, promoted: bool = False) -> ActionResult:
-    """A resource runs on a node, by its history. Returns the last result that says so."""
+    """Record in the history that a resource runs on a node, and return the last result."""
     for call, what in enumerate(("start", "promote") if promoted else ("start",), 1):
         result = ActionResult(
             key=f"{call}:1:0:u",
@@ -45,8 +45,11 @@ def half(
     second_device: bool = False,
     **delays: str,
 ) -> ControllerRig:
-    """One of two nodes that have just lost each other; `serves` had the service when they last agreed. `has_just_begun`: its manager has
-    never been in a view with the other one."""
+    """Return the rig of one of two nodes that have just lost each other.
+
+    `serves` is the node that ran the service when they last agreed. With `has_just_begun`, this node's manager has
+    never been in a view with the other one.
+    """
     resources = device("f", pcmk_host_list="n1 n2", **delays) + (
         '<primitive id="web" class="ocf" provider="heartbeat" type="Dummy"/>'
     )

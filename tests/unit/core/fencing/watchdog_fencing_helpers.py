@@ -1,4 +1,4 @@
-"""What test_watchdog_fencing.py shares with other test files."""
+"""Helpers for watchdog fencing, shared by test_watchdog_fencing.py and other test files."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def rig_with(options: dict[str, str], node: str = "n1", resources: str = "", top
 
 
 def promise_of_n3(rig: ControllerRig, wait_ms: int = 8_000) -> dict[str, object]:
-    """Return what the situation says of n3 if the wait for its promise begins now."""
+    """Return the `ClusterSituation` fields for a wait for n3's self-fencing that begins now."""
     return {
         "self_fence_waits_ms": (("n3", wait_ms),),
         "self_fence_deadlines": (("n3", rig.now + wait_ms * MILLISECOND),),

@@ -1,4 +1,4 @@
-"""Nodes with application groups in virtual time: real engines, the group layer, a manager that only joins, and programs."""
+"""Simulated nodes for testing application groups: real engines, the group layer, a stub manager and client programs."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ TOKEN_MS = 500
 
 
 class Program(msgspec.Struct):
-    """One membership: what it was told, in order, and what it sent."""
+    """One member of a group, with the events that it received, in order, and the number of messages that it sent."""
 
     node: int
     name: str
@@ -44,7 +44,7 @@ class Program(msgspec.Struct):
 
 
 class Station:
-    """A node: engine, layer, a manager that only joins, and programs."""
+    """A node with an engine, a group layer, client programs and a manager that only joins."""
 
     def __init__(self, cluster: Cluster, node: int, nodes: int, links: tuple[str, ...]) -> None:
         self.cluster = cluster
@@ -115,10 +115,10 @@ class Cluster:
         self.world.now = max(self.world.now, until)
 
     def program(self, node: int, name: str = "g") -> Program:
-        made = Program(node, name, len(self.programs) + 1)
-        self.programs[made.number] = made
-        self.ask(made, applications.GroupJoinRequest(name=name))
-        return made
+        member = Program(node, name, len(self.programs) + 1)
+        self.programs[member.number] = member
+        self.ask(member, applications.GroupJoinRequest(name=name))
+        return member
 
     def ask(self, program: Program, request: applications.GroupRequest) -> None:
         event = interface.ClientRequest(program.number, 7_000 + program.number, request)

@@ -1,4 +1,4 @@
-"""What test_arbitration_inputs.py shares with other test files."""
+"""A cluster of managers with fake arbiters, shared by test_arbitration_inputs.py and other test files."""
 
 from __future__ import annotations
 
@@ -22,7 +22,11 @@ DELAY = Arbiter(name="delay", kind="delay", options={"takeover_ms": "20000"})
 
 
 class WithArbiters(Several):
-    """`words`: what an arbiter says to a node, "" nothing; "lock" answers as a lock does."""
+    """Managers whose arbiters answer immediately.
+
+    `words` sets the verdict for a (node, arbiter) pair, where None means no answer. By default the arbiter "lock"
+    behaves like a real lock, and the others answer CLEAR.
+    """
 
     def __init__(self, *arbiters: Arbiter, count: int = 2, **more: Any) -> None:
         self.words: dict[tuple[str, str], Verdict | None] = {}
@@ -63,7 +67,7 @@ class WithArbiters(Several):
         return Verdict.GRANTED
 
     def later(self, ms: int) -> None:
-        """Time passes for all, in steps; the arbitration's timer fires on each."""
+        """Advance time in steps of 100 ms, and fire the arbitration timer on every node at each step."""
         for _ in range(ms // 100):
             self.now += 100 * MILLISECOND
             for name in self.managers:
@@ -71,7 +75,7 @@ class WithArbiters(Several):
             self.run()
 
     def managers_are(self, *ids: int) -> None:
-        """Managers come or go while the ring stays as it is."""
+        """Change which managers are members, without changing the ring."""
         for i in ids:
             before = self.view_of[f"n{i}"]
             id = ViewId(before.id.counter, before.id.coordinator, before.id.minor + 1)
@@ -81,7 +85,7 @@ class WithArbiters(Several):
         self.run()
 
     def restart(self, name: str, *ids: int) -> None:
-        """The manager is killed and started again; `ids`: whose managers are members then."""
+        """Kill and restart a manager. `ids` are the nodes whose managers are members afterwards."""
         facts = [effect.data for effect in self.effects[name] if isinstance(effect, fx.SaveRestartFacts)][-1]
         self.boot(name, f"b-{name}", self.managers[name].situation.incarnation + 1, facts)
         self.managers_are(*ids)

@@ -1,4 +1,4 @@
-"""What test_changes_while_away.py shares with other test files."""
+"""Sample settings changes, shared by test_changes_while_away.py and other test files."""
 
 from __future__ import annotations
 

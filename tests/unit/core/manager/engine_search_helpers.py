@@ -1,4 +1,4 @@
-"""What test_engine_search.py shares with other test files."""
+"""A simulated cluster that changes its engine, shared by test_engine_search.py and other test files."""
 
 from __future__ import annotations
 
@@ -21,8 +21,10 @@ class Life(AdministeredCluster):
         assert self.wait(is_so, longest_s * SECOND), "\n".join([*list(self.world.trace)[-60:], idle.busy_reason(self)])
 
     def is_calm(self) -> bool:
-        found = [self.agreed_settings(name) for name in self.nodes]
-        is_agreed = all(each is not None and each.previous_settings is None and each == found[0] for each in found)
+        all_settings = [self.agreed_settings(name) for name in self.nodes]
+        is_agreed = all(
+            each is not None and each.previous_settings is None and each == all_settings[0] for each in all_settings
+        )
         return is_agreed and not idle.busy_reason(self) and not idle.describe_wrong_service(self)
 
     @property
@@ -35,11 +37,14 @@ class Life(AdministeredCluster):
         return agreed
 
     def change_engine(self, engine: str = "corosync") -> tuple[str, str]:
-        """Some node has agreed with the others on another engine when one that has not loses its power: (that one, some other)."""
+        """Start an engine change, and power off a node that has not adopted it as soon as another one has.
+
+        Return (the node that was powered off, a node that adopted the change).
+        """
         first = next(iter(self.nodes))
         self.send_settings_request(first, msgspec.structs.replace(self.present_of(first), engine=engine))
-        while not (having := [name for name in self.nodes if self.present_of(name).engine == engine]):
+        while not (adopters := [name for name in self.nodes if self.present_of(name).engine == engine]):
             self.world.step()
-        lost = max(set(self.nodes) - set(having))
+        lost = max(set(self.nodes) - set(adopters))
         self.nodes[lost].power_off()
-        return lost, having[0]
+        return lost, adopters[0]

@@ -1,4 +1,4 @@
-"""What test_fates.py shares with other test files."""
+"""A cluster of real managers on an ideal bus, shared by test_fates.py and other test files."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from quorate.model.promises import Renewals
 
 
 class Several:
-    """Managers n1.. on an ideal bus; `cut` holds back what is sent to a node until `views` ends the view."""
+    """Managers n1, n2, ... on an ideal bus. Nodes in `deaf` receive no messages, and `views` installs new views."""
 
     def __init__(self, count: int, **options: Any) -> None:
         self.now = 0
@@ -28,7 +28,7 @@ class Several:
         self.view_of: dict[str, group.View] = {}
         self.deaf: set[str] = set()
         self.disk_hangs: set[str] = set()
-        self.feeders: dict[str, int] = {}  # the nodes whose feeder answers, and in how many ms their watchdog resets
+        self.feeders: dict[str, int] = {}  # node with a responding feeder -> ms until its watchdog resets
         self.answers: dict[str, list[Any]] = {}
         self.effects: dict[str, list[fx.Effect]] = {}
         self.options = options

@@ -1,4 +1,4 @@
-"""What test_request_rights.py shares with other test files."""
+"""An example of every request type, shared by test_request_rights.py and other test files."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What test_requests.py shares with other test files."""
+"""A builder for CIB change requests, shared by test_requests.py and other test files."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What test_restricted.py shares with other test files."""
+"""A fake client connection, shared by test_restricted.py and other test files."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from .rig import ManagerRig
 
 
 class UserWire:
-    """The way of one user to the manager."""
+    """One user's connection to the manager of a rig."""
 
     client = user = ""
 

@@ -15,7 +15,7 @@ from tests.rig import Rig
 
 
 class ManagerRig(Rig):
-    """A manager in a cluster of `names`, its engine and disk ideal, this node the only member of its views."""
+    """The manager of n1 in a cluster of `names`, with an ideal engine and disk. It is the only member of its views."""
 
     def __init__(self, *names: str, **options: Any) -> None:
         super().__init__()
@@ -55,6 +55,6 @@ class ManagerRig(Rig):
         return self.answers[-1] if self.answers else None
 
     def pass_deadlines(self, seconds: int) -> None:
-        """Let open requests wait so long. No other timer fires."""
+        """Advance the clock and fire only the timer for request deadlines."""
         self.now += seconds * SECOND
         self.fire("request-deadline")

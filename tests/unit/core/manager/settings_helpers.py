@@ -1,4 +1,4 @@
-"""What test_settings.py shares with other test files."""
+"""A simulated cluster for settings changes, shared by test_settings.py and other test files."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from quorate.simulation.world import World
 
 
 class Life(AdministeredCluster):
-    """Whole, and each wait has an end."""
+    """A simulated cluster that starts healthy, with the safety checkers attached and a timeout on every wait."""
 
     def __init__(self, *names: str, arbiters: tuple[Arbiter, ...] = ()) -> None:
         super().__init__(World(1), names, arbiters)
@@ -32,9 +32,9 @@ class Life(AdministeredCluster):
         return agreed.epoch if agreed is not None else 0
 
     def tell(self, name: str, following: AgreedSettings | None = None, *, force: bool = False) -> SettingsReply:
-        told = self.request_settings(name, following, force=force)
-        assert told is not None
-        return told
+        reply = self.request_settings(name, following, force=force)
+        assert reply is not None
+        return reply
 
     def holds(self) -> AgreedSettings:
         agreed = self.tell("n1").agreed

@@ -1,6 +1,6 @@
-"""What a manager decides when it goes on from a recorded wait, in a form that releases can be compared by.
+"""Replay a manager from a checkpoint taken during a wait, and list its decisions so that releases can be compared.
 
-Run as a script with an earlier release first on the path, this writes that release's decisions:
+Run as a script with an earlier release first on the path, it writes that release's decisions:
 
     PYTHONPATH=RELEASE/src python -P tests/unit/core/recording/decisions.py tests/unit/core/recording/decisions-RELEASE.xz
 """
@@ -19,7 +19,8 @@ from quorate.core import effects as fx
 from quorate.core.recording import moments, restoring
 from quorate.model.engine import group
 
-# From runs of that release's simulator, by the name of a wait: a checkpoint in the midst of it, and the next 100 to 120 events.
+# Maps the name of a wait to a checkpoint taken during it and the next 100 to 120 events. They come from the simulator
+# of the release in the file name.
 IN_WAITS = msgspec.msgpack.decode(
     lzma.decompress(Path(__file__).with_name("waits-4089d070.xz").read_bytes()), type=dict[str, tuple[bytes, bytes]]
 )
@@ -46,7 +47,7 @@ FORMER_REQUEST_NAMES = {
 
 
 def format_decision(effect: fx.Effect) -> str:
-    """Return what an effect decides, without the fields that only carry it out. Timers and writes to the disk give ""."""
+    """Return the decision in an effect, without its execution details. Return "" for timers and disk writes."""
     match effect:
         case fx.Report():
             return f"report {effect.severity} {effect.code}"

@@ -105,7 +105,7 @@ def record(tapes: Tapes) -> tuple[bytes, tuple[int, int], tuple[int, ...]]:
 
 
 def main() -> None:
-    recording._COMPRESSION_LEVEL = 0  # The files are much alike, and compress far better together.
+    recording._COMPRESSION_LEVEL = 0  # The files are similar, and compress far better together.
     cases = {
         kind + ("-watchdog" if has_watchdog else ""): record(simulate(kind, has_watchdog))
         for kind in OPTIONS

@@ -22,7 +22,10 @@ PACKAGES = ("quorate.core.", "quorate.model.")
 
 
 def reachable_classes(roots: Iterable[object]) -> set[type]:
-    """Return the classes of `core` and `model` that the roots (classes or unions) lead to. A `Cib` is stored as XML, and leads nowhere."""
+    """Return the classes of `core` and `model` that are reachable from the roots (classes or unions).
+
+    A `Cib` is stored as XML, so it is not followed.
+    """
     classes: set[type] = set()
     pending = [cls for root in roots for cls in _classes_in(root, __name__)]
     while pending:

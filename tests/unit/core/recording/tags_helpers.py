@@ -1,4 +1,4 @@
-"""What test_tags.py shares with other test files."""
+"""A fresh manager and its start event, shared by test_tags.py and other test files."""
 
 from __future__ import annotations
 

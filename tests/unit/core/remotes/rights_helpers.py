@@ -1,4 +1,4 @@
-"""What test_rights.py shares with other test files."""
+"""Helpers for requests from a remote node, shared by test_rights.py and other test files."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def pair(id: str, name: str, value: str = "1") -> str:
 
 
 def on_node(node: str, name: str, more: str = "") -> bytes:
-    """A permanent attribute."""
+    """Build the XML of a permanent node attribute."""
     given = f'<instance_attributes id="nodes-{node}">{pair(f"nodes-{node}", name)}</instance_attributes>'
     return f'<nodes><node id="{node}" {more}>{given}</node></nodes>'.encode()
 
@@ -55,15 +55,15 @@ def result(resource: str, operation: str, executor: str, key: str = "k") -> entr
 
 @pytest.fixture
 def node() -> ManagerRig:
-    made = ManagerRig()
-    made.form()
-    assert made.ask(change(1, RESOURCES, section="resources")).rc == 0
-    assert status.record_result(made.manager.state.cib, result("db:0", "start", "n1", "1:1:0:u"))
-    return made
+    rig = ManagerRig()
+    rig.form()
+    assert rig.ask(change(1, RESOURCES, section="resources")).rc == 0
+    assert status.record_result(rig.manager.state.cib, result("db:0", "start", "n1", "1:1:0:u"))
+    return rig
 
 
 def ask(node: ManagerRig, request: protocol.Request, at: str = "far", user: str = "root") -> Any:
-    """As root of the remote node, which may name any user."""
+    """Send a request as root on the remote node, which may claim to be any user."""
     node.answers = []
     node.give(ev.Asked(client=remote.FIRST_CLIENT, uid=0, user=user, request=request, remote=at))
     return node.answers[-1]

@@ -1,4 +1,4 @@
-"""What test_sessions.py shares with other test files."""
+"""A connected host and remote node, shared by test_sessions.py and other test files."""
 
 from __future__ import annotations
 

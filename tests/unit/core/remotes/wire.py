@@ -1,4 +1,6 @@
-"""A manager's `RemoteConnections` and a `RemoteNode`, joined without a network. Messages arrive at once, unless the cable is cut."""
+"""Connect a manager's `RemoteConnections` to a `RemoteNode` in memory. Messages arrive at once unless the link is
+cut.
+"""
 
 from __future__ import annotations
 
@@ -37,7 +39,7 @@ def situation(rights: ev.PartitionRights = ALL) -> ev.ClusterSituation:
 
 
 class Far:
-    """The machine: `agents` are under way there. A host that is another `Near` may call as well."""
+    """The remote node. `agents` holds its running agents. More than one `Near` may try to connect to it."""
 
     def __init__(self, boot_id: str = "boot-1", run: str = "run-1") -> None:
         self.now = SECOND
@@ -46,7 +48,7 @@ class Far:
         self.begun: list[str] = []
         self.facts = b""
         self.timers: dict[str, int] = {}
-        self.told: list[str] = []  # parameter "p" of what was begun
+        self.told: list[str] = []  # the parameter "p" of each started action
         self.start(boot_id, run)
 
     def start(self, boot_id: str, run: str) -> None:
@@ -86,14 +88,14 @@ class Far:
         self.do(self.node.handle(ev.TimerFired(name=name), self.now))
 
     def exits(self, rc: int = 0) -> None:
-        """The oldest agent."""
+        """Let the oldest running agent exit with `rc`."""
         key = next(iter(self.agents))
         del self.agents[key]
         self.do(self.node.handle(ev.AgentExited(key=key, rc=rc, started_at=1_000, execution_ms=5), self.now))
 
 
 class Near:
-    """A cluster node that is alone, so that its log takes every entry at once."""
+    """The cluster node that hosts the connection. It is alone, so its log applies every entry immediately."""
 
     def __init__(self, far: Far, name: str = "n1", epoch: int = 7) -> None:
         self.far, self.name, self.epoch = far, name, epoch
@@ -175,7 +177,7 @@ class Near:
             self.give(ev.TimerFired(name="remotes-far"))
 
     def connection(self, operation: str, key: str, interval_ms: int = 0) -> ev.AgentExited | None:
-        """An action of the resource; None while its answer waits."""
+        """Run an action of the connection resource. Return its result, or None while it is pending."""
         run = fx.RunAgent(
             key=key,
             resource="far",
@@ -212,6 +214,6 @@ class Near:
         self.give(ev.EntryCommitted(entry=request, view_index=1, is_own=False))
 
     def results(self) -> list[tuple[str, str, int, int]]:
-        """resource, operation, rc, op-status of each in the log."""
+        """Return (resource, operation, rc, op-status) for each result in the log."""
         found = [entry for entry in self.log if isinstance(entry, entries.ActionResult)]
         return [(entry.resource, entry.operation, entry.rc, entry.status) for entry in found]

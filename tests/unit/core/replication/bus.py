@@ -1,5 +1,7 @@
-"""An ideal group layer for tests: agreed order within components, views by command, disks that answer at once or
-never."""
+"""An ideal group layer for replication tests.
+
+Messages are totally ordered within each partition, views change on command, and disks respond at once or never.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +44,7 @@ def make_cib() -> Cib:
 
 
 class Bus:
-    """`count` members named n1.. in one component at first; `split` and `heal` make views."""
+    """`count` members named n1, n2, ... Call `views` to form partitions."""
 
     def __init__(self, count: int, *, two_node: bool = False, wait_for_all: bool = False) -> None:
         self.names = [f"n{i + 1}" for i in range(count)]
@@ -73,7 +75,7 @@ class Bus:
         return member
 
     def views(self, *components: Iterable[str], settle: bool = True) -> None:
-        """Install a view for each component and let everything settle, or lose all that was sent in it."""
+        """Install a view for each partition. Then deliver all messages, or drop them if `settle` is false."""
         for component in components:
             names = sorted(component)
             self.counter += 1
@@ -129,7 +131,7 @@ class Bus:
                     pass
 
     def run(self) -> None:
-        """Deliver all submissions, each within its sender's present component, in one order."""
+        """Deliver all submissions in one order, each within its sender's current partition."""
         while self.wire:
             self.step()
 
@@ -151,7 +153,7 @@ class Bus:
 
 
 def change(number: int, *, forced: bool = False, **other: Any) -> entries.Change:
-    """A configuration change: one cluster option, or what `other` makes of it."""
+    """Build a change that sets one cluster option. `other` overrides fields of the entry."""
     xml = f'<cluster_property_set id="cib-bootstrap-options"><nvpair id="o{number}" name="o{number}" value="1"/></cluster_property_set>'
     asked = entries.Change(
         request=f"r{number}",

@@ -1,4 +1,4 @@
-"""What test_holdings.py shares with other test files."""
+"""A two-node replicated state and helpers to drive it, shared by test_holdings.py and other test files."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def cluster(fencing: bool = True) -> ReplicatedState:
 
 
 def done(state: ReplicatedState, operation: str, rc: int = 0, target: int = 0, **more: Any) -> None:
-    """Asked for on n2, and ended with this code."""
+    """Apply the request for an operation on n2 and its result with exit code `rc`."""
     common: dict[str, Any] = {
         "key": f"{len(state.cib.serialize())}:7:{target}:{UUID}",
         "node": "n2",
@@ -49,7 +49,7 @@ def done(state: ReplicatedState, operation: str, rc: int = 0, target: int = 0, *
 
 
 def tasks(state: ReplicatedState) -> set[tuple[str, str | None]]:
-    """Of the next transition, without what concerns the fence device."""
+    """Return (operation, node) for the actions of the next transition, except those of the fence device."""
     graph = schedule(state.cib.root, 2_000).graph
     return {
         (action.operation, action.node)

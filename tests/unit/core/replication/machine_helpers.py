@@ -1,4 +1,4 @@
-"""What test_machine.py shares with other test files."""
+"""Helpers for inspecting and fencing members of a `Bus`, shared by test_machine.py and other test files."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def digests(bus: Bus, *names: str) -> set[str]:
 
 
 def settled_down(bus: Bus, by: str, target: str, action: str = "off") -> None:
-    """`target` is fenced by `by`, as far as the log is concerned."""
+    """Log a successful fencing of `target` by the node `by`."""
     bus.submit(
         by,
         entries.FenceRequest(

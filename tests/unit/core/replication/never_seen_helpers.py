@@ -1,4 +1,4 @@
-"""What test_never_seen.py shares with other test files."""
+"""A cluster with a newly booted node, shared by test_never_seen.py and other test files."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def service(name: str) -> str:
 
 
 class Cluster:
-    """n1 has just booted; the others have been there for long."""
+    """A three-node replicated state in which n1 has just booted and the others have been up for a long time."""
 
     def __init__(
         self, resources: str = SVC, constraints: str = "", *, rules: ApplyContext = RULES, fencing: bool = True
@@ -111,7 +111,7 @@ class Cluster:
     def is_asked_again(
         self, node: str = "n1", resource: str = "svc", *, rc: int = 1, after_s: int = 31, clock_s: int = 0
     ) -> None:
-        """As the DC has planned it. `clock_s`: by how much the node's clock is ahead."""
+        """Run the repeated probe that the DC schedules. `clock_s` is how far the node's clock is ahead."""
         self.at += after_s
         planned = [
             action for synapse in schedule(self.state.cib.root, self.at).graph.synapses for action in synapse.actions
@@ -128,7 +128,7 @@ class Cluster:
         self.ended(self.asked(operation, node, resource), rc, status)
 
     def serves(self, node: str, *resources: str) -> None:
-        """It runs there, and was looked for on n3."""
+        """Probe the resources on n2 and n3, then start them on `node`."""
         for resource in resources or ("svc",):
             for name in ("n2", "n3"):
                 self.did("monitor", name, resource, rc=7)

@@ -1,4 +1,4 @@
-"""What test_colocated_clones.py shares with other test files."""
+"""Builders for clones and their constraints, shared by test_colocated_clones.py and other test files."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def ordered(first: str, then: str, more: str = "") -> str:
 
 
 def promotion(root: etree._Element, attributes: dict[int, dict[str, str]]) -> etree._Element:
-    """Promotion scores (and other attributes) as the nodes' transient attributes."""
+    """Add transient node attributes, such as promotion scores, to the CIB."""
     for state in root.iterfind("status/node_state"):
         number = int(state.get("id") or 0)
         block = etree.SubElement(

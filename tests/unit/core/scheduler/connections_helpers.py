@@ -1,4 +1,4 @@
-"""What test_connections.py shares with other test files."""
+"""Cluster options and a fence device, shared by test_connections.py and other test files."""
 
 from __future__ import annotations
 

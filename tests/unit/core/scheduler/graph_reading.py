@@ -1,4 +1,4 @@
-"""A transition graph read back from its XML. The product only writes it."""
+"""Parse a transition graph from its XML. Only tests need this, because quorate itself only writes that format."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from quorate.model.time import parse_interval_ms
 
 
 def from_element(root: etree._Element) -> Graph:
-    """The graph that `to_element` writes, read back. Raises ValueError on what is not one."""
+    """Parse a graph as `to_element` writes it. Raises ValueError if the element is not a transition graph."""
     if root.tag != "transition_graph":
         raise ValueError(f"<{root.tag}> is not a transition_graph")
     synapses: list[Synapse] = []

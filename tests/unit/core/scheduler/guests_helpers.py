@@ -1,4 +1,4 @@
-"""What test_guests.py shares with other test files."""
+"""Builders for clusters with a remote node, shared by test_guests.py and other test files."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def remote_state(name: str, inner: str = "") -> str:
 
 
 def with_remote(inner: str = "", *, running: bool = True, attributes: str = "") -> etree._Element:
-    """A remote node `r`, connected through n1, with a history; its state stands before those of the cluster nodes."""
+    """Build a CIB with the remote node `r`, connected through n2. Its `node_state` precedes the cluster nodes'."""
     connection = f'<primitive id="r" {REMOTE}>{attributes}</primitive>'
     entries = history("r", ("start", 0, 0)).replace(DUMMY, REMOTE) if running else ""
     root = live_cib(connection + primitive("a") + FENCER, options=FENCING, nodes=2, status={2: entries})

@@ -1,4 +1,4 @@
-"""What test_in_place.py shares with other test files."""
+"""Builders for a cluster with a lost node, shared by test_in_place.py and other test files."""
 
 from __future__ import annotations
 
@@ -26,14 +26,14 @@ def watched(name: str) -> str:
 
 
 def cluster(resources: str, status: dict[int, str], constraints: str = "", **options: str) -> etree._Element:
-    """n3 is lost."""
+    """Build a three-node CIB in which n3 is lost."""
     chosen = OPTIONS | {name.replace("_", "-"): value for name, value in options.items()}
     known = {node: POWERED[node] + status.get(node, "") for node in POWERED}
     return live_cib(POWER + resources, constraints, options=chosen, status=known, states=LOST)
 
 
 def waits(plan: Plan, key: str, node: str = "n1") -> bool:
-    """Whether this comes after the fencing of n3."""
+    """Return whether the action is ordered after the fencing of n3."""
     fencing = next(one for one in plan.actions if one.operation == "stonith")
     assert fencing.node == "n3"
     return plan.waits(plan.get(key, node), fencing)

@@ -1,4 +1,4 @@
-"""What test_schedule.py shares with other test files."""
+"""A helper that lists scheduled actions, shared by test_schedule.py and other test files."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What test_under_way.py shares with other test files."""
+"""Helpers for scheduling with pending operations, shared by test_under_way.py and other test files."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.build import NOW
 
 
 def begun(root: etree._Element, *operations: tuple[str, str, str], **meta: str) -> etree._Element:
-    """With operations (resource, task, node) that were asked for and have not ended; their keys end with TASK-NODE."""
+    """Return the CIB with pending operations, given as (resource, task, node). Their keys end with TASK-NODE."""
     document = Cib.parse(etree.tostring(root))
     for number, (name, task, node) in enumerate(operations, 9):
         request = ActionRequest(

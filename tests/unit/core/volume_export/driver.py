@@ -1,4 +1,4 @@
-"""A front's machine with a kernel that does at once what it is asked, and remembers it."""
+"""A driver for the `VolumeExport` state machine, with a fake kernel that executes each step at once and records it."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from quorate.model.ids import SECOND
 
 
 class Driven:
-    """`fails`: names of steps that do not succeed. `steps`: the names of those that were taken."""
+    """The driven state machine. `fails` maps the name of a step to its error. `steps` lists the steps attempted."""
 
     def __init__(self, facts: KernelState | None = None, me: str = "n1", peer: str = "n2") -> None:
         self.now = 0
@@ -27,7 +27,7 @@ class Driven:
     def ask(
         self, action: str, owner: str = "", notice: CloneNotification | None = None, successor: str = ""
     ) -> int | None:
-        """The agent's code; None while it waits."""
+        """Send an agent request. Return its exit code, or None while it is pending."""
         self._number += 1
         self.tell(
             interface.AgentRequest(

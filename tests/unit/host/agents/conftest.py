@@ -1,4 +1,4 @@
-"""A runner on a loop of its own, and agents written into a temporary OCF root."""
+"""Fixtures that run agents from a temporary OCF root, with an `AgentRunner` on its own event loop."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ Answer = ev.AgentExited | ev.MetadataLoaded
 
 
 class AgentRig:
-    """Agents under `root`; `run` performs effects and gives their answers, in the order in which they came."""
+    """Writes agents under `root`. `run` performs effects and returns their results in order of arrival."""
 
     def __init__(self, root: Path) -> None:
         self.root = root
@@ -36,12 +36,12 @@ class AgentRig:
         )
 
     def program(self, path: str, text: str, *, executable: bool = True) -> Path:
-        place = self.root / path
-        place.parent.mkdir(parents=True, exist_ok=True)
-        place.write_text(text)
-        place.chmod(0o755 if executable else 0o644)
-        assert bool(place.stat().st_mode & stat.S_IXUSR) == executable
-        return place
+        file = self.root / path
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(text)
+        file.chmod(0o755 if executable else 0o644)
+        assert bool(file.stat().st_mode & stat.S_IXUSR) == executable
+        return file
 
     def ocf(self, body: str, name: str = "x") -> Path:
         return self.program(f"ocf/resource.d/test/{name}", f"#!/bin/sh\n{body}\n")
@@ -52,18 +52,18 @@ class AgentRig:
     def run(
         self, *effects: fx.Effect, after: Callable[[AgentRunner], None] | None = None, answers: int = 0
     ) -> list[Answer]:
-        """Until as many answers are there as effects that ask for one."""
+        """Perform the effects, and wait for `answers` results, or by default one for each effect that has a result."""
 
         async def main() -> list[Answer]:
-            got: asyncio.Queue[Answer] = asyncio.Queue()
+            results: asyncio.Queue[Answer] = asyncio.Queue()
 
             def hear(answer: Answer | ev.AgentSlow | ev.ServiceStopHint) -> None:
-                if isinstance(answer, ev.AgentSlow):  # no answer: on a busy machine anything is slow
+                if isinstance(answer, ev.AgentSlow):  # not a result; any agent may be slow on a busy machine
                     self.looks.append(answer.sample)
                 elif not isinstance(
                     answer, ev.ServiceStopHint
-                ):  # no answer either, and other tests mount things meanwhile
-                    got.put_nowait(answer)
+                ):  # not a result either; other tests may mount file systems meanwhile
+                    results.put_nowait(answer)
 
             runner = AgentRunner(asyncio.get_running_loop(), hear, self.settings)
             runner.prepare()
@@ -72,11 +72,11 @@ class AgentRig:
                     runner.perform(effect)  # type: ignore[arg-type]
                 if after is not None:
                     after(runner)
-                wanted = answers or sum(not isinstance(effect, fx.KillAgent) for effect in effects)
-                found = [await asyncio.wait_for(got.get(), PATIENCE_SECONDS) for _ in range(wanted)]
+                expected_count = answers or sum(not isinstance(effect, fx.KillAgent) for effect in effects)
+                received = [await asyncio.wait_for(results.get(), PATIENCE_SECONDS) for _ in range(expected_count)]
                 await asyncio.sleep(0)
-                assert got.empty() and not any(self.settings.run_directory.glob("ledger/*"))
-                return found
+                assert results.empty() and not any(self.settings.run_directory.glob("ledger/*"))
+                return received
             finally:
                 runner.close()
 
@@ -95,11 +95,11 @@ def rig(tmp_path: Path) -> Iterator[AgentRig]:
 
 
 def end_services(run_directory: Path) -> None:
-    """What agents have left running, with its control groups."""
+    """Kill the processes that agents left running, and remove their cgroups."""
     groups = Groups(run_directory)
     groups.prepare()
-    for name in groups.service_names():
-        place = groups.of(name)
+    for service in groups.service_names():
+        place = groups.of(service)
         assert place is not None
         (place / "cgroup.kill").write_text("1")
         until(lambda place=place: "populated 0" in (place / "cgroup.events").read_text())
@@ -122,7 +122,7 @@ def agent(
 
 @pytest.fixture
 def session() -> Iterator[Path]:
-    """A control group that is named like a login session."""
+    """Yield a cgroup that is named like a login session."""
     group = cgroup_of_process() / f"session-q{os.getpid()}.scope"
     group.mkdir()
     yield group

@@ -1,4 +1,4 @@
-"""What test_keeper.py shares with other test files."""
+"""Helpers for tests that need cgroups, shared by test_keeper.py and other test files."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What test_watching.py shares with other test files."""
+"""Helpers for tests of service watching, shared by test_watching.py and other test files."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ ALONE = "case $1 in start) setsid sleep 600 & echo $! >above;; esac"
 
 
 class Node:
-    """A runner on a loop that goes on."""
+    """An `AgentRunner` on an event loop that keeps running between actions."""
 
     def __init__(self, rig: AgentRig) -> None:
         self.answers: list[ev.AgentExited] = []
@@ -52,6 +52,6 @@ def on_node(rig: AgentRig, act: Callable[[Node], object]) -> None:
         try:
             await act(node)  # type: ignore[misc]
         finally:
-            node.runner.close()  # Else a later test fails too, when the open sockets are collected.
+            node.runner.close()  # Otherwise a later test also fails, when the open sockets are collected.
 
     asyncio.run(main())

@@ -1,4 +1,4 @@
-"""An arbiter that answers over HTTP, as a lock service or a witness does."""
+"""A fake arbiter that answers over HTTP, as a lock service or a witness does."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from tests.waiting import PATIENCE_SECONDS
 
 
 class Service:
-    """Answers every question with `outcome`, and keeps the paths that were asked for."""
+    """Answers every request with `outcome`, and records the requested paths."""
 
     def __init__(self) -> None:
         self.outcome = {"outcome": "free", "lock": "pair"}

@@ -1,4 +1,4 @@
-"""A node and a question for drivers of arbiters."""
+"""Builders for the input of arbiter drivers: the node's environment, an arbiter's settings and a request."""
 
 from __future__ import annotations
 

@@ -1,7 +1,8 @@
-"""`python planted_standby.py n1|n2 [QUESTIONS]`: a machine of its own to look at, in private copies of /etc, /var and /run.
+"""`python planted_standby.py n1|n2 [QUESTIONS]` builds a fake node and prints its readiness report.
 
-`n2` has the defects. It runs in a mount and a network namespace. Nothing outside is touched. The service is made up: its agent is a few
-lines, and its settings lie in /etc/planted.
+`n1` is healthy and `n2` has the defects. The program runs in a mount and a network namespace, with private copies of
+/etc, /var and /run, and touches nothing outside them. The service is fictitious: its agent is a few lines long, and its
+configuration is in /etc/planted.
 """
 
 from __future__ import annotations
@@ -67,7 +68,7 @@ def certificate(path: str, days: int) -> None:
 
 
 def furnish(node: str) -> None:
-    """The healthy machine. What differs by nature is here, too: names, keys, logs, numbers of users."""
+    """Set up a healthy node, including what normally differs between nodes: names, keys, logs and UIDs."""
     text = f"""# comment of {node}
 node_name {node}
 include ports.conf
@@ -90,11 +91,11 @@ pid /run/planted.pid
     write("/etc/planted/sites/two.conf", "limit 100\nsize 5\n")
     write("/etc/planted/site.key", f"-----BEGIN PRIVATE KEY-----\n{node}\n-----END PRIVATE KEY-----\n", 0o600)
     certificate("/etc/planted/site.pem", 300)
-    for folder in ("/var/log/planted", "/var/www/planted", "/var/lib/planted-spool", "/run/planted-disk"):
-        os.makedirs(folder)
-    number = 4001 if node == "n1" else 4002
-    add("/etc/passwd", f"planted:x:{number}:4000::/:/bin/sh")
-    add("/etc/passwd", f"other:x:{number + 10}:4000::/:/bin/sh")
+    for directory in ("/var/log/planted", "/var/www/planted", "/var/lib/planted-spool", "/run/planted-disk"):
+        os.makedirs(directory)
+    uid = 4001 if node == "n1" else 4002
+    add("/etc/passwd", f"planted:x:{uid}:4000::/:/bin/sh")
+    add("/etc/passwd", f"other:x:{uid + 10}:4000::/:/bin/sh")
     add("/etc/group", "planted:x:4000:")
     add("/etc/group", "certs:x:4100:planted")
     add("/etc/hosts", "192.0.2.7 backend.planted")
@@ -129,7 +130,7 @@ def main(node: str, also: str = "{}") -> None:
     if node == "n2":
         spoil()
     write("/run/agent", AGENT, 0o755)
-    server = socket.create_server(("0.0.0.0", PORT))  # noqa: S104 - in a network of its own
+    server = socket.create_server(("0.0.0.0", PORT))  # noqa: S104 - in a private network namespace
     if node == "n1":
         write("/run/planted.pid", f"{os.getpid()}\n")
     candidate = Candidate(
@@ -149,13 +150,13 @@ def main(node: str, also: str = "{}") -> None:
         environment={"PATH": os.environ["PATH"]},
     )
     disks = {"/srv/planted": node == "n1", "/run/planted-disk": node == "n1"}
-    told = collect_readiness(
+    report = collect_readiness(
         Look(
             node=node, candidates=(candidate,), salt=b"salt", marks=(node,), disks=disks, also=msgspec.json.decode(also)
         )
     )
     server.close()
-    sys.stdout.buffer.write(msgspec.msgpack.encode(told))
+    sys.stdout.buffer.write(msgspec.msgpack.encode(report))
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""What test_ipc.py shares with other test files."""
+"""An IPC server with test clients, shared by test_ipc.py and other test files."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.waiting import PATIENCE_SECONDS
 
 
 class House:
-    """A server and what it posts."""
+    """An `IpcServer` with the events that it has posted."""
 
     def __init__(self, directory: Path) -> None:
         self.path = directory / "manager.sock"

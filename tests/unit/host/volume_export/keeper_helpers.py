@@ -1,4 +1,4 @@
-"""What test_keeper.py shares with other test files."""
+"""A fake node for the VolumeFront agent, shared by test_keeper.py and other test files."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ class Node:
         self.keeper.start()
 
     def agent(self, action: str, **given: str) -> tuple[int, str]:
-        """Exit code and reason."""
+        """Run an action of the agent and return its exit code and exit reason."""
         named = {f"OCF_RESKEY_{name}": value for name, value in {**GIVEN, **CLONE, **given}.items() if value}
         environment = {"PATH": f"{self.programs}:{os.environ['PATH']}", "QUORATE_RUN": str(self.run), **named}
         done = subprocess.run([AGENT, action], env=environment, capture_output=True, text=True, check=False)

@@ -1,4 +1,4 @@
-"""Two controllers' kernels in folders: configfs and sysfs as files, dmsetup and iscsiadm as far as the fronts use them."""
+"""A fake kernel for volume exports: configfs and sysfs as plain files, and the parts of dmsetup and iscsiadm in use."""
 
 from __future__ import annotations
 
@@ -13,7 +13,11 @@ SECTORS = "1048576"
 
 
 class FakeSystem(SystemAccess):
-    """`peer`: the other controller. `log`: the commands that were run. `broken`: beginnings of those that fail."""
+    """The fake system of one storage controller.
+
+    `peer` is the other controller, and `log` lists the commands that were run. A command fails if it starts with a
+    prefix in `broken`.
+    """
 
     def __init__(self, root: Path) -> None:
         super().__init__(root)
@@ -24,13 +28,13 @@ class FakeSystem(SystemAccess):
         self.loaded: dict[str, str] = {}
 
     def add_block(self, name: str, size: str = SECTORS, mapped: str = "") -> None:
-        for folder in ("sys/class/block", "sys/block"):
-            (self.root / folder / name).mkdir(parents=True, exist_ok=True)
-            (self.root / folder / name / "size").write_text(size)
+        for directory in ("sys/class/block", "sys/block"):
+            (self.root / directory / name).mkdir(parents=True, exist_ok=True)
+            (self.root / directory / name / "size").write_text(size)
         if mapped:
-            for folder in (f"sys/block/{name}/dm", f"sys/dev/block/{name}/dm"):
-                (self.root / folder).mkdir(parents=True, exist_ok=True)
-                (self.root / folder / "name").write_text(mapped)
+            for directory in (f"sys/block/{name}/dm", f"sys/dev/block/{name}/dm"):
+                (self.root / directory).mkdir(parents=True, exist_ok=True)
+                (self.root / directory / "name").write_text(mapped)
 
     def run(self, *command: str, data: str = "", timeout_s: float = 0) -> str:
         line = " ".join(command)
@@ -61,8 +65,8 @@ class FakeSystem(SystemAccess):
                 self.loaded.pop(name, None)
             case "resume":
                 self.tables[name] = self.loaded.pop(name, self.tables[name])
-                for folder in ("sys/block", "sys/class/block"):
-                    (self.root / folder / "dm-7/size").write_text(self.tables[name].split()[1])
+                for directory in ("sys/block", "sys/class/block"):
+                    (self.root / directory / "dm-7/size").write_text(self.tables[name].split()[1])
             case "table":
                 return self.tables[name].replace("/dev/mapper/vmd11-lun", "253:5").replace("/dev/sdz", "8:16").strip()
         return ""
@@ -95,7 +99,7 @@ class FakeSystem(SystemAccess):
         return ""
 
     def _scan(self) -> None:
-        """The kernel finds the lent disk, and reads its partition table."""
+        """Simulate the kernel finding the peer's exported disk and reading its partition table."""
         self.log.append("read sdz")
         self.make_directory("/sys/class/iscsi_session/session1/device/target3:0:0/3:0:0:0/block/sdz")
         self.add_block("sdz")
@@ -106,7 +110,7 @@ class FakeSystem(SystemAccess):
         return None if self.peer is None else self.peer.list("/sys/kernel/config/target/iscsi")
 
     def write(self, name: str, value: str) -> None:
-        """The kernel has made the folders of an object."""
+        """Write an attribute, first creating the directories that the kernel would have created."""
         self.make_directory(name.rpartition("/")[0])
         super().write(name, value)
         if name == "/sys/class/scsi_host/host3/scan":

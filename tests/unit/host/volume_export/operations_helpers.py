@@ -1,4 +1,4 @@
-"""What test_operations.py shares with other test files."""
+"""A sample volume and a helper that executes export steps, shared by test_operations.py and other test files."""
 
 from __future__ import annotations
 

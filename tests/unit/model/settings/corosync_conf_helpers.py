@@ -1,4 +1,4 @@
-"""What test_corosync_conf.py shares with other test files."""
+"""Settings for a three-node Corosync cluster, shared by test_corosync_conf.py and other test files."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`quorate apply` on a configuration in a file, with agents of its own. `settle` lets the scheduler's plan come true in its status."""
+"""Run `quorate apply` on a CIB file with fake agents. `settle` simulates the next transition in the file's status."""
 
 from __future__ import annotations
 
@@ -70,20 +70,20 @@ class Desk:
             monkeypatch.setenv(name, value)
 
     def run(self, text: str | bytes | None, *options: str) -> Result:
-        """None: without a file."""
+        """Run `quorate apply` on a file with this text, or without a file if `text` is None."""
         if text is not None:
             self.file.write_bytes(text.encode() if isinstance(text, str) else text)
         words = ["apply", *options, *(() if text is None else (self.file.name,))]
         return CliRunner().invoke(command.quorate, words, standalone_mode=False, catch_exceptions=False)
 
     def told(self, text: str | bytes, *options: str) -> dict[str, Any]:
-        done = self.run(text, "--json", *(options if "--check" in options else ("--yes", *options)))
-        found: dict[str, Any] = json.loads(done.stdout)
-        assert (found["exit_code"], done.stderr) == (done.return_value, "")
-        return found
+        result = self.run(text, "--json", *(options if "--check" in options else ("--yes", *options)))
+        output: dict[str, Any] = json.loads(result.stdout)
+        assert (output["exit_code"], result.stderr) == (result.return_value, "")
+        return output
 
     def applied(self, text: str | bytes, *options: str) -> dict[str, Any]:
-        """It changes something, and a second run nothing."""
+        """Assert that applying the text changes something and that a second run does not. Return the first result."""
         first = self.told(text, *options)
         assert (first["exit_code"], first["changed"]) == (0, True), first
         self.unchanged(text, *options)
@@ -92,18 +92,20 @@ class Desk:
 
     def unchanged(self, text: str | bytes, *options: str) -> dict[str, Any]:
         before = self.files()
-        found = self.told(text, *options)
-        assert (found["exit_code"], found["differs"], found["changed"]) == (0, False, False), found
+        output = self.told(text, *options)
+        assert (output["exit_code"], output["differs"], output["changed"]) == (0, False, False), output
         assert self.files() == before
-        return found
+        return output
 
     def refused(self, text: str | bytes, *options: str, code: int = 78) -> str:
-        """The one sentence. Nothing is changed."""
+        """Assert that the text is rejected and nothing changes. Return the single error message."""
         before = self.files()
-        found = self.told(text, *options)
-        assert (found["exit_code"], found["changed"], found["summary"]) == (code, False, "Nothing was changed."), found
+        output = self.told(text, *options)
+        assert (output["exit_code"], output["changed"], output["summary"]) == (code, False, "Nothing was changed."), (
+            output
+        )
         assert self.files() == before
-        (sentence,) = found["errors"]
+        (sentence,) = output["errors"]
         return str(sentence)
 
     def files(self) -> list[bytes]:

@@ -1,4 +1,4 @@
-"""What test_explain.py shares with other test files."""
+"""Helpers for testing `quorate explain`, shared by test_explain.py and other test files."""
 
 from __future__ import annotations
 
@@ -23,7 +23,10 @@ def scenario(
     configured: dict[int, str] | None = None,
     offline: tuple[int, ...] = (),
 ) -> etree._Element:
-    """A cluster that is up, without fencing. `status` and `configured`: by node, what its `node_state` and its `node` contain."""
+    """Build a running cluster without fencing.
+
+    `status` and `configured` map a node to the content of its `node_state` and `node` elements.
+    """
     numbers = range(1, nodes + 1)
     states = "".join(
         build.node_state(n, (status or {}).get(n, ""), build.OFFLINE if n in offline else build.ONLINE) for n in numbers

@@ -1,4 +1,4 @@
-"""What test_explain_way_out.py shares with other test files."""
+"""Builders for failure histories, shared by test_explain_way_out.py and other test files."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ MANY = "INFINITY"
 
 
 def histories(node: int, **ended: tuple[str, int, int]) -> str:
-    """Of one node: resource -> operation, its code, and the interval in milliseconds. After a failure comes a stop."""
-    found = ""
+    """Build one node's histories from resource=(operation, exit code, interval in ms). A stop follows each failure."""
+    xml = ""
     for number, (name, (operation, rc, interval_ms)) in enumerate(ended.items(), 1):
         entries = [(f"{name}_last_failure_0" if rc else f"{name}_last_0", operation, rc, interval_ms, 2 * number)]
         entries += [(f"{name}_last_0", "stop", 0, 0, 2 * number + 1)] if rc and operation != "stop" else []
@@ -28,12 +28,12 @@ def histories(node: int, **ended: tuple[str, int, int]) -> str:
             )
             for id, what, code, every, call in entries
         )
-        found += build.lrm_resource(name, "".join(records))
-    return build.lrm(node, found)
+        xml += build.lrm_resource(name, "".join(records))
+    return build.lrm(node, xml)
 
 
 def failed(node: int, *names: str, rc: int = 1) -> str:
-    """Their starts, so the node is closed to them."""
+    """Build a node status in which these resources failed to start and are therefore banned from the node."""
     return histories(node, **{name: ("start", rc, 0) for name in names}) + attributes(
         node, **{f"fail_count_{name}__start_0": MANY for name in names}
     )

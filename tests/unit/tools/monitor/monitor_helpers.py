@@ -1,4 +1,4 @@
-"""What test_monitor.py shares with other test files."""
+"""CIB builders and a crm_mon runner, shared by test_monitor.py and other test files."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def history(
 
 
 def lrm(node: str, *resources: tuple[str, str]) -> str:
-    """`resources`: name and its operations."""
+    """Build a node's `lrm` element from (resource name, history entries) pairs."""
     entries = "".join(
         f'<lrm_resource id="{n}" type="Dummy" class="ocf" provider="pacemaker">{ops}</lrm_resource>'
         for n, ops in resources
@@ -29,7 +29,7 @@ def lrm(node: str, *resources: tuple[str, str]) -> str:
 
 
 def two_nodes(resources: str, *, states: str = "", constraints: str = "", options: str = "", nodes: str = "") -> bytes:
-    """They are node1 and node2, unless `nodes` names others. Fencing is off."""
+    """Build a CIB with fencing disabled. The nodes are node1 and node2, unless `nodes` gives others."""
     nodes = nodes or '<node id="1" uname="node1"/><node id="2" uname="node2"/>'
     options = nvpairs("f", {"stonith-enabled": "false"}) + options
     header = {"crm_feature_set": "3.20.1"} | VALIDATED | QUORATE

@@ -1,4 +1,4 @@
-"""What test_attributes_live.py shares with other test files."""
+"""A helper that runs commands against a `FakeManager`, shared by test_attributes_live.py and other test files."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What test_cibsecret.py shares with other test files."""
+"""Fake nodes with secret stores, shared by test_cibsecret.py and other test files."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ CIB = """<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.9" epoch="1" n
 
 
 class Nodes:
-    """A store for each node, asked without a network; `seen` is what the CIB said when a value was kept or dropped."""
+    """A secret store per node, called directly. `seen` records the CIB's value of `key` at each write to a store."""
 
     def __init__(self, place: Path) -> None:
         self.cib = place / "cib.xml"

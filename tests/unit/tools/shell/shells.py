@@ -1,4 +1,4 @@
-"""A shell on a configuration in a file, with agents of its own: nothing of the machine is looked at."""
+"""Run the crm shell on a CIB file with fake agents, independently of what is installed on the host."""
 
 from __future__ import annotations
 
@@ -75,7 +75,7 @@ class Done(msgspec.Struct):
     code: int
     out: str
     err: str
-    text: str  # the document afterwards
+    text: str  # the CIB after the command
 
     @property
     def configuration(self) -> etree._Element:
@@ -90,7 +90,7 @@ class Done(msgspec.Struct):
 
 
 class Shell:
-    """Every call is a `crm` of its own on the same file."""
+    """Runs each call as a separate `crm` invocation on the same CIB file."""
 
     def __init__(self, directory: Path, cib: str = CIB) -> None:
         self.directory = directory

@@ -1,4 +1,4 @@
-"""A directory of agents for the tests: the project's own where they are there, else a program that gives the same metadata."""
+"""Build an OCF root for the storage tests, with the project's own agents and stubs for the others."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from pathlib import Path
 from tests import REPO_ROOT
 
 OWN = REPO_ROOT / "agents" / "resource"
-# parameters and actions (name: timeout, interval) of what a storage set is made of
+# The parameters and actions (name: timeout, interval) of the agents that a storage set uses.
 AGENTS: dict[str, tuple[tuple[str, ...], dict[str, tuple[int, int]]]] = {
     "heartbeat/makeRAID": (
         ("set", "disks", "controller", "journal"),
@@ -53,7 +53,7 @@ AGENTS: dict[str, tuple[tuple[str, ...], dict[str, tuple[int, int]]]] = {
 
 
 def install(directory: Path) -> str:
-    """The value of OCF_ROOT."""
+    """Install the agents in `directory` and return the value for OCF_ROOT."""
     for name in AGENTS:
         path = directory / "resource.d" / name
         if (OWN / name).exists():
@@ -65,7 +65,9 @@ def install(directory: Path) -> str:
 
 
 def stand_in(directory: Path, name: str, answer: str = "exit 0") -> None:
-    """In place of the agent: a program with its metadata that does `answer` (of the shell) for every action."""
+    """Replace an agent with a stub that has the same metadata and runs the shell code `answer` for every other
+    action.
+    """
     path = directory / "resource.d" / name
     path.parent.mkdir(parents=True, exist_ok=True)
     path.unlink(missing_ok=True)
@@ -75,16 +77,16 @@ def stand_in(directory: Path, name: str, answer: str = "exit 0") -> None:
 
 
 def _metadata(name: str, parameters: tuple[str, ...], actions: dict[str, tuple[int, int]]) -> str:
-    given = "".join(
+    parameters_xml = "".join(
         f'<parameter name="{each}"><longdesc lang="en">-</longdesc><shortdesc lang="en">-</shortdesc><content type="string"/></parameter>\n'
         for each in parameters
     )
-    done = "".join(
+    actions_xml = "".join(
         f'<action name="{each}" timeout="{timeout}s"{f" interval={chr(34)}{interval}s{chr(34)}" if interval else ""}/>\n'
         for each, (timeout, interval) in actions.items()
     )
     return (
         f'<?xml version="1.0"?>\n<resource-agent name="{name}" version="1.0"><version>1.1</version>\n'
-        f'<longdesc lang="en">-</longdesc><shortdesc lang="en">-</shortdesc>\n<parameters>\n{given}</parameters>\n'
-        f'<actions>\n{done}<action name="meta-data" timeout="5s"/>\n</actions></resource-agent>\n'
+        f'<longdesc lang="en">-</longdesc><shortdesc lang="en">-</shortdesc>\n<parameters>\n{parameters_xml}</parameters>\n'
+        f'<actions>\n{actions_xml}<action name="meta-data" timeout="5s"/>\n</actions></resource-agent>\n'
     )

@@ -1,4 +1,4 @@
-"""A configuration with a storage set, as `quorate storage create` writes it, and ways to spoil it."""
+"""Build a CIB with a storage set as `quorate storage create` writes it, optionally with defects."""
 
 from __future__ import annotations
 
@@ -28,8 +28,8 @@ def with_set(
     export: ExportProtocol = ExportProtocol.ISCSI,
     address: IPv4Interface | IPv6Interface | None = None,
 ) -> Cib:
-    """`changes`: words of the lines to write otherwise; `without`: ids of objects to leave out."""
-    wanted = CreateSetRequest(
+    """Return a copy of the CIB with the set md11. `changes` replaces words in its commands, and `without` omits IDs."""
+    request = CreateSetRequest(
         name="md11",
         disks=("/dev/shelf/d0", "/dev/shelf/d1"),
         volumes=(VolumeRequest(name="lun"),),
@@ -39,11 +39,11 @@ def with_set(
         address=address,
         clients="10.0.0.0/24",
     )
-    found = cib.copy()
-    context = ParseContext(find_element=found.find_id, resolve_agent=_agent, has_legacy_acls=False)
-    for line in layout.storage_set_commands(wanted, storage_of(found.root), nodes, {"lun": "5e711000"}, 1):
+    result = cib.copy()
+    context = ParseContext(find_element=result.find_id, resolve_agent=_agent, has_legacy_acls=False)
+    for line in layout.storage_set_commands(request, storage_of(result.root), nodes, {"lun": "5e711000"}, 1):
         if line[1] not in without:
             words = [(changes or {}).get(word, word) for word in line]
             element = parse([word for word in words if word], context)
-            insert(found, parsed_object_kind(words, element), element)
-    return found
+            insert(result, parsed_object_kind(words, element), element)
+    return result

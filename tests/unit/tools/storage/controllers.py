@@ -1,4 +1,4 @@
-"""Two controllers whose configuration `quorate storage create` has made, in the product's simulation of transitions."""
+"""Two storage controllers configured by `quorate storage create`, run in quorate's transition simulator."""
 
 from __future__ import annotations
 
@@ -33,12 +33,12 @@ BARE = f"""<cib crm_feature_set="3.19.0" validate-with="pacemaker-3.9" epoch="5"
 
 
 def call(*words: str) -> Result:
-    """`quorate storage WORDS`; its exit code is `return_value`."""
+    """Run `quorate storage WORDS`. The exit code is the result's `return_value`."""
     return CliRunner().invoke(storage, list(words), standalone_mode=False, catch_exceptions=False)
 
 
 class Controllers(msgspec.Struct):
-    """`file`: the CIB that the commands work on (CIB_file)."""
+    """The cluster of the two controllers. `file` is the CIB that the commands work on (CIB_file)."""
 
     file: Path
 
@@ -55,25 +55,29 @@ class Controllers(msgspec.Struct):
         self.file.write_bytes(cib.serialize())
 
     def event(self, key: str, node: str) -> None:
-        """As crm_simulate has them: node-fail, node-down, node-up."""
+        """Inject a crm_simulate event: node-fail, node-down or node-up."""
         root = self.root
         inject_events([(key, node)], root, NOW)
         self._write(root)
 
     def settle(self) -> list[str]:
-        """Transitions until nothing is left to do: `RESOURCE TASK NODE` in order, fencings as `fence NODE`."""
+        """Run transitions until the cluster is idle. Return the actions in order: `RESOURCE TASK NODE` or `fence
+        NODE`.
+        """
         done: list[str] = []
         root = self.root
         for _ in range(12):
-            found = schedule(root, NOW)
-            assert found.working_set is not None
-            execution = TransitionSimulator(root, found.working_set, lambda _: None, (), NOW)
-            assert execution.run(found.graph)
-            acts = [_act(tag, values) for tag, values, _ in execution.events if tag in ("rsc_action", "fencing_action")]
-            if not any(acts):
+            scheduled = schedule(root, NOW)
+            assert scheduled.working_set is not None
+            execution = TransitionSimulator(root, scheduled.working_set, lambda _: None, (), NOW)
+            assert execution.run(scheduled.graph)
+            actions = [
+                _act(tag, values) for tag, values, _ in execution.events if tag in ("rsc_action", "fencing_action")
+            ]
+            if not any(actions):
                 self._write(root)
                 return done
-            done += acts
+            done += actions
         raise AssertionError(f"it never settles: {done[-10:]}")
 
     def states(self) -> dict[str, StorageSetState]:
@@ -90,6 +94,6 @@ def _act(tag: str, values: dict[str, str]) -> str:
 
 
 def in_order(done: list[str], *wanted: str) -> bool:
-    """All of them, each before the next; others may stand between."""
-    places = [done.index(each) if each in done else -1 for each in wanted]
-    return -1 not in places and places == sorted(places)
+    """Return whether all `wanted` actions occur in this order. Other actions may come between them."""
+    positions = [done.index(action) if action in done else -1 for action in wanted]
+    return -1 not in positions and positions == sorted(positions)

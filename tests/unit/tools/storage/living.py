@@ -1,4 +1,4 @@
-"""A manager that carries out what its configuration asks for, in the simulation of transitions."""
+"""A fake manager that executes its configuration in the transition simulator."""
 
 from __future__ import annotations
 
@@ -16,7 +16,9 @@ ROUNDS_MAX = 12
 
 
 class LivingManager(FakeManager):
-    """Whoever waits until the cluster is idle lets it work. `failures`: actions that fail."""
+    """Runs the pending transitions whenever a client waits for the cluster to be idle. The actions in `failures`
+    fail.
+    """
 
     failures: tuple[InjectedFailure, ...] = ()
 
@@ -29,13 +31,13 @@ class LivingManager(FakeManager):
         root, now = (
             etree.fromstring(self.cib.serialize()),
             int(time.time()),
-        )  # by which the commands reckon how long a move lasts
+        )  # the real time, which the commands use for the lifetime of a move
         for _ in range(ROUNDS_MAX):
-            found = schedule(root, now)
-            assert found.working_set is not None
-            execution = TransitionSimulator(root, found.working_set, lambda _: None, self.failures, now)
-            execution.run(found.graph)
-            for pair in root.iterfind("status//nvpair"):  # as the controller counts a failed start
+            scheduled = schedule(root, now)
+            assert scheduled.working_set is not None
+            execution = TransitionSimulator(root, scheduled.working_set, lambda _: None, self.failures, now)
+            execution.run(scheduled.graph)
+            for pair in root.iterfind("status//nvpair"):  # count a failed start as the controller does
                 if (pair.get("name") or "").startswith("fail-count-") and "#start" in (pair.get("name") or ""):
                     pair.set("value", "INFINITY")
             if not any(tag == "rsc_action" for tag, _, _ in execution.events):

@@ -1,4 +1,4 @@
-"""Disks and ports of a controller, as files."""
+"""Fake the disks and network ports of a storage controller with files."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from pathlib import Path
 
 
 class Machine:
-    """A tree of files as the kernel shows disks."""
+    """A file tree that presents disks as /dev and sysfs do."""
 
     def __init__(self, root: Path) -> None:
         self.root = root

@@ -1,4 +1,4 @@
-"""What test_storage_changing.py shares with other test files."""
+"""Fixtures with a running iSCSI storage set, shared by test_storage_changing.py and other test files."""
 
 from __future__ import annotations
 
@@ -23,7 +23,11 @@ NAMES = [f"/dev/disk/by-id/{name}" for name in "abcde"]
 
 
 class Site:
-    """`done`: the commands. `broken`: the beginning of one that fails. `here`: the controller at which somebody types."""
+    """A fake storage cluster.
+
+    `done` lists the system commands that were run, and those that start with `broken` fail. `here` is the controller on
+    which the user runs `quorate storage`.
+    """
 
     def __init__(self, manager: LivingManager, machine: Machine) -> None:
         self.manager, self.machine = manager, machine
@@ -32,14 +36,14 @@ class Site:
             machine.disk(f"sd{name}", name)
             if number < 3:
                 self.md(f"dev-sd{name}/state", "in_sync")
-        told = {
+        attributes = {
             "level": "raid5",
             "degraded": "0",
             "sync_action": "idle",
             "raid_disks": "3",
             "consistency_policy": "ppl",
         }
-        for about, value in told.items():
+        for about, value in attributes.items():
             self.md(about, value)
         self.volume("lun")
 
@@ -64,12 +68,12 @@ class Site:
 
 @pytest.fixture(scope="module")
 def prepared(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    place = tmp_path_factory.mktemp("home")
-    found = Controllers(place / "cib.xml")
-    found.file.write_text(BARE)
+    directory = tmp_path_factory.mktemp("home")
+    controllers = Controllers(directory / "cib.xml")
+    controllers.file.write_text(BARE)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("OCF_ROOT", install(place / "ocf"))
-        patch.setenv("CIB_file", str(found.file))
+        patch.setenv("OCF_ROOT", install(directory / "ocf"))
+        patch.setenv("CIB_file", str(controllers.file))
         words = (
             "--disks",
             ",".join(NAMES[:3]),
@@ -83,20 +87,20 @@ def prepared(tmp_path_factory: pytest.TempPathFactory) -> Path:
             f"{A}:10.0.0.1",
         )
         assert call("create", "md11", *words, "--portal", f"{B}:10.0.0.2", "--yes").return_value == 0
-        found.settle()
-    return place
+        controllers.settle()
+    return directory
 
 
 def sited(manager: LivingManager, prepared: Path, place: Path, patch: pytest.MonkeyPatch) -> Site:
     patch.setenv("OCF_ROOT", str(prepared / "ocf"))
     patch.setenv("QUORATE_RUN", str(place))
     machine = Machine(place / "machine")
-    found = Site(manager, machine)
-    patch.setattr(live.LiveBackend, "local_node", lambda backend: found.here)
+    fake_site = Site(manager, machine)
+    patch.setattr(live.LiveBackend, "local_node", lambda backend: fake_site.here)
     patch.setattr(storage_changes, "LocalDevices", lambda: LocalDevices(str(machine.root)))
     patch.setattr("quorate.tools.storage.disks.validate_with_agent", lambda *given: None)
-    patch.setattr(steps, "run_system_command", found.execute)
-    return found
+    patch.setattr(steps, "run_system_command", fake_site.execute)
+    return fake_site
 
 
 @pytest.fixture

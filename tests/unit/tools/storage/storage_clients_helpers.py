@@ -1,4 +1,4 @@
-"""What test_storage_clients.py shares with other test files."""
+"""Fixtures with a running NFS storage set, shared by test_storage_clients.py and other test files."""
 
 from __future__ import annotations
 
@@ -21,12 +21,12 @@ def given(site: Site, resource: str, name: str) -> str | None:  # noqa: F811
 
 @pytest.fixture(scope="module")
 def with_files(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    place = tmp_path_factory.mktemp("files")
-    found = Controllers(place / "cib.xml")
-    found.file.write_text(BARE)
+    directory = tmp_path_factory.mktemp("files")
+    controllers = Controllers(directory / "cib.xml")
+    controllers.file.write_text(BARE)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("OCF_ROOT", install(place / "ocf"))
-        patch.setenv("CIB_file", str(found.file))
+        patch.setenv("OCF_ROOT", install(directory / "ocf"))
+        patch.setenv("CIB_file", str(controllers.file))
         words = (
             "--disks",
             ",".join(NAMES[:3]),
@@ -40,8 +40,8 @@ def with_files(tmp_path_factory: pytest.TempPathFactory) -> Path:
             "10.0.0.11/24",
         )
         assert call("create", "md11", *words, "--yes").return_value == 0
-        found.settle()
-    return place
+        controllers.settle()
+    return directory
 
 
 @pytest.fixture

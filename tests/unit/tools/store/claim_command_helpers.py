@@ -1,4 +1,4 @@
-"""What test_claim_command.py shares with other test files."""
+"""A fake store and a helper that finds guardians, shared by test_claim_command.py and other test files."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ Answers = Callable[[object], object]
 
 
 class Played:
-    """Answers each question by `answer`."""
+    """A fake store on a Unix socket that answers each request by calling `answer`."""
 
     def __init__(self, directory: Path) -> None:
         self.answer: Answers = lambda request: rq.ClaimStatus("backup", "n1", is_held_by_requester=True)
         self.asked: list[object] = []
-        self.breaks_off = False  # with the next question
+        self.breaks_off = False  # close the connection on the next request
         self.listener = socket.socket(socket.AF_UNIX)
         self.listener.bind(str(directory / rq.SOCKET_NAME))
         self.listener.listen()
@@ -35,7 +35,7 @@ class Played:
             threading.Thread(target=self._serve, args=(connection,), daemon=True).start()
 
     def _serve(self, connection: socket.socket) -> None:
-        with connection, contextlib.suppress(ConnectionError):  # a command may be killed before it has its answer
+        with connection, contextlib.suppress(ConnectionError):  # a command may be killed before it gets its reply
             while True:
                 try:
                     question = rq.decode_request(frames.receive(connection, 1 << 20))

@@ -1,4 +1,4 @@
-"""What test_onset.py shares with other test files."""
+"""A helper that formats an incident, shared by test_onset.py and other test files."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Facts as the log tells them, written in seconds."""
+"""Builders for the facts that incident reports derive from the log. Times are given in seconds."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def begun(at_s: float, operation: str, node: str, resource: str = "web") -> Fact
 
 
 def done(at_s: float, operation: str, node: str, resource: str = "web", took_s: float = 1) -> list[Fact]:
-    """Begun at that time, and done."""
+    """Return the facts of an action that starts at `at_s` and completes `took_s` later."""
     first = begun(at_s, operation, node, resource)
     took = int(took_s * SECOND)
     return [
@@ -42,7 +42,7 @@ def done(at_s: float, operation: str, node: str, resource: str = "web", took_s: 
 
 
 def dies(at_s: float, node: str, resource: str = "web", interval_s: int = 10) -> Fact:
-    """Its monitor notices it."""
+    """Return the fact that a monitor found the resource not running."""
     interval = interval_s * SECOND
     return fact(
         at_s,
@@ -62,13 +62,13 @@ def typed(at_s: float, command: str) -> Fact:
 
 
 def runs(*places: tuple[str, str], wanted: tuple[str, ...] = (), clones: tuple[str, ...] = ()) -> Fact:
-    """The configuration at the beginning, and where what runs: (resource, node)."""
+    """Return the initial configuration. `places` holds the running resources as (resource, node) pairs."""
     names = {resource for resource, _ in places} | set(wanted)
-    found = frozenset(Placement(resource, node) for resource, node in places)
+    placements = frozenset(Placement(resource, node) for resource, node in places)
     return fact(
         -100,
         FactKind.CONFIGURATION,
         configuration=ConfigurationSummary(
-            enabled_primitives=frozenset(names), single_instance=frozenset(names - set(clones)), placements=found
+            enabled_primitives=frozenset(names), single_instance=frozenset(names - set(clones)), placements=placements
         ),
     )
