@@ -1,10 +1,10 @@
-# Every target does its own set-up: a virtual environment in .venv from the locked versions and, for what needs a
-# lab of network namespaces, the distribution's packages (installed when missing and the user is root).
+# Every target sets up what it needs. It creates a virtual environment in .venv from the locked versions. Targets that
+# use a lab of network namespaces also install missing distribution packages, if the user is root.
 
 PYTHON3 ?= $(shell sh tests/machines/python.sh)
 BIN := .venv/bin
 PYTHON := $(BIN)/python
-# One process for each processor computes, the others have live clusters, which mostly wait (tests/sharing.py).
+# One worker per CPU runs the CPU-bound tests. The others run live clusters, which mostly wait (tests/sharing.py).
 PARALLEL ?= $(shell expr $$(nproc) \* 3)
 SEEDS ?= 2000
 ENGINE ?= heartbeat
@@ -93,10 +93,11 @@ help-all:
 	@test -x $(PYTHON) && $(PYTHON) -Pm pip --version >/dev/null 2>&1 || sh tests/machines/environment.sh $(PYTHON3) .venv
 	@echo "Installing Python packages into .venv, which takes a minute or two"
 	@sh tests/machines/install.sh $(PYTHON)
-	@$(PYTHON) -Pm compileall -q src/quorate tests/machines bench  # all starts twice as fast when nothing has to be compiled
+	@$(PYTHON) -Pm compileall -q src/quorate tests/machines bench  # precompiled modules halve the start-up time
 	@touch $@
 
-# The tests' modules, compiled by two processes before the first run: each worker would do it for itself. What changes later is little.
+# Compile the test modules once, in two processes, so that the workers of the first run do not each compile them.
+# Later runs have little to recompile.
 .venv/.compiled: .venv/.ready
 	@env -u PYTHONDONTWRITEBYTECODE sh -c '$(BIN)/pytest --collect-only -qq tests/unit & $(BIN)/pytest --collect-only -qq tests/[!u]*; wait' >/dev/null 2>&1 || true
 	@touch $@
@@ -146,7 +147,7 @@ soak-store: .venv/.ready packages
 soak-claims: .venv/.ready packages
 	@$(BIN)/pytest -s -m "soak or not soak" tests/contract/test_store_history.py $(wildcard tests/cluster/test_store*.py)
 
-# These compute: more processes than processors would only load everything more often.
+# Unit tests are CPU-bound, so more workers than CPUs would only add import time.
 unit: .venv/.ready
 	@env -u PYTHONDONTWRITEBYTECODE $(BIN)/pytest -n $(shell nproc) --dist loadfile --no-loadscope-reorder tests/unit
 
@@ -169,18 +170,19 @@ demo-confinement: deb
 	@$(PYTHON) -m tests.machines.confinement
 
 test: CHOSEN := -m "not soak and not long"
-test: PARALLEL = $(shell expr $$(nproc) + 2)  # few live clusters, and each process must import the tests
+test: PARALLEL = $(shell expr $$(nproc) + 2)  # few live clusters run, and each worker must import the tests
 test-long: CHOSEN := -m "long and not soak"
 test test-long test-all: .venv/.ready .venv/.compiled
 	@sh tests/machines/packages.sh --optional
 	@env -u PYTHONDONTWRITEBYTECODE $(BIN)/pytest -n $(PARALLEL) --dist loadfile $(CHOSEN) tests
 
-# A test that fails only beside others has a race or a limit, in itself or in the product.
+# Rerun the failed tests alone. A test that fails only in a parallel run hits a race or a limit, in itself or in quorate.
 test-again: .venv/.ready
 	@$(BIN)/pytest -p tests.again tests
 
-# In an environment of its own. The other tests would tell nothing new: they meet these packages only behind the same modules.
-# The stored description of the API is written by the locked msgspec; others put the same things into another order.
+# Test with the lowest allowed dependency versions, in a separate environment. The tests outside LOWEST would add
+# nothing, because they use the dependencies only through the same modules. The stored API description is not checked:
+# it was generated with the locked msgspec, and other versions order it differently.
 lowest: .venv/.ready
 	@sh tests/machines/lowest.sh $(PYTHON) .venv-lowest
 	@env -u PYTHONDONTWRITEBYTECODE .venv-lowest/bin/python -Pm pytest -p no:cacheprovider -n $(shell nproc) --dist loadfile $(LOWEST) \
@@ -198,7 +200,7 @@ format: .venv/.ready
 
 check: lint test-all
 
-# In one process, so that the numbers are printed. What is not there is skipped, and the end says how much that was.
+# Run in one process, so that the figures are printed. Tests whose data is missing are skipped and listed at the end.
 conformance: .venv/.ready
 	@$(if $(SHARED),QUORATE_SHARED=$(abspath $(SHARED))) $(BIN)/pytest -rs tests/conformance
 
@@ -282,7 +284,7 @@ simulate-services: .venv/.ready
 simulate-store: .venv/.ready
 	@$(BIN)/quorate simulate --store --seeds $(SEEDS)
 
-# Each of them is a test by itself, on 2, 3, 5 and 8 nodes, on both engines, and while settings change.
+# Each seed is a separate test. They run on 2, 3, 5 and 8 nodes, on both engines, and during settings changes.
 groups: .venv/.ready
 	@QUORATE_GROUP_SEEDS=$(SEEDS) $(BIN)/pytest -n $(shell nproc) tests/simulation/test_group.py tests/simulation/test_group_changes.py \
 		tests/simulation/test_corosync.py tests/simulation/test_mtu.py -k "invariants_hold or loses_nobody or nobody_who_stays or until_it_heals"
@@ -303,7 +305,7 @@ model: .venv/.ready
 	@sh tests/machines/packages.sh --optional
 	@$(BIN)/pytest -s -rs -m "soak or not soak" tests/model
 
-# With a fixed order of sets, a seed always gives the same cases.
+# PYTHONHASHSEED fixes the iteration order of sets, so that a seed always gives the same cases.
 fuzz: .venv/.ready
 	@PYTHONHASHSEED=0 $(PYTHON) -m tests.fuzz $(if $(MINUTES),--minutes $(MINUTES)) $(if $(SEED),--seed $(SEED)) $(if $(JOBS),--jobs $(JOBS)) \
 		$(if $(ONLY),--only $(ONLY)) $(if $(REPLAY),--replay $(REPLAY))
@@ -325,7 +327,7 @@ docs: .venv/.ready
 pictures: .venv/.ready
 	@$(PYTHON) -m tests.console.pictures docs/pictures
 
-# From what pyproject.toml allows to exact versions: a fresh environment, newest allowed, frozen.
+# Install the newest versions that pyproject.toml allows into a fresh environment, and freeze them in the lock file.
 lock:
 	@sh tests/machines/lock.sh $(PYTHON3)
 
