@@ -1,4 +1,7 @@
-"""S6 in namespaces: a router as reference address. Who does not reach it gives up; that both reach it decides nothing."""
+"""Test scenario S6 in namespaces, with a router as the reference address.
+
+A node that cannot reach the router stops its services. If both nodes reach it, that decides nothing.
+"""
 
 from __future__ import annotations
 
@@ -36,31 +39,31 @@ def test_who_reaches_nothing_gives_up_and_the_other_takes_over_once_it_is_fenced
     cluster = stopping
     with explained(cluster):
         serving, other = cluster.settle()
-        cluster.lab.set_fence_device_mode("fail", serving)  # so that it is seen to stop by itself
-        struck = boottime_ns()
+        cluster.lab.set_fence_device_mode("fail", serving)  # so that the node can be seen to stop by itself
+        fault_at = boottime_ns()
         cluster.lab.cut(serving)
         cluster.until("it gives its service up", lambda: not cluster.has_address(serving))
         assert cluster.lab.is_on(serving)
         time.sleep(2)
-        assert not cluster.has_address(other)  # a veto is no fencing: it has not been fenced yet
-        assert serving not in {by for by, _ in cluster.orders_since(struck)}  # nor does it shoot back
+        assert not cluster.has_address(other)  # a veto does not replace fencing, which has not happened yet
+        assert serving not in {by for by, _ in cluster.orders_since(fault_at)}  # the isolated node does not fence back
         cluster.lab.set_fence_device_mode("ok")
-        cluster.lab.await_answer(struck, 60, [other])
-        assert cluster.taken_at(other, struck) > cluster.confirmed_at(serving, struck)
+        cluster.lab.await_answer(fault_at, 60, [other])
+        assert cluster.taken_at(other, fault_at) > cluster.confirmed_at(serving, fault_at)
         assert cluster.lab.overlapping_holdings(VIRTUAL_IP) == []
 
 
 def test_both_reach_it_and_it_alone_decides_nothing(stopping: ThirdPartyCluster) -> None:
-    """Heartbeats only are cut and no switch works: who serves goes on, the other starts nothing."""
+    """Only the heartbeats are cut, and fencing fails. The active node continues, and the other starts nothing."""
     cluster = stopping
     with explained(cluster):
         serving, other = cluster.settle()
         cluster.lab.set_fence_device_mode("fail")
-        struck = boottime_ns()
+        fault_at = boottime_ns()
         cluster.lab.cut(serving, "net1")
         time.sleep(8)
         assert cluster.has_address(serving) and not cluster.has_address(other)
-        answers = {r.answer for r in cluster.lab.client_requests() if r.answer is not None and r.started_at >= struck}
+        answers = {r.answer for r in cluster.lab.client_requests() if r.answer is not None and r.started_at >= fault_at}
         assert answers == {serving}
         assert cluster.lab.is_on(serving) and cluster.lab.is_on(other)
 
@@ -70,10 +73,10 @@ def test_with_reboot_who_reaches_nothing_ends_itself(rebooting: ThirdPartyCluste
     with explained(cluster):
         serving, other = cluster.settle()
         cluster.lab.set_fence_device_mode("fail", serving)
-        struck = boottime_ns()
+        fault_at = boottime_ns()
         cluster.lab.cut(serving)
         cluster.until("it ends itself", lambda: not cluster.lives(serving))
         assert "self-fencing" in cluster.stack.logs(cluster.lab, serving)
         cluster.lab.set_fence_device_mode("ok")
-        cluster.lab.await_answer(struck, 60, [other])
+        cluster.lab.await_answer(fault_at, 60, [other])
         assert cluster.lab.overlapping_holdings(VIRTUAL_IP) == []

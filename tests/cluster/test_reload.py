@@ -1,4 +1,4 @@
-"""`quorate reload` under a running cluster: every process of a node is replaced, and a client notices nothing."""
+"""Test that `quorate reload` replaces every process of a live node without a client noticing."""
 
 from __future__ import annotations
 
@@ -23,34 +23,34 @@ pytestmark = pytest.mark.namespaces
 
 @pytest.fixture(params=ENGINES)
 def cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
-    made = Cluster(request.param)
-    yield made
-    made.lab.close()
+    cluster = Cluster(request.param)
+    yield cluster
+    cluster.lab.close()
 
 
 def processes(cluster: Cluster, node: str) -> set[int]:
-    """Of quorate: the supervisor and its forks, and the engine."""
+    """Return the PIDs of the supervisor, its forks and the engine."""
     return {*cluster.lab.pids(node, "quorate", "run"), *cluster.lab.pids(node, "quorate.host.engine")}
 
 
-def test_nodes_that_are_asked_at_once_take_turns(cluster: Cluster) -> None:
-    """It needs a new cluster: after a reload each node waits for its own engine, and they may not meet."""
+def test_simultaneous_reloads_take_turns(cluster: Cluster) -> None:
+    """This needs a new cluster. After a reload each node waits for its own engine, so the reloads might not overlap."""
     with explained(cluster):
         serving, since = cluster.settle(), boottime_ns()
         with ThreadPoolExecutor() as pool:
-            asked = [
+            futures = [
                 pool.submit(cluster.lab.run, node, ["quorate", "reload"], check=False, timeout=900) for node in NODES
             ]
-        done = [each.result() for each in asked]
-        assert [each.returncode for each in done] == [0, 0, 0], done
-        assert any("is being reloaded" in each.stderr for each in done), done
+        results = [outcome.result() for outcome in futures]
+        assert [outcome.returncode for outcome in results] == [0, 0, 0], results
+        assert any("is being reloaded" in outcome.stderr for outcome in results), results
         assert cluster.settle() == serving
         assert movements(cluster, serving, since) == []
 
 
 def test_nothing_moves_and_every_process_is_new(cluster: Cluster) -> None:
     with explained(cluster):
-        serving, quiet, found = cluster.settle(), None, []
+        serving, quiet, observations = cluster.settle(), None, []
         if IS_SOAK:
             since = boottime_ns()
             time.sleep(QUIET_S)
@@ -59,39 +59,40 @@ def test_nothing_moves_and_every_process_is_new(cluster: Cluster) -> None:
         for number in range(ROUNDS):
             node, since = order[number % len(order)], boottime_ns()
             before = processes(cluster, node)
-            done = cluster.lab.run(node, ["quorate", "reload"], check=False, timeout=900)
-            assert done.returncode == 0, done
+            result = cluster.lab.run(node, ["quorate", "reload"], check=False, timeout=900)
+            assert result.returncode == 0, result
             after = processes(cluster, node)
+            # Only the supervisor keeps its PID.
             assert len(after) >= 6 and len(before & after) == 1, (
                 before,
                 after,
-            )  # the supervisor stays the same process
+            )
             assert cluster.settle() == serving
             assert movements(cluster, serving, since) == []
-            found.append(noticed(cluster.lab, since))
-            print(told(number + 1, node, since, found[-1]), flush=True)
-        print(f"\n{verdict(found, quiet)}", flush=True)
+            observations.append(noticed(cluster.lab, since))
+            print(told(number + 1, node, since, observations[-1]), flush=True)
+        print(f"\n{verdict(observations, quiet)}", flush=True)
 
 
 def started(lab: Laboratory) -> dict[str, tuple[str, int]]:
-    """Service -> where its agent has started it, and when."""
-    found = {}
+    """Return the node and the start time of each service."""
+    starts = {}
     for node in lab.plan.nodes:
         for state in Path(f"/proc/{lab.state(node)['pid']}/root/run/resource-agents").glob("Dummy-*"):
-            assert state.name not in found, f"{state.name} runs on {node} and on {found[state.name][0]}"
-            found[state.name] = (node, state.stat().st_mtime_ns)
-    return found
+            assert state.name not in starts, f"{state.name} runs on {node} and on {starts[state.name][0]}"
+            starts[state.name] = (node, state.stat().st_mtime_ns)
+    return starts
 
 
 @pytest.mark.parametrize("fenced", ["true", "false"], ids=["fencing", "no fencing"])
-def test_services_without_stickiness_stay_too(fenced: str) -> None:
-    """Each plan that is made meanwhile could move them, or start them a second time."""
-    stack, wanted = QuorateStack(), dummy_configuration(NODES, 5)
-    properties = {**wanted.properties, "stonith-enabled": fenced}
+def test_services_without_stickiness_do_not_move_either(fenced: str) -> None:
+    """Any transition that is computed during the reload could move them, or start them a second time."""
+    stack, configuration = QuorateStack(), dummy_configuration(NODES, 5)
+    properties = {**configuration.properties, "stonith-enabled": fenced}
     with Laboratory(stack.plan(NODES)) as lab:
         lab.power_on()
         stack.wait_until_online(lab)
-        stack.configure(lab, NODES[0], msgspec.structs.replace(wanted, properties=properties, defaults={}))
+        stack.configure(lab, NODES[0], msgspec.structs.replace(configuration, properties=properties, defaults={}))
         stack.wait_until_running(lab, NODES[0], [f"d{number}" for number in range(1, 6)])
         before = started(lab)
         assert len(before) == 5

@@ -1,4 +1,6 @@
-"""`quorate reload` on two nodes with a quorum disk and armed watchdogs: neither lapses, and nobody is evicted."""
+"""Run `quorate reload` on two nodes with a quorum disk and armed watchdogs. Nothing may expire, and nobody is
+evicted.
+"""
 
 from __future__ import annotations
 
@@ -20,12 +22,12 @@ def test_watchdogs_stay_armed_and_nobody_is_evicted() -> None:
             since = boottime_ns()
             for node in (other, serving):
                 before, mark = set(cluster.lab.pids(node, "quorate.host")), cluster.mark(node)
-                done = cluster.lab.run(node, ["quorate", "reload", "--timeout", "120"], check=False, timeout=400)
-                assert done.returncode == 0, done
-                after = set(cluster.lab.pids(node, "quorate.host"))  # engine, disk process, watchdog's process
+                result = cluster.lab.run(node, ["quorate", "reload", "--timeout", "120"], check=False, timeout=400)
+                assert result.returncode == 0, result
+                after = set(cluster.lab.pids(node, "quorate.host"))  # the engine, disk and watchdog processes
                 assert len(before) == len(after) == 3 and not before & after, (before, after)
-                said = cluster.log_since(node, mark)
-                assert " reloaded: " in said and " watchdog-armed: " not in said, "it was never let go"
+                log = cluster.log_since(node, mark)
+                assert " reloaded: " in log and " watchdog-armed: " not in log, "it was never let go"
             assert cluster.settle() == (serving, other)
             assert interruptions(cluster.lab, serving, since) == []
             assert cluster.strikes(since) == set()

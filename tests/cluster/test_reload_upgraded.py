@@ -1,4 +1,4 @@
-"""The files of the last release are replaced under two running nodes. Their processes die, and the nodes are reloaded."""
+"""Replace the last release's files under two running nodes, kill some of their processes, and reload the nodes."""
 
 from __future__ import annotations
 
@@ -20,11 +20,11 @@ pytestmark = pytest.mark.namespaces
 
 
 def kill(pair: Pair, name: str) -> None:
-    """A child of the supervisor of n2. Returns when the next one runs."""
+    """Kill a child of n2's supervisor, and wait for its replacement."""
     former = set(pair.lab.pids("n2", name))
     assert former, name
     for process in former:
-        with contextlib.suppress(ProcessLookupError):  # a fork of it has ended with it
+        with contextlib.suppress(ProcessLookupError):  # its forks may have exited with it
             os.kill(process, signal.SIGKILL)
     pair.until(f"another {name}", lambda: set(pair.lab.pids("n2", name)) - former)
 
@@ -48,8 +48,8 @@ def test_nodes_of_the_last_release_work_on_the_new_files_and_are_reloaded(tmp_pa
         pair.crm("-w", "configure", "primitive", "late", "ocf:heartbeat:Dummy")
         pair.until("the new service", lambda: pair.on("late"))
         for node in NODES:
-            done = pair.lab.run(node, ["quorate", "reload"], check=False, timeout=900)
-            assert done.returncode == 0, done
+            result = pair.lab.run(node, ["quorate", "reload"], check=False, timeout=900)
+            assert result.returncode == 0, result
             pair.stack.wait_until_online(pair.lab)
             pair.idle()
         assert pair.on("address") == pair.holders() == serving

@@ -1,4 +1,6 @@
-"""Remote and guest nodes live: a floating address that a machine outside the cluster holds, over every loss of what serves it."""
+"""Test remote and guest nodes live: a virtual IP on a machine outside the cluster, and the loss of each part
+it needs.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +42,9 @@ def judged(cluster: RemoteCluster, case: Callable[[], None]) -> None:
     cluster.begin()
     try:
         case()
-        assert [each for each in cluster.lab.overlapping_holdings(VIRTUAL_IP) if each[1].begin >= cluster.began] == []
+        assert [
+            overlap for overlap in cluster.lab.overlapping_holdings(VIRTUAL_IP) if overlap[1].begin >= cluster.began
+        ] == []
     except (AssertionError, LaboratoryError, StackError) as error:
         raise AssertionError(f"{error}\n{cluster.lab.events()[-12:]}\n{cluster.story()}") from error
 
@@ -51,11 +55,11 @@ def serves(cluster: RemoteCluster, host: str = "") -> bool:
 
 
 def holdings(cluster: RemoteCluster) -> int:
-    """How often the remote node took the address."""
+    """Return how often the remote node has acquired the address."""
     return len(cluster.lab.address_holdings(VIRTUAL_IP)[FAR])
 
 
-def test_it_serves_and_its_commands_reach_the_cluster(cluster: RemoteCluster) -> None:
+def test_a_remote_node_runs_a_service_and_its_commands_reach_the_cluster(cluster: RemoteCluster) -> None:
     def case() -> None:
         cluster.until("the remote node serves", lambda: serves(cluster))
         run = cluster.lab.run
@@ -73,17 +77,17 @@ INTRUDER = """<primitive id="new" class="ocf" provider="heartbeat" type="anythin
 <nvpair id="i1" name="binfile" value="/bin/sleep"/><nvpair id="i2" name="cmdline_options" value="300"/></instance_attributes></primitive>"""
 
 
-def test_its_root_changes_nothing_of_the_cluster_unless_it_is_trusted(cluster: RemoteCluster) -> None:
+def test_root_on_a_remote_node_cannot_change_the_cluster_unless_trusted(cluster: RemoteCluster) -> None:
     def case() -> None:
         cluster.until("the remote node serves", lambda: serves(cluster))
 
         def adds() -> tuple[int, str]:
             command = ["cibadmin", "--modify", "--allow-create", "--scope", "resources", "--xml-text", INTRUDER]
-            done = cluster.lab.run(FAR, command, check=False)
-            return done.returncode, done.stderr
+            result = cluster.lab.run(FAR, command, check=False)
+            return result.returncode, result.stderr
 
-        code, said = adds()
-        assert code == 4 and "remote-trusted" in said
+        code, stderr = adds()
+        assert code == 4 and "remote-trusted" in stderr
         assert (
             cluster.lab.run(FAR, ["attrd_updater", "-n", "terminate", "-U", "true", "-N", "n1"], check=False).returncode
             == 4
@@ -147,7 +151,7 @@ def test_one_that_is_rebooted_by_its_administrator_serves_again_by_itself(cluste
         cluster.lab.power_off(FAR)
         cluster.lab.power_on(FAR)
         cluster.until("the remote node serves again", lambda: serves(cluster))
-        assert f"{FAR} start on" not in cluster.lab.run("n1", ["crm_mon", "-1"]).stdout  # nobody has tried in vain
+        assert f"{FAR} start on" not in cluster.lab.run("n1", ["crm_mon", "-1"]).stdout  # no failed start is recorded
 
     judged(cluster, case)
 
@@ -169,6 +173,6 @@ def test_a_guest_comes_back_with_its_services(cluster: RemoteCluster) -> None:
         cluster.until(
             "it has moved", lambda: cluster.on("vm", left) == {left} and cluster.on("inner", left) == {"inside"}
         )
-        assert cluster.lab.pids(left, "quorate", "remote", "guestkey")  # the guest itself, not only the status
+        assert cluster.lab.pids(left, "quorate", "remote", "guestkey")  # the guest process really runs there
 
     judged(cluster, case)

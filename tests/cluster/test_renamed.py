@@ -1,4 +1,4 @@
-"""A node gets another name while it is stopped, serves under it, and dies: its fence device is found all the same."""
+"""Rename a stopped node, run a service on it, and power it off. Its fence device must still be found."""
 
 from __future__ import annotations
 
@@ -33,14 +33,13 @@ def test_a_renamed_node_is_fenced_when_it_dies() -> None:
         lab.power_off("n2")
         lab.power_on("n2")
         stack.wait_until("it is back as db2", lambda: stack.online_nodes(lab, "n1") == {"n1", "db2"})
-        lab.await_answer(
-            boottime_ns(), 60, ["n2"]
-        )  # the constraint has its new name; the machine answers with the former
+        # The constraint uses the new name, but the machine still answers with the old one.
+        lab.await_answer(boottime_ns(), 60, ["n2"])
 
-        struck = boottime_ns()
+        fault_at = boottime_ns()
         lab.power_off("n2")
-        lab.await_answer(struck, 60, ["n1"])
-        assert {each["plug"] for each in lab.events() if each["event"] == "switch-order" and each["t"] >= struck} == {
-            "n2"
-        }
+        lab.await_answer(fault_at, 60, ["n1"])
+        assert {
+            event["plug"] for event in lab.events() if event["event"] == "switch-order" and event["t"] >= fault_at
+        } == {"n2"}
         assert lab.overlapping_holdings(VIRTUAL_IP) == []

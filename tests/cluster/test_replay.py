@@ -1,4 +1,4 @@
-"""A real takeover, recorded by the nodes themselves, is played again with the same effects."""
+"""Record a real failover on the nodes, and replay it with the same effects."""
 
 from __future__ import annotations
 
@@ -31,11 +31,11 @@ def cluster() -> Iterator[Cluster]:
 
 
 def fetch(cluster: Cluster, nodes: list[str], directory: Path) -> None:
-    """As a report has them: NODE/recording."""
+    """Copy the nodes' recordings into NODE/recording, the layout of a report."""
     for node in nodes:
-        packed = cluster.lab.run(node, ["sh", "-c", f"tar c -C {STATE} recording | base64 -w0"]).stdout
+        encoded = cluster.lab.run(node, ["sh", "-c", f"tar c -C {STATE} recording | base64 -w0"]).stdout
         (directory / node / "recording").mkdir(parents=True)
-        with tarfile.open(fileobj=io.BytesIO(base64.b64decode(packed))) as archive:
+        with tarfile.open(fileobj=io.BytesIO(base64.b64decode(encoded))) as archive:
             for entry in archive:
                 file = archive.extractfile(entry)
                 if file is not None:
@@ -45,20 +45,20 @@ def fetch(cluster: Cluster, nodes: list[str], directory: Path) -> None:
 def test_a_takeover_is_played_again(cluster: Cluster, tmp_path: Path) -> None:
     serving = cluster.settle()
     others = [node for node in NODES if node != serving]
-    struck = boottime_ns()
+    fault_at = boottime_ns()
     cluster.lab.power_off(serving)
-    cluster.lab.await_answer(struck, 60, others)
+    cluster.lab.await_answer(fault_at, 60, others)
     cluster.stack.wait_until_settled(cluster.lab, others, ["power"])
     for node in others:
         modes = cluster.lab.run(node, ["sh", "-c", f"stat -c %a {STATE}/recording {STATE}/recording/*"]).stdout.split()
         assert set(modes) == {"700", "600"}
-    cluster.lab.run(others[0], ["sleep", "2"])  # what was heard is written within a second
+    cluster.lab.run(others[0], ["sleep", "2"])  # received events are written within a second
     fetch(cluster, others, tmp_path)
-    found = find_recordings(tmp_path)
-    assert not found.problems and sorted(found.segments_by_node) == others
-    for films in found.segments_by_node.values():
-        for film in films:
-            player = SegmentPlayer(film)
+    recordings = find_recordings(tmp_path)
+    assert not recordings.problems and sorted(recordings.segments_by_node) == others
+    for segments in recordings.segments_by_node.values():
+        for segment in segments:
+            player = SegmentPlayer(segment)
             events = sum(1 for _ in player.replay_events())
             assert events > 50 and not player.problem
             assert player.differing_event_count == 0
@@ -66,17 +66,17 @@ def test_a_takeover_is_played_again(cluster: Cluster, tmp_path: Path) -> None:
     assert f"{serving}  absent" in text and f"{serving} is fenced" in text
 
 
-def test_a_report_brings_the_recordings_of_all_nodes_without_secrets(cluster: Cluster, tmp_path: Path) -> None:
+def test_a_report_has_the_recordings_of_all_nodes_without_secrets(cluster: Cluster, tmp_path: Path) -> None:
     cluster.settle()
     cluster.lab.run("n1", ["crm_attribute", "-N", "n2", "-n", "db_password", "-v", SECRET])
     cluster.lab.run("n1", ["sleep", "2"])
     cluster.lab.run("n1", ["sh", "-c", "cd /run && crm_report -f 1h played"])
     path = tmp_path / "played.tar.bz2"
     path.write_bytes(base64.b64decode(cluster.lab.run("n1", ["base64", "-w0", "/run/played.tar.bz2"]).stdout))
-    found = find_recordings(path)
-    assert not found.problems and sorted(found.segments_by_node) == sorted(NODES)
-    for films in found.segments_by_node.values():
-        player = SegmentPlayer(films[-1])
+    recordings = find_recordings(path)
+    assert not recordings.problems and sorted(recordings.segments_by_node) == sorted(NODES)
+    for segments in recordings.segments_by_node.values():
+        player = SegmentPlayer(segments[-1])
         assert sum(1 for _ in player.replay_events()) and not player.problem and player.differing_event_count == 0
         document = player.manager.state.cib.serialize()
         assert b"db_password" in document and SECRET.encode() not in document

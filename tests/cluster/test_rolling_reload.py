@@ -24,7 +24,7 @@ OLD = "f90bde2e"
 TOP = Path(__file__).parents[2]
 STORE_NODES = ("n1", "n2")
 STORE = '\n[store]\nnodes = ["n1", "n2"]\n'
-BEYOND_LIMIT = 1_100  # operations in a transaction: only the earlier release accepts so many, and both must apply them
+BEYOND_LIMIT = 1_100  # operations per transaction; only the earlier release accepts so many, but both must apply them
 COMMANDS = """
 import os, sys
 from quorate.tools import cli
@@ -73,7 +73,9 @@ def install_old_release(place: Path, commit: str = OLD) -> str:
 
 
 class MixedCluster(Daily):
-    """`pythons` maps each node to the interpreter of the release that it runs. Commands on a node are those of its release."""
+    """A cluster of mixed releases. `pythons` maps each node to its release's interpreter, which also runs its
+    commands.
+    """
 
     def __init__(self, place: Path) -> None:
         self.nodes, self.viewer = NODES, "n1"
@@ -124,9 +126,9 @@ class MixedCluster(Daily):
 
     def put(self, node: str, prefix: str, count: int) -> bool:
         """Write that many keys in one transaction, and return whether the store accepted it."""
-        done = self.lab.run(node, [self.pythons[node], "-Pc", PUT, prefix, str(count)], check=False)
-        output = done.stdout + done.stderr
-        assert "succeeded=True" in output or "too-complex" in output, done
+        result = self.lab.run(node, [self.pythons[node], "-Pc", PUT, prefix, str(count)], check=False)
+        output = result.stdout + result.stderr
+        assert "succeeded=True" in output or "too-complex" in output, result
         return "succeeded=True" in output
 
     def replica(self, node: str, step: str) -> str:
@@ -145,8 +147,8 @@ class MixedCluster(Daily):
         assert not cib.xpath("//nvpair[@name='private' or starts-with(@name, 'shared-')]")
         for node, other in (STORE_NODES, STORE_NODES[::-1]):
             command = [self.pythons[node], "-Pm", "quorate.command", "claim", f"{step}-{other}"]
-            done = self.lab.run(node, command, check=False)
-            assert done.returncode == 1 and f"{other} has the claim" in done.stdout + done.stderr, done
+            result = self.lab.run(node, command, check=False)
+            assert result.returncode == 1 and f"{other} has the claim" in result.stdout + result.stderr, result
         first, second = (self.run(self.pythons[node], "-Pc", DUMP, node=node) for node in STORE_NODES)
         assert first == second
         assert all(f"{step}/{node}/99" in first for node in STORE_NODES)

@@ -1,4 +1,4 @@
-"""Settings that the cluster agreed on, on real nodes: what a changed file on one node comes to, and a change that everybody takes."""
+"""Test agreed settings on live nodes: a change that all nodes apply, and a file that was edited on one node."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from .daily_cluster import ADDRESS, PATIENCE, SETTINGS, Daily, told
 pytestmark = pytest.mark.namespaces
 
 NODES = ("n1", "n2")
-PATIENT_S = 20  # a node that counted by its file would have had the other switched off by then
+PATIENT_S = 20  # a node that counted votes by its own file would have fenced the other by then
 CHANGE = """
 import sys, msgspec
 from pathlib import Path
@@ -43,7 +43,7 @@ def file_of(pair: Daily, node: str) -> Settings:
     return Settings.parse(pair.run("cat", SETTINGS, node=node), SETTINGS)
 
 
-def test_a_change_is_active_everywhere_and_stands_in_every_file(pair: Daily) -> None:
+def test_a_change_is_active_everywhere_and_written_to_every_file(pair: Daily) -> None:
     with told(pair):
         pair.begin(ADDRESS)
         pair.until("n2 serves", lambda: pair.holders() == ["n2"])
@@ -55,15 +55,15 @@ def test_a_change_is_active_everywhere_and_stands_in_every_file(pair: Daily) -> 
 
 
 def test_a_file_that_differs_counts_for_nothing(pair: Daily) -> None:
-    """By its own file n1 would have three of four votes, alone: it would have n2 switched off and serve."""
+    """By its own file, n1 alone would have three of four votes, so it would fence n2 and start the service."""
     with told(pair):
         pair.begin(ADDRESS)
         pair.until("n2 serves", lambda: pair.holders() == ["n2"])
         text = pair.run("cat", SETTINGS, node="n1")
-        heavy = text.replace("two_node = true", "two_node = false").replace("id = 1\n", "id = 1\nvotes = 3\n")
+        three_votes = text.replace("two_node = true", "two_node = false").replace("id = 1\n", "id = 1\nvotes = 3\n")
         pair.stop("n1")
         pair.lab.cut("n1")
-        pair.run("sh", "-c", f"cat >{SETTINGS}", node="n1", stdin=heavy)
+        pair.run("sh", "-c", f"cat >{SETTINGS}", node="n1", stdin=three_votes)
         pair.start("n1")
         pair.until("n1 is up alone", lambda: pair.stack.online_nodes(pair.lab, "n1") == {"n1"})
         time.sleep(PATIENT_S)

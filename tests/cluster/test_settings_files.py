@@ -1,5 +1,7 @@
-"""Nodes whose own files are not what the cluster agreed on: edited by hand, another cluster's, lost with the disk, or of a time before
-they were removed. What was agreed counts, and nobody who is well is shot for it."""
+"""Test nodes whose files differ from the agreed settings: edited, from another cluster, lost, or older than a removal.
+
+The agreed settings must apply, and no healthy node may be fenced.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +30,7 @@ REFUSED = (
 
 
 class Edited:
-    """n1 serves, as long as it is there."""
+    """A cluster of four nodes in which n1 runs the service whenever it is online."""
 
     def __init__(self) -> None:
         self.stack = QuorateStack()
@@ -57,7 +59,7 @@ class Edited:
         return ",".join(self.lab.plan.address(node, network) for network in self.lab.plan.networks)
 
     def restart(self, *nodes: str) -> None:
-        """As an administrator does it: cleanly."""
+        """Stop the nodes cleanly and reboot them, as an administrator would."""
         for node in nodes:
             self.lab.run(node, ["quorate", "stop", "--force"], timeout=120)
         self.boot(*nodes)
@@ -68,7 +70,9 @@ class Edited:
             self.lab.power_on(node)
 
     def shot(self, since: int) -> list[str]:
-        return [each["plug"] for each in self.lab.events() if each["event"] == "switch-order" and each["t"] >= since]
+        return [
+            event["plug"] for event in self.lab.events() if event["event"] == "switch-order" and event["t"] >= since
+        ]
 
     def served_by(self, node: str) -> None:
         self.lab.await_answer(boottime_ns(), 60, [node])
@@ -76,21 +80,21 @@ class Edited:
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[Edited]:
-    made = Edited()
-    yield made
-    holders = made.lab.overlapping_holdings(VIRTUAL_IP)
-    made.lab.close()
+    cluster = Edited()
+    yield cluster
+    holders = cluster.lab.overlapping_holdings(VIRTUAL_IP)
+    cluster.lab.close()
     assert holders == []
 
 
-def test_two_of_four_that_are_to_be_another_cluster_take_nothing_of_this_one(cluster: Edited) -> None:
-    """A new name, a new list and a new key, and the state of the former cluster on the disk."""
+def test_two_of_four_nodes_that_form_a_new_cluster_inherit_nothing(cluster: Edited) -> None:
+    """They get a new cluster name, node list and key, but still have the old cluster's state on disk."""
     since = boottime_ns()
     pair = ("n3", "n4")
-    listed = " ".join(f"--node {node}={cluster.addresses(node)}" for node in pair)
+    node_options = " ".join(f"--node {node}={cluster.addresses(node)}" for node in pair)
     for node in pair:
         cluster.type(node, "cp -a /etc/quorate /etc/quorate.former")
-    cluster.type("n3", f"quorate init --force --cluster other {listed}; quorate keygen --force")
+    cluster.type("n3", f"quorate init --force --cluster other {node_options}; quorate keygen --force")
     text, key = cluster.lab.read("n3", FILE), cluster.lab.read("n3", KEY)
     cluster.lab.run("n4", ["sh", "-c", f"cat >{FILE}"], input=text.replace('node = "n3"', 'node = "n4"'))
     cluster.lab.run("n4", ["sh", "-c", f"cat >{KEY}"], input=key)
@@ -116,15 +120,15 @@ def test_two_of_four_that_are_to_be_another_cluster_take_nothing_of_this_one(clu
     assert cluster.shot(since) == []
 
 
-def test_a_node_in_one_file_that_is_forgotten_in_the_others_changes_no_vote(cluster: Edited) -> None:
+def test_a_node_that_is_listed_in_only_one_file_changes_no_vote(cluster: Edited) -> None:
     since = boottime_ns()
     cluster.edit("n2", r'0,/^\[\[nodes\]\]$/s//[[nodes]]\nname = "n5"\nid = 5\n&/')
     cluster.edit("n2", r's/n4 = "10\.\(7[78]\)\.0\.4"/&, n5 = "10.\1.0.5"/')
     for node in ("n2", "n3"):
         cluster.restart(node)
         cluster.stack.wait_until_online(cluster.lab)
-    found = cluster.lab.run("n1", ["quorate", "settings", "diff"], check=False)
-    assert found.returncode == 1 and "n2: node n5 is added" in found.stdout
+    result = cluster.lab.run("n1", ["quorate", "settings", "diff"], check=False)
+    assert result.returncode == 1 and "n2: node n5 is added" in result.stdout
     assert "n5" not in cluster.lab.run("n2", ["quorate", "node", "list"]).stdout
     assert interruptions(cluster.lab, "n1", since) == []
     assert cluster.shot(since) == []
@@ -132,7 +136,7 @@ def test_a_node_in_one_file_that_is_forgotten_in_the_others_changes_no_vote(clus
     assert cluster.lab.run("n1", ["quorate", "settings", "diff"]).stdout == ""
 
 
-def test_a_machine_with_an_empty_disk_takes_the_place_of_a_node(cluster: Edited) -> None:
+def test_a_machine_with_an_empty_disk_replaces_a_node(cluster: Edited) -> None:
     since = boottime_ns()
     cluster.type("n1", "quorate stop --node n2")
     cluster.stack.wait_until("n2 has left", lambda: "n2" not in cluster.stack.online_nodes(cluster.lab, "n1"))
@@ -142,14 +146,14 @@ def test_a_machine_with_an_empty_disk_takes_the_place_of_a_node(cluster: Edited)
     command = ["quorate", "node", "replace", "n2", "--yes"]
     replacing = cluster.lab.popen("n1", command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     assert replacing.stdout is not None
-    said = ""
-    while not (line := re.search(r"quorate join .*\n", said)):
-        more = replacing.stdout.readline()
-        assert more, said
-        said += more
+    output = ""
+    while not (line := re.search(r"quorate join .*\n", output)):
+        chunk = replacing.stdout.readline()
+        assert chunk, output
+        output += chunk
     cluster.type("n2", line[0])
-    said += replacing.stdout.read()
-    assert replacing.wait() == 0, said
+    output += replacing.stdout.read()
+    assert replacing.wait() == 0, output
 
     cluster.boot("n2")
     cluster.stack.wait_until_online(cluster.lab)
@@ -161,8 +165,8 @@ def test_a_machine_with_an_empty_disk_takes_the_place_of_a_node(cluster: Edited)
     assert cluster.shot(since) == []
 
 
-def test_nodes_that_were_removed_count_no_more_and_do_not_come_back_by_themselves(cluster: Edited) -> None:
-    """They are started again, with the files of their time, while the others are restarted one after the other."""
+def test_removed_nodes_have_no_vote_and_do_not_rejoin_by_themselves(cluster: Edited) -> None:
+    """They boot with their old files while the remaining nodes restart one after the other."""
     since = boottime_ns()
     cluster.type("n1", "quorate node remove n4 --stop --yes")
     refused = cluster.lab.run("n1", ["crm", "cluster", "remove", "n3"], check=False)

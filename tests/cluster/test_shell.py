@@ -1,4 +1,4 @@
-"""The crm shell on a live cluster: what it changes is carried out, in one piece, and what it shows is the cluster's."""
+"""Test the crm shell on a live cluster: its changes are atomic and take effect, and it shows the cluster's state."""
 
 from __future__ import annotations
 
@@ -40,16 +40,16 @@ class Cluster:
         self.lab = lab
 
     def crm(self, *words: str, stdin: str = "", node: str = "n1") -> Done:
-        asked = self.lab.popen(
+        process = self.lab.popen(
             node, ["crm", *words], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
         )
-        out, err = asked.communicate(stdin, timeout=PATIENCE_SECONDS)
-        return Done(asked.returncode, out, err)
+        out, err = process.communicate(stdin, timeout=PATIENCE_SECONDS)
+        return Done(process.returncode, out, err)
 
     def good(self, *words: str, stdin: str = "") -> str:
-        done = self.crm(*words, stdin=stdin)
-        assert done.code == 0, (words, done)
-        return done.out
+        result = self.crm(*words, stdin=stdin)
+        assert result.code == 0, (words, result)
+        return result.out
 
     def until(self, holds: Callable[[], bool], what: str) -> None:
         until(holds, lambda: (what, self.crm("status").out), pause=0.3)
@@ -66,10 +66,10 @@ def cluster() -> Iterator[Cluster]:
     with Laboratory(stack.plan(NODES)) as lab:
         lab.power_on()
         stack.wait_until_online(lab)
-        found = Cluster(lab)
-        found.good("configure", stdin=CONFIGURATION)
-        found.until(lambda: "n1" in found.place("d1"), "d1 on n1")
-        yield found
+        cluster = Cluster(lab)
+        cluster.good("configure", stdin=CONFIGURATION)
+        cluster.until(lambda: "n1" in cluster.place("d1"), "d1 on n1")
+        yield cluster
 
 
 def test_what_was_configured_is_shown_on_every_node(cluster: Cluster) -> None:
@@ -89,8 +89,8 @@ def test_a_stop_is_waited_for(cluster: Cluster) -> None:
 
 def test_a_running_resource_is_neither_deleted_nor_renamed(cluster: Cluster) -> None:
     for words in (("delete", "d1"), ("rename", "d1", "x")):
-        done = cluster.crm("configure", *words)
-        assert done.code == 1 and "is running on n1" in done.err
+        result = cluster.crm("configure", *words)
+        assert result.code == 1 and "is running on n1" in result.err
 
 
 def test_move_and_clear(cluster: Cluster) -> None:
@@ -101,19 +101,19 @@ def test_move_and_clear(cluster: Cluster) -> None:
 
 
 def test_standby_and_online(cluster: Cluster) -> None:
-    where = cluster.place("d1").split()[-1]
-    cluster.good("-w", "node", "standby", where)
-    cluster.until(lambda: where not in cluster.place("d1"), "d1 left the node in standby")
-    cluster.good("-w", "node", "online", where)
-    assert "standby=off" in cluster.good("node", "show", where)
+    node = cluster.place("d1").split()[-1]
+    cluster.good("-w", "node", "standby", node)
+    cluster.until(lambda: node not in cluster.place("d1"), "d1 left the node in standby")
+    cluster.good("-w", "node", "online", node)
+    assert "standby=off" in cluster.good("node", "show", node)
 
 
 def test_a_refused_commit_changes_nothing(cluster: Cluster) -> None:
     before = cluster.good("configure", "save", "-")
-    done = cluster.crm(
+    result = cluster.crm(
         "configure", stdin="primitive ok ocf:heartbeat:Dummy\nprimitive bad ocf:heartbeat:Dummy nosuch=1\n"
     )
-    assert done.code == 1 and "'nosuch' is not known" in done.err
+    assert result.code == 1 and "'nosuch' is not known" in result.err
     assert cluster.good("configure", "save", "-") == before
 
 

@@ -1,7 +1,8 @@
-"""Scenarios R1 to R12: each by `crm configure ...` and its kin on one live cluster of three nodes with real agents.
+"""Test scenarios R1 to R12 with `crm configure` and related commands, on a live cluster of three nodes with real
+agents.
 
-The tests go on from one another's cluster, not from its resources: each begins with the nodes, the power switch and the
-properties. Outcomes are judged by the client outside, by files and interfaces of the nodes, and by the commands.
+The tests share the cluster but not its resources: each starts with only the nodes, the fence device and the properties.
+They check the outcome with the external client, the nodes' files and interfaces, and the commands.
 """
 
 from __future__ import annotations
@@ -50,16 +51,16 @@ class Live:
         self.viewer = "n1"
 
     def run(self, *argv: str, stdin: str | None = None, node: str = "", timeout: float = 60) -> Done:
-        done = self.lab.run(node or self.viewer, argv, check=False, input=stdin, timeout=timeout)
-        return Done(done.returncode, done.stdout, done.stderr)
+        result = self.lab.run(node or self.viewer, argv, check=False, input=stdin, timeout=timeout)
+        return Done(result.returncode, result.stdout, result.stderr)
 
     def ok(self, *argv: str, stdin: str | None = None, node: str = "") -> str:
-        done = self.run(*argv, stdin=stdin, node=node)
-        assert done.code == 0, (argv, done, self.story())
-        return done.out
+        result = self.run(*argv, stdin=stdin, node=node)
+        assert result.code == 0, (argv, result, self.story())
+        return result.out
 
     def story(self) -> str:
-        """Fencing, power and views, for a failure's message."""
+        """Return the recent fencing, power and membership events, for a failure message."""
         events = [str(event) for event in self.lab.events()[-12:]]
         lines = [
             line
@@ -73,15 +74,15 @@ class Live:
         return self.ok("crm", *words, stdin=stdin)
 
     def configure(self, text: str) -> None:
-        """Staged and committed in one piece."""
+        """Stage the text and commit it atomically."""
         self.crm("-w", "configure", stdin=text)
 
     def begin(self, text: str = "") -> None:
-        """All nodes on, nothing but the base configuration and `text`; returns when the cluster has done it."""
+        """Power on all nodes, replace the configuration with the base and `text`, and wait for the transition."""
         self.viewer = "n1"
 
         def whole() -> bool:
-            self.lab.power_on()  # also what a fencing that was still owed has just switched off
+            self.lab.power_on()  # including a node that a pending fencing has just powered off
             return self.stack.online_nodes(self.lab, "n1") == set(NODES)
 
         self.until("all nodes online", whole, timeout=30)
@@ -95,15 +96,15 @@ class Live:
         return self.stack.wait_until(what, ask, timeout=timeout)
 
     def kill(self, node: str) -> None:
-        self.viewer = next(each for each in NODES if each != node)
+        self.viewer = next(name for name in NODES if name != node)
         self.lab.power_off(node)
 
     def answers(self, since: int, count: int) -> list[str]:
-        """Who answered the first `count` requests of the client that began after `since`."""
+        """Return which node answered each of the client's first `count` requests after `since`."""
 
         def ask() -> list[ClientRequest]:
-            found = [r for r in self.lab.client_requests() if r.started_at > since]
-            return found if len(found) >= count else []
+            requests = [r for r in self.lab.client_requests() if r.started_at > since]
+            return requests if len(requests) >= count else []
 
         return [request.answer or "-" for request in self.until(f"{count} requests", ask, timeout=15)[:count]]
 
@@ -126,8 +127,8 @@ def test_r1_properties(live: Live) -> None:
     for policy in ("ignore", "freeze", "suicide", "demote", "stop"):
         live.crm("configure", "property", f"no-quorum-policy={policy}")
         assert f"no-quorum-policy={policy}" in live.crm("configure", "show", "type:property")
-    said = live.run("crm", "configure", "property", "stonith-enabled=false")
-    assert said.code == 0 and "without fencing" in said.err
+    result = live.run("crm", "configure", "property", "stonith-enabled=false")
+    assert result.code == 0 and "without fencing" in result.err
     assert "stonith-enabled=false" in live.crm("configure", "show")
     live.crm("configure", "property", "stonith-enabled=true")
     refused = live.run("crm", "configure", "property", "no-quorum-policy=nonsense")
@@ -147,7 +148,7 @@ def test_r2_agents_are_listed_and_described(live: Live) -> None:
 
 
 def test_r3_and_r4_a_group_with_an_address_is_taken_over(live: Live) -> None:
-    """Started in order, together on one node; the address and the service are back on another when that node is killed."""
+    """The group starts in order on one node, and fails over when that node is killed."""
     live.begin(SERVER)
     live.configure(
         f"primitive myIP ocf:heartbeat:IPaddr2 params ip={VIRTUAL_IP} op monitor interval=60s\n"
@@ -166,16 +167,16 @@ def test_r3_and_r4_a_group_with_an_address_is_taken_over(live: Live) -> None:
     live.crm("-w", "configure", "modgroup", "web", "remove", "d")
     assert live.nodes_of("server") == [victim], "a change in the group moved nothing"
 
-    struck = boottime_ns()
+    fault_at = boottime_ns()
     live.kill(victim)
-    taker = live.lab.await_answer(struck, 30, [node for node in NODES if node != victim]).answer
+    successor = live.lab.await_answer(fault_at, 30, [node for node in NODES if node != victim]).answer
     assert live.lab.overlapping_holdings(VIRTUAL_IP) == []
-    live.until("the dead node is fenced", lambda: _fenced(live, victim, struck))
-    assert live.until("the cluster shows it", lambda: live.nodes_of("server") == [taker])
+    live.until("the dead node is fenced", lambda: _fenced(live, victim, fault_at))
+    assert live.until("the cluster shows it", lambda: live.nodes_of("server") == [successor])
 
 
-def test_an_address_that_is_changed_or_taken_out_leaves_nothing_behind(live: Live) -> None:
-    """It is stopped with what it was started with, not with what the configuration says now."""
+def test_a_changed_or_deleted_address_leaves_nothing_behind(live: Live) -> None:
+    """The stop uses the parameters of the start, not those in the current configuration."""
     live.begin(ADDRESS)
     live.until("the address is up", lambda: live.nodes_of("ClusterIP"))
     other = f"{VIRTUAL_IP[:-1]}9"
@@ -229,17 +230,17 @@ def test_r9_crm_resource_and_its_old_spellings(live: Live) -> None:
     there = next(node for node in NODES if node != here)
     live.ok("crm_resource", "--resource", "r", "--move", "--node", there)
     live.until("r moved", lambda: live.nodes_of("r") == [there])
-    said = live.run("crm_resource", "--resource", "r", "--un-move")
-    assert said.code == 0 and "--clear" in said.err
+    result = live.run("crm_resource", "--resource", "r", "--un-move")
+    assert result.code == 0 and "--clear" in result.err
     live.ok("crm_resource", "--resource", "r", "--fail", "--node", there)
     live.until("the failure is counted", lambda: "r: " in live.ok("crm_mon", "-1", "-f"))
     live.ok("crm_resource", "--resource", "r", "--cleanup", "--node", there)
     live.ok("crm_resource", "-r", "r", "--set-parameter", "target-role", "--meta", "--parameter-value", "Stopped")
     live.until("r stopped", lambda: not live.nodes_of("r"))
-    said = live.run(
+    result = live.run(
         "crm_resource", "-r", "r", "--set-parameter", "target-role", "--meta", "--property-value", "Started"
     )
-    assert said.code == 0 and "--parameter-value" in said.err
+    assert result.code == 0 and "--parameter-value" in result.err
     live.until("r runs", lambda: live.nodes_of("r"))
     live.ok("crm_resource", "-r", "r", "--set-parameter", "is-managed", "--meta", "--parameter-value", "false")
     live.ok("crm_attribute", "--type", "op_defaults", "--attr-name", "timeout", "--attr-value", "20s")
@@ -249,9 +250,9 @@ def test_r9_crm_resource_and_its_old_spellings(live: Live) -> None:
 
 
 def test_r10_operations(live: Live) -> None:
-    """Monitors of two depths, and one where the resource must not run; an old `requires` becomes the resource's."""
+    """Configure monitors of two depths and one for the Stopped role. A legacy `requires` moves to the resource."""
     live.begin()
-    done = live.run(
+    result = live.run(
         "crm",
         "configure",
         stdin=(
@@ -260,14 +261,14 @@ def test_r10_operations(live: Live) -> None:
             "op_defaults timeout=25s\n"
         ),
     )
-    assert done.code == 0 and "requires" in done.err, done
+    assert result.code == 0 and "requires" in result.err, result
     home = live.until("r runs", lambda: live.nodes_of("r"))[0]
     shown = live.crm("configure", "show", "r")
     assert "OCF_CHECK_LEVEL=10" in shown and "role=Stopped" in shown
 
     def monitors(node: str) -> set[str]:
-        found = live.ok("crm_resource", "-r", "r", "--list-operations", "--node", node)
-        return set(re.findall(r"r_monitor_(\d+)", found)) - {"0"}
+        output = live.ok("crm_resource", "-r", "r", "--list-operations", "--node", node)
+        return set(re.findall(r"r_monitor_(\d+)", output)) - {"0"}
 
     live.until("both depths run where it runs", lambda: monitors(home) == {"2000", "5000"})
     for node in NODES:
@@ -279,7 +280,7 @@ def test_r10_operations(live: Live) -> None:
 
 
 def test_r11_classes(live: Live) -> None:
-    """An init script, a service, ocf and stonith; upstart is refused with the classes that there are."""
+    """The classes lsb, service, ocf and stonith work. upstart is refused with a list of the supported classes."""
     live.begin()
     script = (
         "#!/bin/sh\n### BEGIN INIT INFO\n# Provides: q\n### END INIT INFO\nf=/run/q-$(basename $0)\n"
@@ -325,7 +326,7 @@ def test_r12_the_status(live: Live) -> None:
 
 
 def test_a_refresh_is_probed_at_once_and_every_node_can_wait_for_it(live: Live) -> None:
-    """Also while a slow start is under way: nothing that runs is shown as stopped for longer than a probe takes."""
+    """Even during a slow start, a running resource is shown as stopped for no longer than a probe takes."""
     live.begin(
         "primitive d ocf:heartbeat:Dummy op monitor interval=10s\nclone many d meta interleave=true\n"
         "primitive slow ocf:heartbeat:Delay params startdelay=300 mondelay=0 stopdelay=0 op start interval=0 timeout=400s "
@@ -340,7 +341,7 @@ def test_a_refresh_is_probed_at_once_and_every_node_can_wait_for_it(live: Live) 
     assert "Starting" in live.ok("crm_mon", "-1r"), "what is under way is still known"
     live.crm("resource", "stop", "slow")
     for node in NODES:
-        live.run("pkill", "-f", "^sleep 300$", node=node)  # the start ends
+        live.run("pkill", "-f", "^sleep 300$", node=node)  # this lets the start finish
     for node in NODES:
         waited = live.run("crm_resource", "--wait", "--timeout=50s", node=node)
         assert waited.code == 0, (node, waited, live.story())
@@ -350,13 +351,13 @@ def test_a_refresh_is_probed_at_once_and_every_node_can_wait_for_it(live: Live) 
 
 def test_r6_a_clone_of_the_stock_address_is_named_with_the_remedy(live: Live) -> None:
     live.begin(ADDRESS)
-    said = live.run("crm", "configure", stdin="clone c ClusterIP meta globally-unique=true\nverify\nrefresh\n")
-    assert "ocf:quorate:SharedAddress" in said.err + said.out
+    result = live.run("crm", "configure", stdin="clone c ClusterIP meta globally-unique=true\nverify\nrefresh\n")
+    assert "ocf:quorate:SharedAddress" in result.err + result.out
 
 
 @pytest.mark.parametrize("notify", [True, False])
 def test_r6_an_address_is_shared_by_the_nodes(live: Live, notify: bool) -> None:
-    """The survivor takes over the dead node's share: at once when it is notified, else at its next monitor."""
+    """The survivor takes the lost node's share: at once with notifications, and otherwise at its next monitor."""
     meta = "meta clone-max=2 clone-node-max=1 globally-unique=true" + (" notify=true" if notify else "")
     live.begin(
         SERVER + "clone servers server meta interleave=true\n"
@@ -364,41 +365,43 @@ def test_r6_an_address_is_shared_by_the_nodes(live: Live, notify: bool) -> None:
         f"clone clone-vip ClusterIP {meta}\ncolocation near inf: clone-vip servers\n"
         "order first Mandatory: servers clone-vip\n"
     )
-    holders = live.until("two instances", lambda: found if len(found := _instances(live)) == 2 else None)
+    holders = live.until("two instances", lambda: instances if len(instances := _instances(live)) == 2 else None)
     assert holders is not None and len(set(holders.values())) == 2
-    live.lab.client_start(VIRTUAL_IP)  # a new client: it has not seen the address on a card of its own
+    live.lab.client_start(VIRTUAL_IP)  # a new client has not seen the address at a node's own MAC
     live.until("both answer", lambda: set(live.answers(boottime_ns(), 40)) == set(holders.values()), timeout=15)
     victim = holders["ClusterIP:1"]
     survivors = [node for node in NODES if node != victim]
-    # Only one instance can run where one runs; the third node is kept away so that the survivor must answer alone.
+    # A node can run only one instance. Put the third node in standby so that the survivor must answer alone.
     live.crm("-w", "node", "standby", next(node for node in survivors if node != holders["ClusterIP:0"]))
-    struck = boottime_ns()
+    fault_at = boottime_ns()
     live.kill(victim)
     live.until(
         "the survivor answers all", lambda: set(live.answers(boottime_ns(), 40)) == {holders["ClusterIP:0"]}, timeout=25
     )
-    live.until("the dead node is fenced", lambda: _fenced(live, victim, struck))
+    live.until("the dead node is fenced", lambda: _fenced(live, victim, fault_at))
 
 
 def _fenced(live: Live, node: str, since: int) -> bool:
-    """The switch has confirmed it, and the cluster has taken note: nothing is owed when the node comes back."""
+    """Return whether the device has confirmed the fencing and the cluster knows it, so that none is pending."""
     confirmed = any(
         e["event"] == "switch-confirmed" and e["plug"] == node and e["t"] >= since for e in live.lab.events()
     )
-    seen = next(
-        each for each in live.stack.status(live.lab, live.viewer).findall("./nodes/node") if each.get("name") == node
+    node_status = next(
+        element
+        for element in live.stack.status(live.lab, live.viewer).findall("./nodes/node")
+        if element.get("name") == node
     )
-    return confirmed and seen.get("online") == "false" and seen.get("unclean") == "false"
+    return confirmed and node_status.get("online") == "false" and node_status.get("unclean") == "false"
 
 
 def _instances(live: Live) -> dict[str, str]:
-    """Instance of the shared address -> node."""
-    found = {
+    """Return the node of each instance of the shared address."""
+    running = {
         name: nodes
         for name, nodes in live.stack.running_resources(live.lab, live.viewer).items()
         if name.startswith("ClusterIP:")
     }
-    return {name: next(iter(nodes)) for name, nodes in found.items() if len(nodes) == 1}
+    return {name: next(iter(nodes)) for name, nodes in running.items() if len(nodes) == 1}
 
 
 DATABASE = f"""\
@@ -437,17 +440,17 @@ def _sql(live: Live, node: str, statement: str) -> str:
 
 def _promoted(live: Live) -> str | None:
     tree = live.stack.status(live.lab, live.viewer)
-    found = [
-        each.find("node")
-        for each in tree.iter("resource")
-        if each.get("id") == "db" and each.get("role") in ("Promoted", "Master")
+    nodes = [
+        element.find("node")
+        for element in tree.iter("resource")
+        if element.get("id") == "db" and element.get("role") in ("Promoted", "Master")
     ]
-    return found[0].get("name") if len(found) == 1 and found[0] is not None else None
+    return nodes[0].get("name") if len(nodes) == 1 and nodes[0] is not None else None
 
 
 @pytest.mark.soak
 def test_r7_a_replicated_database_fails_over_and_the_old_one_comes_back_as_a_replica(live: Live) -> None:
-    """PostgreSQL with the stock agent ocf:heartbeat:pgsql, streaming over the laboratory's network."""
+    """Run PostgreSQL with the stock agent ocf:heartbeat:pgsql and streaming replication over the lab's network."""
     if not os.path.exists(f"{PG}/initdb"):
         pytest.skip("PostgreSQL 15 is not installed (apt-get install postgresql)")
     live.begin()
@@ -478,18 +481,18 @@ def test_r7_a_replicated_database_fails_over_and_the_old_one_comes_back_as_a_rep
         live, "the replication's state is an attribute", lambda: _attributes(live) == ["HS:async", "HS:async", "PRI"]
     )
     live.kill("n1")
-    taker = _until(live, "another is promoted", lambda: name if (name := _promoted(live)) != "n1" else None)
-    assert taker is not None
-    live.until("it takes writes", lambda: "INSERT" in _sql(live, taker, "insert into t values (2)"), timeout=20)
+    successor = _until(live, "another is promoted", lambda: name if (name := _promoted(live)) != "n1" else None)
+    assert successor is not None
+    live.until("it takes writes", lambda: "INSERT" in _sql(live, successor, "insert into t values (2)"), timeout=20)
 
-    # As its agent wants it, the old one must not come back by itself with what the others do not have.
+    # The agent requires that the old primary does not rejoin by itself with data that the others lack.
     live.crm("node", "standby", "n1")
     live.lab.power_on("n1")
     live.stack.wait_until_online(live.lab)
     _postgres(
         live,
         "n1",
-        f"rm -rf {main}/*; {PG}/pg_basebackup -h {live.lab.plan.address(taker)} -U postgres -D {main} -X stream -c fast",
+        f"rm -rf {main}/*; {PG}/pg_basebackup -h {live.lab.plan.address(successor)} -U postgres -D {main} -X stream -c fast",
     )
     live.ok("rm", "-f", "/run/postgresql/tmp/PGSQL.lock", node="n1")
     live.crm("node", "online", "n1")
@@ -501,7 +504,7 @@ def test_r7_a_replicated_database_fails_over_and_the_old_one_comes_back_as_a_rep
         ).code
         != 0
     )
-    assert _until(live, "one is promoted", lambda: _promoted(live)) == taker, "nothing went back"
+    assert _until(live, "one is promoted", lambda: _promoted(live)) == successor, "nothing went back"
 
 
 def _attributes(live: Live) -> list[str]:
@@ -509,7 +512,7 @@ def _attributes(live: Live) -> list[str]:
 
 
 def _until(live: Live, what: str, ask: Callable[[], T]) -> T:
-    """A failure shows what the agent's attributes say."""
+    """Wait for a condition. On a timeout, show the agent's node attributes and the database logs."""
     try:
         return live.until(what, ask, timeout=40)
     except StackError as error:

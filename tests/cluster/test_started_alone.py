@@ -1,5 +1,6 @@
-"""A node whose cluster software is started again while it sees nobody: it waits for the others, and shoots none of them. A backup that
-is brought back tells nothing of where services run.
+"""Test that a node that restarts in isolation waits for its peer instead of fencing it.
+
+The module also checks that restoring a CIB backup does not restore its stale status.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from .daily_cluster import ADDRESS, PATIENCE, SETTINGS, Daily
 pytestmark = pytest.mark.namespaces
 
 NODES = ("n1", "n2")
-PATIENT_S = 25  # a node that does not wait would have had the other switched off by then
+PATIENT_S = 25  # a node that did not wait would have fenced the other by then
 
 
 class Pair(Daily):
@@ -26,14 +27,14 @@ class Pair(Daily):
         super().__init__(nodes=NODES)
 
     def serve_on(self, node: str) -> None:
-        """Whole, by the settings of the first day, and the address is on `node`."""
-        for each in NODES:
-            self.lab.heal(each)
+        """Heal all links, reset the cluster, and wait until `node` holds the virtual IP."""
+        for name in NODES:
+            self.lab.heal(name)
         self.begin(ADDRESS.replace("n2", node))
         self.until(f"{node} serves", lambda: self.holders() == [node])
 
     def waits(self, node: str) -> bool:
-        """It runs, alone, and says for whom it waits."""
+        """Return whether the node runs alone and reports which node it waits for."""
         status = self.lab.run(node, ["quorate", "status"], check=False).stdout
         return "WAITING FOR n" in status and self.stack.online_nodes(self.lab, node) == {node}
 
@@ -48,13 +49,15 @@ def pair() -> Iterator[Pair]:
 def judged(pair: Pair, case: Callable[[], None]) -> None:
     try:
         case()
-        assert [each for each in pair.lab.overlapping_holdings(VIRTUAL_IP) if each[1].begin >= pair.began] == []
+        assert [
+            overlap for overlap in pair.lab.overlapping_holdings(VIRTUAL_IP) if overlap[1].begin >= pair.began
+        ] == []
         assert pair.fenced() == []
     except (AssertionError, LaboratoryError, StackError) as error:
         raise AssertionError(f"{error}\n{pair.lab.events()[-12:]}\n{pair.story()}") from error
 
 
-def test_stopped_unplugged_and_started_it_leaves_the_other_alone(pair: Pair) -> None:
+def test_a_node_that_restarts_in_isolation_does_not_fence_its_peer(pair: Pair) -> None:
     def case() -> None:
         pair.serve_on("n2")
         pair.stop("n1")
@@ -70,7 +73,7 @@ def test_stopped_unplugged_and_started_it_leaves_the_other_alone(pair: Pair) -> 
     judged(pair, case)
 
 
-def test_a_new_port_in_both_files_and_one_node_after_the_other(pair: Pair) -> None:
+def test_a_port_is_changed_in_both_files_with_a_rolling_restart(pair: Pair) -> None:
     def case() -> None:
         pair.serve_on("n2")
         for node in NODES:
@@ -93,15 +96,14 @@ def test_a_new_port_in_both_files_and_one_node_after_the_other(pair: Pair) -> No
     judged(pair, case)
 
 
-def test_a_backup_brings_no_old_status(pair: Pair) -> None:
+def test_restoring_a_backup_does_not_restore_its_status(pair: Pair) -> None:
     def case() -> None:
         pair.serve_on("n2")
         backup = pair.run("cibadmin", "-Q")
         pair.crm("resource", "move", "address", "n1")
         pair.until("n1 serves", lambda: pair.holders() == ["n1"])
-        newer = re.sub(
-            r'admin_epoch="\d+"', 'admin_epoch="7"', backup, count=1
-        )  # as it is done, since an older one is refused
+        # Raise admin_epoch as usual, because an older CIB is refused.
+        newer = re.sub(r'admin_epoch="\d+"', 'admin_epoch="7"', backup, count=1)
         pair.run("cibadmin", "--replace", "--xml-pipe", stdin=newer)
         pair.until("the backup counts: home is n2", lambda: pair.holders() == ["n2"])
         pair.until("the status says so", lambda: pair.on("address") == ["n2"])

@@ -1,4 +1,4 @@
-"""A busy machine costs no membership: both cores kept busy by other processes for minutes, at the default token."""
+"""Test that no member is lost at the default token timeout while other processes keep both cores busy for minutes."""
 
 from __future__ import annotations
 
@@ -29,10 +29,10 @@ def test_no_false_loss_of_membership(busy_cores: None) -> None:  # noqa: F811
         stack.wait_until_running(lab, "n1", ["power", *WEB_RESOURCES])
         time.sleep(3)
         before = {node: len(stack.logs(lab, node).splitlines()) for node in NODES}
-        began = boottime_ns()
-        while boottime_ns() - began < MINUTES * 60e9:
+        started_at = boottime_ns()
+        while boottime_ns() - started_at < MINUTES * 60e9:
             time.sleep(1)
         for node in NODES:
-            said = stack.logs(lab, node).splitlines()[before[node] :]
-            assert [line for line in said if " view-changed:" in line or " link-down:" in line] == []
+            lines = stack.logs(lab, node).splitlines()[before[node] :]
+            assert [line for line in lines if " view-changed:" in line or " link-down:" in line] == []
         assert [event for event in lab.events() if event["event"] == "switch-order"] == []

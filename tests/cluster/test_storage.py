@@ -1,6 +1,7 @@
-"""D2 to D5 on real kernels: storage controllers and a client as virtual machines.
+"""Test scenarios D2 to D5 on real kernels, with storage controllers and a client as virtual machines.
 
-They need a processor core each for some minutes, so they start only if QUORATE_STORAGE_LAB is set and their image is built.
+Each machine needs a CPU core for some minutes, so the tests run only if QUORATE_STORAGE_LAB is set and the image is
+built.
 """
 
 from __future__ import annotations
@@ -25,18 +26,18 @@ def rounds() -> Iterator[Rounds]:
         pytest.skip(f"rounds of storage takeovers are not run: {missing}")
     machines = Machines(f"test-{os.getpid()}")
     try:
-        made = Stack(machines)
-        made.make(print)
-        yield Rounds(made, print)
+        stack = Stack(machines)
+        stack.make(print)
+        yield Rounds(stack, print)
     finally:
         machines.order("down")
 
 
 def test_no_write_is_lost_and_none_fails(rounds: Rounds) -> None:
     cases.demonstration(rounds)
-    assert {each.name for each in rounds.found if each.is_good} >= {"port", "give back", "power"}
+    assert {outcome.name for outcome in rounds.found if outcome.is_good} >= {"port", "give back", "power"}
 
 
 def test_a_controller_dies_when_the_write_cache_has_one_copy(rounds: Rounds) -> None:
     cases.cached(rounds, 1, ["power of c1"])
-    assert "mirror lost, then power of c1" in {each.name for each in rounds.found if each.is_good}
+    assert "mirror lost, then power of c1" in {outcome.name for outcome in rounds.found if outcome.is_good}

@@ -1,4 +1,6 @@
-"""The store on two real nodes: a claim follows the power and the departure of its node, and the node of a primary fences first."""
+"""Test the store on two live nodes: a claim moves when its node is off or has left, and the primary's node fences
+first.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +22,7 @@ def nodes() -> Iterator[Nodes]:
     yield from two_nodes()
 
 
-def test_a_claim_follows_the_power_and_the_departure_of_its_node(nodes: Nodes) -> None:
+def test_a_claim_moves_when_its_node_is_off_or_has_left(nodes: Nodes) -> None:
     assert nodes.on("n1", "quorate", "claim", "backup") == (0, "")
     assert nodes.on("n2", "quorate", "claim", "backup") == (1, "n1 has the claim backup\n")
     nodes.lab("off", "n1")
@@ -35,9 +37,11 @@ def test_a_claim_follows_the_power_and_the_departure_of_its_node(nodes: Nodes) -
 
 
 def test_after_a_cut_the_node_of_the_primary_fences_first(nodes: Nodes) -> None:
-    """As Patroni's primary takes its key. Else n1 would be first, because it has the lower id."""
-    code, said = nodes.on("n2", sys.executable, "-c", WIN)
-    assert code == 0, said
+    """n2 takes the leader key as Patroni's primary does. Otherwise n1 would fence first, because it has the
+    lower ID.
+    """
+    code, output = nodes.on("n2", sys.executable, "-c", WIN)
+    assert code == 0, output
     until(
         lambda: "1,0" in nodes.on("n1", "attrd_updater", "--query", "--name", "#store", "--node", "n2")[1],
         "n1 knows it",
@@ -54,11 +58,11 @@ def test_after_a_cut_the_node_of_the_primary_fences_first(nodes: Nodes) -> None:
     assert nodes.on("n2", "cat", "/proc/sys/kernel/random/boot_id") == boot
 
 
-def test_a_running_command_keeps_its_claim_and_a_backup_comes_back(nodes: Nodes) -> None:
+def test_a_running_command_keeps_its_claim_and_a_backup_is_restored(nodes: Nodes) -> None:
     nodes.on("n1", "sh", "-c", "quorate claim job -- sleep 600 >/dev/null 2>&1 &")
     until(lambda: nodes.on("n2", "quorate", "claim", "job", "--show")[1] == "n1 has the claim job\n", "n1 has it")
-    code, said = nodes.on("n1", "quorate", "claim", "job", "--release")
-    assert code == 1 and has_message(said, "store.held-by-command")
+    code, output = nodes.on("n1", "quorate", "claim", "job", "--release")
+    assert code == 1 and has_message(output, "store.held-by-command")
     assert (
         nodes.on(
             "n1", "sh", "-c", """printf '{"format": "quorate-store-1", "values": {"a": "1"}}' > /tmp/values.json"""
@@ -68,5 +72,5 @@ def test_a_running_command_keeps_its_claim_and_a_backup_comes_back(nodes: Nodes)
     assert nodes.on("n1", "quorate", "store", "restore", "/tmp/values.json")[0] == 0
     assert '"a": "1"' in nodes.on("n2", "quorate", "store", "backup", "-")[1]
     assert nodes.on("n1", "quorate", "claim", "job", "--show")[0] == 0, "a claim is no value of the backup"
-    code, said = nodes.on("n2", "quorate", "store", "forget")
-    assert code and "quorate stop" in said
+    code, output = nodes.on("n2", "quorate", "store", "forget")
+    assert code and "quorate stop" in output

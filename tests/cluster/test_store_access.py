@@ -1,4 +1,4 @@
-"""On real nodes, ACLs hold in the store too, and one user's connections take nothing from root."""
+"""Test on live nodes that ACLs also apply to the store, and that one user's connections cannot starve root."""
 
 from __future__ import annotations
 
@@ -42,21 +42,21 @@ def nodes() -> Iterator[Nodes]:
 def test_a_member_can_claim_while_the_node_is_reloaded(nodes: Nodes) -> None:
     says(nodes, "n1", "crm configure property enable-acl=false", 0)
     script = f"{AS_READER} quorate claim job -- sleep 15 & sleep 2; quorate reload && wait $! && {AS_READER} quorate claim job -- true"
-    code, said = nodes.on("n1", "sh", "-c", script)
-    assert code == 0, said
+    code, output = nodes.on("n1", "sh", "-c", script)
+    assert code == 0, output
 
 
-def test_a_restricted_member_gets_nothing_of_the_store(nodes: Nodes) -> None:
+def test_a_restricted_member_has_no_access_to_the_store(nodes: Nodes) -> None:
     assert nodes.on("n1", sys.executable, "-c", PATRONI) == (0, "")
     says(nodes, "n1", "quorate claim backup", 0)
     says(nodes, "n1", "crm configure property enable-acl=true", 0)
     for command in ("store backup -", "claim backup --release", "claim other", "store leave"):
-        code, said = nodes.on("n1", "sh", "-c", f"{AS_READER} quorate {command}")
-        assert code == 4 and "retry_timeout" not in said, (command, said)
+        code, output = nodes.on("n1", "sh", "-c", f"{AS_READER} quorate {command}")
+        assert code == 4 and "retry_timeout" not in output, (command, output)
     assert nodes.on("n2", "quorate", "claim", "backup")[0] == 1
     assert nodes.on("n1", "runuser", "-u", "hacluster", "--", "quorate", "claim", "backup", "--show")[0] == 0
 
 
-def test_the_silent_connections_of_a_member_take_nothing_from_root(nodes: Nodes) -> None:
-    code, said = nodes.on("n1", sys.executable, "-c", CROWD)
-    assert code == 0, said
+def test_idle_connections_of_a_member_do_not_block_root(nodes: Nodes) -> None:
+    code, output = nodes.on("n1", sys.executable, "-c", CROWD)
+    assert code == 0, output

@@ -1,4 +1,7 @@
-"""Jobs under `quorate claim` on two real nodes. `make soak-claims` runs these; tests/contract/test_claim_jobs.py has the quick ones."""
+"""Test jobs under `quorate claim` on two live nodes.
+
+`make soak-claims` runs these tests. The quick ones are in tests/contract/test_claim_jobs.py.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""An exception in the store of a real node. `make soak-claims` runs this; tests/unit/core/store/test_disabled.py has the quick ones."""
+"""Inject exceptions into the store of a live node.
+
+`make soak-claims` runs this test. The quick ones are in tests/unit/core/store/test_disabled.py.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What goes wrong around the store of two real nodes: each has its exit code and its sentence, and the claims stay where they are."""
+"""Test failures around the store of two live nodes. Each has its own exit code and message, and no claim moves."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def nodes(pair: Nodes) -> Nodes:
     return pair
 
 
-def test_a_port_in_use_is_named_and_taken_when_it_is_free(nodes: Nodes) -> None:
+def test_a_port_in_use_is_reported_and_bound_when_it_becomes_free(nodes: Nodes) -> None:
     nodes.on(
         "n1",
         "sh",
@@ -53,9 +53,9 @@ def test_a_port_in_use_is_named_and_taken_when_it_is_free(nodes: Nodes) -> None:
     says(nodes, "n1", "quorate doctor", None, "retry_timeout for main is 3 s")
 
 
-def test_one_program_too_many_is_told_so(nodes: Nodes) -> None:
-    code, said = nodes.on("n1", sys.executable, "-c", CROWD)
-    assert code == 75 and "too many programs" in said, said
+def test_a_client_beyond_the_connection_limit_gets_an_error(nodes: Nodes) -> None:
+    code, output = nodes.on("n1", sys.executable, "-c", CROWD)
+    assert code == 75 and "too many programs" in output, output
 
 
 def test_a_damaged_file_is_kept_and_the_values_come_from_the_other_node(nodes: Nodes) -> None:
@@ -65,7 +65,7 @@ def test_a_damaged_file_is_kept_and_the_values_come_from_the_other_node(nodes: N
     says(nodes, "n2", "quorate store status", 0, "store.damaged-")
 
 
-def test_the_other_node_goes_on_while_a_disk_is_full(nodes: Nodes) -> None:
+def test_the_other_node_continues_while_a_disk_is_full(nodes: Nodes) -> None:
     small = f"mv {FILES} /run/files && mkdir {FILES} && mount -t tmpfs -o size=256k,mode=700 none {FILES} && cp -a /run/files/. {FILES}"
     says(nodes, "n2", f"quorate stop --force && {small} && systemctl start quorate", 0)
     says(nodes, "n2", "quorate claim kept", 0)
@@ -78,7 +78,7 @@ def test_the_other_node_goes_on_while_a_disk_is_full(nodes: Nodes) -> None:
     says(nodes, "n2", "quorate claim another", 0)
 
 
-def test_maintenance_mode_and_a_wrong_word_are_named(nodes: Nodes) -> None:
+def test_maintenance_mode_and_the_risk_of_a_wrong_confirmation_are_explained(nodes: Nodes) -> None:
     says(nodes, "n2", "quorate claim job", 0)
     says(nodes, "n1", "attrd_updater --query --name '#store' --node n2", 0, "0,1")
     says(nodes, "n1", "crm configure property maintenance-mode=true", 0)
@@ -90,8 +90,8 @@ def test_maintenance_mode_and_a_wrong_word_are_named(nodes: Nodes) -> None:
     nodes.lab("on", "n2")
 
 
-def test_who_stops_the_node_of_a_primary_is_asked(nodes: Nodes) -> None:
+def test_stopping_the_node_of_a_primary_needs_a_confirmation(nodes: Nodes) -> None:
     assert nodes.on("n2", sys.executable, "-c", WIN) == (0, "")
     says(nodes, "n2", "attrd_updater --query --name '#store'", 0, '"1,')
-    code, said = nodes.on("n2", "sh", "-c", "quorate stop </dev/null")
-    assert code == 107 and "patronictl pause" in said, said
+    code, output = nodes.on("n2", "sh", "-c", "quorate stop </dev/null")
+    assert code == 107 and "patronictl pause" in output, output

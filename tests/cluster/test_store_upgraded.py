@@ -1,4 +1,4 @@
-"""Two nodes of the last release are upgraded one after the other, get a store, and go back, while their service runs on."""
+"""Upgrade two nodes of the last release in turn, add a store, and downgrade them, while their service keeps running."""
 
 from __future__ import annotations
 
@@ -28,9 +28,9 @@ def pair(tmp_path: Path) -> Iterator[Pair]:
     if archive.returncode:
         pytest.skip(f"the history of this checkout has no commit {OLD}: git fetch --unshallow")
     subprocess.run(["tar", "-x", "-C", str(tmp_path)], input=archive.stdout, check=True)
-    made = Pair(tmp_path)
-    with made.lab:
-        yield made
+    pair = Pair(tmp_path)
+    with pair.lab:
+        yield pair
 
 
 def test_two_nodes_get_a_store_and_go_back(pair: Pair) -> None:
@@ -40,11 +40,11 @@ def test_two_nodes_get_a_store_and_go_back(pair: Pair) -> None:
         pair.sh(WITH_STORE)
         pair.until("the store works", lambda: all(pair.store(node, "store", "status")[0] == 0 for node in NODES))
         assert pair.store("n2", "claim", "backup") == (0, "")
-        code, said = pair.store("n2", "store", "leave")
-        assert code and "backup" in said and "Stop them first" in said
+        code, output = pair.store("n2", "store", "leave")
+        assert code and "backup" in output and "Stop them first" in output
         assert pair.store("n2", "claim", "backup", "--release") == (0, "")
-        code, said = pair.store("n2", "store", "leave")
-        assert code == 0 and "n1 goes on alone" in said, said
+        code, output = pair.store("n2", "store", "leave")
+        assert code == 0 and "n1 goes on alone" in output, output
         assert pair.store("n1", "claim", "backup") == (0, "")
         pair.sh(WITHOUT)
         for node in NODES:

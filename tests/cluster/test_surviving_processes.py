@@ -1,4 +1,4 @@
-"""Processes that survive an agent's stop, on two live nodes and a remote node. `make differential` runs these tests."""
+"""Test processes that survive an agent's stop, on two live nodes and a remote node. `make differential` runs this."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ def install(cluster: RemoteCluster, path: str, script: str) -> None:
 
 
 def start(cluster: RemoteCluster, name: str, primitive: str, node: str = "n1") -> None:
-    away = f"location {name}-not-far {name} -inf: {FAR}\n" if node != FAR else ""
+    ban = f"location {name}-not-far {name} -inf: {FAR}\n" if node != FAR else ""
     cluster.crm(
         "-F",
         "-w",
@@ -63,7 +63,7 @@ def start(cluster: RemoteCluster, name: str, primitive: str, node: str = "n1") -
         "load",
         "update",
         "-",
-        stdin=f"{primitive}\nlocation {name}-home {name} 500: {node}\n{away}",
+        stdin=f"{primitive}\nlocation {name}-home {name} 500: {node}\n{ban}",
     )
     cluster.until(f"{name} on {node}", lambda: cluster.on(name) == {node})
 
@@ -91,7 +91,7 @@ def test_an_incident_begins_when_the_process_has_exited(cluster: RemoteCluster) 
     ],
     ids=["wrapper", "lost pid file", "lost pid file and a probe"],
 )
-def test_a_moved_service_does_not_run_on(cluster: RemoteCluster, port: int, before: str, then: str) -> None:
+def test_a_moved_service_leaves_no_process_behind(cluster: RemoteCluster, port: int, before: str, then: str) -> None:
     install(cluster, "/var/lib/wrapper", WRAPPER)
     name, server = f"app{port}", f"http.server {port}"
     parameters = f"binfile=/var/lib/wrapper cmdline_options={port} pidfile=/run/{name}.pid"

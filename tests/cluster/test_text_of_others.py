@@ -1,5 +1,8 @@
-"""Hostile text in each field that a user, an agent or root can write on a live node, and what every command makes of it: on a pipe and at a
-terminal. `tests/unit/tools/test_text_of_others.py` has the fields one by one."""
+"""Put hostile text in every field that a user, an agent or root can write, and check each command's output.
+
+The commands run on a live node, both on a pipe and at a terminal. `tests/unit/tools/test_text_of_others.py` tests the
+fields one by one.
+"""
 
 from __future__ import annotations
 
@@ -86,13 +89,13 @@ DOCUMENTS = [
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[PeopleCluster]:
-    made = PeopleCluster(("n1",))
-    with made.lab as lab:
+    cluster = PeopleCluster(("n1",))
+    with cluster.lab as lab:
         lab.run("n1", ["cibadmin", "--modify", "--allow-create", "--force", "--xml-text", CONFIGURATION])
         failure = FAILURE.format(at=int(time.time()))
         lab.run("n1", ["cibadmin", "--modify", "--allow-create", "--scope", "status", "--xml-text", failure])
         lab.run("n1", ["attrd_updater", "-n", "colour", "-U", HOSTILE])
-        made.restrict(on=True)
+        cluster.restrict(on=True)
         change = protocol.CibChange(
             serial=1,
             request="forged",
@@ -103,9 +106,9 @@ def cluster() -> Iterator[PeopleCluster]:
             client=f"crm on n1 (root){HOSTILE}",
             command=HOSTILE,
         )
-        (answer,) = made.ask(MEMBERS[2], [change])
+        (answer,) = cluster.ask(MEMBERS[2], [change])
         assert getattr(answer, "rc", 1) == 0, answer
-        yield made
+        yield cluster
 
 
 def told(cluster: PeopleCluster, command: str, *, at_a_terminal: bool) -> str:
@@ -113,12 +116,12 @@ def told(cluster: PeopleCluster, command: str, *, at_a_terminal: bool) -> str:
     if words[0] == "quorate":
         words[0] = f"{BIN}/quorate"
     if "ENTRY" in words:
-        listed = cluster.lab.run("n1", [f"{BIN}/quorate", "history"]).stdout
-        words[words.index("ENTRY")] = re.findall(r"^ *([\d.~]+)  ", listed, re.MULTILINE)[-1]
+        history = cluster.lab.run("n1", [f"{BIN}/quorate", "history"]).stdout
+        words[words.index("ENTRY")] = re.findall(r"^ *([\d.~]+)  ", history, re.MULTILINE)[-1]
     if at_a_terminal:
         words = ["env", "TERM=xterm", "script", "-qec", shlex.join(words), "/dev/null"]
-    done = cluster.lab.run("n1", words, check=False)
-    return (done.stdout + done.stderr).replace("\r\n", "\n")
+    result = cluster.lab.run("n1", words, check=False)
+    return (result.stdout + result.stderr).replace("\r\n", "\n")
 
 
 def without_colours(text: str) -> str:
@@ -140,12 +143,12 @@ def test_no_command_forges_a_line_or_moves_a_cursor(cluster: PeopleCluster, comm
 
 
 @pytest.mark.parametrize("command", DOCUMENTS)
-def test_a_document_does_nothing_to_a_terminal(cluster: PeopleCluster, command: str) -> None:
+def test_structured_output_has_no_terminal_control_characters(cluster: PeopleCluster, command: str) -> None:
     text = told(cluster, command, at_a_terminal=True)
     assert text and not UNSAFE_CHARACTERS.search(without_colours(text)), text
 
 
-def test_who_made_the_last_change_is_told_by_the_cluster(cluster: PeopleCluster) -> None:
+def test_the_cluster_determines_the_author_of_the_last_change(cluster: PeopleCluster) -> None:
     (line,) = (line for line in told(cluster, "crm_mon -1", at_a_terminal=False).splitlines() if "Last change:" in line)
     assert f"by {MEMBERS[2]} via crm on on n1" in line and "root" not in line
 

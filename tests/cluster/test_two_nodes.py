@@ -1,7 +1,8 @@
-"""Two nodes as they are set up by default, with a power switch that needs its time: when all networks are cut, one is left, and it is
-the one that serves.
+"""Cut all networks of two nodes with default settings and a slow fence device. The active node must be the one
+survivor.
 
-In turn every cable is pulled, and both switches are dead while the cards still have a carrier. `make soak-pair` does it 100 times.
+The rounds alternate between pulling every cable and silencing both switches while the NICs keep their carrier. `make
+soak-pair` runs 100 rounds.
 """
 
 from __future__ import annotations
@@ -28,11 +29,11 @@ from .rounds import cuts, tell
 pytestmark = pytest.mark.namespaces
 
 NODES = ("n1", "n2")
-SWITCH_S = 2.0  # from the order to the confirmation, as a management controller
+SWITCH_S = 2.0  # from the request to the confirmation, typical of a BMC
 
 
 class Pair:
-    """`wait_for_all` and `stonith-action` are what they are where nobody sets them."""
+    """Two nodes with the default values of `wait_for_all` and `stonith-action`."""
 
     def __init__(self, stack: QuorateStack) -> None:
         self.stack = stack
@@ -64,11 +65,11 @@ class Pair:
             raise
 
     def settle(self) -> str:
-        """Everything whole again: the node that serves."""
+        """Undo all faults, wait until the cluster has settled, and return the active node."""
         for node in NODES:
             self.lab.heal(node)
         since, self.silenced_at = self.silenced_at, 0
-        rebooted = {each["node"] for each in self.since("power", since)}  # such a node speaks again by itself
+        rebooted = {event["node"] for event in self.since("power", since)}  # a reboot has undone the one-way cut
         for node in (node for node in NODES if since and node not in rebooted):
             for network in self.lab.plan.networks:
                 self.lab.restore_one_way(node, network)
@@ -87,7 +88,7 @@ class Pair:
         return "both switches dead"
 
     def since(self, event: str, struck: int) -> list[dict[str, object]]:
-        return [each for each in self.lab.events() if each["event"] == event and each["t"] >= struck]
+        return [entry for entry in self.lab.events() if entry["event"] == event and entry["t"] >= struck]
 
     def logs(self) -> str:
         return "\n".join(
@@ -104,8 +105,8 @@ def pair() -> Iterator[Pair]:
     assert holders == []
 
 
-def test_after_a_common_power_cut_it_is_told_for_whom_the_cluster_waits_and_one_command_ends_it(pair: Pair) -> None:
-    """One of the two does not come back; what it served may be served once a person has said that it is off."""
+def test_after_a_shared_power_cut_the_missing_node_is_named_and_can_be_confirmed(pair: Pair) -> None:
+    """One node does not come back. Its service may start once an operator has confirmed that it is off."""
     lab, stack = pair.lab, pair.stack
     serving = pair.settle()
     left, dead = (node for node in reversed(NODES)) if serving == "n1" else NODES
@@ -132,29 +133,29 @@ def test_all_networks_are_cut_and_the_one_that_serves_is_left(pair: Pair, number
     try:
         serving = pair.settle()
         other = next(node for node in NODES if node != serving)
-        struck = boottime_ns()
-        how = pair.cut_all(number)
-        pair.stack.wait_until("one is switched off", lambda: pair.since("switch-confirmed", struck), timeout=120)
-        tell(f"two nodes, {how}: until the other is off", (boottime_ns() - struck) / 1e9)
-        time.sleep(2 * SWITCH_S)  # a shot back would have been seen by then
-        assert [(each["by"], each["plug"]) for each in pair.since("switch-order", struck)] == [(serving, other)]
+        fault_at = boottime_ns()
+        description = pair.cut_all(number)
+        pair.stack.wait_until("one is switched off", lambda: pair.since("switch-confirmed", fault_at), timeout=120)
+        tell(f"two nodes, {description}: until the other is off", (boottime_ns() - fault_at) / 1e9)
+        time.sleep(2 * SWITCH_S)  # a fencing in the other direction would have shown by then
+        assert [(entry["by"], entry["plug"]) for entry in pair.since("switch-order", fault_at)] == [(serving, other)]
         assert pair.settle() == serving
         assert pair.lab.overlapping_holdings(VIRTUAL_IP) == []
-        assert {each["plug"] for each in pair.since("switch-order", struck)} == {other}
+        assert {entry["plug"] for entry in pair.since("switch-order", fault_at)} == {other}
         assert any(
-            each.begin < struck and each.end is None for each in pair.lab.address_holdings(VIRTUAL_IP)[serving]
+            entry.begin < fault_at and entry.end is None for entry in pair.lab.address_holdings(VIRTUAL_IP)[serving]
         ), "it went on serving"
     except (AssertionError, LaboratoryError, StackError) as error:
         raise AssertionError(f"{error}\n{pair.lab.events()[-12:]}\n{pair.logs()}") from error
 
 
-def test_on_corosync_the_node_whose_cables_are_out_does_not_win_though_it_serves() -> None:
-    """It still reaches the power switch, and could shoot the node that the clients reach."""
+def test_on_corosync_an_unplugged_active_node_loses_the_fence_race() -> None:
+    """It still reaches the fence device, so it could fence the node that the clients can reach."""
     pair = Pair(QuorateCorosyncStack())
     with pair.lab:
         serving = pair.settle()
-        struck = boottime_ns()
+        fault_at = boottime_ns()
         pair.lab.cut(serving)
-        pair.stack.wait_until("one is switched off", lambda: pair.since("switch-confirmed", struck), timeout=120)
-        assert [each["plug"] for each in pair.since("switch-order", struck)] == [serving], pair.logs()
+        pair.stack.wait_until("one is switched off", lambda: pair.since("switch-confirmed", fault_at), timeout=120)
+        assert [entry["plug"] for entry in pair.since("switch-order", fault_at)] == [serving], pair.logs()
         assert "is its cable plugged in?" in pair.stack.logs(pair.lab, serving)

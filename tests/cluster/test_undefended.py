@@ -1,4 +1,4 @@
-"""Three nodes as an often copied article sets them up: without fencing, and with every part going on by itself."""
+"""Set up three nodes as a widely copied article does: without fencing, and with every partition ignoring quorum."""
 
 from __future__ import annotations
 
@@ -34,7 +34,6 @@ def test_nothing_is_started_that_would_run_twice_until_the_operator_accepts_it()
         stack.wait_until_online(lab)
         lab.run("n1", ["crm", "configure", "property", "two-nodes-without-defence=accepted"])
         stack.wait_until_running(lab, "n1", ["address"])
-        lab.run(
-            "n1", ["crm", "configure", "property", "no-quorum-policy=stop"]
-        )  # the part without quorum stops: that is a defence
+        # A partition without quorum now stops its resources, which counts as protection.
+        lab.run("n1", ["crm", "configure", "property", "no-quorum-policy=stop"])
         stack.wait_until("it is over", lambda: "WITHOUT ANY DEFENCE" not in lab.run("n2", ["crm_mon", "-1"]).stdout)

@@ -1,6 +1,7 @@
-"""The cluster software of a node is stopped while its services run on, as for an upgrade: what runs there is never forgotten.
+"""Stop a node's cluster software while its services keep running, as for an upgrade. They must never be forgotten.
 
-On both engines. Whoever has the address is seen by an observer in each node: never two at a time (`told`).
+The tests run on both engines. An observer on each node records who holds the virtual IP, and `told` checks that two
+nodes never hold it at once.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from .daily_cluster import Daily, told
 
 pytestmark = pytest.mark.namespaces
 
-WAYS = {  # how services are left alone, and how they are managed again
+WAYS = {  # (command that unmanages the services, command that manages them again)
     "node": (("node", "maintenance", "n2"), ("node", "ready", "n2")),
     "cluster": (
         ("configure", "property", "maintenance-mode=true"),
@@ -46,7 +47,7 @@ def test_a_node_is_upgraded_and_nothing_moves(cluster: Daily, way: str) -> None:
         cluster.crm("-w", *leave)
         cluster.stop("n2")
         cluster.idle()
-        assert cluster.on("address") == ["n2"]  # as the others show it, while nobody watches it
+        assert cluster.on("address") == ["n2"]  # the others still show it there, although nothing monitors it
         assert cluster.holders() == ["n2"]
         cluster.start("n2")
         cluster.stack.wait_until_online(cluster.lab)
@@ -57,9 +58,9 @@ def test_a_node_is_upgraded_and_nothing_moves(cluster: Daily, way: str) -> None:
         assert (
             len(
                 [
-                    each
-                    for each in cluster.lab.address_holdings(VIRTUAL_IP)["n2"]
-                    if each.end is None or each.end > cluster.began
+                    holding
+                    for holding in cluster.lab.address_holdings(VIRTUAL_IP)["n2"]
+                    if holding.end is None or holding.end > cluster.began
                 ]
             )
             == 1
@@ -68,7 +69,7 @@ def test_a_node_is_upgraded_and_nothing_moves(cluster: Daily, way: str) -> None:
 
 
 def test_management_begins_while_the_node_is_away_and_it_is_fenced_first(cluster: Daily) -> None:
-    """The other ways, and a node that is back in time: tests/simulation/test_early_management.py."""
+    """tests/simulation/test_early_management.py covers the other methods, and a node that returns in time."""
     leave, manage = WAYS["node"]
     with told(cluster):
         begin(cluster)
@@ -95,7 +96,7 @@ def test_the_machine_dies_in_maintenance_and_its_services_start_elsewhere(cluste
 
 
 def test_the_whole_cluster_is_upgraded_and_who_serves_is_started_last(cluster: Daily) -> None:
-    """Of the two that come first one has booted, and n2 still ran its manager when they left."""
+    """n1 and n3 return first, n1 after a reboot. n2 was still running its manager when they left."""
     with told(cluster):
         begin(cluster)
         cluster.crm("-w", "configure", "property", "maintenance-mode=true")
@@ -112,7 +113,7 @@ def test_the_whole_cluster_is_upgraded_and_who_serves_is_started_last(cluster: D
         assert set(cluster.fenced()) == {"n2"}
 
 
-def test_without_fencing_it_stays_until_the_operator_confirms(cluster: Daily) -> None:
+def test_without_fencing_the_service_stays_until_the_operator_confirms(cluster: Daily) -> None:
     with told(cluster):
         begin(cluster)
         cluster.crm("-w", "configure", "property", "stonith-enabled=false")
@@ -122,15 +123,15 @@ def test_without_fencing_it_stays_until_the_operator_confirms(cluster: Daily) ->
         cluster.idle()
         assert cluster.on("address") == cluster.holders() == ["n2"]
         for command in (["crm_mon", "-1"], ["quorate", "explain", "address"], ["quorate", "doctor"]):
-            said = " ".join(cluster.lab.run("n1", command, check=False).stdout.split()).lower()
-            assert "start the cluster software" in said, command
+            output = " ".join(cluster.lab.run("n1", command, check=False).stdout.split()).lower()
+            assert "start the cluster software" in output, command
         assert "n2 is alive" in cluster.lab.run("n1", ["stonith_admin", "--confirm", "n2"], check=False).stderr
         cluster.lab.power_off("n2")
         cluster.run("stonith_admin", "--confirm", "n2")
         cluster.until("the address is elsewhere", lambda: cluster.on("address") in (["n1"], ["n3"]))
 
 
-def test_what_is_deleted_meanwhile_is_stopped_when_the_node_is_back(cluster: Daily) -> None:
+def test_a_resource_deleted_meanwhile_is_stopped_when_the_node_returns(cluster: Daily) -> None:
     with told(cluster):
         begin(cluster)
         cluster.crm("-w", "node", "maintenance", "n2")

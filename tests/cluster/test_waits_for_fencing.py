@@ -1,4 +1,4 @@
-"""What must wait for a fencing, and what need not, with real daemons and agents."""
+"""Test with real daemons and agents which resources must wait for a fencing and which need not."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from .daily_cluster import Daily, told
 
 pytestmark = pytest.mark.namespaces
 
-# The file /etc/svc-stray stands for an instance that the machine has started by itself, and that does not answer.
+# The file /etc/svc-stray simulates an unresponsive instance that the machine started by itself.
 SCRIPT = """\
 #!/bin/sh
 [ ! -e /etc/svc-stray ] || { [ "$1" = status ] && exit 4; exit 1; }

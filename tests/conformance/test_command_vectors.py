@@ -1,9 +1,9 @@
-"""Command lines with what Pacemaker 3.0.0 answers on the same files, repeated in this process and compared by the recordings' own judge.
+"""Run recorded command lines in this process, and compare the results with those of Pacemaker 3.0.0 on the same files.
 
-The recordings are not part of the project; where they are absent the test is skipped and says how many there are.
-`command_floor.json` holds what is reached for each command; a change must not fall below it. What differs stands in
-docs/compatibility.md with its reason. `QUORATE_VECTORS_ONLY=REGEX` runs the lines that match it and prints what
-differs.
+The comparison module comes with the recordings, which are not part of the project. Without them the test is skipped and
+reports their number. `command_floor.json` holds the number of matches per command, which must not fall.
+docs/compatibility.md lists the differences and their reasons. `QUORATE_VECTORS_ONLY=REGEX` runs the matching lines and
+prints the differences.
 """
 
 from __future__ import annotations
@@ -26,17 +26,17 @@ FLOOR = Path(__file__).with_name("command_floor.json")
 
 
 def run(vector: dict[str, Any], cibs: Path, compare: ModuleType, place: Path) -> dict[str, Any]:
-    """What the judge's own `execute` returns, without a process for each line. No running node is asked."""
+    """Return what the comparison module's `execute` would, without starting a process or contacting a running node."""
     work, home = place / "work", place / "home"
     work.mkdir(parents=True)
     home.mkdir()
-    folder = str(work)
+    work_dir = str(work)
     for name, source in vector.get("files", {}).items():
         (work / name).write_text((cibs / f"{source}.xml").read_text())
     stdin = vector.get("stdin") or ""
     if vector.get("stdin_file"):
         stdin = (cibs / f"{vector['stdin_file']}.xml").read_text()
-    name, *arguments = (word.replace("@DIR@", folder) for word in vector["argv"])
+    name, *arguments = (word.replace("@DIR@", work_dir) for word in vector["argv"])
     environ = {
         "PATH": "/usr/bin:/bin",
         "HOME": str(home),
@@ -45,19 +45,19 @@ def run(vector: dict[str, Any], cibs: Path, compare: ModuleType, place: Path) ->
         "TERM": "dumb",
         "QUORATE_RUN": str(place),
     }
-    environ |= {key: value.replace("@DIR@", folder) for key, value in vector.get("env", {}).items()}
-    call, out, err = capturing_invocation(name, *arguments, environ=environ, stdin=stdin.encode(), cwd=folder)
+    environ |= {key: value.replace("@DIR@", work_dir) for key, value in vector.get("env", {}).items()}
+    call, out, err = capturing_invocation(name, *arguments, environ=environ, stdin=stdin.encode(), cwd=work_dir)
     code = pacemaker_commands.execute(call)
-    left = {
-        each.name: compare.neutral(each.read_text(errors="replace"), folder)
-        for each in sorted(work.iterdir())
-        if each.is_file()
+    files_after = {
+        path.name: compare.neutral(path.read_text(errors="replace"), work_dir)
+        for path in sorted(work.iterdir())
+        if path.is_file()
     }
     return {
         "rc": code,
-        "stdout": compare.neutral(out.getvalue(), folder),
-        "stderr": compare.neutral(err.getvalue(), folder),
-        "left": left,
+        "stdout": compare.neutral(out.getvalue(), work_dir),
+        "stderr": compare.neutral(err.getvalue(), work_dir),
+        "left": files_after,
     }
 
 
@@ -66,20 +66,26 @@ def test_commands_answer_as_recorded(tmp_path: Path, capsys: pytest.CaptureFixtu
     file = recorded("cli3_vectors.json")
     if file is None or not has_judge("cli3_judge"):
         pytest.skip(
-            f"{sum(each['runs'] for each in floor.values())} recorded command lines are not here (set QUORATE_SHARED)"
+            f"{sum(item['runs'] for item in floor.values())} recorded command lines are not here (set QUORATE_SHARED)"
         )
-    program, cibs, only = judge("cli3_judge"), file.parent / "cli3_cibs", os.environ.get("QUORATE_VECTORS_ONLY", "")
+    judge_module, cibs, only = (
+        judge("cli3_judge"),
+        file.parent / "cli3_cibs",
+        os.environ.get("QUORATE_VECTORS_ONLY", ""),
+    )
     runs: Counter[str] = Counter()
     same: Counter[str] = Counter()
     notes: list[str] = []
     for number, vector in enumerate(json.loads(file.read_text())["vectors"]):
         if not re.search(only, f"{vector['name']}: {' '.join(vector['argv'])}"):
             continue
-        verdict, differences = program.compare(vector, run(vector, cibs, program, tmp_path / str(number)), cibs)
+        verdict, differences = judge_module.compare(
+            vector, run(vector, cibs, judge_module, tmp_path / str(number)), cibs
+        )
         runs[vector["argv"][0]] += 1
         same[vector["argv"][0]] += all(verdict.values())
         if not all(verdict.values()):
-            notes += [f"{vector['name']}: {' '.join(vector['argv'])[:200]}", *(f"    {each}" for each in differences)]
+            notes += [f"{vector['name']}: {' '.join(vector['argv'])[:200]}", *(f"    {item}" for item in differences)]
     with capsys.disabled():
         print(
             f"\ncommand vectors, equal: {same.total()} of {runs.total()};",

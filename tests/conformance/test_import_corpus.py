@@ -1,4 +1,4 @@
-"""`quorate import` takes over every configuration of the scheduler corpus."""
+"""Test that `quorate import` can import every configuration of the scheduler corpus."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from tests.conformance.shared import shared
 COUNT = 662  # configurations
 
 
-def test_every_configuration_of_the_corpus_can_be_taken_over() -> None:
-    place = shared() / "corpus" / "scheduler" / "xml"
-    if not place.is_dir():
+def test_every_configuration_of_the_corpus_can_be_imported() -> None:
+    directory = shared() / "corpus" / "scheduler" / "xml"
+    if not directory.is_dir():
         pytest.skip(f"{COUNT} configurations are not here")
-    for path in sorted(place.glob("*.xml")):
+    for path in sorted(directory.glob("*.xml")):
         cib = Cib.parse(path.read_bytes())
         names = [
             node.get("uname", "") for node in cib.configuration.iterfind("nodes/node") if node.get("type") != "remote"
@@ -25,9 +25,9 @@ def test_every_configuration_of_the_corpus_can_be_taken_over() -> None:
             ImportedNode(name=name, id=n, former_id=str(n), votes=1, addresses={})
             for n, name in enumerate(names, start=1)
         ]
-        first = build_first_cib(cib, members, cluster="shop", version="1", engine="heartbeat")
-        assert options_at(first, 0).maintenance_mode, path.name
-        assert active_nodes_by_resource(first) == {
+        first_cib = build_first_cib(cib, members, cluster="shop", version="1", engine="heartbeat")
+        assert options_at(first_cib, 0).maintenance_mode, path.name
+        assert active_nodes_by_resource(first_cib) == {
             resource: kept for resource, nodes in active_nodes_by_resource(cib).items() if (kept := nodes & set(names))
         }, path.name
         list(configuration_differences(cib, members, 0))

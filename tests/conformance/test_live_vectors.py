@@ -1,8 +1,8 @@
-"""Recorded runs of Pacemaker's commands on a running cluster of one node, repeated on a cluster of one node here, in their order.
+"""Repeat, in order, commands that were recorded on a live one-node Pacemaker cluster, on a one-node cluster of ours.
 
-The same exit codes, and XML with the same elements and attributes. The recorded cluster's own agents are not here: others stand
-for them. Left out is what has to do with those agents, with Corosync's commands and with Pacemaker's daemons. The recordings are
-not part of the project; where they are absent the test is skipped and says how many runs it knows.
+The exit codes must be the same, and XML must be answered with XML. Substitutes replace the recorded cluster's agents.
+Runs that concern those agents, Corosync's commands or Pacemaker's daemons are left out. The recordings are not part of
+the project. Without them the test is skipped and reports their number.
 """
 
 from __future__ import annotations
@@ -32,7 +32,8 @@ clone ms2 de2 meta promotable=true notify=true
 primitive de3 ocf:pacemaker:Dummy
 clone c3 de3
 """
-# On purpose (docs/commands.md): malformed XML is refused as such. The other options came with later releases of Pacemaker.
+# Intended differences (docs/commands.md): malformed XML is refused as such, and the other options came with later
+# releases of Pacemaker.
 OTHERWISE = {
     "cibadmin -R --xml-text <bad": 78,
     "crm_attribute --list-options=cluster": 0,
@@ -42,13 +43,13 @@ OTHERWISE = {
 
 
 def _shape(text: str) -> list[tuple[str, ...]] | None:
-    """Elements with the names of their attributes; the values are the other cluster's. None when it is no such document."""
+    """Return the elements with their attribute names, but not the cluster-specific values, or None for other output."""
     if not text.startswith("<pacemaker-result"):
         return None
     return sorted(
         {
-            (str(each.tag), *sorted(map(str, each.attrib)))
-            for each in etree.fromstring(text.encode()).iter(etree.Element)
+            (str(element.tag), *sorted(map(str, element.attrib)))
+            for element in etree.fromstring(text.encode()).iter(etree.Element)
         }
     )
 
@@ -60,7 +61,7 @@ def test_the_same_exit_codes_as_recorded(capsys: pytest.CaptureFixture[str]) -> 
     stack = QuorateStack()
     if problem := stack.missing_prerequisite():
         pytest.skip(problem)
-    wrong, count = [], 0
+    mismatches, count = [], 0
     with Laboratory(stack.plan((NODE,))) as lab:
         lab.power_on()
         stack.wait_until_online(lab)
@@ -72,15 +73,15 @@ def test_the_same_exit_codes_as_recorded(capsys: pytest.CaptureFixture[str]) -> 
             if vector["argv"][0].startswith(ELSEWHERE) or AGENTS.search(line):
                 continue
             count += 1
-            if vector["argv"][0] == "crm_verify":  # it warns of what was deleted and still runs
+            if vector["argv"][0] == "crm_verify":  # it warns about deleted resources that still run
                 lab.run(NODE, ["crm_resource", "--wait"], timeout=PATIENCE_SECONDS)
-            done = lab.run(NODE, vector["argv"], check=False, timeout=PATIENCE_SECONDS)
-            if done.returncode != OTHERWISE.get(line, vector["rc"]):
-                wrong.append(
-                    f"{line}: {vector['rc']} was recorded, here {done.returncode}: {done.stderr.strip()[:200]}"
+            result = lab.run(NODE, vector["argv"], check=False, timeout=PATIENCE_SECONDS)
+            if result.returncode != OTHERWISE.get(line, vector["rc"]):
+                mismatches.append(
+                    f"{line}: {vector['rc']} was recorded, here {result.returncode}: {result.stderr.strip()[:200]}"
                 )
-            elif vector["stdout"].startswith("<pacemaker-result") and not done.stdout.startswith("<pacemaker-result"):
-                wrong.append(f"{line}: no XML")
+            elif vector["stdout"].startswith("<pacemaker-result") and not result.stdout.startswith("<pacemaker-result"):
+                mismatches.append(f"{line}: no XML")
     with capsys.disabled():
-        print(f"\nlive vectors: {count - len(wrong)} of {count} runs with the recorded exit code")
-    assert not wrong, "\n".join(wrong)
+        print(f"\nlive vectors: {count - len(mismatches)} of {count} runs with the recorded exit code")
+    assert not mismatches, "\n".join(mismatches)

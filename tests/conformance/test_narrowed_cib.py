@@ -1,4 +1,4 @@
-"""Questions about each resource of the recorded clusters: the same answer from the narrowed CIB as from the whole."""
+"""Test that a narrowed CIB locates each resource of the recorded clusters where the whole CIB does."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ from tests.conformance.shared import recorded
 from tests.unit.tools.nearby_helpers import NOW, places
 
 
-def test_a_narrowed_cib_gives_the_same_places_in_recorded_clusters() -> None:
+def test_a_narrowed_cib_gives_the_same_locations_in_recorded_clusters() -> None:
     vectors = recorded("status_vectors.json")
     if vectors is None:
         pytest.skip("43 recorded configurations are not here")
-    asked = 0
+    checked_count = 0
     for path in sorted((vectors.parent / "status_cibs").glob("*.xml")):
         text = etree.tostring(etree.parse(path, etree.XMLParser(recover=True)))  # some are damaged
         for name in unpack(etree.fromstring(text), NOW).resource_by_id:
             assert places(text, name, narrowed=True) == places(text, name, narrowed=False), (path.name, name)
-            asked += 1
-    assert asked > 300
+            checked_count += 1
+    assert checked_count > 300

@@ -1,7 +1,8 @@
-"""Pacemaker, Corosync, crmsh and pcs move on, and so must quorate: this fails when there is a newer version than docs/compatibility.md has.
+"""Fail if Pacemaker, Corosync, crmsh or pcs has a newer version than the one in docs/compatibility.md.
 
-What is newest is asked of this machine's packages, and of Debian unstable where the machine gets its packages from Debian. Then try the new
-version as that page describes, mend what it needs, and write it into the table. What cannot be reached is skipped, each by itself.
+The newest versions come from this machine's packages, and from Debian unstable if the machine uses a Debian mirror.
+After a failure, try the new version as that page describes, fix what it needs, and update the table. Each source that
+cannot be reached is skipped separately.
 """
 
 from __future__ import annotations
@@ -31,31 +32,31 @@ CIB, ANSWERS = "pacemaker-*.rng", "api/api-result.rng"
 SCHEMAS = Path("/usr/share/pacemaker")
 KEYS = "/usr/share/keyrings/debian-archive-keyring.gpg"
 
-Ask = Callable[[str], str]  # a package -> its version, or nothing
+Ask = Callable[[str], str]  # maps a package to its version, or to ""
 
 
 def number(version: str) -> tuple[int, ...]:
-    """Of the program, without what Debian adds: 1:5.1.0~rc2-3 is 5.1.0."""
-    found = re.match(r"(?:\d+:)?([\d.]*\d)", version)
-    assert found is not None, version
-    return tuple(map(int, found[1].split(".")))
+    """Return the upstream version without Debian's additions. For example, 1:5.1.0~rc2-3 gives 5.1.0."""
+    match = re.match(r"(?:\d+:)?([\d.]*\d)", version)
+    assert match is not None, version
+    return tuple(map(int, match[1].split(".")))
 
 
 def said(*words: str, cwd: Path | None = None) -> str:
-    """Nothing, where it fails."""
+    """Return a command's output, or "" if it is missing or fails."""
     if shutil.which(words[0]) is None:
         return ""
-    done = subprocess.run(words, cwd=cwd, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False)
-    return done.stdout if done.returncode == 0 else ""
+    result = subprocess.run(words, cwd=cwd, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False)
+    return result.stdout if result.returncode == 0 else ""
 
 
 class Unstable:
-    """Debian's newest packages, by lists that this machine's own apt does not see."""
+    """Queries Debian unstable through private package lists, which the machine's own apt does not see."""
 
     def __init__(self, place: Path) -> None:
         self.place = place
-        for folder in ("lists/partial", "cache/archives/partial"):
-            (place / folder).mkdir(parents=True)
+        for directory in ("lists/partial", "cache/archives/partial"):
+            (place / directory).mkdir(parents=True)
         targets = said(
             "apt-get", "indextargets", "--format", "$(REPO_URI) $(SUITE)", "Created-By: Packages", "Label: Debian"
         )
@@ -76,8 +77,8 @@ class Unstable:
         return said(program, "-q", *(f"-o{name}={value}" for name, value in options.items()), *words, cwd=self.place)
 
     def version(self, package: str) -> str:
-        found = re.search(r"\| +(\S+) +\|", self._apt("apt-cache", "madison", package))
-        return found[1] if found else ""
+        match = re.search(r"\| +(\S+) +\|", self._apt("apt-cache", "madison", package))
+        return match[1] if match else ""
 
     def schemas(self) -> Path:
         self._apt("apt-get", "download", "pacemaker-common")
@@ -93,40 +94,44 @@ def unstable(tmp_path_factory: pytest.TempPathFactory) -> Unstable:
 
 @pytest.fixture(params=["installed", "unstable"])
 def source(request: pytest.FixtureRequest) -> str:
-    where: str = request.param
-    if where == "unstable" and not request.getfixturevalue("unstable").is_reached:
+    name: str = request.param
+    if name == "unstable" and not request.getfixturevalue("unstable").is_reached:
         pytest.skip("Debian's package lists cannot be reached from here: nothing of Debian unstable is compared")
-    return where
+    return name
 
 
 @pytest.mark.parametrize("package", PROGRAMS)
 def test_no_newer_version_than_was_tried(package: str, source: str, unstable: Unstable) -> None:
-    found = unstable.version(package) if source == "unstable" else said("dpkg-query", "-W", "-f", "${Version}", package)
-    if not found:
+    version = (
+        unstable.version(package) if source == "unstable" else said("dpkg-query", "-W", "-f", "${Version}", package)
+    )
+    if not version:
         pytest.skip(f"{package} is not {source}: its version is not compared")
-    assert number(found) <= number(ROWS[package]), (
-        f"{package} {found} is {source}, and {ROWS[package]} is the newest that was tried"
+    assert number(version) <= number(ROWS[package]), (
+        f"{package} {version} is {source}, and {ROWS[package]} is the newest that was tried"
     )
 
 
 def test_the_newest_schemas_are_followed(
     source: str, unstable: Unstable, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    place = unstable.schemas() if source == "unstable" else SCHEMAS
-    if not (place / ANSWERS).exists():
+    directory = unstable.schemas() if source == "unstable" else SCHEMAS
+    if not (directory / ANSWERS).exists():
         pytest.skip(f"Pacemaker's schemas are not {source}: nothing is compared with them")
-    names = {file.stem for file in place.glob(CIB)}
+    names = {file.stem for file in directory.glob(CIB)}
     assert {name for name in names if not SCHEMA_NAME_PATTERN.fullmatch(name)} == set()
     assert max(map(number, (name.partition("-")[2] for name in names if name[-1].isdigit()))) <= number(
         ROWS["pacemaker-*.rng"]
     )
     versions = [
-        number(found[1]) for file in (place / "api").iterdir() if (found := re.search(r"-(\d+\.\d+)\.rng$", file.name))
+        number(match[1])
+        for file in (directory / "api").iterdir()
+        if (match := re.search(r"-(\d+\.\d+)\.rng$", file.name))
     ]
     assert max(versions) <= number(ROWS[ANSWERS])
 
-    monkeypatch.setattr(output_schema, "SCHEMA_DIRECTORY", str(place / "api"))
-    schema = etree.RelaxNG(etree.parse(str(place / ANSWERS)))
+    monkeypatch.setattr(output_schema, "SCHEMA_DIRECTORY", str(directory / "api"))
+    schema = etree.RelaxNG(etree.parse(str(directory / ANSWERS)))
     refused = {}
     for seed in range(commands.LINES):
         for command in (commands.crm_mon, commands.crm_resource, commands.crm_attribute, commands.crm_ticket):

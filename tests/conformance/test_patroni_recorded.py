@@ -1,5 +1,8 @@
-"""What Patroni says to etcd, as it was recorded, said to the store: the answers have the same status, fields and values. Numbers of
-revisions, leases and clusters differ."""
+"""Send the store the requests that Patroni was recorded sending to etcd.
+
+The answers must have the same status, fields and values, except for revision numbers and the IDs of leases and
+clusters.
+"""
 
 from __future__ import annotations
 
@@ -50,10 +53,10 @@ def exchanges() -> Iterator[Any]:
 
 
 class Stage:
-    """Brings the store to where the recorded one was."""
+    """Puts the store into the state that etcd had before a recorded exchange."""
 
     def __init__(self, client: Client, exchange: Any) -> None:
-        self._client, self._answers = client, [json.loads(each) for each in exchange["answer"] if each.startswith("{")]
+        self._client, self._answers = client, [json.loads(item) for item in exchange["answer"] if item.startswith("{")]
         self._leases: dict[str, str] = {}
         self._knows_leases = exchange["status"] == 200
 
@@ -68,7 +71,7 @@ class Stage:
         )
 
     def compare(self, compare: Any, *, holds: bool) -> None:
-        """Make it true, or false."""
+        """Make a transaction's comparison true, or false if `holds` is false."""
         key = plain(compare["key"])
         if not holds:
             self._client.put(key, "other")
@@ -86,8 +89,8 @@ class Stage:
             for number in range(int(first.get("deleted", 0))):
                 self._client.put(plain(body["key"]) + (str(number) if body.get("range_end") else ""))
         elif path.endswith("/txn"):
-            for each in body.get("compare", ()):
-                self.compare(each, holds="succeeded" in first)
+            for item in body.get("compare", ()):
+                self.compare(item, holds="succeeded" in first)
         elif path.endswith("/keepalive") and "TTL" in first.get("result", {}):
             body["ID"] = self.lease(body["ID"])
         _with_leases(body, self.lease)
@@ -100,17 +103,17 @@ def _with_leases(body: Any, lease: Any) -> None:
                 body[name] = lease(value)
             _with_leases(value, lease)
     elif isinstance(body, list):
-        for each in body:
-            _with_leases(each, lease)
+        for item in body:
+            _with_leases(item, lease)
 
 
 def shape(value: Any) -> Any:
-    """Without numbers that differ from store to store."""
+    """Return the value with a placeholder for each number that differs from store to store."""
     if isinstance(value, dict):
         return {
-            name: "N" if name in _NUMBERS and isinstance(each, str) else shape(each) for name, each in value.items()
+            name: "N" if name in _NUMBERS and isinstance(item, str) else shape(item) for name, item in value.items()
         }
-    return [shape(each) for each in value] if isinstance(value, list) else value
+    return [shape(item) for item in value] if isinstance(value, list) else value
 
 
 @pytest.mark.parametrize("exchange", list(exchanges()))
@@ -133,37 +136,37 @@ def test_an_exchange_of_patroni_has_the_same_answer(exchange: Any, tmp_path: Pat
         assert status == _OTHER[exchange["id"]] and answer["code"] == 12
         return
     assert status == exchange["status"]
-    wanted = json.loads(exchange["answer"][0])
-    if "error" in wanted:
-        assert answer["code"] == wanted["code"] and (
-            answer["error"] == wanted["error"] or not wanted["error"].startswith("etcdserver")
+    expected = json.loads(exchange["answer"][0])
+    if "error" in expected:
+        assert answer["code"] == expected["code"] and (
+            answer["error"] == expected["error"] or not expected["error"].startswith("etcdserver")
         )
     elif path == "/version":
-        assert answer.keys() == wanted.keys() and answer["etcdcluster"] == wanted["etcdcluster"]
+        assert answer.keys() == expected.keys() and answer["etcdcluster"] == expected["etcdcluster"]
     elif path.endswith("/member/list"):
         assert (
-            shape(answer)["header"].keys() >= wanted["header"].keys()
-            and answer["members"][0].keys() == wanted["members"][0].keys()
+            shape(answer)["header"].keys() >= expected["header"].keys()
+            and answer["members"][0].keys() == expected["members"][0].keys()
         )
     else:
-        assert shape(answer) == shape(wanted)
+        assert shape(answer) == shape(expected)
 
 
 def _watch(client: Client, exchange: Any) -> None:
-    created, *others = [json.loads(each)["result"] for each in exchange["answer"]]
-    rows = [event for each in others for event in each.get("events", ())]
-    wanted = exchange["body"]["create_request"]
+    created, *others = [json.loads(item)["result"] for item in exchange["answer"]]
+    rows = [event for item in others for event in item.get("events", ())]
+    expected = exchange["body"]["create_request"]
     since = int(client.put("/begin")[1]["header"]["revision"]) + 1
-    with client.watch(wanted["key"], wanted["range_end"], since if rows else 1) as told:
-        assert shape(next(told)) == shape(created)
+    with client.watch(expected["key"], expected["range_end"], since if rows else 1) as events:
+        assert shape(next(events)) == shape(created)
         if not rows:
-            assert next(told)["canceled"] and others[-1]["canceled"]
+            assert next(events)["canceled"] and others[-1]["canceled"]
         for event in rows:
             row = event["kv"]
             if event.get("type") == "DELETE":
                 client.put(plain(row["key"]), "x")
-                next(told)
+                next(events)
                 client.ask("/v3/kv/deleterange", {"key": row["key"]})
             else:
                 Stage(client, exchange).row(row)
-            assert shape(next(told)["events"]) == shape([event])
+            assert shape(next(events)["events"]) == shape([event])

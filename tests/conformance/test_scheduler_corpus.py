@@ -1,6 +1,6 @@
-"""The scheduler and crm_simulate against the shared corpus: every case, in this process, by the corpus's own judge.
+"""Run crm_simulate in this process on every case of the shared corpus, and compare with the corpus's own checker.
 
-Skipped where the corpus is absent. `scheduler_floor.json` holds the numbers that were reached; they may only grow.
+The test is skipped if the corpus is absent. `scheduler_floor.json` holds the numbers of matches, which may only grow.
 """
 
 from __future__ import annotations
@@ -21,16 +21,15 @@ LEVELS = ("actions", "order", "params", "scores", "summary")
 
 
 def simulate(args: list[str]) -> str:
-    """The summary was recorded with standard error beside standard output; the scores were not."""
+    """Run crm_simulate. The summary was recorded with stderr merged into stdout, and the scores without stderr."""
     out = io.StringIO()
     err = io.StringIO() if "-sSQ" in args else out
-    main(
-        Invocation(name="crm_simulate", args=args, out=out, err=err, cwd="/", environ={"TZ": "UTC"})
-    )  # as it was recorded
+    # The recordings were made in UTC.
+    main(Invocation(name="crm_simulate", args=args, out=out, err=err, cwd="/", environ={"TZ": "UTC"}))
     return out.getvalue()
 
 
-def test_corpus_does_not_slide_back(capsys: pytest.CaptureFixture[str]) -> None:
+def test_corpus_does_not_regress(capsys: pytest.CaptureFixture[str]) -> None:
     floor = json.loads(FLOOR.read_text())
     corpus = shared() / "corpus" / "scheduler"
     if not (corpus / "cases.tsv").is_file() or not has_judge("judge"):
@@ -51,5 +50,5 @@ def test_corpus_does_not_slide_back(capsys: pytest.CaptureFixture[str]) -> None:
             counts["all"] += all(verdict.values())
     with capsys.disabled():
         print(f"\nscheduler corpus: {len(cases)} cases run: " + " ".join(f"{k} {v}" for k, v in counts.items()))
-    short = {level: (counts[level], wanted) for level, wanted in floor.items() if counts[level] < wanted}
-    assert not short, f"fewer cases than before (now, floor): {short}"
+    shortfalls = {level: (counts[level], minimum) for level, minimum in floor.items() if counts[level] < minimum}
+    assert not shortfalls, f"fewer cases than before (now, floor): {shortfalls}"

@@ -1,6 +1,6 @@
-"""The configurations of the scheduler corpus through the configuration language and back: nothing is lost.
+"""Convert configurations of the scheduler corpus to the shell's language and back, and check that nothing is lost.
 
-The corpus is not part of the project; where it is absent the test is skipped and says how many there are.
+The corpus is not part of the project. Without it the test is skipped and reports the number of configurations.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from quorate.tools.shell.session import Session
 from tests.conformance.shared import shared
 
 COUNT = 662
-EACH = 4  # every so many
+EACH = 4  # test every fourth configuration
 EMPTY = (
     '<cib crm_feature_set="3.16.1" validate-with="{schema}" epoch="1" num_updates="0" admin_epoch="0"><configuration>'
     "<crm_config/><nodes/><resources/><constraints/></configuration><status/></cib>"
@@ -29,20 +29,20 @@ def _session(path: Path) -> Session:
 
 def _objects(session: Session) -> dict[tuple[str, str], object]:
     return {
-        (each.keyword, each.id): (
-            canonical_form(each.element),
-            [m.get("id") for m in each.element if m.tag in ("primitive", "group")],
+        (item.keyword, item.id): (
+            canonical_form(item.element),
+            [m.get("id") for m in item.element if m.tag in ("primitive", "group")],
         )
-        for each in session.staged.objects()
+        for item in session.staged.objects()
     }
 
 
 def test_every_configuration_survives_being_shown_and_loaded(tmp_path: Path) -> None:
-    place = shared() / "corpus" / "scheduler" / "xml"
-    if not place.is_dir():
+    directory = shared() / "corpus" / "scheduler" / "xml"
+    if not directory.is_dir():
         pytest.skip(f"{COUNT} configurations are not here (set QUORATE_SHARED)")
     lost = []
-    for path in sorted(place.glob("*.xml"))[::EACH]:
+    for path in sorted(directory.glob("*.xml"))[::EACH]:
         shown = _session(path)
         text = shown.staged.format_objects(shown.staged.objects(), plain=True) + "\n"
         empty = tmp_path / "empty.xml"

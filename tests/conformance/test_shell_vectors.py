@@ -1,8 +1,8 @@
-"""Recorded commands of crmsh on CIBs in files: the same exit code and the same configuration, in this process.
+"""Run recorded crmsh commands on CIB files in this process, and compare the exit codes and resulting configurations.
 
-The recordings are not part of the project; where they are absent, or the agents they name are not installed, the test is
-skipped and says how many there are. `shell_floor.json` holds what is reached; a change must not fall below it. What is
-different on purpose is in docs/compatibility.md.
+The recordings are not part of the project. If they or their agents are missing, the tests are skipped and report their
+number. `shell_floor.json` holds the numbers of matches, which must not fall. docs/compatibility.md lists the intended
+differences.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ def _vectors() -> Path | None:
 
 
 def meaning(node: ET.Element) -> tuple[Any, ...]:
-    """Without ids that nobody chose; order only where it counts."""
+    """Return a comparable form of the element that ignores generated IDs, and order where it does not matter."""
     attributes = tuple(sorted((k, v) for k, v in node.attrib.items() if k != "id" or node.tag in NAMED))
     children = [meaning(child) for child in node]
     return (node.tag, attributes, tuple(children if node.tag in ORDERED else sorted(children, key=repr)))
@@ -45,13 +45,13 @@ def meaning(node: ET.Element) -> tuple[Any, ...]:
 
 def configuration(text: str) -> ET.Element:
     root = ET.fromstring(text)
-    found = root if root.tag == "configuration" else root.find("configuration")
-    assert found is not None
-    return found
+    element = root if root.tag == "configuration" else root.find("configuration")
+    assert element is not None
+    return element
 
 
 def run(vector: dict[str, Any], initial: str, place: Path) -> tuple[int, str, str]:
-    """Exit code, standard output, document afterwards."""
+    """Run a recorded command, and return its exit code, its stdout and the resulting CIB."""
     (place / "home").mkdir(exist_ok=True)
     cib = place / "cib.xml"
     cib.write_text(initial)
@@ -68,28 +68,28 @@ def run(vector: dict[str, Any], initial: str, place: Path) -> tuple[int, str, st
 
 
 def _skip_unless_recorded(what: str, count: int) -> Path:
-    place = _vectors()
-    if place is None:
+    directory = _vectors()
+    if directory is None:
         pytest.skip(f"{count} {what} are not here (set QUORATE_SHARED)")
     missing = [path for path in AGENTS if not os.path.exists(path)]
     if missing:
         pytest.skip(f"{count} {what} need agents that are not installed: {', '.join(missing)}")
-    return place
+    return directory
 
 
 def test_no_fewer_recorded_commands_match_than_the_floor(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     floor = json.loads(FLOOR.read_text())["commands"]
-    place = _skip_unless_recorded("recorded commands", floor["runs"])
-    recorded = json.loads((place / "crm_vectors.json").read_text())
+    directory = _skip_unless_recorded("recorded commands", floor["runs"])
+    recorded = json.loads((directory / "crm_vectors.json").read_text())
     reached = dict.fromkeys(("runs", "code", "configuration", "both", "output"), 0)
     for number, vector in enumerate(recorded["vectors"]):
         scratch = tmp_path / str(number)
         scratch.mkdir()
         initial = recorded["cibs"].get(vector["initial"], vector["initial"])
         code, output, after = run(vector, initial, scratch)
-        wanted = configuration(vector["configuration"] or initial)
+        expected = configuration(vector["configuration"] or initial)
         same_code = (code == 0) == (vector["rc"] == 0)
-        same = meaning(configuration(after)) == meaning(wanted)
+        same = meaning(configuration(after)) == meaning(expected)
         reached["runs"] += 1
         reached["code"] += same_code
         reached["configuration"] += same
@@ -103,10 +103,10 @@ def test_no_fewer_recorded_commands_match_than_the_floor(tmp_path: Path, capsys:
 
 def test_what_is_shown_can_be_loaded(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     floor = json.loads(FLOOR.read_text())["roundtrip"]
-    place = _skip_unless_recorded("recorded configurations", floor["runs"])
-    base = json.loads((place / "crm_vectors.json").read_text())["cibs"]["base"]
+    directory = _skip_unless_recorded("recorded configurations", floor["runs"])
+    base = json.loads((directory / "crm_vectors.json").read_text())["cibs"]["base"]
     reached = dict.fromkeys(("runs", "configuration", "shown"), 0)
-    for number, vector in enumerate(json.loads((place / "crm_roundtrip.json").read_text())):
+    for number, vector in enumerate(json.loads((directory / "crm_roundtrip.json").read_text())):
         scratch = tmp_path / str(number)
         scratch.mkdir()
         vector = {**vector, "files": {"F1": vector["input"]}}

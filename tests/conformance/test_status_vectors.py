@@ -1,8 +1,7 @@
-"""Recorded runs of Pacemaker's commands on CIBs in files: exit codes and output, command by command, in this process.
+"""Run recorded Pacemaker commands on CIB files in this process, and compare the exit codes and output per command.
 
-The recordings are not part of the project; where they are absent the test is skipped and says how many runs it knows.
-`status_floor.json` holds what is reached; a change must not fall below it. Differences that are wanted are in
-docs/commands.md.
+The recordings are not part of the project. Without them the test is skipped and reports their number.
+`status_floor.json` holds the numbers of matches, which must not fall. docs/commands.md lists the intended differences.
 """
 
 from __future__ import annotations
@@ -28,14 +27,14 @@ def _vectors() -> Path | None:
 
 
 def _plain(text: str) -> str:
-    """Without what differs from run to run: the time of the look and the request line."""
+    """Mask what differs from run to run: the time of the last update and the request line."""
     text = re.sub(r"(Last updated: ).*", r"\1TIME", text)
     text = re.sub(r'<last_update time="[^"]*"', '<last_update time="TIME"', text)
     return re.sub(r'request="[^"]*"', 'request=""', text)
 
 
 def measure(place: Path) -> dict[str, dict[str, int]]:
-    """Runs, equal exit codes and equal outputs by command."""
+    """Count the runs, matching exit codes and matching outputs of each command."""
     counts: dict[str, dict[str, int]] = defaultdict(lambda: {"runs": 0, "code": 0, "output": 0})
     for entry in json.loads((place / "status_vectors.json").read_text()):
         path = str(place / "status_cibs" / f"{entry['cib']}.xml")
@@ -44,7 +43,7 @@ def measure(place: Path) -> dict[str, dict[str, int]]:
             call, out, _ = capturing_invocation(argv[0], *argv[1:], environ={"CIB_file": path, "TZ": "UTC"})
             try:
                 code = pacemaker_commands.execute(call)
-            except Exception as error:  # counted as a difference; the floor tells
+            except Exception as error:  # counts as a difference, which the floor catches
                 code = f"{type(error).__name__}: {error}"
             kind = "crm_mon xml" if argv[0] == "crm_mon" and "--output-as=xml" in argv else argv[0]
             count = counts[kind]
@@ -58,18 +57,18 @@ def test_no_fewer_recorded_runs_match_than_the_floor(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     floor = json.loads(FLOOR.read_text())
-    place = _vectors()
-    if place is None:
+    directory = _vectors()
+    if directory is None:
         pytest.skip(f"{sum(f['runs'] for f in floor.values())} recorded runs are not here (set QUORATE_SHARED)")
     monkeypatch.setenv("TZ", "UTC")
     (tmp_path / "resources-2.24.rng").touch()  # the schema of the recorded version
     monkeypatch.setattr(output_schema, "SCHEMA_DIRECTORY", str(tmp_path))
-    reached = measure(place)
+    reached = measure(directory)
     with capsys.disabled():
         print(
             "\nstatus vectors, equal (exit code / output) of runs: "
             + ", ".join(f"{name} {c['code']}/{c['output']} of {c['runs']}" for name, c in reached.items())
         )
-    for name, wanted in floor.items():
-        assert reached[name]["code"] >= wanted["code"], name
-        assert reached[name]["output"] >= wanted["output"], name
+    for name, minimum in floor.items():
+        assert reached[name]["code"] >= minimum["code"], name
+        assert reached[name]["output"] >= minimum["output"], name

@@ -1,4 +1,4 @@
-"""The console's pages in a real browser, under the guard's own headers. One Chromium for all."""
+"""Test the console's pages in a real browser, with the real security headers. All tests share one Chromium."""
 
 from __future__ import annotations
 
@@ -19,12 +19,13 @@ from tests.waiting import PATIENCE_SECONDS
 if TYPE_CHECKING:
     from playwright.sync_api import Browser, BrowserContext, Page
 
+# Each pair of values occurs once.
 LOOKS = [
     (390, "light", "en"),
     (390, "dark", "zh"),
     (1100, "dark", "en"),
     (1100, "light", "zh"),
-]  # each pair of values once
+]
 PLACES = [
     (samples.HEALTHY, "/"),
     (samples.LOST, "/"),
@@ -54,8 +55,8 @@ HIDE = """isHidden => {
 def browser() -> Iterator[Browser]:
     if problem := chromium.problem():
         pytest.skip(problem)
-    with chromium.started() as found:
-        yield found
+    with chromium.started() as instance:
+        yield instance
 
 
 @pytest.fixture
@@ -70,8 +71,8 @@ def entrance(cluster: StandIn) -> Entrance:
 
 @pytest.fixture
 def address(entrance: Entrance) -> Iterator[str]:
-    with served(entrance) as found:
-        yield found
+    with served(entrance) as url:
+        yield url
 
 
 def opened(
@@ -86,25 +87,27 @@ def opened(
 
 
 def complaints(page: Page) -> list[str]:
-    """What the browser objects to from here on: errors of scripts, what the headers forbid, dialogs. A page that is not there is none."""
-    found: list[str] = []
-    page.on("pageerror", lambda error: found.append(str(error)))
+    """Collect the page's script errors, policy violations and dialogs from now on. A 404 does not count."""
+    errors: list[str] = []
+    page.on("pageerror", lambda error: errors.append(str(error)))
     page.on(
         "console",
-        lambda message: found.append(message.text) if message.type == "error" and " 404 " not in message.text else None,
+        lambda message: (
+            errors.append(message.text) if message.type == "error" and " 404 " not in message.text else None
+        ),
     )
-    page.on("dialog", lambda dialog: (found.append(dialog.message), dialog.dismiss()))
-    return found
+    page.on("dialog", lambda dialog: (errors.append(dialog.message), dialog.dismiss()))
+    return errors
 
 
 @pytest.mark.parametrize("width, scheme, language", LOOKS)
-def test_each_page_can_be_read_by_everybody(
+def test_each_page_is_accessible(
     browser: Browser, cluster: StandIn, address: str, width: int, scheme: str, language: str
 ) -> None:
     axe = (files("axe_playwright_python") / "axe.min.js").read_text()
     with opened(browser, width, scheme, language) as context:
         page = context.new_page()
-        found = complaints(page)
+        errors = complaints(page)
         for status, path in PLACES:
             cluster.status_now = status
             page.goto(address + path)
@@ -112,14 +115,14 @@ def test_each_page_can_be_read_by_everybody(
             assert page.evaluate(AXE) == [], path
             assert page.evaluate("document.documentElement.scrollWidth") <= width, path
             assert page.evaluate(SMALL) == [], path
-        assert found == []
+        assert errors == []
 
 
-def test_hostile_texts_stay_texts(browser: Browser, cluster: StandIn, address: str) -> None:
-    """Also when the script merges them into the page."""
+def test_hostile_text_is_escaped(browser: Browser, cluster: StandIn, address: str) -> None:
+    """This also holds when the script merges the text into the page."""
     with opened(browser) as context:
         page = context.new_page()
-        found = complaints(page)
+        errors = complaints(page)
         page.goto(address)
         cluster.status_now = replace(samples.hostile(), etag="evil")
         page.wait_for_function("text => document.querySelector('h1').textContent.includes(text)", arg="<img src=x")
@@ -128,7 +131,7 @@ def test_hostile_texts_stay_texts(browser: Browser, cluster: StandIn, address: s
         page.locator("#main a[href^='/resources/']").first.click()
         page.wait_for_url("**/resources/**")
         assert page.locator("img").count() == 0
-        assert found == []
+        assert errors == []
 
 
 def test_all_works_without_javascript(browser: Browser, cluster: StandIn, address: str) -> None:
@@ -151,12 +154,12 @@ def test_all_works_by_keyboard(browser: Browser, cluster: StandIn, address: str)
         page.keyboard.press("Tab")
         assert page.evaluate(focused) == "Skip to the content"
         page.keyboard.press("Enter")
-        for wanted in ("Put into standby", "Put db1 into standby"):
+        for label in ("Put into standby", "Put db1 into standby"):
             for _ in range(20):
                 page.keyboard.press("Tab")
-                if page.evaluate(focused) == wanted:
+                if page.evaluate(focused) == label:
                     break
-            assert page.evaluate(focused) == wanted
+            assert page.evaluate(focused) == label
             with page.expect_navigation():
                 page.keyboard.press("Enter")
         assert cluster.done == [(Standby(node="db1"), samples.HEALTHY.etag)]
@@ -176,10 +179,8 @@ def test_the_page_follows_the_cluster(browser: Browser, cluster: StandIn, addres
         assert page.evaluate("window.isSame && document.querySelector('details').open")
 
 
-def test_a_page_says_that_it_is_old_and_leads_to_other_nodes(
-    browser: Browser, entrance: Entrance, address: str
-) -> None:
-    """The machine behind it has no power: no connection is refused or closed, nothing answers."""
+def test_a_stale_page_says_so_and_links_to_other_nodes(browser: Browser, entrance: Entrance, address: str) -> None:
+    """The server has lost power, so connections are neither refused nor closed, and nothing answers."""
     with opened(browser) as context:
         page = context.new_page()
         page.goto(address)
@@ -190,12 +191,12 @@ def test_a_page_says_that_it_is_old_and_leads_to_other_nodes(
         assert bar.inner_text().startswith("db2 does not answer. This page shows the cluster as it was at 03:22:09")
         faded = page.locator(".verdict").evaluate("each => Number(getComputedStyle(each).opacity)")
         assert faded < 1, "what was true then does not stand there as if it were"
-        assert [each.inner_text() for each in bar.get_by_role("link").all()] == ["db1", "db3"]
+        assert [link.inner_text() for link in bar.get_by_role("link").all()] == ["db1", "db3"]
         entrance.is_hanging = False
         bar.wait_for(state="hidden")
 
 
-def test_who_asks_too_often_keeps_the_page(
+def test_a_rate_limited_user_keeps_the_page(
     browser: Browser, cluster: StandIn, entrance: Entrance, address: str
 ) -> None:
     with opened(browser) as context:
@@ -203,7 +204,7 @@ def test_who_asks_too_often_keeps_the_page(
         page.goto(address)
         heading = page.get_by_role("heading", level=1).inner_text()
         entrance.is_busy = True
-        page.evaluate(HIDE, False)  # as a tab that comes to the front: it opens its stream again, which is refused
+        page.evaluate(HIDE, False)  # a tab that becomes visible reopens its stream, which is refused
         note = page.get_by_text("You have sent too many requests")
         note.wait_for()
         assert page.get_by_role("heading", level=1).inner_text() == heading
@@ -211,8 +212,8 @@ def test_who_asks_too_often_keeps_the_page(
         note.wait_for(state="hidden")
 
 
-def test_ten_tabs_follow(browser: Browser, cluster: StandIn, address: str) -> None:
-    """A browser has six connections to an address for all its tabs, so those in the background keep none."""
+def test_ten_tabs_stay_up_to_date(browser: Browser, cluster: StandIn, address: str) -> None:
+    """All tabs of a browser share six connections per host, so background tabs must not hold one."""
     with opened(browser) as context:
         tabs = []
         for _ in range(10):

@@ -1,6 +1,7 @@
-"""Alerts of whole nodes: told to programs, mail and a hook on the loopback, over a manager that is killed; S9, S10, S12.
+"""Test the alerts of complete nodes to programs, mail and a webhook, also across a killed manager (S9, S10 and S12).
 
-Two nodes on the loopback with `wait_for_all` off, so that the one that is left may act; what would be taken over is a Dummy.
+Two nodes run on the loopback interface with `wait_for_all` off, so that the survivor may act. The resource that fails
+over is a Dummy.
 """
 
 from __future__ import annotations
@@ -39,7 +40,7 @@ pytestmark = pytest.mark.skipif(not PROBE.exists(), reason="needs ocf:heartbeat:
 
 
 class Pair:
-    """Two nodes, n1 and n2, each with a receiver of answers; `arbiters` is TOML."""
+    """Two nodes, n1 and n2, each listening for answers to alerts. `arbiters` is TOML text."""
 
     def __init__(self, root: Path, arbiters: str = "") -> None:
         self.root = root
@@ -72,9 +73,9 @@ class Pair:
         until(ready, self.nodes)
 
     def status(self, node: WholeNode) -> protocol.StatusReply:
-        found = node.status()
-        assert found is not None
-        return found
+        status = node.status()
+        assert status is not None
+        return status
 
     def change(self, section: str, xml: str) -> None:
         request = protocol.CibChange(
@@ -111,16 +112,16 @@ class Pair:
 
         An alert agent outlives its node, and would write into the directory while that is being removed.
         """
-        found = False
+        has_survivors = False
         for process in Path("/proc").glob("[0-9]*"):
             with contextlib.suppress(FileNotFoundError, ProcessLookupError):
                 if f"{self.root}/".encode() in (process / "cmdline").read_bytes():
                     os.kill(int(process.name), signal.SIGKILL)
-                    found = True
-        return found
+                    has_survivors = True
+        return has_survivors
 
     def writer(self) -> Path:
-        """An agent that writes down what it is told, one file for each call."""
+        """Create an alert agent that writes its environment to one file per call."""
         path = self.root / "writer"
         path.write_text(
             f"#!/bin/sh\nenv -0 > {self.out}/.$$ && mv {self.out}/.$$ "
@@ -130,19 +131,19 @@ class Pair:
         return path
 
     def told(self) -> list[dict[str, str]]:
-        """The environments of all calls, by node and sequence."""
-        found = []
+        """Return the environments of all calls, sorted by node and sequence number."""
+        calls = []
         for path in sorted(self.out.glob("n*")):
             rows = path.read_text().split("\0")
-            found.append(dict(row.split("=", 1) for row in rows if row))
-        return sorted(found, key=lambda each: (each["QUORATE_alert_reporter"], int(each["CRM_alert_node_sequence"])))
+            calls.append(dict(row.split("=", 1) for row in rows if row))
+        return sorted(calls, key=lambda each: (each["QUORATE_alert_reporter"], int(each["CRM_alert_node_sequence"])))
 
     def kinds(self, reporter: str = "n1") -> list[tuple[str, str]]:
-        """(kind, what) that one node has told."""
+        """Return (kind, task or description) for each alert that the node has sent."""
         return [
-            (each["CRM_alert_kind"], each.get("CRM_alert_task") or each["CRM_alert_desc"])
-            for each in self.told()
-            if each["QUORATE_alert_reporter"] == reporter
+            (call["CRM_alert_kind"], call.get("CRM_alert_task") or call["CRM_alert_desc"])
+            for call in self.told()
+            if call["QUORATE_alert_reporter"] == reporter
         ]
 
 
@@ -155,7 +156,7 @@ OPTIONS = (
 
 
 def dummy(pair: Pair, where: str = "n2") -> str:
-    """A resource on `where` as long as that is here; its state file tells where it runs."""
+    """Return a resource that prefers the node `where`. Its state file shows whether it runs."""
     return (
         '<resources><primitive id="web" class="ocf" provider="heartbeat" type="Dummy"><instance_attributes id="web-i">'
         f'<nvpair id="web-state" name="state" value="{pair.root}/web.state"/></instance_attributes>'
@@ -174,32 +175,33 @@ def alert(path: Path | str, recipients: str = "", meta: str = "", parameters: st
         values = "".join(f'<nvpair id="{id}-{tag}-{n}" name="{n}" value="{v}"/>' for n, v in rows)
         return f'<{tag} id="{id}-{tag}">{values}</{tag}>' if values else ""
 
-    people = "".join(f'<recipient id="{id}-r{n}" value="{value}"/>' for n, value in enumerate(recipients.split()))
-    return f'<alert id="{id}" path="{path}">{pairs("meta_attributes", meta)}{pairs("instance_attributes", parameters)}{people}</alert>'
+    entries = "".join(f'<recipient id="{id}-r{n}" value="{value}"/>' for n, value in enumerate(recipients.split()))
+    return f'<alert id="{id}" path="{path}">{pairs("meta_attributes", meta)}{pairs("instance_attributes", parameters)}{entries}</alert>'
 
 
 @pytest.fixture
 def pairs() -> Iterator[Callable[..., Pair]]:
-    made: list[Pair] = []
+    created: list[Pair] = []
 
-    with tempfile.TemporaryDirectory(prefix="quorate-alerts-") as directory:  # pytest's own is closed to other users
+    # Other users cannot enter pytest's own directory.
+    with tempfile.TemporaryDirectory(prefix="quorate-alerts-") as directory:
 
         def make(arbiters: str = "") -> Pair:
-            made.append(Pair(Path(directory), arbiters))
-            return made[-1]
+            created.append(Pair(Path(directory), arbiters))
+            return created[-1]
 
         yield make
-        for pair in made:
+        for pair in created:
             pair.stop()
 
 
-def test_an_agent_gets_what_happens_and_a_killed_manager_loses_none_of_it(pairs: Callable[..., Pair]) -> None:
+def test_an_agent_gets_every_event_even_if_the_manager_is_killed(pairs: Callable[..., Pair]) -> None:
     pair = pairs()
     pair.start(configuration(OPTIONS, dummy(pair, "n1"), f"<alerts>{alert(pair.writer(), 'one two')}</alerts>"))
     state = pair.root / "web.state"
     pair.until(lambda: ("resource", "monitor") in pair.kinds())
     first = next(
-        each for each in pair.told() if each["CRM_alert_kind"] == "resource" and each["CRM_alert_task"] == "start"
+        call for call in pair.told() if call["CRM_alert_kind"] == "resource" and call["CRM_alert_task"] == "start"
     )
     assert (first["CRM_alert_rsc"], first["CRM_alert_node"], first["CRM_alert_rc"], first["CRM_alert_desc"]) == (
         "web",
@@ -208,15 +210,15 @@ def test_an_agent_gets_what_happens_and_a_killed_manager_loses_none_of_it(pairs:
         "ok",
     )
     state.unlink()  # the service fails
-    pair.until(lambda: any(each.get("CRM_alert_desc") == "not running" for each in pair.told()))
+    pair.until(lambda: any(call.get("CRM_alert_desc") == "not running" for call in pair.told()))
     pair.until(state.exists)
     slow = pair.root / "slow"
     slow.write_text(f"#!/bin/sh\nsleep 0.3\nexec {pair.root}/writer\n")
     slow.chmod(0o755)
     pair.change("alerts", f"<alerts>{alert(slow, 'one two')}</alerts>")
     state.unlink()
-    pair.until(lambda: len([each for each in pair.told() if each.get("CRM_alert_desc") == "not running"]) >= 3)
-    killed = pair.first.kill("quorated")  # in the middle of telling
+    pair.until(lambda: len([call for call in pair.told() if call.get("CRM_alert_desc") == "not running"]) >= 3)
+    killed = pair.first.kill("quorated")  # while alerts are being sent
     pair.power_off(pair.nodes[1])
     pair.until(lambda: pair.first.children().get("quorated", killed) != killed)
     pair.until(lambda: ("node", "lost") in pair.kinds())
@@ -225,36 +227,37 @@ def test_an_agent_gets_what_happens_and_a_killed_manager_loses_none_of_it(pairs:
     for recipient in ("one", "two"):
         pair.until(lambda recipient=recipient: has_every_number(pair.told(), recipient))  # type: ignore[misc]
     pair.until(
-        lambda: "lost" in {each["CRM_alert_desc"] for each in pair.told() if each["CRM_alert_recipient"] == "one"}
+        lambda: "lost" in {call["CRM_alert_desc"] for call in pair.told() if call["CRM_alert_recipient"] == "one"}
     )
     members = [
-        each for each in pair.told() if each["CRM_alert_kind"] == "node" and each["CRM_alert_recipient"] == "one"
+        call for call in pair.told() if call["CRM_alert_kind"] == "node" and call["CRM_alert_recipient"] == "one"
     ]
     assert [
-        each["CRM_alert_node"]
-        for each in members
-        if each["CRM_alert_desc"] == "member" and each["QUORATE_alert_reporter"] == "n1"
+        call["CRM_alert_node"]
+        for call in members
+        if call["CRM_alert_desc"] == "member" and call["QUORATE_alert_reporter"] == "n1"
     ] == []
-    assert {each["CRM_alert_nodeid"] for each in members} == {"2"}, "who is a member is no news to a restarted manager"
+    assert {call["CRM_alert_nodeid"] for call in members} == {"2"}, "who is a member is no news to a restarted manager"
     assert "Traceback" not in pair.first.node.said()
 
 
 def has_every_number(told: list[dict[str, str]], recipient: str) -> bool:
-    """So none is lost."""
+    """Return whether the recipient's sequence numbers have no gap, which means that no alert was lost."""
     numbers = [
-        int(each["CRM_alert_node_sequence"])
-        for each in told
-        if each["QUORATE_alert_reporter"] == "n1" and each["CRM_alert_recipient"] == recipient
+        int(call["CRM_alert_node_sequence"])
+        for call in told
+        if call["QUORATE_alert_reporter"] == "n1" and call["CRM_alert_recipient"] == recipient
     ]
     return set(numbers) == set(range(1, max(numbers) + 1))
 
 
 MANUAL = '[[arbiters]]\nname = "person"\nkind = "manual"\n'
 DELAY = '[[arbiters]]\nname = "night"\nkind = "delay"\n[arbiters.options]\nalarm_ms = 500\ntakeover_ms = {}\n'
+# The failover delay in tests where nobody answers, and in those where a person needs time to answer.
 UNANSWERED_SECONDS, ANSWERED_SECONDS = (
     10,
     30,
-)  # until the takeover, where nobody answers and where a person has the time to
+)
 PEOPLE = "quorate-ask=true|quorate-escalate-after=1s"
 
 
@@ -266,35 +269,35 @@ def duty(smtp: SmtpSink, hook: HttpSink) -> str:
 
 
 def questions(smtp: SmtpSink) -> list[tuple[str, dict[str, str]]]:
-    """(to whom, links by word) of the mails that ask."""
-    found = []
+    """Return (recipient, links by answer) for each mail that asks for a decision."""
+    requests = []
     for _, recipients, text in list(smtp.mails):
         plain = text.replace("=\r\n", "").replace("=3D", "=")
         links = re.findall(r"(Fail over now|Do not fail over):\s+(http\S+)", plain)
         if links:
-            found.append(
+            requests.append(
                 (
                     recipients[0],
                     {{"Fail over now": "now", "Do not fail over": "no"}[word]: link for word, link in links},
                 )
             )
-    return found
+    return requests
 
 
 def decided(smtp: SmtpSink) -> list[str]:
-    """Who was told that it is decided."""
+    """Return the recipients that were notified of the decision."""
     return [recipients[0] for _, recipients, text in list(smtp.mails) if "decided-now" in text]
 
 
 def command(pair: Pair, *words: str) -> tuple[int, str]:
-    """A command of the first node, in this process: exit code and output."""
+    """Run a command of the first node in this process, and return its exit code and output."""
     name, *rest = words
-    done = CliRunner().invoke(quorate, [name, "--config", str(pair.first.node.config), *rest], standalone_mode=False)
-    return done.return_value, done.output
+    result = CliRunner().invoke(quorate, [name, "--config", str(pair.first.node.config), *rest], standalone_mode=False)
+    return result.return_value, result.output
 
 
 def use(link: str) -> tuple[int, str]:
-    """As a person who presses the button."""
+    """Press the button behind a link, and return the HTTP status and the message."""
     address, _, query = link.partition("?")
     request = urllib.request.Request(
         address, data=query.encode(), headers={"Accept": "application/json"}, method="POST"
@@ -312,7 +315,7 @@ def tasks(hook: HttpSink) -> list[str]:
 
 
 def lose_n2(pair: Pair) -> None:
-    """n2, which serves, loses its power; its service goes with it."""
+    """Simulate a power loss of the active node n2, including its service."""
     state = pair.root / "web.state"
     pair.until(state.exists)
     pair.power_off(pair.nodes[1])
@@ -326,15 +329,15 @@ def test_s10_s12_a_person_decides_by_answering_the_alert_once(pairs: Callable[..
     with running(smtp), running(hook):
         pair.start(configuration(OPTIONS, dummy(pair), duty(smtp, hook)))
         lose_n2(pair)
-        pair.until(lambda: len(questions(smtp)) >= 2)  # unanswered, it goes to the next on duty
-        asked = dict(questions(smtp)[:2])  # mails may overtake each other
-        assert set(asked) == {"anna@example.com", "bob@example.com"}
+        pair.until(lambda: len(questions(smtp)) >= 2)  # without an answer, the alert escalates to the next recipient
+        links = dict(questions(smtp)[:2])  # mails may arrive out of order
+        assert set(links) == {"anna@example.com", "bob@example.com"}
         assert not state.exists(), "nothing is taken over before a person says so"
-        anna, bob = asked["anna@example.com"], asked["bob@example.com"]
+        anna, bob = links["anna@example.com"], links["bob@example.com"]
         forged = anna["now"][:-4] + ("AAAA" if anna["now"][-4:] != "AAAA" else "BBBB")
         assert use(forged)[0] in (400, 403)
-        with urllib.request.urlopen(anna["now"], timeout=PATIENCE_SECONDS) as looked:
-            assert looked.status == 200, "a filter that looks at the link"
+        with urllib.request.urlopen(anna["now"], timeout=PATIENCE_SECONDS) as response:
+            assert response.status == 200, "a filter that looks at the link"
         assert not state.exists() and "decided-now" not in tasks(hook)
         assert use(anna["now"])[0] == 200
         pair.until(state.exists)
@@ -343,7 +346,7 @@ def test_s10_s12_a_person_decides_by_answering_the_alert_once(pairs: Callable[..
         pair.until(lambda: "decided-now" in tasks(hook))
         pair.until(lambda: len(decided(smtp)) >= 2)
         before = len(questions(smtp))
-        time.sleep(1.5)  # longer than the next person would have to wait
+        time.sleep(1.5)  # longer than the escalation delay
         assert len(questions(smtp)) == before, "who has an answer asks nobody any more"
         assert sorted(decided(smtp)) == ["anna@example.com", "bob@example.com"]
     assert "Traceback" not in pair.first.node.said()
@@ -358,34 +361,34 @@ def test_s9_the_alarm_comes_first_no_holds_the_takeover_and_now_begins_it(pairs:
         lose_n2(pair)
         pair.until(lambda: bool(questions(smtp)))
         assert not state.exists()
-        asked = clock.now()
+        asked_at = clock.now()
         token = questions(smtp)[0][1]["no"].partition("t=")[2]
         assert command(pair, "answer", token) == (0, "the answer is taken\n")
-        code, said = command(pair, "answer", token)
-        assert code == 107 and has_message(said, "refusals.answer-used")
-        wait_ns(asked + (ANSWERED_SECONDS + 2) * SECOND)
+        code, output = command(pair, "answer", token)
+        assert code == 107 and has_message(output, "refusals.answer-used")
+        wait_ns(asked_at + (ANSWERED_SECONDS + 2) * SECOND)
         assert not state.exists(), "the time of the takeover is over, and a person has said no"
         assert command(pair, "takeover", "now", "n2")[0] == 0
         pair.until(state.exists)
 
 
-def test_s9_without_a_word_the_takeover_comes_at_its_time(pairs: Callable[..., Pair]) -> None:
+def test_s9_without_an_answer_the_failover_comes_after_the_delay(pairs: Callable[..., Pair]) -> None:
     smtp, hook = SmtpSink(), HttpSink()
     pair = pairs(DELAY.format(UNANSWERED_SECONDS * 1000))
     state = pair.root / "web.state"
     with running(smtp), running(hook):
         pair.start(configuration(OPTIONS, dummy(pair), duty(smtp, hook)))
-        struck = time.time()
+        fault_at = time.time()
         lose_n2(pair)
         pair.until(lambda: "postponed" in tasks(hook))
         pair.until(state.exists)
-        assert state.stat().st_mtime - struck > UNANSWERED_SECONDS - 0.1, "when it was started here"
+        assert state.stat().st_mtime - fault_at > UNANSWERED_SECONDS - 0.1, "when it was started here"
         late = questions(smtp)[0][1]["no"]
         pair.until(lambda: use(late)[0] == 410)
         assert has_message(use(late)[1], "answers.late")
 
 
-def test_a_test_reaches_everybody_and_failures_are_in_the_log(pairs: Callable[..., Pair]) -> None:
+def test_a_test_alert_reaches_everybody_and_failures_are_logged(pairs: Callable[..., Pair]) -> None:
     hook = HttpSink()
     hook.status = 404
     pair = pairs()

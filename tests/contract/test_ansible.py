@@ -1,4 +1,6 @@
-"""The collection in ansible/ with the distribution's ansible-core, on a configuration in a file. `make demo-ansible` has live nodes."""
+"""Test the collection in ansible/ with the distribution's ansible-core on a CIB file. `make demo-ansible` uses live
+nodes.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +32,7 @@ def test_ansible_doc_shows_each_module(controller: Controller) -> None:
     assert {"document", "max_outage", "force"} <= set(pages["quorate.ha.cluster"]["doc"]["options"])
 
 
-def test_modules_change_once_and_tell_the_outage(
+def test_modules_are_idempotent_and_predict_the_outage(
     controller: Controller, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     desk = Desk(tmp_path, monkeypatch)
@@ -49,23 +51,25 @@ def test_modules_change_once_and_tell_the_outage(
         {"quorate.ha.cluster": {"settings": {"clutser": "test"}}, "ignore_errors": True},
     ]
     environment = {**desk.shell.environ, "PATH": f"{Path(sys.executable).parent}:/usr/bin:/bin"}
-    book = tmp_path / "book.json"
-    book.write_text(json.dumps([{"hosts": "web", "gather_facts": False, "environment": environment, "tasks": tasks}]))
-    here = {
+    playbook = tmp_path / "book.json"
+    playbook.write_text(
+        json.dumps([{"hosts": "web", "gather_facts": False, "environment": environment, "tasks": tasks}])
+    )
+    host_vars = {
         "ansible_connection": "local",
         "ansible_python_interpreter": sys.executable,
         "ansible_remote_tmp": str(tmp_path / "remote"),
     }
-    played = controller.play(book, {"here": here}, "--diff")
-    assert (played.code, played.changed) == (0, {"here": 3}), played.output
-    assert "[WARNING]: Predicted outage: address about" in played.words and "+ params ip=10.0.0.101" in played.words
-    assert "clutser: unknown key; did you mean 'cluster'? Nothing was changed." in played.words
-    assert desk.command("crm_resource", "-r", "job", "-g", "fake") == f"{PASSWORD}\n" and "$d" not in played.output
+    result = controller.play(playbook, {"here": host_vars}, "--diff")
+    assert (result.code, result.changed) == (0, {"here": 3}), result.output
+    assert "[WARNING]: Predicted outage: address about" in result.words and "+ params ip=10.0.0.101" in result.words
+    assert "clutser: unknown key; did you mean 'cluster'? Nothing was changed." in result.words
+    assert desk.command("crm_resource", "-r", "job", "-g", "fake") == f"{PASSWORD}\n" and "$d" not in result.output
     assert "standby=on" in desk.crm("configure show") and "10.0.0.101" not in desk.crm("configure show")
 
 
 def test_the_example_and_its_role_can_be_read(controller: Controller) -> None:
-    played = controller.run(
+    result = controller.run(
         "ansible-playbook", "--inventory", str(EXAMPLE.with_name("inventory.yml")), "--list-tasks", str(EXAMPLE)
     )
-    assert played.code == 0 and "Apply the document" in played.output, played.output
+    assert result.code == 0 and "Apply the document" in result.output, result.output

@@ -1,4 +1,7 @@
-"""The system's bus lets each user send signals to each program. The manager, which asks systemd over it, gets none of them."""
+"""Test our D-Bus policy. The system bus lets any user signal any program, but no such signal may reach the manager.
+
+The manager uses that bus to call systemd.
+"""
 
 from __future__ import annotations
 
@@ -35,24 +38,24 @@ pytestmark = pytest.mark.skipif(
 
 @pytest.fixture
 def address(tmp_path: Path) -> Iterator[str]:
-    """Of a bus with the rules of Debian's system.conf, and ours."""
-    found = f"unix:abstract=quorate-policy-{os.getpid()}"
-    (tmp_path / "bus.conf").write_text(CONFIGURATION.format(address=found, policy=POLICY))
+    """Start a bus with the rules of Debian's system.conf and our policy, and yield its address."""
+    bus_address = f"unix:abstract=quorate-policy-{os.getpid()}"
+    (tmp_path / "bus.conf").write_text(CONFIGURATION.format(address=bus_address, policy=POLICY))
     command = ["dbus-daemon", f"--config-file={tmp_path / 'bus.conf'}", "--nofork", "--print-address=1"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as daemon:
         assert daemon.stdout is not None and daemon.stdout.readline()
-        yield found
+        yield bus_address
         daemon.terminate()
 
 
 def test_no_other_user_sends_anything_to_the_manager(address: str) -> None:
     async def main() -> list[str]:
-        bus, heard = SystemdBus(address), []
+        bus, received = SystemdBus(address), []
         with pytest.raises(SystemdError):  # there is no systemd here
             await bus.call("/", MANAGER_INTERFACE, "Reload", "", [])
 
         def hear(message: Message) -> None:
-            heard.extend([str(message.body[0])] if message.interface == "an.interface" else [])
+            received.extend([str(message.body[0])] if message.interface == "an.interface" else [])
 
         bus._bus.add_message_handler(hear)
         for user in (NOBODY, 0):
@@ -66,9 +69,9 @@ def test_no_other_user_sends_anything_to_the_manager(address: str) -> None:
             sending = await asyncio.create_subprocess_exec("dbus-send", f"--bus={address}", *words, user=user, cwd="/")
             assert await sending.wait() == 0
         async with asyncio.timeout(30):
-            while "of 0" not in heard:
+            while "of 0" not in received:
                 await asyncio.sleep(0.01)
         bus.close()
-        return heard
+        return received
 
     assert asyncio.run(main()) == ["of 0"]

@@ -1,4 +1,6 @@
-"""M4 on real nodes in network namespaces: each cause of a silent link is told apart, in the log of who can know it."""
+"""Test scenario M4 in network namespaces: each cause of a silent link is diagnosed in the log of a node that can know
+it.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +27,7 @@ SECRET = bytes(range(32))
 
 
 class Node:
-    """`quorate run` on one machine of the network."""
+    """Runs `quorate run` on one machine of the network."""
 
     def __init__(self, network: Network, directory: Path, name: str) -> None:
         self.network = network
@@ -43,9 +45,9 @@ class Node:
         cluster: str = "causes",
         addresses: dict[str, str] | None = None,
     ) -> None:
-        places = {name: address(number) for number, name in enumerate(NAMES, start=1)} | (addresses or {})
-        listed = ", ".join(f'{name} = "{place}"' for name, place in places.items())
-        more = {"multicast": 'group = "239.192.7.1"\n'}.get(kind, "")
+        all_addresses = {name: address(number) for number, name in enumerate(NAMES, start=1)} | (addresses or {})
+        address_table = ", ".join(f'{name} = "{ip}"' for name, ip in all_addresses.items())
+        group_line = {"multicast": 'group = "239.192.7.1"\n'}.get(kind, "")
         nodes = "".join(f'[[nodes]]\nname = "{name}"\nid = {number}\n' for number, name in enumerate(NAMES, start=1))
         key = self.directory / "authkey"
         key.write_text(authkey.format_key_file([authkey.AuthKey(epoch=1, secret=secret)]))
@@ -53,7 +55,7 @@ class Node:
         (self.directory / "quorate.toml").write_text(
             f'cluster = "{cluster}"\nnode = "{self.name}"\nkey_file = "{key}"\ntoken_ms = 600\n'
             f'state_dir = "{self.directory}/state"\nrun_dir = "{self.directory}/run"\nself_fence_command = ["/bin/true"]\n'
-            f'{nodes}[[links]]\nname = "net"\nkind = "{kind}"\nport = {PORT}\naddresses = {{ {listed} }}\n{more}'
+            f'{nodes}[[links]]\nname = "net"\nkind = "{kind}"\nport = {PORT}\naddresses = {{ {address_table} }}\n{group_line}'
         )
 
     def start(self) -> None:
@@ -76,7 +78,7 @@ class Node:
 
     def stop(self) -> None:
         if self.process is not None:
-            self.process.kill()  # its processes end with it
+            self.process.kill()  # its children exit with it
             self.process.wait()
             self.process = None
 
@@ -102,15 +104,15 @@ class Scene:
             self.nodes[name].start()
 
     def mark(self) -> None:
-        """What is said from now on counts."""
+        """Ignore everything that has been logged so far."""
         self._marks = {name: len(node.said()) for name, node in self.nodes.items()}
 
     def hears(self, name: str, *words: str) -> str:
-        """Until one line of the node's log has all words: that line."""
+        """Wait until a line of the node's log contains all the words, and return it."""
 
         def line() -> str | None:
             lines = self.nodes[name].said()[self._marks.get(name, 0) :].splitlines()
-            return next((each for each in lines if all(word in each for word in words)), None)
+            return next((text for text in lines if all(word in text for word in words)), None)
 
         return str(until(line, lambda: f"{name} has not said {words}:\n{self.nodes[name].said()[-3000:]}"))
 
@@ -127,15 +129,15 @@ class Scene:
 
 @pytest.fixture(scope="module")
 def network() -> Iterator[Network]:
-    with Network(*NAMES, "stranger") as made:
-        yield made
+    with Network(*NAMES, "stranger") as network:
+        yield network
 
 
 @pytest.fixture
 def scene(network: Network, tmp_path: Path) -> Iterator[Scene]:
-    made = Scene(network, tmp_path)
-    yield made
-    made.close()
+    scene = Scene(network, tmp_path)
+    yield scene
+    scene.close()
     for name in NAMES:
         network.open_firewall(name)
 
@@ -144,8 +146,8 @@ def test_a_firewall_in_one_direction_a_dead_port_and_a_hung_node(scene: Scene) -
     scene.start()
     scene.whole()
     scene.network.firewall("n2", f"in ip saddr {address(1)} udp dport {PORT} drop")
-    told = scene.hears("n1", "cause-one-way-blocked", "n2 answers a ping")
-    assert f"UDP port {PORT}" in told
+    line = scene.hears("n1", "cause-one-way-blocked", "n2 answers a ping")
+    assert f"UDP port {PORT}" in line
     assert f"The machine at {address(1)} answers" in scene.hears("n2", "cause-blocked")
     scene.network.open_firewall("n2")
     scene.whole()
@@ -181,15 +183,15 @@ def test_a_dead_switch_and_an_address_used_twice(scene: Scene) -> None:
 
 
 def test_a_port_that_takes_no_large_packets(scene: Scene) -> None:
-    """Nothing else shows it: heartbeats are small, and what is large is only gone."""
+    """Nothing else would reveal this, because heartbeats are small and large packets vanish silently."""
     scene.start()
     scene.whole()
     scene.network.run("switch", "ip", "link", "set", "n2", "mtu", "1000")
     try:
-        told = scene.hears("n2", "wire-large-lost", "Small packets of n1 arrive on link net")
+        line = scene.hears("n2", "wire-large-lost", "Small packets of n1 arrive on link net")
         scene.hears("n1", "wire-large-lost", "Small packets of n2 arrive on link net")
-        assert "ping -M do -s 1400" in told
-        for size, code in (("1400", 1), ("900", 0)):  # as it says
+        assert "ping -M do -s 1400" in line
+        for size, code in (("1400", 1), ("900", 0)):  # the check that the message suggests
             ping = ("ping", "-c", "1", "-W", "1", "-M", "do", "-s", size, address(2))
             assert scene.network.run("n1", *ping, check=False).returncode == code
     finally:
@@ -201,8 +203,8 @@ def test_methods_an_address_and_keys_that_differ_and_another_cluster(scene: Scen
     scene.nodes["n3"].write(addresses={"n1": address(77)})
     scene.start()
     assert "by udp, this node by multicast" in scene.hears("n2", "wire-method-differs", "n1 sends on link net")
-    told = scene.hears("n3", "wire-address-mismatch", f"n1 sends from {address(1)}")
-    assert f"{address(77)}:{PORT} is configured" in told
+    line = scene.hears("n3", "wire-address-mismatch", f"n1 sends from {address(1)}")
+    assert f"{address(77)}:{PORT} is configured" in line
     scene.nodes["n2"].stop()
     scene.nodes["n3"].stop()
     scene.nodes["n2"].write(secret=bytes(32))

@@ -1,6 +1,6 @@
-"""Settings that change under running engines, for every engine: nothing is lost, and no view changes but for nodes that come or go.
+"""Change the settings of running engines of every kind. No message is lost, and views change only for joins and leaves.
 
-The engines are told one after the other while all managers talk.
+The engines are reconfigured one after the other while all managers send messages.
 """
 
 from __future__ import annotations
@@ -23,6 +23,6 @@ from .driver import CHANGING, ChangingDriver
 
 @pytest.fixture(params=sorted(CHANGING))
 def driver(request: pytest.FixtureRequest) -> Iterator[ChangingDriver]:
-    made = CHANGING[request.param](len(TRIO))
-    yield made
-    made.close()
+    driver = CHANGING[request.param](len(TRIO))
+    yield driver
+    driver.close()

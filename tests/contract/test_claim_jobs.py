@@ -1,6 +1,7 @@
-"""`quorate claim` and `quorate.claims` as real processes, in shell scripts and on a terminal, against a fake store.
+"""Run `quorate claim` and `quorate.claims` as real processes, in shell scripts and on a terminal, against a fake store.
 
-The variants that are marked `soak` run with `make soak`."""
+The variants that are marked `soak` run with `make soak`.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +27,10 @@ soak = pytest.mark.soak
 
 
 class Node:
-    """A directory for jobs, and a store with one name. While `is_slow`, the store does what it is asked but says that it may not have."""
+    """A directory for jobs, and a fake store with one claim.
+
+    While `is_slow` is set, the store grants claims, ignores releases, and answers both with "may take effect".
+    """
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
@@ -59,7 +63,7 @@ class Node:
 
     def shell(self, script: str) -> tuple[int, str]:
         """Run a script, and read its output to the end."""
-        done = subprocess.run(
+        result = subprocess.run(
             ["bash", "-c", script],
             cwd=self.directory,
             env=self.environment,
@@ -69,7 +73,7 @@ class Node:
             text=True,
             timeout=PATIENCE_SECONDS,
         )
-        return done.returncode, done.stdout
+        return result.returncode, result.stdout
 
     def worker(self) -> int:
         until((self.directory / "pid").exists, "the worker runs")
@@ -77,8 +81,8 @@ class Node:
 
     def assert_held_until_the_worker_exits(self) -> None:
         self.worker()
-        asked = len(self.store.asked)
-        until(lambda: self.holder is None or len(self.store.asked) > asked, "the claim is renewed")
+        request_count = len(self.store.asked)
+        until(lambda: self.holder is None or len(self.store.asked) > request_count, "the claim is renewed")
         assert not any(isinstance(request, rq.ReleaseClaimRequest) for request in self.store.asked), (
             "it was released while the worker ran"
         )
@@ -88,15 +92,15 @@ class Node:
 
 @pytest.fixture
 def node(tmp_path: Path) -> Iterator[Node]:
-    made = Node(tmp_path)
-    yield made
-    made.is_slow = False
+    node = Node(tmp_path)
+    yield node
+    node.is_slow = False
     (tmp_path / "alive").unlink(missing_ok=True)
-    for process in made.started:
+    for process in node.started:
         process.kill()
         process.wait()
-    until(lambda: not guardians(made.directory), "no guardian is left")
-    made.store.listener.close()
+    until(lambda: not guardians(node.directory), "no guardian is left")
+    node.store.listener.close()
 
 
 def test_a_daemon_keeps_the_name_but_not_the_caller_or_its_pipe(node: Node) -> None:
@@ -206,10 +210,11 @@ def test_a_refusal_leaves_no_guardian(node: Node) -> None:
 @soak
 def test_the_command_inherits_what_it_would_without_a_claim(node: Node) -> None:
     signals = (
-        "grep -E 'SigIgn|SigBlk' /proc/self/status | grep -o '.......$'"  # the C library uses higher ones for itself
+        # The C library reserves higher signals for itself.
+        "grep -E 'SigIgn|SigBlk' /proc/self/status | grep -o '.......$'"
     )
     (node.directory / "job").write_text(f"umask; echo ${{LC_CTYPE-unset}}; {signals}; cat - /dev/fd/7\n")
-    (node.directory / "job").chmod(0o755)  # it has no line `#!`
+    (node.directory / "job").chmod(0o755)  # the script has no `#!` line
     script = "umask 002; trap '' HUP; echo input | %s ./job 7< <(echo seven)"
     expected = node.shell(script % "env")
     assert expected[1].endswith("input\nseven\n")
@@ -245,7 +250,7 @@ def test_the_crontab_line_of_the_manual_runs_a_short_job_once(node: Node) -> Non
 
 
 @soak
-def test_a_command_that_cannot_start_leaves_the_night_to_the_other_node(node: Node) -> None:
+def test_a_command_that_cannot_start_releases_the_claim_for_the_other_node(node: Node) -> None:
     code, output = node.shell("quorate claim job --for 3600 -- ./missing")
     assert (code, output) == (5, "error: ./missing: cannot be started: No such file or directory\n")
     assert node.holder is None

@@ -1,4 +1,4 @@
-"""Settings that change under real Corosync: the cases of every engine, and what it refuses."""
+"""Change the settings of real Corosync: the cases common to all engines, and a change that it refuses."""
 
 from __future__ import annotations
 
@@ -30,9 +30,9 @@ pytestmark = pytest.mark.skipif(bool(_MISSING), reason=_MISSING or "-")
 
 @pytest.fixture
 def driver() -> Iterator[CorosyncChanges]:
-    made = CorosyncChanges(len(TRIO))
-    yield made
-    made.close()
+    driver = CorosyncChanges(len(TRIO))
+    yield driver
+    driver.close()
 
 
 def test_the_only_link_keeps_its_addresses_until_corosync_starts_again(driver: CorosyncChanges) -> None:

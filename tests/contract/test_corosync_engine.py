@@ -1,4 +1,4 @@
-"""The contract suite on real Corosync, and what only Corosync can do: die under its engine, be frozen alone."""
+"""Run the engine contract suite on real Corosync, plus its own cases, such as Corosync crashing or freezing alone."""
 
 from __future__ import annotations
 
@@ -47,9 +47,9 @@ pytestmark = pytest.mark.skipif(bool(_MISSING), reason=_MISSING or "-")
 
 @pytest.fixture
 def driver() -> Iterator[CorosyncDriver]:
-    made = CorosyncDriver(NODES, TOKEN_MS)
-    yield made
-    made.close()
+    driver = CorosyncDriver(NODES, TOKEN_MS)
+    yield driver
+    driver.close()
 
 
 def test_a_killed_corosync_is_told_and_everything_begins_anew(trio: CorosyncDriver) -> None:  # noqa: F811
@@ -80,7 +80,7 @@ def test_all_rejoin_after_corosync_was_killed_everywhere(trio: CorosyncDriver) -
 
 
 def test_a_frozen_corosync_alone_is_noticed_and_accuses_nobody(trio: CorosyncDriver) -> None:  # noqa: F811
-    seen = len(views(trio, 3))
+    view_count = len(views(trio, 3))
     corosync = trio.node(3).corosync
     assert corosync is not None
     corosync.send_signal(signal.SIGSTOP)
@@ -94,12 +94,12 @@ def test_a_frozen_corosync_alone_is_noticed_and_accuses_nobody(trio: CorosyncDri
     )
     assert trio.wait(are_in(trio, (1, 2, 3), (1, 2, 3)), PATIENCE_SECONDS)
     assert views(trio, 1)[-1].transitional == (1, 2), "who missed messages did not come along"
-    assert all(view.nodes == (1, 2, 3) for view in views(trio, 3)[seen:])
+    assert all(view.nodes == (1, 2, 3) for view in views(trio, 3)[view_count:])
     submit(trio, 3, 1, b"again")
     assert trio.wait(lambda: payloads(trio, 1)[-1:] == [b"again"], PATIENCE_SECONDS)
 
 
-def test_an_engine_that_does_not_answer_is_done_without(trio: CorosyncDriver) -> None:  # noqa: F811
+def test_views_change_without_an_engine_that_does_not_answer(trio: CorosyncDriver) -> None:  # noqa: F811
     trio.node(3).signal(signal.SIGSTOP)
     trio.drop_manager(2)
     assert trio.wait(are_in(trio, (1, 2, 3), (1,)), PATIENCE_SECONDS)
@@ -108,7 +108,7 @@ def test_an_engine_that_does_not_answer_is_done_without(trio: CorosyncDriver) ->
 
 
 def test_a_node_on_the_embedded_engine_names_a_peer_on_corosync(driver: CorosyncDriver) -> None:
-    """One cluster, two engines: they cannot hear each other, and the embedded one says why."""
+    """Nodes on different engines cannot hear each other, and the embedded engine reports why."""
     one, two = driver.node(1), driver.node(2)
     key_file = one.directory / "authkey"
     key_file.write_text(authkey.format_key_file([authkey.AuthKey(epoch=1, secret=bytes(32))]))
@@ -132,25 +132,25 @@ def test_a_node_on_the_embedded_engine_names_a_peer_on_corosync(driver: Corosync
     one.connect()
     one.send(group.JoinRequest(incarnation=1))
     assert driver.wait(lambda: "other-engine" in one.diagnoses, PATIENCE_SECONDS), one.said()
-    told = [event for event in one.events if isinstance(event, group.Diagnosis) and event.code == "other-engine"]
-    assert told[0].peer == 2
+    diagnoses = [event for event in one.events if isinstance(event, group.Diagnosis) and event.code == "other-engine"]
+    assert diagnoses[0].peer == 2
 
 
 def test_a_running_corosync_without_encryption_is_not_used(driver: CorosyncDriver) -> None:
-    """Its file was put right after it had been started: only the running one tells."""
+    """Only the running Corosync shows the problem, because its file may have been fixed after it started."""
     one = driver.node(1)
-    sound = one.conf.read_text()
-    weak = sound.replace("crypto_cipher: aes256", "crypto_cipher: none").replace(
+    secure_conf = one.conf.read_text()
+    insecure_conf = secure_conf.replace("crypto_cipher: aes256", "crypto_cipher: none").replace(
         "crypto_hash: sha256", "crypto_hash: none"
     )
-    one.conf.write_text(weak)
+    one.conf.write_text(insecure_conf)
     one.start_corosync()
     one.start_engine()
     one.connect()
     one.send(group.JoinRequest(incarnation=1))
     assert driver.wait(lambda: "corosync-unsafe" in one.said(), PATIENCE_SECONDS), one.said()
     assert "without encryption" in one.said() and one.view is None
-    one.conf.write_text(sound)
+    one.conf.write_text(secure_conf)
     one.kill_corosync()
     one.start_corosync()
     assert driver.wait(lambda: one.view is not None, PATIENCE_SECONDS), one.said()

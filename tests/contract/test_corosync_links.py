@@ -1,4 +1,4 @@
-"""Corosync's links by the file that quorate writes: none dies without a fault, and one of two may fail without the loss of a member."""
+"""Test Corosync's links as quorate configures them: none goes down without a fault, and one of two may fail safely."""
 
 from __future__ import annotations
 
@@ -16,7 +16,8 @@ from .real_corosync import CorosyncChanges, run
 _MISSING = real_corosync.missing()
 pytestmark = pytest.mark.skipif(bool(_MISSING), reason=_MISSING or "-")
 _QUIET_SECONDS = (
-    12  # with pings that are too short, links die every few seconds; a new link is given up late for the first 9 s
+    # Too short a ping timeout kills a link every few seconds; for its first 9 s a link is slower to be declared down.
+    12
 )
 _FAILED_SECONDS = 4
 _LOSS = "add table inet t; add chain inet t i { type filter hook input priority 0; }; add rule inet t i iifname eth0 "
@@ -26,12 +27,12 @@ Start = Callable[[int, int], CorosyncChanges]
 
 @pytest.fixture
 def start() -> Iterator[Start]:
-    """Two nodes with a token and a number of links, which have met."""
-    made: list[CorosyncChanges] = []
+    """Yield a function that starts two nodes with a token timeout and a number of links, and waits until they meet."""
+    drivers: list[CorosyncChanges] = []
 
     def begin(token_ms: int, links: int) -> CorosyncChanges:
         driver = CorosyncChanges(2)
-        made.append(driver)
+        drivers.append(driver)
         driver.configure(driver.settings((1, 2), tuple(range(links)), token_ms))
         for number in (1, 2):
             driver.node(number).start_corosync()
@@ -39,7 +40,7 @@ def start() -> Iterator[Start]:
         return driver
 
     yield begin
-    for driver in made:
+    for driver in drivers:
         driver.close()
 
 
@@ -61,7 +62,7 @@ def test_no_link_dies_without_a_fault(start: Start, token_ms: int) -> None:
 
 @pytest.mark.soak
 def test_lost_packets_and_busy_cores_cost_no_member(start: Start, busy_cores: None) -> None:  # noqa: F811
-    """A cluster for each token, side by side."""
+    """One cluster per token timeout runs in parallel."""
     drivers = {token_ms: start(token_ms, 1) for token_ms in (500, 1000, 3000)}
     for driver in drivers.values():
         for number in (1, 2):

@@ -1,4 +1,4 @@
-"""S13: the detector beside two machines that are no cluster of ours: what it says, in words, figures and exit codes."""
+"""Test the text, metrics and exit codes of the split-brain detector on two machines that do not run quorate (S13)."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ vrrp_instance web {{
 
 
 class Scene:
-    """Primary n1 with a web server on its own address, standby n2, and the machine on which the detector runs."""
+    """The primary n1 with a web server on its own address, the standby n2, and the machine that runs the detector."""
 
     def __init__(self, network: Network, directory: Path) -> None:
         self.network = network
@@ -44,9 +44,9 @@ class Scene:
     def write(
         self, *, more_n1: str = "", more_n2: str = "", vips: tuple[str, ...] = (VIP,), head: str = "", web: str = WEB
     ) -> None:
-        floating = "".join(f'[[addresses]]\naddress = "{vip}"\n' for vip in vips)
+        address_tables = "".join(f'[[addresses]]\naddress = "{vip}"\n' for vip in vips)
         self.file.write_text(
-            f"timeout_ms = 1000\nconfirm_pause_ms = 100\n{head}\n{floating}"
+            f"timeout_ms = 1000\nconfirm_pause_ms = 100\n{head}\n{address_tables}"
             f'[[nodes]]\nname = "n1"\naddress = "{address(N1)}"\nrole = "primary"\n{more_n1}\n{web}\n'
             f'[[nodes]]\nname = "n2"\naddress = "{address(N2)}"\nrole = "standby"\n{more_n2}\n'
         )
@@ -55,17 +55,19 @@ class Scene:
         return [sys.executable, "-m", "quorate.command", "detect", "--config", str(self.file), *more]
 
     def detect(self, *more: str) -> subprocess.CompletedProcess[str]:
-        done = self.network.run("watcher", *self.argv(*more), check=False)
-        assert "Traceback" not in done.stderr + done.stdout
-        return done
+        result = self.network.run("watcher", *self.argv(*more), check=False)
+        assert "Traceback" not in result.stderr + result.stdout
+        return result
 
     def codes(self, *before: str, machine: str = "watcher") -> tuple[int, list[str]]:
-        """`before`: of the command, as `setpriv ...`."""
-        done = self.network.run(machine, *before, *self.argv("--output", "json"), check=False)
-        assert "Traceback" not in done.stderr
-        told = json.loads(done.stdout)
-        assert told["exit_code"] == done.returncode
-        return done.returncode, [finding["code"] for finding in told["findings"]]
+        """Run the detector, and return its exit code and finding codes. `before` is a command prefix such as
+        `setpriv`.
+        """
+        result = self.network.run(machine, *before, *self.argv("--output", "json"), check=False)
+        assert "Traceback" not in result.stderr
+        report = json.loads(result.stdout)
+        assert report["exit_code"] == result.returncode
+        return result.returncode, [finding["code"] for finding in report["findings"]]
 
     def serve(self, machine: str = "n1", at: str = address(N1)) -> None:
         argv = [sys.executable, "-m", "http.server", "--bind", at, "8080", "--directory", str(self.directory)]
@@ -89,20 +91,20 @@ class Scene:
 
 @pytest.fixture(scope="module")
 def network() -> Iterator[Network]:
-    with Network("n1", "n2", "watcher") as made:
-        yield made
+    with Network("n1", "n2", "watcher") as network:
+        yield network
 
 
 @pytest.fixture
 def scene(network: Network, tmp_path: Path) -> Iterator[Scene]:
-    made = Scene(network, tmp_path)
-    made.write()
-    made.serve()
-    yield made
-    made.serve_not()
+    scene = Scene(network, tmp_path)
+    scene.write()
+    scene.serve()
+    yield scene
+    scene.serve_not()
     for machine in ("n1", "n2"):
         for vip in (VIP, VIP6):
-            made.drop(machine, vip)
+            scene.drop(machine, vip)
         network.open_firewall(machine)
 
 
@@ -111,11 +113,11 @@ def test_each_state_has_its_own_code_and_exit(scene: Scene) -> None:
     assert scene.codes() == (0, [])
     scene.drop("n1")
     scene.hold("n2")
-    assert scene.codes() == (2, ["split-brain"])  # the primary and its service live
+    assert scene.codes() == (2, ["split-brain"])  # the primary and its service are still up
     scene.serve_not()
     assert scene.codes() == (1, ["standby-holds", "service-silent"])
     scene.network.firewall("n1", "in icmp type echo-request drop")
-    assert "node-silent" not in scene.codes()[1]  # it still answers on the network itself
+    assert "node-silent" not in scene.codes()[1]  # it still answers ARP
     scene.network.run("switch", "ip", "link", "set", "n1", "down")
     try:
         assert scene.codes() == (1, ["standby-holds", "node-silent"])
@@ -130,22 +132,22 @@ def test_an_address_held_by_both_is_seen_on_both_families(scene: Scene) -> None:
     for machine in ("n1", "n2"):
         for vip in (VIP, VIP6):
             scene.hold(machine, vip)
-    code, found = scene.codes()
+    code, codes = scene.codes()
     assert code == 2
-    assert found.count("duplicate-address") == found.count("two-holders") == 2
+    assert codes.count("duplicate-address") == codes.count("two-holders") == 2
 
 
 def test_a_plugin_line_metrics_and_text(scene: Scene) -> None:
     scene.hold("n2")
     metrics = scene.directory / "detect.prom"
-    done = scene.detect("--output", "plugin", "--metrics", str(metrics))
-    assert done.returncode == 2 and done.stdout.startswith("DETECT CRITICAL - split-brain: n2 holds " + VIP)
+    result = scene.detect("--output", "plugin", "--metrics", str(metrics))
+    assert result.returncode == 2 and result.stdout.startswith("DETECT CRITICAL - split-brain: n2 holds " + VIP)
     assert "quorate_detect_split_brain 1\n" in metrics.read_text()
     assert scene.detect().stdout.splitlines()[0] == "SPLIT BRAIN"
 
 
-def test_nodes_are_asked_themselves(scene: Scene) -> None:
-    """By commands, as over ssh: two DCs, two holders of a lock, and an address that ARP from here would not show."""
+def test_nodes_are_queried_by_commands(scene: Scene) -> None:
+    """Commands, as over ssh, reveal two DCs, two lock holders, and an address that ARP from here would not show."""
     enter = {name: f'"ip", "netns", "exec", "{scene.network.namespace(name)}"' for name in ("n1", "n2")}
 
     def commands(name: str, dc: str, lock: str) -> str:
@@ -164,19 +166,19 @@ def test_nodes_are_asked_themselves(scene: Scene) -> None:
     assert scene.codes() == (3, ["look-failed"])
 
 
-def test_who_may_not_ask_the_network_needs_the_word_of_every_node(scene: Scene) -> None:
-    said = f'[[nodes.commands]]\nwhat = "addresses"\nargv = ["echo", "{VIP}"]\n'
+def test_without_raw_sockets_every_node_must_be_queried(scene: Scene) -> None:
+    command = f'[[nodes.commands]]\nwhat = "addresses"\nargv = ["echo", "{VIP}"]\n'
     no_rights = ("setpriv", "--bounding-set=-net_raw", "--inh-caps=-net_raw")
     scene.network.run("watcher", "sysctl", "-qw", "net.ipv4.ping_group_range=0 2147483647")
     for machine in ("n1", "n2"):
         scene.hold(machine)
-    scene.write(more_n1=said)
+    scene.write(more_n1=command)
     assert scene.codes(*no_rights) == (3, ["look-failed"])
-    scene.write(more_n1=said, more_n2=said)
+    scene.write(more_n1=command, more_n2=command)
     assert scene.codes(*no_rights) == (2, ["two-holders", "split-brain"])
 
 
-def test_a_holder_that_is_cut_off_says_what_it_can_see_itself(scene: Scene) -> None:
+def test_an_isolated_holder_reports_what_it_can_see_locally(scene: Scene) -> None:
     scene.network.run("n2", "ip", "address", "add", f"{VIP}/32", "dev", "lo")
     scene.network.run("n2", "ip", "link", "set", "eth0", "down")
     try:
@@ -186,7 +188,7 @@ def test_a_holder_that_is_cut_off_says_what_it_can_see_itself(scene: Scene) -> N
         scene.network.run("n2", "ip", "link", "set", "eth0", "up")
 
 
-def test_who_answers_at_the_floating_address_proves_nothing_of_the_primary(scene: Scene) -> None:
+def test_an_answer_at_the_virtual_ip_proves_nothing_about_the_primary(scene: Scene) -> None:
     scene.write(web=f'{WEB}address = "{VIP}"')
     scene.serve_not()
     scene.hold("n2")
@@ -199,9 +201,9 @@ def test_who_answers_at_the_floating_address_proves_nothing_of_the_primary(scene
         scene.network.run("switch", "ip", "link", "set", "n1", "up")
 
 
-def test_a_node_that_answers_only_when_it_is_asked_itself_lives(scene: Scene) -> None:
-    said = f'[[nodes.commands]]\nwhat = "addresses"\nargv = ["echo", "{address(N1)}"]\n'
-    scene.write(more_n1=said, web="")
+def test_a_node_that_answers_only_to_commands_is_alive(scene: Scene) -> None:
+    command = f'[[nodes.commands]]\nwhat = "addresses"\nargv = ["echo", "{address(N1)}"]\n'
+    scene.write(more_n1=command, web="")
     scene.hold("n2")
     scene.network.run("switch", "ip", "link", "set", "n1", "down")
     try:
@@ -222,11 +224,11 @@ def test_keepaliveds_files_are_compared_and_name_addresses(scene: Scene) -> None
     scene.hold("n1")
     assert scene.codes() == (1, ["router-id-mismatch"])
     scene.hold("n2")
-    code, found = scene.codes()
-    assert code == 2 and {"two-holders", "router-id-mismatch"} <= set(found)
+    code, codes = scene.codes()
+    assert code == 2 and {"two-holders", "router-id-mismatch"} <= set(codes)
 
 
-def test_watching_tells_changes_and_a_takeover_is_no_split_brain(scene: Scene) -> None:
+def test_watching_reports_changes_and_a_failover_is_no_split_brain(scene: Scene) -> None:
     alarms = scene.directory / "alarms"
     script = scene.directory / "alarm"
     script.write_text(f'#!/bin/sh\necho "$QUORATE_DETECT_STATE" >> {alarms}\n')

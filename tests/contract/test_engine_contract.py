@@ -1,6 +1,6 @@
-"""The contract of model/engine/group.py, for every engine: the same suite in virtual time and on real sockets.
+"""Check the contract of model/engine/group.py on every engine, with the same suite in virtual time and on real sockets.
 
-Only what the interface promises is asked for, with times in tokens, so that engines may differ within it.
+The suite asserts only what the interface promises, with times in token timeouts, so engines may differ within it.
 """
 
 from __future__ import annotations
@@ -32,6 +32,6 @@ from .engine_contract_cases import (  # noqa: F401 - collected here
 
 @pytest.fixture(params=sorted(DRIVERS))
 def driver(request: pytest.FixtureRequest) -> Iterator[EngineDriver]:
-    made = DRIVERS[request.param](NODES, TOKEN_MS)
-    yield made
-    made.close()
+    driver = DRIVERS[request.param](NODES, TOKEN_MS)
+    yield driver
+    driver.close()

@@ -1,4 +1,6 @@
-"""Members of earlier releases read the entries that say why something happened, and replicate the same messages as this release."""
+"""Test that earlier releases can read log entries that carry a cause, and replicate the same messages as this
+release.
+"""
 
 from __future__ import annotations
 

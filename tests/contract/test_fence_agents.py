@@ -1,4 +1,6 @@
-"""The shipped fence agents by hand and by a cluster: each behaves as one of fence-agents does, and cuts power on a clear word only."""
+"""Test that the shipped fence agents behave like those of fence-agents, and cut power only on an unambiguous
+request.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +21,7 @@ from quorate.model.agents import parse_metadata
 
 AGENTS = Path(__file__).parents[2] / "agents" / "fence"
 
-# What fence-agents demands of metadata (its metadata.rng).
+# The metadata schema of fence-agents (its metadata.rng).
 SCHEMA = """
 <element name="resource-agent" xmlns="http://relaxng.org/ns/structure/1.0" datatypeLibrary="http://www.w3.org/2001/XMLSchema-datatypes">
   <attribute name="name"/><attribute name="shortdesc"/>
@@ -53,7 +55,7 @@ SCHEMA = """
 
 
 class Device:
-    """A device that does what it is told and keeps it: `heard` has every order, in the device's own words."""
+    """A fake device that obeys every request, and records it in `heard` in the device's own protocol."""
 
     name = ""
     options: dict[str, str]
@@ -80,7 +82,7 @@ class Device:
         )
 
     def ready(self) -> list[str]:
-        """The options that reach the device, as words."""
+        """Return the command-line options that are needed to reach the device."""
         return [f"--{name}={value}" for name, value in self.options.items()]
 
     def lines(self) -> str:
@@ -174,8 +176,8 @@ class Witness(Device):
 
         class Handler(BaseHTTPRequestHandler):
             def do_POST(self) -> None:
-                asked = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-                heard.append(f"{asked['action']} {asked['target']}")
+                request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+                heard.append(f"{request['action']} {request['target']}")
                 body = json.dumps({"is_done": True, "state": "on", "nodes": ["n2"]}).encode()
                 self.send_response(200)
                 self.send_header("Content-Length", str(len(body)))
@@ -206,9 +208,9 @@ DEVICES: tuple[Callable[[Path], Device], ...] = (LaboratorySwitch, SerialSwitch,
 
 @pytest.fixture(params=DEVICES, ids=lambda kind: kind.name)
 def device(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Device]:
-    opened = request.param(tmp_path)
-    yield opened
-    opened.close()
+    device = request.param(tmp_path)
+    yield device
+    device.close()
 
 
 UNCLEAR = (
@@ -227,7 +229,7 @@ CLEAR = (
 )
 
 
-def test_no_power_is_cut_without_a_clear_word(device: Device) -> None:
+def test_an_ambiguous_command_line_cuts_no_power(device: Device) -> None:
     for number, words in enumerate(UNCLEAR if device.name == "fence_laboratory" else UNCLEAR[:5]):
         ready = [*device.ready(), "--port=n2"]
         device.call(*([*ready, *words.split()] if number % 2 else [*words.split(), *ready]))
@@ -236,28 +238,28 @@ def test_no_power_is_cut_without_a_clear_word(device: Device) -> None:
 
 def test_the_command_line_is_that_of_fence_agents(device: Device) -> None:
     for words in CLEAR if device.name == "fence_laboratory" else CLEAR[:2]:
-        done = device.call(*device.ready(), *words.split())
-        assert done.returncode == 0, done.stderr
+        result = device.call(*device.ready(), *words.split())
+        assert result.returncode == 0, result.stderr
         assert [("n2" in order, "off" in order) for order in device.cuts()] == [(True, True)], words
         device.forget()
 
 
 def test_the_address_may_be_called_ip(device: Device) -> None:
     (_, address), *others = device.options.items()
-    more = [f"--{name.replace('_', '-')}={value}" for name, value in others]
-    assert device.call("-a", address, *more, "-o", "off", "-n", "n2").returncode == 0
-    assert device.call("--ip", address, *more, "-o", "off", "-n", "n2").returncode == 0
+    options = [f"--{name.replace('_', '-')}={value}" for name, value in others]
+    assert device.call("-a", address, *options, "-o", "off", "-n", "n2").returncode == 0
+    assert device.call("--ip", address, *options, "-o", "off", "-n", "n2").returncode == 0
     assert len(device.cuts()) == 2
 
 
 LINES = (
     ("# by hand\n\n action=off\nport=n2\n", 1),
-    ("action=off\nport=n2\ncolour=red\n", 1),  # a device keeps working with a parameter too many
+    ("action=off\nport=n2\ncolour=red\n", 1),  # an unknown parameter is ignored
     ("acton=status\nport=n2\n", 0),
     ("action=\nport=n2\n", 0),
     ('action="off"\nplug="n2"\n', 1),
-    ("action=status\naction=off\nport=n2\nnodename=n2\nnodeid=2\n", 1),  # a cluster's own action comes last
-    ("port=n2\n", 1),  # as fence-agents has it: reboot
+    ("action=status\naction=off\nport=n2\nnodename=n2\nnodeid=2\n", 1),  # the cluster appends its own action last
+    ("port=n2\n", 1),  # the default action is reboot, as in fence-agents
     ("#action=off\naction=metadata\nport=n2\n", 0),
     ("status\nport=n2\n", 0),
     ("action=fly\nport=n2\n", 0),
@@ -268,16 +270,16 @@ LINES = (
 
 def test_options_on_standard_input_decide_whether_the_power_is_cut(device: Device) -> None:
     for text, cuts in LINES if device.name == "fence_laboratory" else LINES[:4]:
-        done = device.call(text=device.lines() + text)
-        assert len(device.cuts()) == cuts, (text, done.stderr)
-        assert done.returncode == (0 if cuts or "metadata" in text else 1), (text, done.stderr)
+        result = device.call(text=device.lines() + text)
+        assert len(device.cuts()) == cuts, (text, result.stderr)
+        assert result.returncode == (0 if cuts or "metadata" in text else 1), (text, result.stderr)
         device.forget()
 
 
-def test_what_is_refused_says_why_in_one_line_and_quiet_is_quiet(device: Device) -> None:
-    done = device.call("--bogus", "-o", "off", "-n", "n2")
-    assert done.returncode == 1
-    assert "no option --bogus" in done.stderr and len(done.stderr.splitlines()) == 1
+def test_a_refusal_is_one_line_and_quiet_suppresses_it(device: Device) -> None:
+    result = device.call("--bogus", "-o", "off", "-n", "n2")
+    assert result.returncode == 1
+    assert "no option --bogus" in result.stderr and len(result.stderr.splitlines()) == 1
     assert device.call("-q", "--bogus").stderr == ""
 
 
@@ -286,5 +288,5 @@ def test_metadata_is_valid_by_the_schema_of_fence_agents(device: Device) -> None
     assert xml == device.call(text="action=metadata\n").stdout
     schema = etree.RelaxNG(etree.fromstring(SCHEMA))
     assert schema.validate(etree.fromstring(xml.encode())), schema.error_log
-    known = parse_metadata(xml.encode(), device.name)
-    assert {"action", "port", "delay"} <= {each.name for each in known.parameters}
+    metadata = parse_metadata(xml.encode(), device.name)
+    assert {"action", "port", "delay"} <= {parameter.name for parameter in metadata.parameters}

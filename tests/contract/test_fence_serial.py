@@ -1,4 +1,4 @@
-"""fence_serial against a power switch at the other end of a pseudo-terminal: what it says is believed, and nothing else."""
+"""Test fence_serial against a PDU on a pseudo-terminal. The agent must trust only the state that the PDU reports."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ AGENT = ROOT / "agents" / "fence" / "fence_serial"
 
 
 class Power:
-    """The sockets that the switch drives: what is on, and what it was told."""
+    """The outlets behind the PDU: which are on, and which requests they have received."""
 
     def __init__(self, path: str) -> None:
         self.on = {"n1": True, "n2": True}
@@ -112,8 +112,8 @@ def rig(tmp_path: Path) -> Iterator[Rig]:
 
 def test_off_on_reboot_and_status(rig: Rig) -> None:
     assert rig.agent(action="status", port="2").returncode == 0
-    done = rig.agent(action="off", port="2")
-    assert (done.returncode, done.stderr) == (0, "")
+    result = rig.agent(action="off", port="2")
+    assert (result.returncode, result.stderr) == (0, "")
     assert rig.power.on == {"n1": True, "n2": False}
     assert rig.agent(action="status", port="2").returncode == 2
     assert rig.agent(action="on", port="2").returncode == 0
@@ -122,21 +122,21 @@ def test_off_on_reboot_and_status(rig: Rig) -> None:
     assert rig.agent(action="monitor", monitor_command="version").returncode == 0
 
 
-def test_what_the_switch_does_not_do_is_no_success(rig: Rig) -> None:
+def test_an_outlet_that_stays_on_is_a_failure(rig: Rig) -> None:
     rig.power.stuck = True
-    done = rig.agent(action="off", port="2", power_timeout="0.5")
-    assert done.returncode == 1
-    assert "outlet 2 is still on" in done.stderr
+    result = rig.agent(action="off", port="2", power_timeout="0.5")
+    assert result.returncode == 1
+    assert "outlet 2 is still on" in result.stderr
 
 
-def test_a_silent_switch_and_an_unknown_outlet_are_told(rig: Rig) -> None:
-    done = rig.agent(action="off", port="9")
-    assert done.returncode == 1
-    assert "refuses" in done.stderr and "no outlet 9" in done.stderr
+def test_a_silent_pdu_and_an_unknown_outlet_are_reported(rig: Rig) -> None:
+    result = rig.agent(action="off", port="9")
+    assert result.returncode == 1
+    assert "refuses" in result.stderr and "no outlet 9" in result.stderr
     rig.silence()
-    done = rig.agent(action="off", port="2", answer_timeout="0.3")
-    assert done.returncode == 1
-    assert "gives no answer" in done.stderr
+    result = rig.agent(action="off", port="2", answer_timeout="0.3")
+    assert result.returncode == 1
+    assert "gives no answer" in result.stderr
 
 
 @pytest.mark.parametrize(
@@ -153,16 +153,18 @@ def test_a_silent_switch_and_an_unknown_outlet_are_told(rig: Rig) -> None:
     ],
 )
 def test_bad_parameters_get_one_clear_message(rig: Rig, given: dict[str, str], words: str) -> None:
-    done = rig.agent(**({"action": "off", "port": "1"} | given))
-    assert done.returncode == 1
-    assert words in done.stderr and len(done.stderr.splitlines()) == 1
+    result = rig.agent(**({"action": "off", "port": "1"} | given))
+    assert result.returncode == 1
+    assert words in result.stderr and len(result.stderr.splitlines()) == 1
     assert rig.power.orders == []
 
 
 def test_its_metadata_says_what_fencing_needs() -> None:
-    done = subprocess.run(
+    result = subprocess.run(
         [str(AGENT)], input="action=metadata\n", capture_output=True, text=True, check=True, timeout=PATIENCE_SECONDS
     )
-    known = parse_metadata(done.stdout.encode(), "stonith:fence_serial")
-    assert {action.name for action in known.actions} >= {"off", "on", "reboot", "status", "monitor"}
-    assert {each.name for each in known.parameters if each.required and each.default is None} == {"device", "port"}
+    metadata = parse_metadata(result.stdout.encode(), "stonith:fence_serial")
+    assert {action.name for action in metadata.actions} >= {"off", "on", "reboot", "status", "monitor"}
+    assert {
+        parameter.name for parameter in metadata.parameters if parameter.required and parameter.default is None
+    } == {"device", "port"}

@@ -1,4 +1,6 @@
-"""`quorate.group` on three real engines, on both kinds: agreed views and messages, a node killed, slow and rude programs."""
+"""Test `quorate.group` on real engines of both kinds: agreed views and messages, a killed node, and misbehaving
+clients.
+"""
 
 from __future__ import annotations
 
@@ -39,18 +41,18 @@ _MISSING = real_corosync.missing()
     ]
 )
 def trio(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[RealCluster]:
-    """Three engines, all with a manager."""
+    """Start three engines, each with a manager."""
     if request.param == "heartbeat":
         with RealCluster(tmp_path, 3, token_ms=1000) as cluster:
             cluster.start()
             yield cluster
         return
-    made = CorosyncCluster(tmp_path, 3, 2000)  # a ring must not break because the machine is busy
+    corosync_cluster = CorosyncCluster(tmp_path, 3, 2000)  # a ring must not break because the machine is busy
     try:
-        made.start()
-        yield made
+        corosync_cluster.start()
+        yield corosync_cluster
     finally:
-        made.close()
+        corosync_cluster.close()
 
 
 @pytest.fixture
@@ -61,7 +63,7 @@ def lone(tmp_path: Path) -> Iterator[RealCluster]:
 
 
 def run(cluster: RealCluster, scenario: Callable[[], Awaitable[None]], seconds: float = PATIENCE_SECONDS) -> None:
-    """The scenario, while the managers live."""
+    """Run the scenario while the fake managers keep serving their engines."""
 
     async def managers() -> None:
         while True:
@@ -69,34 +71,34 @@ def run(cluster: RealCluster, scenario: Callable[[], Awaitable[None]], seconds: 
             await asyncio.sleep(0.05)
 
     async def whole() -> None:
-        living = asyncio.create_task(managers())
+        manager_task = asyncio.create_task(managers())
         try:
             async with asyncio.timeout(seconds):
                 await scenario()
         finally:
-            living.cancel()
+            manager_task.cancel()
 
     asyncio.run(whole())
 
 
 async def until_members(member: groups.Group, *names: str) -> tuple[groups.View, list[bytes]]:
-    """Receives until a view of these members; that view and what was said before it."""
-    said: list[bytes] = []
+    """Receive until a view has exactly these members. Return it and the payloads that came before it."""
+    payloads: list[bytes] = []
     while True:
         event = await member.receive()
         if isinstance(event, groups.Message):
-            said.append(event.payload)
+            payloads.append(event.payload)
         elif event.members == names:
-            return event, said
+            return event, payloads
 
 
 async def messages(member: groups.Group, count: int) -> list[tuple[str, bytes]]:
-    got: list[tuple[str, bytes]] = []
-    while len(got) < count:
+    received: list[tuple[str, bytes]] = []
+    while len(received) < count:
         event = await member.receive()
         if isinstance(event, groups.Message):
-            got.append((event.sender, event.payload))
-    return got
+            received.append((event.sender, event.payload))
+    return received
 
 
 def test_three_members_agree_and_go_on_when_one_is_killed(trio: RealCluster) -> None:
@@ -106,12 +108,12 @@ def test_three_members_agree_and_go_on_when_one_is_killed(trio: RealCluster) -> 
         for member in members:
             await until_members(member, "n1", "n2", "n3")
         texts = [[b"%d.%d" % (index, number) for number in range(30)] for index in range(3)]
-        sending = [member.send(text) for member, mine in zip(members, texts, strict=True) for text in mine]
+        sending = [member.send(text) for member, own_texts in zip(members, texts, strict=True) for text in own_texts]
         await asyncio.gather(*sending)
-        heard = [await messages(member, 90) for member in members]
-        assert heard[0] == heard[1] == heard[2]
+        received = [await messages(member, 90) for member in members]
+        assert received[0] == received[1] == received[2]
         for index, member in enumerate(members):
-            assert [text for sender, text in heard[0] if sender == member.node] == texts[index]
+            assert [text for sender, text in received[0] if sender == member.node] == texts[index]
         trio.nodes[2].kill()
         with pytest.raises(groups.Ended, match="group orders: the engine of this node has stopped"):
             while True:
@@ -131,7 +133,7 @@ def test_three_members_agree_and_go_on_when_one_is_killed(trio: RealCluster) -> 
     run(trio, scenario)
 
 
-def test_the_largest_message_goes_whole_beside_the_managers(trio: RealCluster) -> None:
+def test_the_largest_message_arrives_intact_beside_manager_traffic(trio: RealCluster) -> None:
     async def scenario() -> None:
         one, two = [await groups.join("large", config=node.config) for node in trio.nodes[:2]]
         payload = os.urandom(applications.MESSAGE_BYTES_MAX)
@@ -149,7 +151,7 @@ def test_the_largest_message_goes_whole_beside_the_managers(trio: RealCluster) -
     run(trio, scenario)
 
 
-def test_the_example_counts_alike_everywhere_though_a_node_is_killed(trio: RealCluster, tmp_path: Path) -> None:
+def test_the_example_counters_agree_although_a_node_is_killed(trio: RealCluster, tmp_path: Path) -> None:
     outputs = [tmp_path / f"counter{node.number}" for node in trio.nodes]
     programs: list[subprocess.Popen[bytes]] = []
 
@@ -192,18 +194,18 @@ Dial = Callable[[], socket.socket]
 
 @pytest.fixture
 def dial(lone: RealCluster) -> Iterator[Dial]:
-    """Connections to the lone engine, closed at the end."""
-    made: list[socket.socket] = []
+    """Yield a function that connects to the single engine. The connections are closed afterwards."""
+    connections: list[socket.socket] = []
 
     def connect() -> socket.socket:
         connection = socket.socket(socket.AF_UNIX)
-        made.append(connection)
+        connections.append(connection)
         connection.connect(str(lone.nodes[0].directory / "run" / "engine.sock"))
         connection.settimeout(PATIENCE_SECONDS)
         return connection
 
     yield connect
-    for connection in made:
+    for connection in connections:
         connection.close()
 
 
@@ -212,11 +214,11 @@ def ask(connection: socket.socket, request: applications.GroupRequest) -> None:
 
 
 def told(cluster: RealCluster, connection: socket.socket) -> list[applications.GroupEvent]:
-    """All until the connection ends."""
+    """Return all events until the connection closes."""
     reader = frames.FrameReader(1 << 20)
     events: list[applications.GroupEvent] = []
     while data := connection.recv(1 << 20):
-        events += [applications.decode_event(one) for one in reader.feed(data)]
+        events += [applications.decode_event(frame) for frame in reader.feed(data)]
         cluster.turn(0)
     return events
 
@@ -265,7 +267,9 @@ def test_a_program_that_does_not_read_is_cut_and_the_manager_goes_on(lone: RealC
         (frames.frame(group.encode(group.SubmitRequest(token=1, payload=b"as a manager"))), "an invalid request"),
     ],
 )
-def test_a_rude_program_is_told_and_cut(lone: RealCluster, dial: Dial, rude: bytes, said: str) -> None:
+def test_a_client_that_sends_invalid_data_gets_an_error_and_is_disconnected(
+    lone: RealCluster, dial: Dial, rude: bytes, said: str
+) -> None:
     connection = dial()
     ask(connection, applications.GroupJoinRequest(name="rude"))
     lone.until(lambda: bool(connection.recv(4096)))
@@ -281,19 +285,19 @@ def test_only_root_and_haclient_may_join_and_only_root_may_be_the_manager(lone: 
     path = node.directory / "run" / "engine.sock"
     mode = path.stat().st_mode & 0o777
     assert mode in (0o600, 0o660)
-    path.chmod(0o666)  # as if the file's rights had let it through
-    for each in (path, *path.parents):
-        if not each.stat().st_mode & 0o001 and each.is_dir():
-            each.chmod(each.stat().st_mode | 0o011)
+    path.chmod(0o666)  # as if the socket's permissions had let the user through
+    for ancestor in (path, *path.parents):
+        if not ancestor.stat().st_mode & 0o001 and ancestor.is_dir():
+            ancestor.chmod(ancestor.stat().st_mode | 0o011)
     program = (
         "import os, socket, sys; os.setgroups([]); os.setgid(65534); os.setuid(65534)\n"
         "s = socket.socket(socket.AF_UNIX); s.settimeout(10); s.connect(sys.argv[1])\n"
         "try:\n    print(s.recv(1))\nexcept ConnectionError:\n    print(b'')\n"
     )
-    done = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-c", program, str(path)], capture_output=True, text=True, timeout=PATIENCE_SECONDS
     )
-    assert done.stdout.strip() == "b''", done.stderr
+    assert result.stdout.strip() == "b''", result.stderr
     lone.until(lambda: "client-refused" in node.said())
     assert node.view is not None
 
@@ -310,7 +314,7 @@ def test_without_an_engine_joining_says_so(tmp_path: Path) -> None:
         run(cluster, scenario)
 
 
-def test_joining_waits_for_the_manager_and_ends_with_it(tmp_path: Path) -> None:
+def test_joining_waits_for_the_manager_and_membership_ends_with_it(tmp_path: Path) -> None:
     with RealCluster(tmp_path, 1) as cluster:
         (node,) = cluster.nodes
         node.start()
@@ -336,7 +340,7 @@ def test_joining_waits_for_the_manager_and_ends_with_it(tmp_path: Path) -> None:
         run(cluster, scenario)
 
 
-def test_an_engine_told_to_end_says_so_to_its_programs(lone: RealCluster) -> None:
+def test_a_stopping_engine_notifies_its_clients(lone: RealCluster) -> None:
     async def scenario() -> None:
         member = await groups.join("last", config=lone.nodes[0].config)
         lone.nodes[0].signal(signal.SIGTERM)
@@ -352,20 +356,20 @@ def test_an_operator_is_answered(lone: RealCluster, dial: Dial) -> None:
     connection = dial()
     connection.sendall(frames.frame(engine_control.encode(engine_control.KeyStatusRequest())))
     reader = frames.FrameReader(1 << 16)
-    (one,) = reader.feed(connection.recv(1 << 16))
-    assert engine_control.decode_answer(one)
+    (frame,) = reader.feed(connection.recv(1 << 16))
+    assert engine_control.decode_answer(frame)
     connection.close()
     lone.turn(0.1)
     assert lone.nodes[0].view is not None
 
 
-def test_many_idle_connections_are_cut_and_the_manager_goes_on(lone: RealCluster, dial: Dial) -> None:
-    made = [dial() for _ in range(2 * CONNECTIONS_MAX + 5)]
-    lone.until(lambda: select.select(made[-1:], [], [], 0)[0] != [])
-    assert made[-1].recv(1) == b""
+def test_excess_idle_connections_are_closed_and_the_manager_continues(lone: RealCluster, dial: Dial) -> None:
+    connections = [dial() for _ in range(2 * CONNECTIONS_MAX + 5)]
+    lone.until(lambda: select.select(connections[-1:], [], [], 0)[0] != [])
+    assert connections[-1].recv(1) == b""
     lone.nodes[0].submit(1, b"still here")
     lone.until(lambda: [payload for _, payload in lone.nodes[0].delivered] == [b"still here"])
-    for connection in made:
+    for connection in connections:
         connection.close()
     late = dial()
     ask(late, applications.GroupJoinRequest(name="late"))
@@ -374,17 +378,17 @@ def test_many_idle_connections_are_cut_and_the_manager_goes_on(lone: RealCluster
     assert isinstance(applications.decode_event(reader.feed(late.recv(4096))[0]), applications.GroupView)
 
 
-def test_a_program_that_is_held_and_dies_costs_nothing(lone: RealCluster, dial: Dial) -> None:
-    """What is not read must not wake the engine again and again when its other end is closed."""
+def test_a_blocked_client_that_exits_causes_no_busy_loop(lone: RealCluster, dial: Dial) -> None:
+    """Unread data on a closed connection must not wake the engine again and again."""
     node = lone.nodes[0]
-    node.send(group.LeaveRequest())  # nothing is delivered: what a program sends waits
+    node.send(group.LeaveRequest())  # nothing is delivered now, so whatever a client sends must wait
     waiting = dial()
     ask(waiting, applications.GroupJoinRequest(name="waiting"))
     waiting.setblocking(False)
-    one = frames.frame(applications.encode(applications.GroupSendRequest(token=1, payload=bytes(1000))))
+    frame = frames.frame(applications.encode(applications.GroupSendRequest(token=1, payload=bytes(1000))))
     try:
         while True:
-            waiting.send(one)
+            waiting.send(frame)
     except BlockingIOError:
         pass
     waiting.close()
@@ -403,8 +407,8 @@ def processor_seconds(process: int) -> float:
     return (int(words[11]) + int(words[12])) / os.sysconf("SC_CLK_TCK")
 
 
-def test_a_program_that_sends_and_receives_later_does_not_wait_for_itself(lone: RealCluster) -> None:
-    """What it sent comes back to it; that it is not received yet must not keep the next from being sent."""
+def test_a_client_that_receives_only_after_sending_does_not_deadlock(lone: RealCluster) -> None:
+    """A client's messages come back to it. Those that it has not read yet must not block its next send."""
 
     async def scenario() -> None:
         async with await groups.join("later", config=lone.nodes[0].config) as member:
@@ -415,7 +419,7 @@ def test_a_program_that_sends_and_receives_later_does_not_wait_for_itself(lone: 
     run(lone, scenario)
 
 
-def test_a_program_that_sends_and_never_receives_is_told(lone: RealCluster) -> None:
+def test_a_client_that_never_receives_gets_an_error(lone: RealCluster) -> None:
     async def scenario() -> None:
         async with await groups.join("never", config=lone.nodes[0].config) as member:
             with pytest.raises(groups.Ended, match="wait to be received"):

@@ -1,4 +1,4 @@
-"""The key of three real engines changed while they run: no membership is lost, and at the end the old key is refused."""
+"""Rotate the key of three running engines. No member may be lost, and the old key must be refused at the end."""
 
 from __future__ import annotations
 
@@ -25,8 +25,8 @@ def key_file(node: RealNode) -> Path:
 
 
 def keygen(node: RealNode, option: str) -> None:
-    done = CliRunner().invoke(quorate, ["keygen", option, str(key_file(node))], standalone_mode=False)
-    assert done.return_value == 0, done.output
+    result = CliRunner().invoke(quorate, ["keygen", option, str(key_file(node))], standalone_mode=False)
+    assert result.return_value == 0, result.output
 
 
 def copy(cluster: RealCluster, *numbers: int) -> None:
@@ -36,21 +36,21 @@ def copy(cluster: RealCluster, *numbers: int) -> None:
 
 
 def key(cluster: RealCluster, number: int, what: str) -> tuple[int, str]:
-    """`quorate key`: exit code and output."""
+    """Run `quorate key`, and return its exit code and output."""
     cluster.turn(0)
     config = str(cluster.nodes[number - 1].config)
-    done = CliRunner().invoke(quorate, ["key", what, "--config", config], standalone_mode=False)
+    result = CliRunner().invoke(quorate, ["key", what, "--config", config], standalone_mode=False)
     cluster.turn(0)
-    return done.return_value, done.output
+    return result.return_value, result.output
 
 
 def refused_by(node: RealNode) -> set[int | None]:
-    """Of whom a packet was refused because of its key's epoch."""
+    """Return the peers whose packets the node has refused because of their key epoch."""
     return {event.peer for event in node.events if isinstance(event, group.Diagnosis) and event.code == "key-epoch"}
 
 
 def told(node: RealNode) -> group.KeyState | None:
-    """What its manager knows of the key."""
+    """Return the last key state that the node's manager has received."""
     states = [event for event in node.events if isinstance(event, group.KeyState)]
     return states[-1] if states else None
 
@@ -70,15 +70,15 @@ def test_a_key_is_changed_without_losing_anybody(trio: RealCluster) -> None:
     before = views(trio)
     recorded = PacketCipher((trio.key,), trio.name, 2, 77).seal(0, wire.encode(wire.GoodBye("x")))
     keygen(trio.nodes[0], "--rotate")
-    code, said = key(trio, 1, "reload")
-    assert code == 0 and "sends with epoch 1 and accepts 2 and 1" in said
+    code, output = key(trio, 1, "reload")
+    assert code == 0 and "sends with epoch 1 and accepts 2 and 1" in output
     trio.until(lambda: "epoch 2 has not been seen on it" in key(trio, 1, "status")[1])
-    trio.until(lambda: "key-epoch" in trio.nodes[1].diagnoses)  # who lacks it says so as well
+    trio.until(lambda: "key-epoch" in trio.nodes[1].diagnoses)  # a node without the new key reports that too
     trio.until(lambda: told(trio.nodes[0]) == group.KeyState(newest_epoch=2, sending_epoch=1, lagging_nodes=(2, 3)))
     copy(trio, 2, 3)
     assert key(trio, 2, "reload")[0] == 0
     trio.until(lambda: told(trio.nodes[0]) == group.KeyState(newest_epoch=2, sending_epoch=1, lagging_nodes=(3,)))
-    trio.nodes[2].signal(signal.SIGHUP)  # or so
+    trio.nodes[2].signal(signal.SIGHUP)  # SIGHUP also reloads the key
     trio.until(lambda: all("sends with epoch 2" in key(trio, n, "status")[1].splitlines()[0] for n in (1, 2, 3)))
     trio.until(lambda: "quorate keygen --finish" in key(trio, 3, "status")[1])
     keygen(trio.nodes[0], "--finish")
@@ -95,7 +95,7 @@ def test_a_key_is_changed_without_losing_anybody(trio: RealCluster) -> None:
         node.submit(1, b"under the new key")
     trio.until(lambda: all(len(node.delivered) == 3 for node in trio.nodes))
     assert views(trio) == before, "nobody was lost on the way"
-    # The old key is refused: a recording from before, and a node that has nothing else.
+    # The old key is refused, both in a replayed packet and from a node that has no other key.
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as attacker:
         attacker.bind(("127.0.0.2", 0))
         attacker.sendto(recorded, ("127.0.0.1", trio.port))
@@ -110,10 +110,10 @@ def test_a_key_is_changed_without_losing_anybody(trio: RealCluster) -> None:
     trio.until(lambda: 3 in refused_by(trio.nodes[0]) and trio.nodes[2].view is not None)
     assert trio.nodes[2].view is not None and trio.nodes[2].view.members == (3,)
     assert trio.nodes[0].view is not None and trio.nodes[0].view.members == (1, 2)
-    # It gets the file, and is back.
+    # The node rejoins once it gets the key file.
     copy(trio, 3)
-    code, said = key(trio, 3, "reload")
-    assert code == 0, said
+    code, output = key(trio, 3, "reload")
+    assert code == 0, output
     trio.until(lambda: trio.nodes[0].view is not None and trio.nodes[0].view.members == (1, 2, 3))
 
 
@@ -123,15 +123,15 @@ def test_a_file_that_cannot_be_used_leaves_the_running_keys(trio: RealCluster) -
     keygen(trio.nodes[0], "--rotate")
     good = path.read_text()
     path.chmod(0o644)
-    code, said = key(trio, 1, "reload")
-    assert code == 78 and has_message(said, "keys.mode-open") and "the running keys stay in use" in said
+    code, output = key(trio, 1, "reload")
+    assert code == 78 and has_message(output, "keys.mode-open") and "the running keys stay in use" in output
     path.chmod(0o600)
     path.write_text(good[:-20])
-    code, said = key(trio, 1, "reload")
-    assert code == 78 and has_message(said, "keys.damaged")
+    code, output = key(trio, 1, "reload")
+    assert code == 78 and has_message(output, "keys.damaged")
     path.write_text(authkey.format_key_file([authkey.AuthKey(epoch=1, secret=os.urandom(32))]))
-    code, said = key(trio, 1, "reload")
-    assert code == 78 and "the key of epoch 1 differs from the one in use" in said
+    code, output = key(trio, 1, "reload")
+    assert code == 78 and "the key of epoch 1 differs from the one in use" in output
     path.unlink()
     trio.nodes[0].signal(signal.SIGHUP)
     trio.until(lambda: "keys-refused" in trio.nodes[0].said() and "there is no key file" in trio.nodes[0].said())
@@ -139,21 +139,21 @@ def test_a_file_that_cannot_be_used_leaves_the_running_keys(trio: RealCluster) -
     path.write_text(good)
     path.chmod(0o600)
     keygen(trio.nodes[0], "--finish")  # too early: nobody else has it
-    code, said = key(trio, 1, "reload")
-    assert code == 78 and "no key in common" in said
+    code, output = key(trio, 1, "reload")
+    assert code == 78 and "no key in common" in output
     path.write_text(good)
     assert key(trio, 1, "reload")[0] == 0
     keygen(trio.nodes[0], "--finish")
-    code, said = key(trio, 1, "reload")
-    assert code == 78 and "n2 n3 has not got that key yet" in said
+    code, output = key(trio, 1, "reload")
+    assert code == 78 and "n2 n3 has not got that key yet" in output
     for node in trio.nodes:
         node.submit(1, b"still here")
     trio.until(lambda: all(len(node.delivered) == 3 for node in trio.nodes))
     assert views(trio) == before
 
 
-def test_a_node_with_a_key_of_its_own_gets_the_clusters_and_is_back(trio: RealCluster) -> None:
-    """Somebody has typed `quorate keygen` there once more."""
+def test_a_node_with_a_different_key_rejoins_with_the_key_of_the_cluster(trio: RealCluster) -> None:
+    """Somebody has run `quorate keygen` on that node again."""
     third = trio.nodes[2]
     third.kill()
     key_file(third).write_text(authkey.format_key_file([authkey.AuthKey(epoch=1, secret=os.urandom(32))]))
@@ -162,12 +162,12 @@ def test_a_node_with_a_key_of_its_own_gets_the_clusters_and_is_back(trio: RealCl
     third.send(group.JoinRequest(incarnation=9))
     trio.until(lambda: "wrong-key" in trio.nodes[0].diagnoses and third.view is not None and third.view.members == (3,))
     copy(trio, 3)
-    code, said = key(trio, 3, "reload")
-    assert code == 0, said
+    code, output = key(trio, 3, "reload")
+    assert code == 0, output
     trio.until(lambda: trio.nodes[0].view is not None and trio.nodes[0].view.members == (1, 2, 3))
 
 
-def test_an_engine_restarted_during_the_change_finds_its_way(trio: RealCluster) -> None:
+def test_an_engine_that_restarts_during_the_rotation_rejoins(trio: RealCluster) -> None:
     keygen(trio.nodes[0], "--rotate")
     copy(trio, 2, 3)
     for number in (1, 2, 3):
@@ -175,7 +175,7 @@ def test_an_engine_restarted_during_the_change_finds_its_way(trio: RealCluster) 
     trio.until(lambda: all("sends with epoch 2" in key(trio, n, "status")[1].splitlines()[0] for n in (1, 2, 3)))
     trio.nodes[2].kill()
     keygen(trio.nodes[0], "--finish")
-    copy(trio, 2)  # the third still has both when it comes back
+    copy(trio, 2)  # the third node still has both keys when it returns
     for number in (1, 2):
         assert key(trio, number, "reload")[0] == 0
     trio.until(lambda: all("accepts 2\n" in key(trio, n, "status")[1] for n in (1, 2)))

@@ -1,6 +1,6 @@
-"""Between an upgrade of the package and `quorate reload`, the processes of the last release load some modules from the new files.
+"""Test the modules that the last release's processes import from the new files between an upgrade and `quorate reload`.
 
-These must be found under their former names, and must fit the old modules that are loaded already.
+They must exist under their former names, and must work with the old modules that are already loaded.
 """
 
 from __future__ import annotations
@@ -20,13 +20,15 @@ from quorate.model.settings import Settings
 from .late_imports_helpers import LAST, NEWER, OF_THE_COURIER, OLD, RELEASED, TOP, modules_of, output_of
 
 LATE = {
-    "quorate.host.alerts.receiver": "run",  # the receiver of answers is started again
-    "quorate.host.remote.calls": "Calls",  # the first remote node is configured
+    "quorate.host.alerts.receiver": "run",  # when the answer receiver restarts
+    "quorate.host.remote.calls": "Calls",  # when the first remote node is configured
     **{
-        f"quorate.host.arbiters.{kind}": "Driver" for kind in ("command", "disk", "lock", "reference", "witness")
-    },  # an arbiter is added
+        f"quorate.host.arbiters.{kind}": "Driver"
+        for kind in ("command", "disk", "lock", "reference", "witness")
+        # When an arbiter is added.
+    },
 }
-STARTED = (  # by module name, in a new process: a row in quorate._former_names lets these move
+STARTED = (  # these are started by module name in a new process, so they can move if quorate._former_names lists them
     "quorate.command",
     "quorate.console.proving.worker",
     "quorate.host.disk.service",
@@ -41,7 +43,7 @@ STARTED = (  # by module name, in a new process: a row in quorate._former_names 
     "quorate.tools.report.recordings",
     "quorate.tools.store.guardian",
 )
-OPENED = (  # by path, so these cannot move; the updater watches its own file
+OPENED = (  # these are opened by path, so they cannot move; the updater watches its own file
     "checks/sandbox_init.py",
     "host/agents/resident_program.py",
     "host/alerts/launch.py",
@@ -111,11 +113,11 @@ def old(tmp_path_factory: pytest.TempPathFactory) -> str:
 
 
 @pytest.mark.parametrize("release", [OLD, NEWER, LAST, RELEASED])
-def test_a_supervisor_of_a_release_loads_from_the_new_files_what_it_needs_late(release: str, tmp_path: Path) -> None:
+def test_the_supervisor_of_a_release_can_do_its_late_imports_from_the_new_files(release: str, tmp_path: Path) -> None:
     late = OF_THE_COURIER[release] | LATE
     words = [modules_of(release, tmp_path), str(TOP / "src"), *(f"{name}:{wanted}" for name, wanted in late.items())]
-    done = subprocess.run([sys.executable, "-BPc", SUPERVISOR, *words], capture_output=True, text=True, check=False)
-    assert done.stdout.split() == list(late), done.stderr
+    result = subprocess.run([sys.executable, "-BPc", SUPERVISOR, *words], capture_output=True, text=True, check=False)
+    assert result.stdout.split() == list(late), result.stderr
 
 
 def test_the_programs_that_the_last_release_starts_are_where_it_looks_for_them() -> None:
@@ -129,16 +131,16 @@ def test_the_programs_that_the_last_release_starts_are_where_it_looks_for_them()
 def test_a_keeper_of_the_last_release_finds_the_heartbeat_addresses(old: str, tmp_path: Path, text: str) -> None:
     config = tmp_path / "quorate.toml"
     config.write_text(text)
-    said = output_of(KEEPER, old, str(TOP / "src"), QUORATE_CONFIG=str(config))
+    output = output_of(KEEPER, old, str(TOP / "src"), QUORATE_CONFIG=str(config))
     if text == TOML:
-        assert said == output_of(KEEPER, old, old, QUORATE_CONFIG=str(config))
-        assert b"[fd00::1]:" in said
+        assert output == output_of(KEEPER, old, old, QUORATE_CONFIG=str(config))
+        assert b"[fd00::1]:" in output
     else:
-        assert said.startswith(b"the addresses between the controllers are not known") and bytes(config) in said
+        assert output.startswith(b"the addresses between the controllers are not known") and bytes(config) in output
 
 
-def test_the_guardian_of_the_fronts_has_loaded_what_reads_the_settings(tmp_path: Path) -> None:
-    """It outlives the next upgrade too."""
+def test_the_volume_export_keeper_imports_nothing_late(tmp_path: Path) -> None:
+    """It must survive the next upgrade too."""
     script = """
 import sys
 from quorate.host.volume_export import keeper
@@ -156,7 +158,7 @@ def test_a_proof_reads_the_task_of_a_console_of_the_last_release(old: str) -> No
 
 
 def test_an_engine_of_the_last_release_opens_its_first_shared_link(tmp_path: Path) -> None:
-    """It loads `shared` from the new files, and that extends the old `udp`."""
+    """The engine imports `shared` from the new files, which extends the old `udp`."""
     script = """
 import sys
 old, new = sys.argv[1:]
