@@ -1,4 +1,4 @@
-"""ocf:quorate:lock as the cluster runs it, against a real lock service."""
+"""Run ocf:quorate:lock as the cluster would, against a real lock service."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from .lock_service import LockServiceProcess, write_certificate
 
 AGENT = Path(__file__).resolve().parents[2] / "agents/resource/quorate/lock"
 SUCCESS, GENERIC, PERM, INSTALLED, CONFIGURED, NOT_RUNNING = 0, 1, 4, 5, 6, 7
-# 6 s of lease: gives up 4.94 s after the last good question
+# With a lease of 6 s, the agent gives up 4.94 s after it sent the last granted request.
 TIMES = {
     "lease_ms": 6000,
     "interval_ms": 200,
@@ -48,7 +48,7 @@ def running(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LockServicePro
 
 
 class Agent:
-    """The agent on one node: its parameters, its state directory, and a crm_resource that notes how it was called."""
+    """Runs the agent for one node, with its own state directory and a fake crm_resource that records its calls."""
 
     def __init__(self, directory: Path, node: str, service: LockServiceProcess, **parameters: object) -> None:
         self.directory = directory / node
@@ -75,14 +75,14 @@ class Agent:
 
     def __call__(self, action: str, timeout_ms: int = 60_000) -> tuple[int, str]:
         environment = {**self.environment, "OCF_RESKEY_CRM_meta_timeout": str(timeout_ms)}
-        done = subprocess.run(
+        result = subprocess.run(
             [AGENT, action], env=environment, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False
         )
-        return done.returncode, done.stderr.strip()
+        return result.returncode, result.stderr.strip()
 
     def state(self) -> dict[str, object]:
-        found: dict[str, object] = json.loads((self.directory / "quorate-lock-serve-once").read_text())
-        return found
+        state: dict[str, object] = json.loads((self.directory / "quorate-lock-serve-once").read_text())
+        return state
 
     def keeper(self) -> int:
         return int(str(self.state()["pid"]))
@@ -91,27 +91,27 @@ class Agent:
         return int(str(self.state()["asked_at"]))
 
     def until_renewed(self, after: int) -> None:
-        """Once a question that was asked after that instant has been granted."""
+        """Wait until a request that was sent after the given time has been granted."""
         until(lambda: self.asked_at() > after, lambda: (self("monitor"), self.state()))
 
 
-REFUSED_MS = 6_000  # the time-out of a start that is refused: it asks for two seconds less
+REFUSED_MS = 6_000  # the timeout of a start that is refused; the agent retries for two seconds less
 
 
 def load_agent() -> ModuleType:
-    """The agent in this process."""
+    """Load the agent as a module in this process."""
     module = ModuleType("lock_agent")
     exec(compile(AGENT.read_text(), str(AGENT), "exec"), module.__dict__)
     return module
 
 
 def looked_at(service: LockServiceProcess, lock: str) -> dict[str, Any]:
-    asked = urllib.request.Request(
+    request = urllib.request.Request(
         f"{service.url}/v1/locks/{lock}", headers={"Authorization": f"Bearer {service.tokens['n1']}"}
     )
-    with urllib.request.urlopen(asked, context=ssl.create_default_context(cafile=service.certificate)) as answer:
-        found: dict[str, Any] = json.load(answer)
-    return found
+    with urllib.request.urlopen(request, context=ssl.create_default_context(cafile=service.certificate)) as answer:
+        reply: dict[str, Any] = json.load(answer)
+    return reply
 
 
 @pytest.fixture
@@ -123,7 +123,7 @@ def nodes(tmp_path: Path, running: LockServiceProcess) -> Iterator[tuple[Agent, 
 
 
 def is_alive(pid: int) -> bool:
-    """A zombie is not: who reaps orphans here may take its time."""
+    """Return whether the process runs. A zombie does not count, because orphans may be reaped late here."""
     try:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] not in "ZX"
     except OSError:
@@ -131,14 +131,14 @@ def is_alive(pid: int) -> bool:
 
 
 def until_it_fails(agent: Agent) -> tuple[int, str]:
-    return until(lambda: next((found for found in [agent("monitor")] if found[0] != SUCCESS), None))
+    return until(lambda: next((result for result in [agent("monitor")] if result[0] != SUCCESS), None))
 
 
 def test_metadata_names_every_parameter_and_action():
-    done = subprocess.run([AGENT, "meta-data"], capture_output=True, text=True, check=True)
-    root = ElementTree.fromstring(done.stdout)
+    result = subprocess.run([AGENT, "meta-data"], capture_output=True, text=True, check=True)
+    root = ElementTree.fromstring(result.stdout)
     assert root.get("name") == "lock"
-    assert {each.get("name") for each in root.iter("parameter")} == {
+    assert {element.get("name") for element in root.iter("parameter")} == {
         "url",
         "lock",
         "interface",
@@ -154,7 +154,7 @@ def test_metadata_names_every_parameter_and_action():
         "drift_ppm",
         "on_loss",
     }
-    assert {"start", "stop", "monitor", "validate-all"} <= {each.get("name") for each in root.iter("action")}
+    assert {"start", "stop", "monitor", "validate-all"} <= {element.get("name") for element in root.iter("action")}
 
 
 def test_one_holds_the_other_waits_and_gets_it_when_the_first_stops(
@@ -164,14 +164,14 @@ def test_one_holds_the_other_waits_and_gets_it_when_the_first_stops(
     assert first("monitor") == (NOT_RUNNING, "")
     assert first("validate-all")[0] == SUCCESS
     assert first("start") == (SUCCESS, "")
-    began = clock.now()
+    started_at = clock.now()
     assert first("start") == (SUCCESS, "")
     assert first("monitor")[0] == SUCCESS
     code, reason = second("start", timeout_ms=REFUSED_MS)
     assert code == GENERIC
     assert "another holds it (holder: n1)" in reason
     assert second("monitor")[0] == NOT_RUNNING
-    wait_ns(began + TIMES["lease_ms"] * 1_000_000)  # it was renewed without any monitor
+    wait_ns(started_at + TIMES["lease_ms"] * 1_000_000)  # it was renewed without any monitor
     assert first("monitor")[0] == SUCCESS
     assert first("stop")[0] == SUCCESS
     assert first("monitor") == (NOT_RUNNING, "")
@@ -179,17 +179,17 @@ def test_one_holds_the_other_waits_and_gets_it_when_the_first_stops(
     assert second("start")[0] == SUCCESS
 
 
-def test_an_own_question_that_is_carried_out_late_costs_nothing(
+def test_a_late_request_of_the_holder_does_not_lose_the_lock(
     tmp_path: Path, nodes: tuple[Agent, Agent], running: LockServiceProcess
 ):
     first, _ = nodes
     first("start")
-    asked = urllib.request.Request(
+    request = urllib.request.Request(
         f"{running.url}/v1/locks/{tmp_path.name[:40]}",
         b'{"operation": "acquire", "ttl_ms": 6000}',
         {"Authorization": f"Bearer {running.tokens['n1']}"},
     )
-    with urllib.request.urlopen(asked, context=ssl.create_default_context(cafile=running.certificate)) as answer:
+    with urllib.request.urlopen(request, context=ssl.create_default_context(cafile=running.certificate)) as answer:
         token = json.load(answer)["token"]
     until(lambda: first.state()["token"] == token, first.state)
     assert first("monitor") == (SUCCESS, "")
@@ -213,22 +213,22 @@ def test_a_keeper_that_dies_or_hangs_fails_the_monitor(nodes: tuple[Agent, Agent
 def test_a_monitor_finds_the_lock_lost_early_enough_for_the_stops(
     nodes: tuple[Agent, Agent], monkeypatch: pytest.MonkeyPatch
 ):
-    """By the clock that it reads."""
+    """The test replaces the clock that the monitor reads."""
     first, _ = nodes
     first("start")
     for name, value in first.environment.items():
         monkeypatch.setenv(name, value)
     module = load_agent()
-    configuration, found = module.Configuration(), first.state()
+    configuration, state = module.Configuration(), first.state()
     assert configuration.give_up_ms == GIVE_UP_MS
     codes = []
     for after_ms in (GIVE_UP_MS - 1, GIVE_UP_MS):
-        monkeypatch.setattr(module, "now", lambda ms=after_ms: int(str(found["asked_at"])) + ms * 1_000_000)
-        codes.append(module.problem_of(found, configuration)[0])
+        monkeypatch.setattr(module, "now", lambda ms=after_ms: int(str(state["asked_at"])) + ms * 1_000_000)
+        codes.append(module.problem_of(state, configuration)[0])
     assert codes == [SUCCESS, GENERIC]
 
 
-def test_a_service_that_is_gone_ends_the_resource_in_time_and_tells_the_cluster(tmp_path: Path):
+def test_a_dead_lock_service_fails_the_resource_in_time_and_notifies_the_cluster(tmp_path: Path):
     with LockServiceProcess(tmp_path, ("n1", "n2")) as service:
         service.start()
         first, second = Agent(tmp_path, "n1", service), Agent(tmp_path, "n2", service)
@@ -244,14 +244,14 @@ def test_a_service_that_is_gone_ends_the_resource_in_time_and_tells_the_cluster(
         until(first.called.exists)
         assert until(first.called.read_text) == "--fail --resource serve-once --node n1\n"
         service.start()
-        assert first("monitor")[0] == GENERIC  # what was lost is not taken up again
+        assert first("monitor")[0] == GENERIC  # a lost lock is not resumed
         assert first("start")[0] == GENERIC
         assert first("stop")[0] == SUCCESS
         assert second("start")[0] == SUCCESS
         second("stop")
 
 
-def test_a_restart_of_the_service_costs_nothing(tmp_path: Path):
+def test_the_lock_survives_a_restart_of_the_service(tmp_path: Path):
     with LockServiceProcess(tmp_path, ("n1", "n2")) as service:
         service.start()
         first, second = (Agent(tmp_path, node, service, lease_ms=60_000) for node in ("n1", "n2"))
@@ -265,8 +265,8 @@ def test_a_restart_of_the_service_costs_nothing(tmp_path: Path):
         first("stop")
 
 
-def test_a_certificate_that_is_renewed_in_its_place_costs_nothing(tmp_path: Path):
-    """The nodes trust the new one before the service has it; nobody restarts anything."""
+def test_the_lock_survives_a_certificate_renewal_in_place(tmp_path: Path):
+    """The nodes trust the new certificate before the service gets it, and nothing is restarted."""
     with LockServiceProcess(tmp_path, ("n1",)) as service:
         service.start()
         assert service.certificate is not None
@@ -302,38 +302,38 @@ def test_the_agent_works_over_the_plain_interface(tmp_path: Path, running: LockS
         assert answer.read() == b"ok"
 
 
-def test_a_name_server_that_hangs_after_the_start_costs_nothing(
+def test_the_lock_survives_a_name_server_that_hangs_after_the_start(
     tmp_path: Path, running: LockServiceProcess, monkeypatch: pytest.MonkeyPatch
 ):
-    """The keeper, in a thread of this process."""
+    """The keeper runs in a thread of this process."""
     url = running.plain_url.replace("127.0.0.1", "lock.example.net")
     for name, value in Agent(tmp_path, "n1", running, url=url, interface="plain", client="n1:n1").environment.items():
         monkeypatch.setenv(name, value)
-    real, begun, over = socket.getaddrinfo, threading.Event(), threading.Event()
+    real_getaddrinfo, has_resolved, is_over = socket.getaddrinfo, threading.Event(), threading.Event()
 
     def resolve(host: str, *given: Any, **more: Any) -> Any:
         if host == "lock.example.net":
-            if begun.is_set():
-                over.wait()
-            begun.set()
+            if has_resolved.is_set():
+                is_over.wait()
+            has_resolved.set()
             host = "127.0.0.1"
-        return real(host, *given, **more)
+        return real_getaddrinfo(host, *given, **more)
 
     monkeypatch.setattr(socket, "getaddrinfo", resolve)
     agent = load_agent()
     configuration = agent.Configuration()
-    told: queue.Queue[tuple[int, str]] = queue.Queue()
+    results: queue.Queue[tuple[int, str]] = queue.Queue()
     state = agent.State(configuration.state_path())
-    keeper = agent.Keeper(configuration, agent.Service(configuration), state, lambda *said: told.put(said))
+    keeper = agent.Keeper(configuration, agent.Service(configuration), state, lambda *said: results.put(said))
     running_keeper = threading.Thread(target=keeper.run, args=(clock.now() + int(PATIENCE_SECONDS * 1e9),))
     running_keeper.start()
     try:
-        assert told.get(timeout=PATIENCE_SECONDS) == (SUCCESS, "")
+        assert results.get(timeout=PATIENCE_SECONDS) == (SUCCESS, "")
         wait_ns(clock.now() + configuration.give_up_ms * 1_000_000)
         assert agent.monitor(configuration) == SUCCESS
     finally:
         keeper.stop()
-        over.set()
+        is_over.set()
         running_keeper.join()
 
 
@@ -355,13 +355,13 @@ def test_a_name_server_that_hangs_after_the_start_costs_nothing(
 def test_bad_parameters_are_named(
     tmp_path: Path, running: LockServiceProcess, parameters: dict[str, str], code: int, words: str
 ):
-    found = Agent(tmp_path, "n1", running, **parameters)("validate-all")
-    assert found[0] == code
-    assert words in found[1]
-    assert len(found[1].splitlines()) == 1
+    result = Agent(tmp_path, "n1", running, **parameters)("validate-all")
+    assert result[0] == code
+    assert words in result[1]
+    assert len(result[1].splitlines()) == 1
 
 
-def test_a_token_that_others_may_read_is_refused(tmp_path: Path, running: LockServiceProcess):
+def test_a_token_file_that_others_can_read_is_refused(tmp_path: Path, running: LockServiceProcess):
     path = tmp_path / "token"
     path.write_text("qa_x\n")
     path.chmod(0o644)
@@ -376,16 +376,16 @@ def test_a_certificate_that_is_not_accepted_fails_the_start_in_one_sentence(
 ):
     (tmp_path / "other").mkdir()
     other, _ = write_certificate(tmp_path / "other")
-    began = clock.now()
+    started_at = clock.now()
     code, reason = Agent(tmp_path, "n1", running, ca_file=other)("start", timeout_ms=100_000)
     assert code == INSTALLED
     assert "its certificate is not accepted: " in reason
     assert "ca_file" in reason
     assert len(reason.splitlines()) == 1
-    assert clock.now() - began < 60 * 10**9, "it does not ask until the time-out"
+    assert clock.now() - started_at < 60 * 10**9, "it does not ask until the time-out"
 
 
-def test_anothers_token_is_refused_at_once(tmp_path: Path, running: LockServiceProcess):
+def test_the_token_of_another_node_is_refused_at_once(tmp_path: Path, running: LockServiceProcess):
     code, reason = Agent(tmp_path, "n1", running, token_file=running.token_file("n2"))("start")
     assert code == PERM
     assert "may not ask in the name of 'n1'" in reason

@@ -1,4 +1,4 @@
-"""The lock service with its locks in etcd 3, as the distribution packages it."""
+"""Test the lock service with its locks in the distribution's etcd 3."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ pytestmark = pytest.mark.skipif(
 
 
 class EtcdProcess:
-    """One member on the loopback."""
+    """A one-member etcd on the loopback interface."""
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
@@ -40,7 +40,7 @@ class EtcdProcess:
         self.url, self._peer = (f"http://127.0.0.1:{free_port()}" for _ in range(2))
 
     def start(self) -> None:
-        """Returns when it answers."""
+        """Start etcd, and wait until it answers."""
         argv = ["etcd", "--name", "one", "--data-dir", str(self.data), "--listen-client-urls", self.url]
         argv += ["--advertise-client-urls", self.url, "--listen-peer-urls", self._peer]
         argv += ["--initial-advertise-peer-urls", self._peer, "--initial-cluster", f"one={self._peer}"]
@@ -55,10 +55,10 @@ class EtcdProcess:
 
 @pytest.fixture(scope="module")
 def process(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdProcess]:
-    one = EtcdProcess(tmp_path_factory.mktemp("etcd"))
-    one.start()
-    yield one
-    one.stop()
+    server = EtcdProcess(tmp_path_factory.mktemp("etcd"))
+    server.start()
+    yield server
+    server.stop()
 
 
 @pytest.fixture
@@ -90,25 +90,25 @@ def batch(*locks: Lock, token: int = 1, is_settled: bool = False) -> WriteBatch:
 
 
 def test_what_was_written_is_read_again(tmp_path: Path, etcd: str):
-    chosen = EtcdConfig(endpoints=("http://127.0.0.1:1", etcd), prefix="/again")  # the first does not answer
-    store = EtcdStore(chosen, run_directory=tmp_path)
+    config = EtcdConfig(endpoints=("http://127.0.0.1:1", etcd), prefix="/again")  # the first does not answer
+    store = EtcdStore(config, run_directory=tmp_path)
     first = store.load()
     assert (first.locks, first.is_unsettled) == ((), True)
     assert first.last_token > 1_600_000_000_000
-    many = [Lock(name=f"lock-{n:03}", owner="n1", token=n + 1, lease_ms=8_000, epoch=3, lineage=2) for n in range(250)]
+    locks = [Lock(name=f"lock-{n:03}", owner="n1", token=n + 1, lease_ms=8_000, epoch=3, lineage=2) for n in range(250)]
     last = first.last_token + 10**9
     plain = [Lock(name="p", owner="a", token=4, lease_ms=1)]
-    store.write(WriteBatch(locks=many, plain_locks=plain, last_token=last, is_settled=True))
-    store.write(batch(Lock(name=many[0].name), token=last))  # it is forgotten
+    store.write(WriteBatch(locks=locks, plain_locks=plain, last_token=last, is_settled=True))
+    store.write(batch(Lock(name=locks[0].name), token=last))  # this deletes the lock
     store.close()
-    found = contents(etcd, "/again", tmp_path)
-    assert sorted(found.locks, key=lambda lock: lock.name) == many[1:]
-    assert [lock.owner for lock in found.plain_locks] == ["a"]
-    assert (found.last_token, found.is_unsettled) == (last, False)
-    assert contents(etcd, "/again").is_unsettled  # without a mark
+    stored = contents(etcd, "/again", tmp_path)
+    assert sorted(stored.locks, key=lambda lock: lock.name) == locks[1:]
+    assert [lock.owner for lock in stored.plain_locks] == ["a"]
+    assert (stored.last_token, stored.is_unsettled) == (last, False)
+    assert contents(etcd, "/again").is_unsettled  # without the marker in the run directory
 
 
-def test_who_starts_later_ends_the_former(etcd: str):
+def test_a_later_service_locks_out_the_earlier_one(etcd: str):
     former, later = (EtcdStore(EtcdConfig(endpoints=(etcd,), prefix="/two")) for _ in range(2))
     former.load()
     former.write(batch(Lock(name="web", owner="n1", token=1, lease_ms=5)))
@@ -122,9 +122,9 @@ def test_who_starts_later_ends_the_former(etcd: str):
     later.close()
 
 
-def test_an_etcd_from_a_backup_ends_the_service_and_counts_as_new(tmp_path: Path, process: EtcdProcess):
-    chosen = EtcdConfig(endpoints=(process.url,), prefix="/old")
-    store = EtcdStore(chosen, run_directory=tmp_path)
+def test_a_restored_etcd_stops_the_service_and_counts_as_new(tmp_path: Path, process: EtcdProcess):
+    config = EtcdConfig(endpoints=(process.url,), prefix="/old")
+    store = EtcdStore(config, run_directory=tmp_path)
     last = store.load().last_token + 10**9
     store.write(batch(token=last, is_settled=True))
     process.stop()
@@ -142,10 +142,10 @@ def test_an_etcd_from_a_backup_ends_the_service_and_counts_as_new(tmp_path: Path
     assert caught.value.is_fatal
     store.close()
     assert contents(process.url, "/old", tmp_path).is_unsettled
-    assert contents(process.url, "/old", tmp_path).is_unsettled  # it had not settled
+    assert contents(process.url, "/old", tmp_path).is_unsettled  # the store has still not settled
 
 
-def test_an_endpoint_that_hangs_or_does_not_tell_what_it_did_stops_nothing(tmp_path: Path, etcd: str):
+def test_an_endpoint_that_hangs_or_hides_its_result_is_skipped(tmp_path: Path, etcd: str):
     class Mute(http.server.BaseHTTPRequestHandler):
         def do_POST(self) -> None:
             body = self.rfile.read(int(self.headers["Content-Length"]))
@@ -156,13 +156,13 @@ def test_an_endpoint_that_hangs_or_does_not_tell_what_it_did_stops_nothing(tmp_p
 
     with socket.create_server(("127.0.0.1", 0)) as deaf, http.server.HTTPServer(("127.0.0.1", 0), Mute) as mute:
         threading.Thread(target=mute.serve_forever, daemon=True).start()
-        hangs, tells_nothing = (f"http://127.0.0.1:{port}" for port in (deaf.getsockname()[1], mute.server_port))
-        for endpoints, is_new in (((hangs, tells_nothing, etcd), True), ((tells_nothing, etcd), False)):
-            chosen = EtcdConfig(endpoints=endpoints, prefix="/mute", timeout_ms=1_000)
-            store = EtcdStore(chosen, run_directory=tmp_path)
+        hanging_url, failing_url = (f"http://127.0.0.1:{port}" for port in (deaf.getsockname()[1], mute.server_port))
+        for endpoints, is_new in (((hanging_url, failing_url, etcd), True), ((failing_url, etcd), False)):
+            config = EtcdConfig(endpoints=endpoints, prefix="/mute", timeout_ms=1_000)
+            store = EtcdStore(config, run_directory=tmp_path)
             assert store.load().is_unsettled is is_new
             store.close()
-            store._gateway._endpoint_index = endpoints.index(tells_nothing)  # it is asked first again
+            store._gateway._endpoint_index = endpoints.index(failing_url)  # try this endpoint first again
             store.write(batch(Lock(name="web", owner="n1", token=7, lease_ms=5), is_settled=True))
             store.write(batch(Lock(name="web", owner="n1", token=8, lease_ms=5)))
             store.close()
@@ -170,7 +170,7 @@ def test_an_endpoint_that_hangs_or_does_not_tell_what_it_did_stops_nothing(tmp_p
     assert [lock.token for lock in contents(etcd, "/mute").locks] == [8]
 
 
-def test_no_etcd_is_one_sentence():
+def test_a_missing_etcd_gives_a_one_line_error():
     with pytest.raises(StoreError, match=r"^etcd: http://127.0.0.1:1: Connection refused$"):
         EtcdStore(EtcdConfig(endpoints=("http://127.0.0.1:1",))).load()
 
@@ -180,25 +180,25 @@ def test_the_history_is_linearizable_with_etcd_too(tmp_path: Path, etcd: str):
     recorders, restarts = record(tmp_path, rounds=1, seconds=4.0, seed=7, top=lines)
     grants = 0
     for lock in ("web", "db"):
-        calls = [call for each in recorders for call in each.calls[lock]]
+        calls = [call for recorder in recorders for call in recorder.calls[lock]]
         grants += sum(call.outcome == "granted" for call in calls)
         assert double_belief(calls, usable=0.99) is None
         assert first_impossible(calls, restarts) is None
     assert grants > 5
 
 
-def test_of_two_services_the_first_ends_so_that_it_is_not_started_again(tmp_path: Path, etcd: str):
-    places = tmp_path / "first", tmp_path / "second"
-    for place in places:
-        place.mkdir()
+def test_the_first_of_two_services_exits_with_a_code_that_prevents_a_restart(tmp_path: Path, etcd: str):
+    directories = tmp_path / "first", tmp_path / "second"
+    for directory in directories:
+        directory.mkdir()
     lines = f'ttl_max_ms = 100\nstore = "etcd"\netcd.endpoints = ["{etcd}"]\netcd.prefix = "/twice"'
     with (
-        LockServiceProcess(places[0], ("n1",), is_tls=False, top=lines) as first,
-        LockServiceProcess(places[1], ("n1",), is_tls=False, top=lines) as second,
+        LockServiceProcess(directories[0], ("n1",), is_tls=False, top=lines) as first,
+        LockServiceProcess(directories[1], ("n1",), is_tls=False, top=lines) as second,
     ):
         for service in (first, second):
             service.start()
-            time.sleep(0.1)  # it has settled
+            time.sleep(0.1)  # wait out the settling time
         for service, status in ((first, 503), (second, 200)):
             assert acquire(service) == status
         assert first.process is not None
@@ -217,7 +217,7 @@ def acquire(service: LockServiceProcess) -> int:
         return error.code
 
 
-def test_a_service_whose_etcd_is_gone_ends(tmp_path: Path):
+def test_a_service_without_its_etcd_exits(tmp_path: Path):
     port = free_port()
     lines = f'store = "etcd"\netcd.endpoints = ["http://127.0.0.1:{port}"]'
     service = LockServiceProcess(tmp_path, ("n1",), is_tls=False, top=lines)

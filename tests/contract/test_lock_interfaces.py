@@ -1,4 +1,6 @@
-"""Both interfaces of the lock service over real sockets, the driver that asks it, and what strangers may try."""
+"""Test both interfaces of the lock service over real sockets, its arbiter driver, and requests from anonymous
+clients.
+"""
 
 from __future__ import annotations
 
@@ -33,8 +35,8 @@ PLAIN = "lease_ms = 700\n" + "".join(f"[[plain.clients]]\nname = '{n}'\naddress 
 
 @pytest.fixture(scope="module")
 def running(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LockServiceProcess]:
-    place = tmp_path_factory.mktemp("service")
-    with LockServiceProcess(place, ("n1", "n2"), plain=PLAIN) as service:
+    directory = tmp_path_factory.mktemp("service")
+    with LockServiceProcess(directory, ("n1", "n2"), plain=PLAIN) as service:
         service.start()
         yield service
 
@@ -72,20 +74,25 @@ def say(service: LockServiceProcess, client: str, what: str) -> tuple[int, str]:
 
 
 def test_a_lease_from_acquiring_to_releasing(running: LockServiceProcess):
-    status, told = post(running, "one", operation="acquire", epoch=7, lineage=3)
-    assert (status, told["outcome"], told["owner"], told["epoch"]) == (200, "granted", "n1", 7)
-    token = told["token"]
+    status, reply = post(running, "one", operation="acquire", epoch=7, lineage=3)
+    assert (status, reply["outcome"], reply["owner"], reply["epoch"]) == (200, "granted", "n1", 7)
+    token = reply["token"]
     status, other = post(running, "one", "n2", operation="acquire", epoch=8, lineage=3)
     assert (status, other["outcome"], other["owner"]) == (409, "held", "n1")
     assert 0 < other["wait_ms"] <= 5_000
     assert post(running, "one", operation="renew", token=token, epoch=7, lineage=3)[1]["outcome"] == "granted"
     assert post(running, "one", operation="renew", token=token, epoch=6, lineage=3)[1]["outcome"] == "stale"
-    status, looked = ask(running, "GET", "/v1/locks/one", Authorization=f"Bearer {running.tokens['n2']}")
-    assert (status, looked["outcome"], looked["token"], looked["message"]) == (200, "held", token, "n1 holds it")
+    status, reply_to_get = ask(running, "GET", "/v1/locks/one", Authorization=f"Bearer {running.tokens['n2']}")
+    assert (status, reply_to_get["outcome"], reply_to_get["token"], reply_to_get["message"]) == (
+        200,
+        "held",
+        token,
+        "n1 holds it",
+    )
     assert post(running, "one", operation="release", token=token)[1]["outcome"] == "released"
-    status, told = post(running, "one", "n2", operation="acquire", epoch=8, lineage=3)
-    assert (status, told["owner"]) == (200, "n2")
-    assert told["token"] > token
+    status, reply = post(running, "one", "n2", operation="acquire", epoch=8, lineage=3)
+    assert (status, reply["owner"]) == (200, "n2")
+    assert reply["token"] > token
 
 
 @pytest.mark.parametrize(
@@ -101,12 +108,12 @@ def test_a_lease_from_acquiring_to_releasing(running: LockServiceProcess):
         ({"operation": "acquire", "owner": "x" * 65}, 400, "bad-request"),
     ],
 )
-def test_a_request_that_is_not_right_is_told_why(
+def test_an_invalid_request_is_refused_with_a_reason(
     running: LockServiceProcess, fields: dict[str, object], status: int, error: str
 ):
-    found = post(running, "two", **fields)
-    assert (found[0], found[1]["error"]) == (status, error)
-    assert len(found[1]["message"]) > 10
+    response = post(running, "two", **fields)
+    assert (response[0], response[1]["error"]) == (status, error)
+    assert len(response[1]["message"]) > 10
 
 
 def test_names_bodies_and_paths_are_bounded(running: LockServiceProcess):
@@ -119,20 +126,21 @@ def test_names_bodies_and_paths_are_bounded(running: LockServiceProcess):
     assert ask(running, "GET", "/nowhere")[1]["error"] == "not-found"
 
 
-def test_who_has_no_token_gets_nothing_and_soon_not_even_that(running: LockServiceProcess):
+def test_a_client_without_a_token_is_refused_and_then_rate_limited(running: LockServiceProcess):
     assert ask(running, "GET", "/v1/locks/one")[1]["error"] == "unauthorized"
     assert ask(running, "GET", "/v1/locks/one", Authorization="Basic abc")[0] == 401
 
     async def guesses() -> set[int]:
         client = HttpClient(running.url, tls.client_context(str(running.certificate)))
-        told = {
+        statuses = {
             (await client.ask("GET", "/v1/locks/one", {"Authorization": "Bearer qa_guess"})).status for _ in range(200)
         }
         client.close()
-        return told
+        return statuses
 
     assert asyncio.run(guesses()) == {401, 429}
-    assert post(running, "one", operation="look")[0] == 200  # a client is not hurt by strangers from its address
+    # Anonymous requests from the same address do not affect a valid client.
+    assert post(running, "one", operation="look")[0] == 200
 
 
 def test_metrics_and_documentation_are_served(running: LockServiceProcess):
@@ -142,16 +150,16 @@ def test_metrics_and_documentation_are_served(running: LockServiceProcess):
     assert 'quorate_arbiter_requests_total{interface="json",operation="acquire",outcome="granted"}' in metrics
     assert "quorate_arbiter_write_seconds_bucket" in metrics
     assert ask(running, "GET", "/healthz") == (200, {"status": "ok", "settling_ms": 0})
-    _, described = ask(running, "GET", "/openapi.json")
-    assert described["openapi"] == "3.1.0"
-    assert set(described["components"]["schemas"]) == {"Ask", "Told", "Mistaken", "Unserved"}
+    _, spec = ask(running, "GET", "/openapi.json")
+    assert spec["openapi"] == "3.1.0"
+    assert set(spec["components"]["schemas"]) == {"Ask", "Told", "Mistaken", "Unserved"}
     page = ask(running, "GET", "/docs")[1]
     assert "POST /v1/locks/{name}" in page
     assert "src=" not in page
 
 
 def check_described(described: dict[str, Any], method: str, status: int, told: dict[str, Any]) -> None:
-    """An answer has all that a client generated from the description reads, and nothing else."""
+    """Assert that the answer has every field that the OpenAPI schema requires, and none that it lacks."""
     answers = described["paths"]["/v1/locks/{name}"][method.lower()]["responses"]
     name = answers.get(str(status), answers["default"])["content"]["application/json"]["schema"]["$ref"].rpartition(
         "/"
@@ -164,9 +172,9 @@ def test_answers_are_as_described(tmp_path: Path):
     with LockServiceProcess(tmp_path, ("n1", "n2"), top="locks_max = 1\n") as service:
         service.start()
         until(lambda: ask(service, "GET", "/healthz")[1]["settling_ms"] == 0)
-        described = ask(service, "GET", "/openapi.json")[1]
+        spec = ask(service, "GET", "/openapi.json")[1]
         bearer = {"Authorization": f"Bearer {service.tokens['n1']}"}
-        found = [
+        exchanges = [
             ("POST", *post(service, "one", operation="acquire")),
             ("POST", *post(service, "one", "n2", operation="acquire")),
             ("POST", *post(service, "two", operation="acquire")),
@@ -176,12 +184,12 @@ def test_answers_are_as_described(tmp_path: Path):
             ("GET", *ask(service, "GET", "/v1/locks/one")),
             ("GET", *ask(service, "DELETE", "/v1/locks/one", **bearer)),
         ]
-        assert [status for _, status, _ in found] == [200, 409, 503, 400, 401, 200, 401, 405]
-        for method, status, told in found:
-            check_described(described, method, status, told)
+        assert [status for _, status, _ in exchanges] == [200, 409, 503, 400, 401, 200, 401, 405]
+        for method, status, reply in exchanges:
+            check_described(spec, method, status, reply)
 
 
-def test_a_refused_method_is_told_all_that_the_address_takes(running: LockServiceProcess):
+def test_a_refused_method_lists_the_allowed_ones(running: LockServiceProcess):
     context = ssl.create_default_context(cafile=str(running.certificate))
     with contextlib.closing(http.client.HTTPSConnection("127.0.0.1", running.port, context=context)) as client:
         client.request("DELETE", "/v1/locks/one")
@@ -189,7 +197,7 @@ def test_a_refused_method_is_told_all_that_the_address_takes(running: LockServic
         assert answer.headers["Allow"] == "GET, HEAD, POST" and answer.headers["Date"].endswith(" GMT")
 
 
-def test_a_head_that_never_ends_is_cut(running: LockServiceProcess):
+def test_an_endless_header_closes_the_connection(running: LockServiceProcess):
     context = ssl.create_default_context(cafile=str(running.certificate))
     with (
         socket.create_connection(("127.0.0.1", running.port), 5) as raw,
@@ -210,15 +218,13 @@ def test_a_head_that_never_ends_is_cut(running: LockServiceProcess):
 
 @pytest.mark.parametrize("is_tls", [False, True])
 def test_silent_connections_keep_nobody_out(tmp_path: Path, is_tls: bool):
-    """Not who asks from the same address, and not who was here before from another."""
+    """Idle connections block neither a client from the same address nor an earlier one from another address."""
     with LockServiceProcess(tmp_path, ("n1",), is_tls=is_tls, top="connections_max = 16") as service:
         service.start()
-        with contextlib.ExitStack() as all_of_them:
+        with contextlib.ExitStack() as stack:
             hosts = ["127.0.0.2", *["127.0.0.1"] * 30]
             connections = [
-                all_of_them.enter_context(
-                    socket.create_connection(("127.0.0.1", service.port), 5, source_address=(host, 0))
-                )
+                stack.enter_context(socket.create_connection(("127.0.0.1", service.port), 5, source_address=(host, 0)))
                 for host in hosts
             ]
             assert post(service, "one", operation="acquire")[0] == 200
@@ -227,16 +233,16 @@ def test_silent_connections_keep_nobody_out(tmp_path: Path, is_tls: bool):
 
 
 def test_answers_do_not_wait_for_acknowledgements(running: LockServiceProcess):
-    """Were TCP_NODELAY not set on what the service accepts, each of these would take 40 ms."""
+    """Without TCP_NODELAY on accepted connections, each of these requests would take 40 ms."""
 
     async def hundred() -> int:
         client = HttpClient(running.url, tls.client_context(str(running.certificate)))
         await client.ask("GET", "/healthz")
         shortest = 10**9
         for _ in range(100):
-            began = clock.now()
+            started_at = clock.now()
             await client.ask("GET", "/healthz")
-            shortest = min(shortest, clock.now() - began)
+            shortest = min(shortest, clock.now() - started_at)
         client.close()
         return shortest
 
@@ -250,8 +256,10 @@ def test_the_plain_interface_answers_in_its_fixed_words(running: LockServiceProc
     assert say(running, "b", "updatelock") == (403, "lock is hold by other")
     assert say(running, "b", "unlock") == (403, "lock is hold by other")
     assert say(running, "a", "updatelock") == (200, "ok,update")
-    held = (403, "lock is hold by other")  # asked with a pause: else a client is refused
-    assert until(lambda: next((said for said in [say(running, "b", "lock")] if said != held), None), pause=0.1) == (
+    held = (403, "lock is hold by other")  # poll with a pause, or the client would be refused
+    assert until(
+        lambda: next((output for output in [say(running, "b", "lock")] if output != held), None), pause=0.1
+    ) == (
         200,
         "ok,grab lock",
     )
@@ -259,21 +267,21 @@ def test_the_plain_interface_answers_in_its_fixed_words(running: LockServiceProc
     assert say(running, "b", "unlock")[0] == 200
 
 
-def test_who_shares_an_address_says_its_name(running: LockServiceProcess):
+def test_clients_that_share_an_address_must_give_their_name(running: LockServiceProcess):
     assert say(running, "", "lock") == (403, "not allowed: several clients share this address: add ?client=NAME")
     assert say(running, "c", "lock")[0] == 403
 
 
-def test_the_plain_locks_are_not_the_clusters(running: LockServiceProcess):
+def test_plain_locks_are_separate_from_cluster_locks(running: LockServiceProcess):
     assert say(running, "a", "lock")[0] == 200
     assert post(running, "default", "n2", operation="look")[1]["outcome"] == "free"
     say(running, "a", "unlock")
 
 
 def driver(tmp_path: Path, url: str, token_file: Path, server_ca: Path | None, **options: str) -> Driver:
-    given = {"url": url, "token_file": str(token_file), "server_ca": str(server_ca or ""), **options}
-    arbiter = Arbiter(name="outside", kind="lock", timeout_ms=700, options={k: v for k, v in given.items() if v})
-    around = Surroundings(
+    all_options = {"url": url, "token_file": str(token_file), "server_ca": str(server_ca or ""), **options}
+    arbiter = Arbiter(name="outside", kind="lock", timeout_ms=700, options={k: v for k, v in all_options.items() if v})
+    surroundings = Surroundings(
         cluster="demo",
         node="n1",
         node_id=1,
@@ -283,7 +291,7 @@ def driver(tmp_path: Path, url: str, token_file: Path, server_ca: Path | None, *
         state_dir=tmp_path,
         secret=b"",
     )
-    return Driver(arbiter, around)
+    return Driver(arbiter, surroundings)
 
 
 def question(operation: Operation, **fields: Any) -> Question:
@@ -302,14 +310,14 @@ def question(operation: Operation, **fields: Any) -> Question:
 def asked(chosen: Driver, *questions: Question) -> list[ArbiterAnswer]:
     async def all_of_them() -> list[ArbiterAnswer]:
         try:
-            return [await chosen.ask(each) for each in questions]
+            return [await chosen.ask(request) for request in questions]
         finally:
             await chosen.close()
 
     return asyncio.run(all_of_them())
 
 
-def test_the_driver_asks_what_the_core_wants_to_know(tmp_path: Path, running: LockServiceProcess):
+def test_the_driver_translates_each_operation_and_verdict(tmp_path: Path, running: LockServiceProcess):
     first = driver(tmp_path, running.url, running.token_file("n1"), running.certificate)
     second = driver(tmp_path, running.url, running.token_file("n2"), running.certificate)
     other = {"holder": "n2"}
@@ -325,7 +333,7 @@ def test_the_driver_asks_what_the_core_wants_to_know(tmp_path: Path, running: Lo
         question(Operation.RELEASE, token=granted.token),
         question(Operation.RELEASE, token=granted.token),
     )
-    assert [each.verdict for each in (renewed, released, again)] == [Verdict.GRANTED, Verdict.FREE, Verdict.FREE]
+    assert [answer.verdict for answer in (renewed, released, again)] == [Verdict.GRANTED, Verdict.FREE, Verdict.FREE]
     assert wrong.verdict is Verdict.HELD
     assert renewed.token == granted.token
 
@@ -334,8 +342,8 @@ def test_a_bad_certificate_is_one_clear_sentence(tmp_path: Path):
     (tmp_path / "old").mkdir()
     with LockServiceProcess(tmp_path, ("n1",)) as service:
         service.start()
-        strange, _ = write_certificate(tmp_path / "old")
-        (answer,) = asked(driver(tmp_path, service.url, service.token_file("n1"), strange), question(Operation.LOOK))
+        unknown_ca, _ = write_certificate(tmp_path / "old")
+        (answer,) = asked(driver(tmp_path, service.url, service.token_file("n1"), unknown_ca), question(Operation.LOOK))
         assert answer.verdict is Verdict.SILENT
         assert answer.detail.startswith(f"{service.url}: its certificate is not accepted: ")
         assert answer.detail.endswith("; correct the certificate, or specify its CA with server_ca")
@@ -346,26 +354,26 @@ def test_a_bad_certificate_is_one_clear_sentence(tmp_path: Path):
         assert "not accepted: Hostname mismatch" in answer.detail
 
 
-def test_the_driver_trusts_what_the_authoritys_file_holds_now(tmp_path: Path, running: LockServiceProcess):
+def test_the_driver_rereads_the_ca_file(tmp_path: Path, running: LockServiceProcess):
     assert running.certificate is not None
     trusted, _ = write_certificate(tmp_path)
-    chosen = driver(tmp_path, running.url, running.token_file("n1"), trusted)
+    lock_driver = driver(tmp_path, running.url, running.token_file("n1"), trusted)
     trusted.write_text(trusted.read_text() + running.certificate.read_text())
-    first, second = asked(chosen, question(Operation.LOOK), question(Operation.LOOK))
+    first, second = asked(lock_driver, question(Operation.LOOK), question(Operation.LOOK))
     assert (first.verdict, second.verdict) == (Verdict.SILENT, Verdict.FREE)
 
 
 def test_a_service_with_an_expired_certificate_does_not_start(tmp_path: Path):
     service = LockServiceProcess(tmp_path, ("n1",))
     write_certificate(tmp_path, days=-2)
-    done = _command("run", "--config", str(service.config))
-    assert done.returncode == 1
-    assert "has expired on " in done.stderr
-    assert "renew it" in done.stderr
-    assert len(done.stderr.splitlines()) == 1
+    result = _command("run", "--config", str(service.config))
+    assert result.returncode == 1
+    assert "has expired on " in result.stderr
+    assert "renew it" in result.stderr
+    assert len(result.stderr.splitlines()) == 1
 
 
-def test_who_does_not_answer_in_time_is_silent(tmp_path: Path, running: LockServiceProcess):
+def test_a_timeout_or_refused_connection_counts_as_silence(tmp_path: Path, running: LockServiceProcess):
     with socket.create_server(("127.0.0.1", 0)) as deaf:
         url = f"http://127.0.0.1:{deaf.getsockname()[1]}"
         (answer,) = asked(
@@ -393,28 +401,28 @@ Answering = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[Non
         (b"HTTP/1.1 200 OK\r\nContent-Length: 900000\r\n\r\n" + b"x" * 900_000, "longer than 65536 bytes"),
     ],
 )
-def test_an_answer_that_is_none_is_silence(tmp_path: Path, running: LockServiceProcess, reply: bytes, words: str):
+def test_an_invalid_answer_counts_as_silence(tmp_path: Path, running: LockServiceProcess, reply: bytes, words: str):
     async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.readuntil(b"\r\n\r\n")
         writer.write(reply)
         try:
             await writer.drain()
         except ConnectionError:
-            pass  # who asked has heard enough
+            pass  # the client has already closed the connection
         writer.close()
 
     async def against() -> ArbiterAnswer:
         async with await asyncio.start_server(answer, "127.0.0.1", 0) as server:
             url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
-            chosen = driver(tmp_path, url, running.token_file("n1"), None, insecure="true")
+            lock_driver = driver(tmp_path, url, running.token_file("n1"), None, insecure="true")
             try:
-                return await chosen.ask(question(Operation.ACQUIRE))
+                return await lock_driver.ask(question(Operation.ACQUIRE))
             finally:
-                await chosen.close()
+                await lock_driver.close()
 
-    found = asyncio.run(against())
-    assert found.verdict is Verdict.SILENT
-    assert words in found.detail
+    result = asyncio.run(against())
+    assert result.verdict is Verdict.SILENT
+    assert words in result.detail
 
 
 @pytest.mark.parametrize(
@@ -431,17 +439,17 @@ def test_an_answer_that_is_none_is_silence(tmp_path: Path, running: LockServiceP
 def test_options_that_cannot_be_used_are_named(
     tmp_path: Path, running: LockServiceProcess, options: dict[str, str], words: str
 ):
-    given = {
+    all_options = {
         "url": running.url,
         "token_file": str(running.token_file("n1")),
         "server_ca": str(running.certificate),
         **options,
     }
-    around = Surroundings(
+    surroundings = Surroundings(
         cluster="demo", node="n1", node_id=1, boot_id="b", nodes=(), run_dir=tmp_path, state_dir=tmp_path, secret=b""
     )
     with pytest.raises(ValueError, match="^arbiter outside: ") as caught:
-        Driver(Arbiter(name="outside", kind="lock", options=given), around)
+        Driver(Arbiter(name="outside", kind="lock", options=all_options), surroundings)
     assert words in str(caught.value)
 
 
@@ -454,16 +462,16 @@ def _command(*arguments: str) -> subprocess.CompletedProcess[str]:
 
 def test_init_makes_a_configuration_and_a_token_that_fits(tmp_path: Path):
     path = tmp_path / "arbiter.toml"
-    done = _command("init", str(path), "--state-dir", f"{tmp_path}/state", "--address", "127.0.0.1")
-    assert done.returncode == 0
-    assert done.stdout.startswith("qa_")
+    result = _command("init", str(path), "--state-dir", f"{tmp_path}/state", "--address", "127.0.0.1")
+    assert result.returncode == 0
+    assert result.stdout.startswith("qa_")
     checked = _command("check", "--config", str(path))
     assert (checked.returncode, checked.stderr) == (0, "")
     assert "fine" in checked.stdout
     write_certificate(tmp_path)
     checked = _command("check", "--config", str(path))
     assert (checked.returncode, checked.stderr) == (0, "")
-    assert "usable, with 1 warning(s)" in checked.stdout  # the certificate ends tomorrow
+    assert "usable, with 1 warning(s)" in checked.stdout  # the certificate expires tomorrow
     assert _command("init", str(path)).returncode == 108
 
 
@@ -473,9 +481,9 @@ def test_check_names_what_is_wrong(tmp_path: Path):
     path.write_text(
         '[listen]\naddress = "192.0.2.1"\ninsecure = true\n[[clients]]\nname = "a"\ntoken_sha256 = "' + "0" * 64 + '"\n'
     )
-    done = _command("check", "-c", str(path))
-    assert done.returncode == 78
-    assert "listen.address: 192.0.2.1 is not an address of this machine" in done.stderr
+    result = _command("check", "-c", str(path))
+    assert result.returncode == 78
+    assert "listen.address: 192.0.2.1 is not an address of this machine" in result.stderr
 
 
 def test_a_second_service_on_the_same_store_is_refused(tmp_path: Path):
@@ -484,17 +492,17 @@ def test_a_second_service_on_the_same_store_is_refused(tmp_path: Path):
         text = service.config.read_text().replace(f"port = {service.port}", f"port = {free_port()}")
         other = tmp_path / "other.toml"
         other.write_text(text)
-        done = _command("run", "--config", str(other))
-        assert done.returncode == 1
-        assert "another process uses it" in done.stderr
+        result = _command("run", "--config", str(other))
+        assert result.returncode == 1
+        assert "another process uses it" in result.stderr
         assert service.stop() == 0
 
 
-def test_a_damaged_store_is_told_with_the_remedy(tmp_path: Path):
+def test_a_damaged_store_is_reported_with_the_remedy(tmp_path: Path):
     service = LockServiceProcess(tmp_path, ("n1",), is_tls=False)
     (tmp_path / "state").mkdir()
     (tmp_path / "state/locks.sqlite").write_bytes(b"this is no database, whatever its name says" * 100)
-    done = _command("run", "--config", str(service.config))
-    assert done.returncode == 1
-    assert "is damaged" in done.stderr
-    assert "move it away" in done.stderr
+    result = _command("run", "--config", str(service.config))
+    assert result.returncode == 1
+    assert "is damaged" in result.stderr
+    assert "move it away" in result.stderr

@@ -1,4 +1,4 @@
-"""The lock service as a process: its history under kills and clock steps, its interfaces, its bad inputs."""
+"""Test that the lock service's history stays linearizable under kills and clock steps, and test the checker itself."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ main(sys.argv[1:])
 def examine(recorders: list[Recorder], restarts: list[Restart]) -> None:
     tokens: dict[int, set[str]] = {}
     for lock in LOCKS:
-        calls = [call for each in recorders for call in each.calls[lock]]
+        calls = [call for recorder in recorders for call in recorder.calls[lock]]
         grants = [call for call in calls if call.outcome == "granted"]
         assert len({call.client for call in grants}) >= 2, "the history shows nothing"
         for token, owners in owners_of_tokens(calls).items():
@@ -56,13 +56,15 @@ def test_long_histories_are_linearizable(tmp_path: Path, seed: int):
 
 
 @pytest.mark.soak
-def test_a_service_that_forgets_at_its_restart_is_found(tmp_path: Path):
-    """Leases that outlast the restart of a busy machine: whoever asks first gets what another still has."""
+def test_a_service_that_forgets_its_locks_at_a_restart_is_detected(tmp_path: Path):
+    """The leases outlast a restart even on a busy machine, so the first client to ask gets a lock that is
+    still held.
+    """
     leases = {"web": 30_000, "db": 30_000}
     recorders, restarts = record(
         tmp_path, rounds=3, seconds=2.0, seed=1, program=FORGETFUL, top="ttl_max_ms = 30000", leases=leases
     )
-    histories = [[call for each in recorders for call in each.calls[lock]] for lock in leases]
+    histories = [[call for recorder in recorders for call in recorder.calls[lock]] for lock in leases]
     assert any(double_belief(calls, usable=0.99) for calls in histories)
     assert any(first_impossible(calls, restarts) for calls in histories)
 
@@ -98,11 +100,11 @@ def test_the_checker_accepts_what_is_right():
 @pytest.mark.parametrize(
     ("number", "wrong"),
     [
-        (1, {"outcome": "granted", "told": 2}),  # two at once
-        (3, {"called": 120 * MS, "returned": 130 * MS}),  # before the renewed lease has run out
-        (3, {"told": 1}),  # a token given again
+        (1, {"outcome": "granted", "told": 2}),  # two holders at once
+        (3, {"called": 120 * MS, "returned": 130 * MS}),  # before the renewed lease has expired
+        (3, {"told": 1}),  # a token is reused
         (4, {"outcome": "granted", "told": 1}),  # renewed after it was lost
-        (2, {"outcome": "lost"}),  # lost while it was his
+        (2, {"outcome": "lost"}),  # lost while the client still held it
         (5, {"outcome": "free"}),
         (7, {"told": 2}),  # held by a token that was released
     ],
@@ -113,8 +115,8 @@ def test_the_checker_refuses_what_is_wrong(number: int, wrong: dict[str, object]
     assert first_impossible(history) is not None
 
 
-def test_two_who_believe_are_found():
+def test_two_simultaneous_holders_are_detected():
     history = [call("a", "acquire", 0, 2, "granted", told=1), call("b", "acquire", 90, 95, "granted", told=2)]
-    found = double_belief(history, 0.99)
-    assert found is not None
-    assert [each.client for each in found] == ["a", "b"]
+    overlap = double_belief(history, 0.99)
+    assert overlap is not None
+    assert [grant.client for grant in overlap] == ["a", "b"]

@@ -1,7 +1,7 @@
-"""A real Prometheus reads the metrics, and gives the right answer to each query of ha_cluster_exporter's two dashboards.
+"""Test that a real Prometheus reads our metrics and correctly answers the queries of ha_cluster_exporter's dashboards.
 
-The queries are those of grafana-ha-cluster-details.json and grafana-multi-cluster-overview.json (ClusterLabs/ha_cluster_exporter,
-Apache-2.0), but for the panels that show node_exporter's values alone.
+The queries come from grafana-ha-cluster-details.json and grafana-multi-cluster-overview.json
+(ClusterLabs/ha_cluster_exporter, Apache-2.0). Panels that show only node_exporter's values are left out.
 """
 
 from __future__ import annotations
@@ -42,12 +42,12 @@ DC_INSTANCE = (
 
 
 def page_of(reply: StatusReply, number: int) -> bytes:
-    """What the node with this number tells."""
+    """Return the metrics page of the node with this number."""
     return format_metrics(facts(msgspec.structs.replace(reply, node=f"db{number}", node_id=number)))
 
 
 def troubles() -> Iterator[bytes]:
-    """All that an alert is about, in clusters of their own."""
+    """Yield metrics pages, of several clusters, that together trigger every alert."""
     question = PendingDecision(id="takeover:db2:b", node="db2", choices=("now", "no"), text="db2 was lost")
     ill = msgspec.structs.replace(
         NODE_LOST,
@@ -71,30 +71,30 @@ def troubles() -> Iterator[bytes]:
 
 
 def with_a_set_away() -> bytes:
-    """md11 runs on db2, and lacks a disk."""
+    """Return a CIB in which md11 runs on db2 instead of its preferred node, and lacks a disk."""
     agent = 'class="ocf" provider="heartbeat" type="makeRAID"'
-    ran = clusters.history("md11", ("start", 0), ("monitor", 190)).replace(
+    history = clusters.history("md11", ("start", 0), ("monitor", 190)).replace(
         'type="Dummy" class="ocf" provider="pacemaker"', agent
     )
-    given = f'<instance_attributes id="md11-a">{clusters.pair("set", "md11")}</instance_attributes>'
-    made = monitored("md11", given, "ocf:heartbeat:makeRAID")
-    found = clusters.demo_cib(clusters.state(1, clusters.ON_DB1) + clusters.state(2, clusters.ON_DB2 + ran)).decode()
+    parameters = f'<instance_attributes id="md11-a">{clusters.pair("set", "md11")}</instance_attributes>'
+    resource = monitored("md11", parameters, "ocf:heartbeat:makeRAID")
+    xml = clusters.demo_cib(clusters.state(1, clusters.ON_DB1) + clusters.state(2, clusters.ON_DB2 + history)).decode()
     home = '<rsc_location id="md11-home" rsc="md11" node="db1" score="100"/>'
-    return found.replace("</resources><constraints>", f"{made}</resources><constraints>{home}").encode()
+    return xml.replace("</resources><constraints>", f"{resource}</resources><constraints>{home}").encode()
 
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Prometheus]:
-    place = tmp_path_factory.mktemp("prometheus")
+    directory = tmp_path_factory.mktemp("prometheus")
     targets = {("troubles", f"192.0.2.{number}:9664"): page for number, page in enumerate(troubles(), 10)}
     for job, reply in JOBS.items():
         for number in (1, 2) if job != "lost" else (1,):
             targets[job, f"192.0.2.{number}:9664"] = page_of(reply, number)
             targets[job, f"192.0.2.{number}:9100"] = f'node_uname_info{{nodename="db{number}"}} 1\n'.encode()
-    impatient = place / "alerts.yml"
-    impatient.write_text(re.sub(r"\n +for: .*", "", ALERTS.read_text()))
-    with prometheus.prometheus(place, targets, (impatient,)) as found:
-        yield found
+    rules_without_delay = directory / "alerts.yml"
+    rules_without_delay.write_text(re.sub(r"\n +for: .*", "", ALERTS.read_text()))
+    with prometheus.prometheus(directory, targets, (rules_without_delay,)) as instance:
+        yield instance
 
 
 VOTES = 'ha_cluster_corosync_quorum_votes{instance="$dc_instance",type="%s"}'
@@ -114,8 +114,9 @@ HISTORIES = ("db1 pg", "db1 ping", "db1 site", "db1 vip", "db2 pg", "db2 ping")
 CONSTRAINTS = {"never db2 report": -1_000_000, "prefer db1 web": 100}
 DISK = {"/dev/shared healthy": 1}
 
-# query -> the answers for a healthy cluster, for one that has lost db2, and for one whose database is stopped. A dictionary has the
-# labels that tell the rows apart. With db2 away nobody knows whether its two resources still run.
+# query -> the results for a healthy cluster, for one that has lost db2, and for one whose database is stopped.
+# A dictionary is keyed by the labels that distinguish the rows. While db2 is lost, nobody knows whether its two
+# resources still run.
 DETAILS: dict[str, tuple[object, object, object]] = {
     'count(ha_cluster_pacemaker_nodes{instance="$dc_instance", status="online"} == 1) / '
     'count(count(ha_cluster_pacemaker_nodes{instance="$dc_instance"}) by (node))': (1, 1 / 2, 1),
@@ -199,18 +200,18 @@ OVERVIEW: dict[str, tuple[object, object, object]] = {
 
 
 def check(server: Prometheus, job: str, query: str, expected: object) -> None:
-    found = {key.removeprefix("ocf:pacemaker:Dummy "): value for key, value in server.ask(query, job).items()}
+    rows = {key.removeprefix("ocf:pacemaker:Dummy "): value for key, value in server.ask(query, job).items()}
     if isinstance(expected, dict):
-        assert found == pytest.approx(expected)
+        assert rows == pytest.approx(expected)
     else:
-        assert list(found.values()) == [pytest.approx(expected)]
+        assert list(rows.values()) == [pytest.approx(expected)]
 
 
 @pytest.mark.parametrize("query", DETAILS)
 def test_the_dashboard_of_one_cluster(server: Prometheus, query: str) -> None:
     for job, expected in zip(JOBS, DETAILS[query], strict=True):
-        found = server.get("query", query=DC_INSTANCE.replace("$cluster", job))["result"]
-        instance = found[0]["metric"]["instance"]
+        rows = server.get("query", query=DC_INSTANCE.replace("$cluster", job))["result"]
+        instance = rows[0]["metric"]["instance"]
         assert instance == "192.0.2.1:9664"
         check(server, job, query.replace("$dc_instance", instance), expected)
 
@@ -222,15 +223,15 @@ def test_the_dashboard_of_many_clusters(server: Prometheus, query: str) -> None:
 
 
 @pytest.mark.parametrize("panel", PANELS, ids=[panel["title"] for panel in PANELS])
-def test_each_panel_of_the_own_dashboard_shows_something(server: Prometheus, panel: dict[str, Any]) -> None:
+def test_each_panel_of_our_dashboard_shows_something(server: Prometheus, panel: dict[str, Any]) -> None:
     for target in panel["targets"]:
         assert server.get("query", query=target["expr"].replace("$cluster", "ill"))["result"]
 
 
 @pytest.mark.parametrize("reply", [*JOBS.values(), None])
-def test_promtool_has_nothing_to_say_of_the_page(reply: StatusReply | None) -> None:
-    known = DrbdState(resources=parse_resources(DRBD), split_brains=(("data", "0"),))
-    page = format_metrics(facts(reply, drbd=known)) + format_durations({"pacemaker": 0.01})
+def test_promtool_accepts_the_page(reply: StatusReply | None) -> None:
+    drbd = DrbdState(resources=parse_resources(DRBD), split_brains=(("data", "0"),))
+    page = format_metrics(facts(reply, drbd=drbd)) + format_durations({"pacemaker": 0.01})
     checked = subprocess.run([prometheus.TOOL, "check", "metrics"], input=page, capture_output=True)
     assert (checked.returncode, checked.stdout, checked.stderr) == (0, b"", b"")
 
@@ -242,50 +243,56 @@ def test_each_alert_fires_and_names_what_it_is_about(server: Prometheus) -> None
     names = {rule["name"] for rule in rules}
     alerts = until(
         lambda: (
-            (found := server.get("alerts")["alerts"])
-            and {each["labels"]["alertname"] for each in found} == names
-            and found
+            (current := server.get("alerts")["alerts"])
+            and {alert["labels"]["alertname"] for alert in current} == names
+            and current
         ),
-        lambda: names - {each["labels"]["alertname"] for each in server.get("alerts")["alerts"]},
+        lambda: names - {alert["labels"]["alertname"] for alert in server.get("alerts")["alerts"]},
         pause=0.5,
     )
-    texts = [each["annotations"][part] for each in alerts for part in ("summary", "description")]
+    texts = [alert["annotations"][part] for alert in alerts for part in ("summary", "description")]
     assert [
-        one for one in texts if "no value" in one or "error" in one.split("`")[0] or "  " in one or one.endswith(" ")
+        text
+        for text in texts
+        if "no value" in text or "error" in text.split("`")[0] or "  " in text or text.endswith(" ")
     ] == []
-    # Without `for`, one scrape that a busy machine has missed is an alert, until the next one.
+    # Without `for`, one scrape that a busy machine misses fires an alert until the next scrape.
     until(
-        lambda: all(each["labels"].get("job") != "healthy" for each in server.get("alerts")["alerts"]),
+        lambda: all(alert["labels"].get("job") != "healthy" for alert in server.get("alerts")["alerts"]),
         "a false alert",
         pause=0.5,
     )
     assert {
-        name for each in alerts if not each["labels"].get("cluster") for name in [each["labels"]["alertname"]]
+        name for alert in alerts if not alert["labels"].get("cluster") for name in [alert["labels"]["alertname"]]
     } == set()
 
 
 def check_firing(place: Path, page: bytes, minutes: int, expected: str, *, silent_after: int = 0) -> None:
-    """Which alerts fire if a node has told the same for so long. `silent_after`: minutes after which it does not answer any more."""
+    """Assert which alerts fire after a node has served the same page for `minutes`.
+
+    With `silent_after`, the node stops answering after that many evaluation steps.
+    """
     rules, step = ALERTS.read_text(), 60 if minutes > 600 else 1
     labels = {"job": "shop", "instance": "192.0.2.1:9664"}
     samples = [
-        each
+        sample
         for family in text_string_to_metric_families(page.decode())
-        for each in family.samples
-        if each.name in rules
+        for sample in family.samples
+        if sample.name in rules
     ]
-    told, silence = silent_after or minutes // step + 1, f" _x{minutes}" if silent_after else ""
+    repeats, silence = silent_after or minutes // step + 1, f" _x{minutes}" if silent_after else ""
     series = [
-        _series(each.name, {**each.labels, **labels}, f"{min(each.value, 1e6)}x{told}{silence}") for each in samples
+        _series(sample.name, {**sample.labels, **labels}, f"{min(sample.value, 1e6)}x{repeats}{silence}")
+        for sample in samples
     ]
-    series.append(_series("up", labels, f"1x{told} 0x{minutes}"))
+    series.append(_series("up", labels, f"1x{repeats} 0x{minutes}"))
     firing = [{"labels": f'{{alertname="Quorate{name}"}}', "value": 1} for name in expected.split()]
-    asked = {
+    expression_test = {
         "expr": 'group by (alertname) (ALERTS{alertstate="firing"})',
         "eval_time": f"{minutes}m",
         "exp_samples": firing,
     }
-    case = {"interval": f"{step}m", "input_series": series, "promql_expr_test": [asked]}
+    case = {"interval": f"{step}m", "input_series": series, "promql_expr_test": [expression_test]}
     file = place / "test.yml"
     file.write_text(json.dumps({"rule_files": [str(ALERTS)], "evaluation_interval": f"{step}m", "tests": [case]}))
     tested = subprocess.run([prometheus.TOOL, "test", "rules", file], capture_output=True, text=True)
@@ -309,29 +316,33 @@ def _series(name: str, labels: dict[str, str], values: str) -> dict[str, str]:
         (STOPPED, 20, "LinkDown Warnings"),
     ],
 )
-def test_alerts_wait_for_what_passes_by_itself(reply: StatusReply, minutes: int, expected: str, tmp_path: Path) -> None:
+def test_alerts_wait_for_transient_problems_to_pass(
+    reply: StatusReply, minutes: int, expected: str, tmp_path: Path
+) -> None:
     check_firing(tmp_path, page_of(reply, 1), minutes, expected)
 
 
 @pytest.mark.parametrize(
     ("name", "minutes", "expected"),
     [
-        ("a service is being started", 30, ""),  # longer than its time-out it cannot take
+        ("a service is being started", 30, ""),  # a start cannot outlast its timeout
         ("a service has failed on every node", 1, "ResourceFailed"),
         ("a service has failed on every node", 4, "ResourceFailed ServiceDown"),
         ("a service runs on two nodes", 2, "Verdict"),
     ],
 )
-def test_a_person_is_called_when_nobody_else_repairs_it(name: str, minutes: int, expected: str, tmp_path: Path) -> None:
+def test_an_alert_fires_when_the_cluster_cannot_recover_by_itself(
+    name: str, minutes: int, expected: str, tmp_path: Path
+) -> None:
     state, more, _ = MATRIX[name]
     check_firing(tmp_path, format_metrics(facts(state.reply(**more))), minutes, expected)
 
 
-def test_a_node_that_does_not_answer_any_more_is_told(tmp_path: Path) -> None:
+def test_a_node_that_stops_answering_fires_an_alert(tmp_path: Path) -> None:
     check_firing(tmp_path, page_of(HEALTHY, 1), 30, "Down", silent_after=10)
 
 
-def test_a_node_that_is_down_for_days_is_told_until_it_answers(tmp_path: Path) -> None:
+def test_the_alert_for_a_node_that_is_down_lasts_for_days(tmp_path: Path) -> None:
     check_firing(tmp_path, page_of(HEALTHY, 1), 3 * 24 * 60, "Down", silent_after=10)
 
 
@@ -345,11 +356,11 @@ def test_a_node_that_is_down_for_days_is_told_until_it_answers(tmp_path: Path) -
         ("Outdated", False, "DrbdDegraded"),
     ],
 )
-def test_a_peer_without_a_disk_on_purpose_is_no_danger(
+def test_an_intentionally_diskless_peer_fires_no_alert(
     disk: str, is_client: bool, expected: str, tmp_path: Path
 ) -> None:
     peer = {"volume": 0, "peer-disk-state": disk, "peer-client": is_client}
-    told = json.dumps([{"name": "data", "connections": [{"peer-node-id": 2, "peer_devices": [peer]}]}]).encode()
+    drbd_json = json.dumps([{"name": "data", "connections": [{"peer-node-id": 2, "peer_devices": [peer]}]}]).encode()
     check_firing(
-        tmp_path, format_metrics(facts(HEALTHY, drbd=DrbdState(resources=parse_resources(told)))), 30, expected
+        tmp_path, format_metrics(facts(HEALTHY, drbd=DrbdState(resources=parse_resources(drbd_json)))), 30, expected
     )

@@ -1,4 +1,4 @@
-"""Probes and reference addresses on a real network of namespaces: what answers, what does not, and what only pretends."""
+"""Test probes and reference addresses on a real network of namespaces, with real, missing and forged replies."""
 
 from __future__ import annotations
 
@@ -44,18 +44,18 @@ def network(made: Network) -> Iterator[Network]:
 
 def reference(network: Network, directory: Path, **options: str) -> ArbiterAnswer:
     with network.inside("node"):
-        one = open_driver(arbiter("reference", 400, **options), surroundings(directory))
-        return asyncio.run(one.ask(look()))
+        driver = open_driver(arbiter("reference", 400, **options), surroundings(directory))
+        return asyncio.run(driver.ask(look()))
 
 
 @pytest.mark.parametrize("kind", ["ping socket", "raw socket"])
 def test_both_families_answer_by_either_kind_of_socket(network: Network, kind: str) -> None:
     limits = "0 2147483647" if kind == "ping socket" else "1 0"
     network.run("node", "sysctl", "-w", f"net.ipv4.ping_group_range={limits}")
-    asked = [address(GATEWAY), address6(GATEWAY), address(NOBODY), address6(NOBODY)]
+    targets = [address(GATEWAY), address6(GATEWAY), address(NOBODY), address6(NOBODY)]
     with network.inside("node"):
-        seen = asyncio.run(echo.ask(asked, 0.6))
-    assert [one for one in asked if seen[one].answered_us is not None] == asked[:2]
+        results = asyncio.run(echo.ask(targets, 0.6))
+    assert [target for target in targets if results[target].answered_us is not None] == targets[:2]
 
 
 @pytest.mark.parametrize("method", ["icmp", "arp", "either"])
@@ -68,7 +68,7 @@ def test_the_gateway_answers_by_each_method_and_nobody_does_not(network: Network
         assert reference(network, tmp_path, addresses=both, method=method, need="2").verdict is Verdict.OBJECTS
 
 
-def test_where_any_address_can_be_bound_the_gateway_is_still_another(network: Network, tmp_path: Path) -> None:
+def test_nonlocal_bind_does_not_make_the_gateway_a_local_address(network: Network, tmp_path: Path) -> None:
     names = ("net.ipv4.ip_nonlocal_bind", "net.ipv6.ip_nonlocal_bind")
     for name in names:
         network.run("node", "sysctl", "-w", f"{name}=1")
@@ -87,21 +87,20 @@ def test_a_router_that_drops_echo_is_found_by_arp(network: Network, tmp_path: Pa
     assert reference(network, tmp_path, addresses=address(GATEWAY), method="either").verdict is Verdict.CLEAR
 
 
-def test_a_lost_question_is_asked_again(network: Network, tmp_path: Path) -> None:
+def test_a_lost_probe_is_retried(network: Network, tmp_path: Path) -> None:
     network.firewall(
         "gateway",
         "in icmp type echo-request limit rate over 1/second burst 1 packets drop; icmp type echo-request accept",
     )
-    network.run(
-        "node", "ping", "-c", "1", "-W", "1", address(GATEWAY), check=False
-    )  # takes the one that is let through
+    # Use up the one packet that the rate limit allows.
+    network.run("node", "ping", "-c", "1", "-W", "1", address(GATEWAY), check=False)
     with network.inside("node"):
-        one = open_driver(arbiter("reference", 4_000, addresses=address(GATEWAY)), surroundings(tmp_path))
-        assert asyncio.run(one.ask(look())).verdict is Verdict.CLEAR
+        driver = open_driver(arbiter("reference", 4_000, addresses=address(GATEWAY)), surroundings(tmp_path))
+        assert asyncio.run(driver.ask(look())).verdict is Verdict.CLEAR
 
 
 def test_replies_that_nobody_asked_for_are_not_believed(network: Network, tmp_path: Path) -> None:
-    """Another machine answers in the gateway's name: with the right address, but it cannot know the payload."""
+    """Another machine forges replies from the gateway's address, but cannot know the payload."""
     for silent in ("gateway", "other"):
         network.firewall(silent, "in icmp type echo-request drop")
     network.run("node", "sysctl", "-w", "net.ipv4.ping_group_range=1 0")
@@ -113,8 +112,8 @@ def test_replies_that_nobody_asked_for_are_not_believed(network: Network, tmp_pa
 
         async def scenario() -> ArbiterAnswer:
             with network.inside("node"):
-                one = open_driver(arbiter("reference", 400, addresses=address(GATEWAY)), surroundings(tmp_path))
-                asking = asyncio.create_task(one.ask(look()))
+                driver = open_driver(arbiter("reference", 400, addresses=address(GATEWAY)), surroundings(tmp_path))
+                task = asyncio.create_task(driver.ask(look()))
                 await asyncio.sleep(0.02)
             for number in range(300):
                 forged = bytearray(packets.echo_request(4, number * 211, number, b"\0" * packets.ECHO_PAYLOAD_BYTES))
@@ -122,7 +121,7 @@ def test_replies_that_nobody_asked_for_are_not_believed(network: Network, tmp_pa
                 forged[2:4] = packets.checksum(bytes(forged)).to_bytes(2, "big")
                 liar.sendto(bytes(forged), (address(NODE), 0))
                 liar.sendto(b"\0" * (8 + number % 50), (address(NODE), 0))
-            return await asking
+            return await task
 
         with liar:
             assert asyncio.run(scenario()).verdict is Verdict.OBJECTS
@@ -131,45 +130,45 @@ def test_replies_that_nobody_asked_for_are_not_believed(network: Network, tmp_pa
 
 
 def test_an_address_of_ones_own_proves_nothing(network: Network, tmp_path: Path) -> None:
-    told = reference(network, tmp_path, addresses=address(NODE))
-    assert told.verdict is Verdict.OBJECTS and "proves nothing" in told.detail
+    answer = reference(network, tmp_path, addresses=address(NODE))
+    assert answer.verdict is Verdict.OBJECTS and "proves nothing" in answer.detail
 
 
-def test_an_address_used_twice_shows_two_cards(network: Network) -> None:
+def test_a_duplicate_address_shows_two_macs(network: Network) -> None:
     for number, family in ((77, address), (77, address6)):
         shared = family(number)
         network.add("gateway", f"{shared}/{'32' if '.' in shared else '128'}")
         with network.inside("node"):
-            one = asyncio.run(neighbour.holders(shared, 0.6))
-            assert len(one) == 1
+            holders = asyncio.run(neighbour.holders(shared, 0.6))
+            assert len(holders) == 1
         network.add("other", f"{shared}/{'32' if '.' in shared else '128'}")
         with network.inside("node"):
             assert len(asyncio.run(neighbour.holders(shared, 0.6))) == 2
-        with network.inside("other"):  # one of the holders asks about its own
-            assert asyncio.run(neighbour.holders(shared, 0.6, interface_name="eth0")) == one
+        with network.inside("other"):  # one of the holders probes its own address
+            assert asyncio.run(neighbour.holders(shared, 0.6, interface_name="eth0")) == holders
 
 
-def test_two_links_over_one_switch_are_no_address_used_twice(network: Network, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Each machine answers for all its addresses by both cards."""
+def test_two_links_on_one_switch_are_not_a_duplicate_address(network: Network, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each machine answers ARP for all of its addresses on both NICs."""
     monkeypatch.setattr(link_watch, "PROBE_TIMEOUT_SECONDS", 0.5)
     second = {"node": "10.92.0.1", "gateway": "10.92.0.2"}
-    for machine, own in second.items():
-        there = network.namespace(machine)
+    for machine, ip in second.items():
+        namespace = network.namespace(machine)
         network.run(
-            "switch", "ip", "link", "add", f"{machine}2", "type", "veth", "peer", "name", "eth1", "netns", there
+            "switch", "ip", "link", "add", f"{machine}2", "type", "veth", "peer", "name", "eth1", "netns", namespace
         )
         network.run("switch", "ip", "link", "set", f"{machine}2", "master", "br0", "up")
-        network.run(machine, "ip", "address", "add", f"{own}/24", "dev", "eth1")
+        network.run(machine, "ip", "address", "add", f"{ip}/24", "dev", "eth1")
         network.run(machine, "ip", "link", "set", "eth1", "up")
     text = build.settings_toml("token_ms = 200\n", network="10.92.0")
 
     async def told_cause() -> str:
-        told: asyncio.Future[str] = asyncio.get_running_loop().create_future()
+        future: asyncio.Future[str] = asyncio.get_running_loop().create_future()
         settings = Settings.parse(text, "quorate.toml")
-        watch = LinkDiagnoser(settings, lambda severity, code, fields: told.set_result(code))
+        watch = LinkDiagnoser(settings, lambda severity, code, fields: future.set_result(code))
         watch.on_event(group.LinkChanged(peer=NodeId(2), link="net0", up=False, cause="silent"))
         try:
-            return await asyncio.wait_for(told, PATIENCE_SECONDS)
+            return await asyncio.wait_for(future, PATIENCE_SECONDS)
         finally:
             await watch.close()
 
@@ -181,7 +180,7 @@ def test_two_links_over_one_switch_are_no_address_used_twice(network: Network, m
         assert cause() == "cause-blocked"
         network.run("node", "ip", "route", "add", "default", "via", address(GATEWAY))
         network.run("node", "ip", "link", "set", "eth1", "down")
-        assert cause() == "cause-own-port"  # though there is another way to the peer
+        assert cause() == "cause-own-port"  # although there is another route to the peer
         network.run("node", "ip", "address", "flush", "dev", "eth1")
         assert cause() == "cause-own-port"
     finally:
@@ -190,11 +189,11 @@ def test_two_links_over_one_switch_are_no_address_used_twice(network: Network, m
             network.run("switch", "ip", "link", "delete", f"{machine}2")
 
 
-def test_a_dead_port_and_a_missing_route_are_told_and_not_called_silence_of_the_peer(network: Network) -> None:
+def test_a_dead_port_and_a_missing_route_are_not_blamed_on_the_peer(network: Network) -> None:
     network.run("switch", "ip", "link", "set", "node", "down")
     try:
         with network.inside("node"):
-            until(lambda: interface.state_of("eth0").has_carrier is False)  # the kernel tells it a moment later
+            until(lambda: interface.state_of("eth0").has_carrier is False)  # the kernel reports it a moment later
             with pytest.raises(ProbeError, match="no carrier"):
                 asyncio.run(neighbour.holders(address(GATEWAY), 0.3))
     finally:

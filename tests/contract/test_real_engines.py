@@ -1,4 +1,4 @@
-"""The embedded engine as processes on real sockets: what only they can show (the contract itself runs everywhere)."""
+"""Test what only real processes and sockets can show of the embedded engine. The contract suite runs separately."""
 
 from __future__ import annotations
 
@@ -50,8 +50,8 @@ def test_three_engines_deliver_in_one_order_and_a_large_message_whole(tmp_path: 
         assert (3, large) in first
 
 
-def test_sixteen_engines_lose_one_and_go_on_in_one_order(tmp_path: Path) -> None:
-    """They form one view; one is killed in the midst of messages; the fifteen take nobody else for lost."""
+def test_sixteen_engines_lose_one_and_keep_one_delivery_order(tmp_path: Path) -> None:
+    """One engine is killed while messages are in flight. The other fifteen must not consider anybody else lost."""
     with RealCluster(tmp_path, 16, token_ms=1000) as cluster:
         cluster.start()
         for token in range(10):
@@ -68,8 +68,8 @@ def test_sixteen_engines_lose_one_and_go_on_in_one_order(tmp_path: Path) -> None
         assert [len(views_of(node)) for node in others] == [count + 1 for count in views]
         for node in others:
             node.submit(11, b"%d.11" % node.number)
-        mine = [[(node.number, b"%d.%d" % (node.number, token)) for token in range(12)] for node in others]
-        cluster.until(lambda: all(set(own) <= set(node.delivered) for node, own in zip(others, mine, strict=True)))
+        submitted = [[(node.number, b"%d.%d" % (node.number, token)) for token in range(12)] for node in others]
+        cluster.until(lambda: all(set(own) <= set(node.delivered) for node, own in zip(others, submitted, strict=True)))
         cluster.until(lambda: len({len(node.delivered) for node in others}) == 1)
         assert len({tuple(node.delivered) for node in others}) == 1
         assert not set().union(*(node.diagnoses for node in others))
@@ -98,7 +98,7 @@ def test_a_manager_that_dies_leaves_the_members_while_its_node_stays(tmp_path: P
         cluster.until(lambda: members(cluster, 1, 2, 3))
 
 
-def test_a_manager_whose_stamp_is_old_is_absent_until_it_stamps_and_joins_again(tmp_path: Path) -> None:
+def test_a_manager_with_an_old_liveness_timestamp_is_absent_until_it_rejoins(tmp_path: Path) -> None:
     with RealCluster(tmp_path, 2, stall_ms=5_000) as cluster:
         cluster.start()
         node = cluster.nodes[0]
@@ -115,17 +115,17 @@ def test_a_manager_whose_stamp_is_old_is_absent_until_it_stamps_and_joins_again(
 def test_a_killed_engine_is_lost_after_the_token_and_comes_back(tmp_path: Path) -> None:
     with RealCluster(tmp_path, 3) as cluster:
         cluster.start()
-        began = clock.now()
+        started_at = clock.now()
         cluster.nodes[0].kill()
         cluster.until(lambda: members(cluster, 2, 3))
-        assert clock.now() - began > 0.8 * cluster.token_ms * MILLISECOND
+        assert clock.now() - started_at > 0.8 * cluster.token_ms * MILLISECOND
         cluster.nodes[0].start()
         cluster.nodes[0].connect()
         cluster.nodes[0].send(group.JoinRequest(incarnation=3000))
         cluster.until(lambda: members(cluster, 1, 2, 3))
 
 
-def test_an_engine_that_slept_accuses_nobody_and_joins_again(tmp_path: Path) -> None:
+def test_a_paused_engine_accuses_nobody_and_rejoins(tmp_path: Path) -> None:
     with RealCluster(tmp_path, 3) as cluster:
         cluster.start()
         sleeper = cluster.nodes[0]
@@ -138,7 +138,7 @@ def test_an_engine_that_slept_accuses_nobody_and_joins_again(tmp_path: Path) -> 
         assert all(1 in view.nodes and len(view.nodes) > 1 for view in views)
 
 
-def test_an_engine_told_to_end_says_good_bye(tmp_path: Path) -> None:
+def test_a_terminated_engine_announces_that_it_leaves(tmp_path: Path) -> None:
     with RealCluster(tmp_path, 2, token_ms=2000) as cluster:
         cluster.start()
         cluster.nodes[0].signal(signal.SIGTERM)
@@ -153,20 +153,22 @@ def test_an_attackers_packets_are_told_and_change_nothing(tmp_path: Path) -> Non
         view = cluster.nodes[0].view
         target = ("127.0.0.1", cluster.port)
         wrong = authkey.AuthKey(epoch=1, secret=bytes(32))
-        beat = wire.encode(wire.GoodBye("x"))
+        packet = wire.encode(wire.GoodBye("x"))
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as attacker:
             attacker.bind(("127.0.0.9", 0))
             attacker.sendto(b"garbage", target)
             attacker.sendto(os.urandom(100), target)
-            attacker.sendto(PacketCipher((cluster.key,), "other", 2, 5).seal(0, beat), target)
-            attacker.sendto(PacketCipher((cluster.key,), cluster.name, 1, 5).seal(0, beat), target)
-            attacker.sendto(PacketCipher((wrong,), cluster.name, 1, 6).seal(0, beat), target)
+            attacker.sendto(PacketCipher((cluster.key,), "other", 2, 5).seal(0, packet), target)
+            attacker.sendto(PacketCipher((cluster.key,), cluster.name, 1, 5).seal(0, packet), target)
+            attacker.sendto(PacketCipher((wrong,), cluster.name, 1, 6).seal(0, packet), target)
             expected = {"garbage", "foreign-cluster", "unknown-node", "address-mismatch", "duplicate-id", "wrong-key"}
 
             def insists() -> bool:
-                """With these a node is patient: they could be of settings that it gets in a moment."""
+                """Resend two packets that a node reports only if they persist, as they could precede a
+                settings change.
+                """
                 for claimed in (2, 77):
-                    attacker.sendto(PacketCipher((cluster.key,), cluster.name, claimed, 5).seal(0, beat), target)
+                    attacker.sendto(PacketCipher((cluster.key,), cluster.name, claimed, 5).seal(0, packet), target)
                 return cluster.nodes[0].diagnoses >= expected
 
             cluster.until(insists)
@@ -225,7 +227,7 @@ def test_a_node_with_another_key_is_named(tmp_path: Path) -> None:
         ("toml", "token_ms"),
     ],
 )
-def test_what_cannot_start_says_so_in_a_sentence(tmp_path: Path, fault: str, sentence: str) -> None:
+def test_a_failed_start_is_explained_in_one_sentence(tmp_path: Path, fault: str, sentence: str) -> None:
     with RealCluster(tmp_path, 1) as cluster, socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as occupant:
         (node,) = cluster.nodes
         if fault == "port":
@@ -260,12 +262,12 @@ def test_engines_start_with_the_link_that_works_and_open_a_device_that_comes_lat
 def test_an_address_that_vanishes_is_a_fault_of_its_link_and_heals(tmp_path: Path, by: str) -> None:
     program = Path(__file__).with_name("vanishing_address.py")
     command = ["unshare", "--net", sys.executable, str(program), str(tmp_path), by]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False)
-    assert done.returncode == 0, done.stderr
+    result = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False)
+    assert result.returncode == 0, result.stderr
 
 
 class Cable:
-    """Two pseudo-terminals whose masters are joined; cutting it hangs both up."""
+    """Two pseudo-terminals whose masters are connected. Closing the cable hangs up both."""
 
     def __init__(self) -> None:
         self._masters, slaves = zip(*(pty.openpty() for _ in range(2)), strict=True)
@@ -294,9 +296,9 @@ class Cable:
 
 @pytest.fixture
 def cable() -> Iterator[Cable]:
-    made = Cable()
-    yield made
-    made.close()
+    cable = Cable()
+    yield cable
+    cable.close()
 
 
 def test_two_nodes_on_a_serial_line_alone_form_a_group(tmp_path: Path, cable: Cable) -> None:
@@ -308,7 +310,7 @@ def test_two_nodes_on_a_serial_line_alone_form_a_group(tmp_path: Path, cable: Ca
         assert cluster.nodes[0].delivered == cluster.nodes[1].delivered
 
 
-def test_a_peer_that_speaks_something_else_is_named(tmp_path: Path) -> None:
+def test_a_peer_with_another_protocol_is_named(tmp_path: Path) -> None:
     with RealCluster(tmp_path, 2) as cluster:
         node = cluster.nodes[0]
         node.start()
@@ -324,6 +326,6 @@ def test_a_peer_that_speaks_something_else_is_named(tmp_path: Path) -> None:
             anybody.bind(("127.0.0.9", 0))
             anybody.sendto(b"K" * 120, ("127.0.0.1", cluster.port))
             cluster.until(lambda: {"other-engine", "garbage"} <= node.diagnoses)
-        told = [event for event in node.events if isinstance(event, group.Diagnosis)]
-        assert [event.peer for event in told if event.code == "other-engine"] == [2]
-        assert [event.peer for event in told if event.code == "garbage"] == [None]
+        diagnoses = [event for event in node.events if isinstance(event, group.Diagnosis)]
+        assert [event.peer for event in diagnoses if event.code == "other-engine"] == [2]
+        assert [event.peer for event in diagnoses if event.code == "garbage"] == [None]

@@ -1,4 +1,4 @@
-"""Made-up causes of slowness, with real processes: the sentence that the node makes of each."""
+"""Make real processes slow in many ways, and check how the node explains each cause."""
 
 from __future__ import annotations
 
@@ -32,31 +32,31 @@ _looking: list[subprocess.Popen[bytes]] = []
 
 @pytest.fixture(autouse=True)
 def nobody_looks_on() -> Iterator[None]:
-    """What hangs with its operation ends with it."""
+    """After each test, reap the samplers. One that hangs with its operation exits when that does."""
     yield
     while _looking:
         _looking.pop().wait()
 
 
 def look_at(pid: int, service: tuple[int, ...] = ()) -> WaitSample:
-    """It may hang afterwards, where a file system does."""
+    """Sample the process once. The sampler is reaped later, because it may hang on a hung file system."""
     program = subprocess.Popen(sampler_argv(SampleTarget(pid, service_pids=service), 1.0), stdout=subprocess.PIPE)
     assert program.stdout is not None
     with program.stdout:
-        found = decode_sample(program.stdout.readline())
+        sample = decode_sample(program.stdout.readline())
     program.kill()
     _looking.append(program)
-    assert found is not None
-    return found
+    assert sample is not None
+    return sample
 
 
 def says(pid: int, code: str, *words: str, service: tuple[int, ...] = ()) -> str:
-    """The sentence. `code`: of what is at the end."""
-    look = look_at(pid, service)
-    found = diagnose_wait(look)
-    assert found is not None, look
-    text = in_words(found.said)
-    assert found.code == code, (text, look)
+    """Assert that the diagnosis has the root cause `code` and contains `words`, and return its text."""
+    sample = look_at(pid, service)
+    diagnosis = diagnose_wait(sample)
+    assert diagnosis is not None, sample
+    text = in_words(diagnosis.said)
+    assert diagnosis.code == code, (text, sample)
     assert [word for word in words if word not in text] == [], text
     return text
 
@@ -67,14 +67,14 @@ def test_an_agent_that_sleeps() -> None:
         says(process.pid, "sleeps", "sleep (PID", "60s")
 
 
-def test_an_agent_that_tries_again_and_again() -> None:
+def test_an_agent_that_retries_in_a_loop() -> None:
     with operation("while ! test -e /nonexistent; do sleep 0.3; done") as process:
         until(lambda: does(process.pid, "sleep"))
         says(process.pid, "repeats", "0.3s")
 
 
-def test_a_lock_whose_first_holder_has_ended(tmp_path: Path) -> None:
-    """`/proc/locks` names the process that has ended."""
+def test_a_lock_whose_first_holder_has_exited(tmp_path: Path) -> None:
+    """`/proc/locks` still names the process that has exited."""
     lock = tmp_path / "lock"
     with (
         operation(f"exec 9>{lock}; flock 9; sleep 61 & disown; exec 9>&-; sleep 0.1") as holder,
@@ -87,7 +87,7 @@ def test_a_lock_whose_first_holder_has_ended(tmp_path: Path) -> None:
         says(process.pid, "lock", str(lock), "sleep (PID")
 
 
-def test_a_lock_of_fcntl(tmp_path: Path) -> None:
+def test_an_fcntl_lock(tmp_path: Path) -> None:
     with open(tmp_path / "lock", "w") as file:
         fcntl.lockf(file, fcntl.LOCK_EX)
         program = f"import fcntl; fcntl.lockf(open('{tmp_path}/lock', 'w'), fcntl.LOCK_EX)"
@@ -98,34 +98,39 @@ def test_a_lock_of_fcntl(tmp_path: Path) -> None:
 
 def _stacks(pid: int) -> str:
     text = ""
-    for each in below(pid):
+    for process_id in below(pid):
         with contextlib.suppress(OSError):
-            text += Path(f"/proc/{each}/stack").read_text()
+            text += Path(f"/proc/{process_id}/stack").read_text()
     return text
 
 
-def test_a_pipe_in_the_file_system_that_nobody_writes(tmp_path: Path) -> None:
+def test_a_fifo_without_a_writer(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "fifo")
     with operation(f"cat {tmp_path}/fifo") as process:
         until(lambda: does(process.pid, "cat"))
         says(process.pid, "fifo", str(tmp_path / "fifo"))
 
 
-def test_a_server_of_this_machine_that_is_silent() -> None:
+def test_a_silent_local_server() -> None:
     with server(answers=False) as port, operation(f"curl -s http://127.0.0.1:{port}/ | grep x") as process:
-        until(lambda: "sys_poll" in _stacks(process.pid))  # before that, it loads its libraries
+        until(lambda: "sys_poll" in _stacks(process.pid))  # until then, curl is loading its libraries
         says(process.pid, "no-answer", "curl (PID", f"PID {os.getpid()}")
 
 
 def test_a_server_that_is_stopped(tmp_path: Path) -> None:
-    """The client is not to blame: the sentence goes on to its server."""
+    """The diagnosis must follow the connection to the server instead of blaming the client."""
     program = f"import socket; s = socket.socket(1); s.bind('{tmp_path}/s'); s.listen(); c, _ = s.accept(); c.recv(9999); c.recv(9)"
-    with operation(f'exec {PYTHON} -IS -c "{program}"') as serving:
+    with operation(f'exec {PYTHON} -IS -c "{program}"') as server_process:
         until((tmp_path / "s").exists)
         with operation(f"curl -s --unix-socket {tmp_path}/s http://x/") as process:
-            until(lambda: "unix_stream_recvmsg" in _stacks(serving.pid) or "unix_stream_read" in _stacks(serving.pid))
-            os.kill(serving.pid, signal.SIGSTOP)
-            says(process.pid, "stopped", "curl (PID", f"PID {serving.pid}", "SIGSTOP")
+            until(
+                lambda: (
+                    "unix_stream_recvmsg" in _stacks(server_process.pid)
+                    or "unix_stream_read" in _stacks(server_process.pid)
+                )
+            )
+            os.kill(server_process.pid, signal.SIGSTOP)
+            says(process.pid, "stopped", "curl (PID", f"PID {server_process.pid}", "SIGSTOP")
 
 
 THREADED_SERVER = """
@@ -156,26 +161,28 @@ def test_the_idle_main_thread_of_a_server_is_not_blamed(tmp_path: Path, main: st
     (tmp_path / "server.py").write_text(THREADED_SERVER.format(main=main, worker=worker))
     with (
         server(answers=False) as port,
-        operation(f"exec {PYTHON} -IS {tmp_path}/server.py {tmp_path}/s {port}") as serving,
+        operation(f"exec {PYTHON} -IS {tmp_path}/server.py {tmp_path}/s {port}") as server_process,
     ):
-        until(lambda: "nanosleep" in _stacks(serving.pid))
+        until(lambda: "nanosleep" in _stacks(server_process.pid))
         with operation(f"curl -s --unix-socket {tmp_path}/s http://x/") as process:
             until(lambda: (tmp_path / "s.asked").exists() and "sys_poll" in _stacks(process.pid))
-            assert says(process.pid, "no-answer", "curl (PID").endswith(f"(PID {serving.pid})")
-            os.kill(serving.pid, signal.SIGSTOP)
-            says(process.pid, "stopped", f"PID {serving.pid}")
+            assert says(process.pid, "no-answer", "curl (PID").endswith(f"(PID {server_process.pid})")
+            os.kill(server_process.pid, signal.SIGSTOP)
+            says(process.pid, "stopped", f"PID {server_process.pid}")
 
 
 def test_a_pipe_from_a_process_that_is_stopped() -> None:
     with operation("sleep 62 | cat") as process:
         until(lambda: does(process.pid, "cat") and does(process.pid, "sleep"))
-        writer = next(each for each in below(process.pid) if Path(f"/proc/{each}/comm").read_text() == "sleep\n")
+        writer = next(
+            process_id for process_id in below(process.pid) if Path(f"/proc/{process_id}/comm").read_text() == "sleep\n"
+        )
         os.kill(writer, signal.SIGSTOP)
         says(process.pid, "stopped", f"sleep (PID {writer})")
 
 
 def test_a_server_in_the_foreground() -> None:
-    """Its agent waits for its end."""
+    """The agent waits for the server to exit."""
     program = "import socket; s = socket.create_server(('127.0.0.1', 0)); s.accept()"
     with operation(f'{PYTHON} -IS -c "{program}"') as process:
         until(lambda: "inet_csk_accept" in _stacks(process.pid))
@@ -183,7 +190,7 @@ def test_a_server_in_the_foreground() -> None:
 
 
 def test_a_service_that_keeps_the_output_of_its_agent() -> None:
-    """`$(...)` ends when nobody can write any more."""
+    """`$(...)` returns only when every writer has closed the pipe."""
     program = "import socket; s = socket.create_server(('127.0.0.1', 0)); s.accept()"
     with operation(f'x=$({PYTHON} -IS -c "{program}" 2>&- & sleep 0.1)') as process:
         until(lambda: "pipe_read" in _stacks(process.pid))
@@ -202,8 +209,8 @@ def test_a_debugger_is_named_as_the_cause() -> None:
             says(process.pid, "traced", f"PID {debugger.pid}")
 
 
-def test_a_log_that_takes_nothing(tmp_path: Path) -> None:
-    """As `logger` when syslog hangs."""
+def test_a_log_socket_that_is_not_read(tmp_path: Path) -> None:
+    """This is what happens to `logger` when syslog hangs."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as log:
         log.bind(str(tmp_path / "log"))
         program = f"import socket; s = socket.socket(1, socket.SOCK_DGRAM); s.connect('{tmp_path}/log')\nwhile True: s.send(b'x')"
@@ -212,74 +219,75 @@ def test_a_log_that_takes_nothing(tmp_path: Path) -> None:
             says(process.pid, "takes-nothing", f"PID {os.getpid()}")
 
 
-def test_an_agent_that_works() -> None:
+def test_an_agent_that_is_busy() -> None:
     with operation("while :; do :; done") as process:
-        found = diagnose_wait(look_at(process.pid))
-        assert found is not None and found.code in ("busy", "no-processor")  # as the machine has time for it
+        diagnosis = diagnose_wait(look_at(process.pid))
+        # Depending on how much CPU time the machine can spare.
+        assert diagnosis is not None and diagnosis.code in ("busy", "no-processor")
 
 
-def test_a_group_without_a_processor() -> None:
-    with group("cpu", cpu__cfs_period_us="100000", cpu__cfs_quota_us="2000") as place:
-        with operation(f"echo 0 >{place}/cgroup.procs; while :; do :; done") as process:
-            until(lambda: str(process.pid) in (place / "cgroup.procs").read_text())
+def test_a_cgroup_without_cpu_time() -> None:
+    with group("cpu", cpu__cfs_period_us="100000", cpu__cfs_quota_us="2000") as cgroup:
+        with operation(f"echo 0 >{cgroup}/cgroup.procs; while :; do :; done") as process:
+            until(lambda: str(process.pid) in (cgroup / "cgroup.procs").read_text())
             says(process.pid, "no-processor", "%")
 
 
-def test_a_group_without_memory() -> None:
-    with group("memory", memory__limit_in_bytes="20M", memory__oom_control="1") as place:
+def test_a_cgroup_without_memory() -> None:
+    with group("memory", memory__limit_in_bytes="20M", memory__oom_control="1") as cgroup:
         program = "x = bytearray(80_000_000)"
-        with operation(f'echo 0 >{place}/cgroup.procs; {PYTHON} -IS -c "{program}"') as process:
+        with operation(f'echo 0 >{cgroup}/cgroup.procs; {PYTHON} -IS -c "{program}"') as process:
             until(lambda: "mem_cgroup_oom_synchronize" in _stacks(process.pid))
             says(process.pid, "no-memory-in-group")
 
 
 def test_a_frozen_control_group_is_named_as_the_cause() -> None:
-    with group("freezer") as place, operation(f"echo 0 >{place}/cgroup.procs; sleep 65") as process:
+    with group("freezer") as cgroup, operation(f"echo 0 >{cgroup}/cgroup.procs; sleep 65") as process:
         until(lambda: does(process.pid, "sleep"))
-        (place / "freezer.state").write_text("FROZEN")
+        (cgroup / "freezer.state").write_text("FROZEN")
         try:
             says(process.pid, "frozen", "control group")
         finally:
-            (place / "freezer.state").write_text("THAWED")
+            (cgroup / "freezer.state").write_text("THAWED")
 
 
 def test_a_slow_disk_is_named_as_the_cause(tmp_path: Path) -> None:
-    with disk(tmp_path / "d") as (device, point), group("blkio") as place:
+    with disk(tmp_path / "d") as (device, mount_point), group("blkio") as cgroup:
         number = Path(f"/sys/block/{Path(device).name}/dev").read_text().strip()
-        (place / "blkio.throttle.write_bps_device").write_text(f"{number} 100000")
+        (cgroup / "blkio.throttle.write_bps_device").write_text(f"{number} 100000")
         with operation(
-            f"echo 0 >{place}/cgroup.procs; dd if=/dev/zero of={point}/x bs=16k count=200 oflag=direct"
+            f"echo 0 >{cgroup}/cgroup.procs; dd if=/dev/zero of={mount_point}/x bs=16k count=200 oflag=direct"
         ) as process:
             until(lambda: does(process.pid, "dd", "D"))
-            says(process.pid, "disk", device, f"{point}/x")
-            (place / "blkio.throttle.write_bps_device").write_text(f"{number} 0")
+            says(process.pid, "disk", device, f"{mount_point}/x")
+            (cgroup / "blkio.throttle.write_bps_device").write_text(f"{number} 0")
 
 
 def test_a_frozen_file_system(tmp_path: Path) -> None:
-    with disk(tmp_path / "d") as (_, point), frozen(point), operation(f"touch {point}/x") as process:
+    with disk(tmp_path / "d") as (_, mount_point), frozen(mount_point), operation(f"touch {mount_point}/x") as process:
         until(lambda: does(process.pid, "touch", "D"))
-        says(process.pid, "file-system-frozen", str(point))
+        says(process.pid, "file-system-frozen", str(mount_point))
 
 
 def test_a_disk_that_completes_nothing(tmp_path: Path) -> None:
-    """It lies in a file of another one, on which nobody can write."""
-    with disk(tmp_path / "below", "128M") as (_, lower), disk(lower / "d", "32M") as (device, point):
-        with frozen(lower), operation(f"dd if=/dev/zero of={point}/x bs=16k count=9 oflag=direct") as process:
+    """The disk is backed by a file on a frozen file system."""
+    with disk(tmp_path / "below", "128M") as (_, lower), disk(lower / "d", "32M") as (device, mount_point):
+        with frozen(lower), operation(f"dd if=/dev/zero of={mount_point}/x bs=16k count=9 oflag=direct") as process:
             until(lambda: does(process.pid, "dd", "D"))
-            says(process.pid, "disk-silent", device, f"{point}/x")
+            says(process.pid, "disk-silent", device, f"{mount_point}/x")
 
 
 def test_a_full_disk_is_reported_beside_the_sleep(tmp_path: Path) -> None:
-    """Two facts: that one is the cause of the other is not known."""
-    with disk(tmp_path / "d", "16M") as (_, point):
-        subprocess.run(["dd", "if=/dev/zero", f"of={point}/x", "bs=64k"], check=False, capture_output=True)
-        with operation(f"cd {point}; while ! head -c 1M /dev/zero >y; do sleep 0.2; done") as process:
+    """Both facts are reported, because it is unknown whether one causes the other."""
+    with disk(tmp_path / "d", "16M") as (_, mount_point):
+        subprocess.run(["dd", "if=/dev/zero", f"of={mount_point}/x", "bs=64k"], check=False, capture_output=True)
+        with operation(f"cd {mount_point}; while ! head -c 1M /dev/zero >y; do sleep 0.2; done") as process:
             until(lambda: does(process.pid, "sleep"))
-            says(process.pid, "full", str(point), "0.2s")
+            says(process.pid, "full", str(mount_point), "0.2s")
 
 
-def test_a_file_system_whose_program_is_silent(tmp_path: Path) -> None:
-    """Through a link: the path of the system call is on another file system."""
+def test_a_fuse_file_system_whose_daemon_is_silent(tmp_path: Path) -> None:
+    """The path of the system call is a symbolic link on another file system."""
     with silent_file_system(tmp_path / "hung"):
         (tmp_path / "data").symlink_to(tmp_path / "hung")
         with operation(f"cat {tmp_path}/data/x") as process:
@@ -327,7 +335,7 @@ def test_a_peer_that_is_cut_off(namespace: str) -> None:
 
 
 def _repeats(namespace: str) -> bool:
-    """Whether the kernel has sent something again."""
+    """Return whether the kernel has retransmitted a TCP segment."""
     lines = run("ip", "netns", "exec", namespace, "cat", "/proc/net/tcp").splitlines()[1:]
     return any(int(line.split()[6], 16) for line in lines)
 
@@ -355,8 +363,8 @@ def test_a_server_whose_queue_is_full() -> None:
             says(process.pid, "no-connection", f"127.0.0.1:{port}")
 
 
-def test_a_question_at_a_terminal() -> None:
-    """As for the password of a key."""
+def test_a_prompt_at_a_terminal() -> None:
+    """An example is the prompt for a key's passphrase."""
     ours, theirs = os.openpty()
     with open(ours), open(theirs), operation(f"head -1 {os.ttyname(theirs)}") as process:
         until(lambda: "tty_read" in _stacks(process.pid))
@@ -369,7 +377,7 @@ def test_a_full_pipe_to_a_reader_that_sleeps() -> None:
         says(process.pid, "sleeps", "66s")
 
 
-def test_a_lock_behind_a_program_that_limits_the_time(tmp_path: Path) -> None:
+def test_a_lock_under_the_timeout_command(tmp_path: Path) -> None:
     with open(tmp_path / "lock", "w") as file:
         fcntl.flock(file, fcntl.LOCK_SH)
         with operation(f"timeout 600 flock {tmp_path}/lock true") as process:
@@ -377,20 +385,24 @@ def test_a_lock_behind_a_program_that_limits_the_time(tmp_path: Path) -> None:
             says(process.pid, "lock", str(tmp_path / "lock"), f"PID {os.getpid()}")
 
 
-def test_a_lock_of_an_open_file(tmp_path: Path) -> None:
-    """`/proc/locks` names no process for it. On a busy machine, the look may end before it has found the holder."""
-    whole = struct.pack("hhqqi4x", fcntl.F_WRLCK, 0, 0, 0, 0)
+def test_an_open_file_description_lock(tmp_path: Path) -> None:
+    """`/proc/locks` names no process for such a lock. On a busy machine, sampling may end before it finds the
+    holder.
+    """
+    whole_file = struct.pack("hhqqi4x", fcntl.F_WRLCK, 0, 0, 0, 0)
     with open(tmp_path / "lock", "w") as file:
-        fcntl.fcntl(file, fcntl.F_OFD_SETLK, whole)
-        program = f"import fcntl; fcntl.fcntl(open('{tmp_path}/lock', 'w'), fcntl.F_OFD_SETLKW, bytes({list(whole)}))"
+        fcntl.fcntl(file, fcntl.F_OFD_SETLK, whole_file)
+        program = (
+            f"import fcntl; fcntl.fcntl(open('{tmp_path}/lock', 'w'), fcntl.F_OFD_SETLKW, bytes({list(whole_file)}))"
+        )
         with operation(f'{PYTHON} -IS -c "{program}"') as process:
             until(lambda: "fcntl_setlk" in _stacks(process.pid))
-            found = diagnose_wait(look_at(process.pid))
-            assert found is not None and f"waited for a lock on {tmp_path}/lock" in in_words(found.said)
-            assert found.code == "lock-of-unknown" or f"PID {os.getpid()}" in in_words(found.said)
+            diagnosis = diagnose_wait(look_at(process.pid))
+            assert diagnosis is not None and f"waited for a lock on {tmp_path}/lock" in in_words(diagnosis.said)
+            assert diagnosis.code == "lock-of-unknown" or f"PID {os.getpid()}" in in_words(diagnosis.said)
 
 
-def test_a_deadlock_in_a_program_gets_no_sentence() -> None:
+def test_a_deadlock_in_a_program_gets_no_diagnosis() -> None:
     with operation(
         f'{PYTHON} -IS -c "import _thread; lock = _thread.allocate_lock(); lock.acquire(); lock.acquire()"'
     ) as process:
@@ -398,7 +410,7 @@ def test_a_deadlock_in_a_program_gets_no_sentence() -> None:
         assert diagnose_wait(look_at(process.pid)) is None
 
 
-def test_two_causes_at_once_get_no_sentence(tmp_path: Path) -> None:
+def test_two_causes_at_once_get_no_diagnosis(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "fifo")
     with operation(f"cat {tmp_path}/fifo & sleep 67 & wait") as process:
         until(lambda: does(process.pid, "cat") and does(process.pid, "sleep"))
@@ -406,7 +418,7 @@ def test_two_causes_at_once_get_no_sentence(tmp_path: Path) -> None:
 
 
 def test_a_helper_that_sleeps_is_not_blamed_for_a_deadlock() -> None:
-    """The shell waits for both, and of one nothing is known."""
+    """The shell waits for both processes, and nothing is known about one of them."""
     program = "import _thread; lock = _thread.allocate_lock(); lock.acquire(); lock.acquire()"
     with operation(f'sleep 68 & {PYTHON} -IS -c "{program}"') as process:
         until(lambda: "futex" in _stacks(process.pid) and does(process.pid, "sleep"))

@@ -1,4 +1,4 @@
-"""The distribution's own agents through the runner, in a network namespace of the test's own."""
+"""Run the distribution's resource agents through the agent runner, in a private network namespace."""
 
 from __future__ import annotations
 
@@ -25,9 +25,9 @@ CYCLE = ("monitor", "start", "monitor", "stop", "monitor")
 
 
 async def _cycle(agent: str, run_directory: Path, parameters: dict[str, str]) -> list[list[Any]]:
-    got: asyncio.Queue[ev.AgentExited | ev.MetadataLoaded] = asyncio.Queue()
+    events: asyncio.Queue[ev.AgentExited | ev.MetadataLoaded] = asyncio.Queue()
     settings = AgentSettings(run_directory=run_directory)
-    runner = AgentRunner(asyncio.get_running_loop(), got.put_nowait, settings)
+    runner = AgentRunner(asyncio.get_running_loop(), events.put_nowait, settings)
     runner.prepare()
     provider, name = agent.split(":")
     answers: list[list[Any]] = []
@@ -46,11 +46,10 @@ async def _cycle(agent: str, run_directory: Path, parameters: dict[str, str]) ->
                 meta={"on_node": "here"},
             )
         )
-        answer = await got.get()
-        while isinstance(
-            answer, (ev.ServiceStopHint, ev.AgentSlow)
-        ):  # that the address is gone, which `stop` was asked for
-            answer = await got.get()
+        answer = await events.get()
+        # Skip hints such as that the address is gone, which is what `stop` asked for.
+        while isinstance(answer, (ev.ServiceStopHint, ev.AgentSlow)):
+            answer = await events.get()
         assert isinstance(answer, ev.AgentExited)
         answers.append([operation, answer.rc, answer.reason or answer.errors[-300:]])
     return answers
@@ -105,9 +104,9 @@ def test_a_stock_agent_is_started_monitored_and_stopped(namespace: str, agent: s
     arguments = [agent, str(tmp_path / "run"), json.dumps(parameters_of(agent, tmp_path))]
     command = ["ip", "netns", "exec", namespace, sys.executable, __file__, *arguments]
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(path for path in sys.path if path)}
-    done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_SECONDS, env=environment)
-    assert done.returncode == 0, done.stderr
-    answers = json.loads(done.stdout)
+    result = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_SECONDS, env=environment)
+    assert result.returncode == 0, result.stderr
+    answers = json.loads(result.stdout)
     expected = [list(pair) for pair in zip(CYCLE, (7, 0, 0, 0, 7), strict=True)]
     assert [answer[:2] for answer in answers] == expected, answers
 

@@ -1,4 +1,4 @@
-"""Two whole nodes on the loopback, whose store is one etcd for the programs of both."""
+"""Test that the store of two complete nodes on the loopback interface acts as one etcd for the clients of both."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ KEY = "/service/main/leader"
 
 @pytest.fixture
 def place() -> Iterator[Path]:
-    """Others may enter it: the process that speaks to Patroni has given up the rights of root."""
+    """Yield a world-accessible directory, because the process that serves Patroni does not run as root."""
     with tempfile.TemporaryDirectory() as directory:
         os.chmod(directory, 0o755)
         yield Path(directory)
@@ -30,25 +30,25 @@ def place() -> Iterator[Path]:
 
 @pytest.fixture
 def pair(place: Path) -> Iterator[list[tuple[WholeNode, Client]]]:
-    made = []
+    nodes = []
     for node in RealCluster(place, 2, token_ms=1000, stall_ms=STALL_MS).nodes:
         port = free_port()
         with node.config.open("a") as file:
             file.write(
                 f'[store]\nnodes = ["n1", "n2"]\nlisten = "127.0.0.1:{port}"\nallow = {{ "{ME}" = "/service/" }}\n'
             )
-        made.append((WholeNode(node), Client(port)))
-    for node, _ in made:
+        nodes.append((WholeNode(node), Client(port)))
+    for node, _ in nodes:
         node.start()
-    yield made
-    for node, _ in made:
+    yield nodes
+    for node, _ in nodes:
         if node.process is not None:
             node.process.kill()
             node.process.wait()
 
 
 def tried(client: Client, path: str, body: Any = None, method: str = "POST") -> Any:
-    """None: nobody listens yet, or it is refused."""
+    """Return the answer to a request, or None if nothing listens yet or the request is refused."""
     try:
         status, answer = client.ask(path, body, method)
     except OSError:
@@ -56,7 +56,7 @@ def tried(client: Client, path: str, body: Any = None, method: str = "POST") -> 
     return answer if status == 200 else None
 
 
-def test_a_key_that_one_node_has_won_is_seen_on_the_other_and_outlives_the_stores_process(
+def test_a_key_won_on_one_node_is_seen_on_the_other_and_survives_a_store_crash(
     pair: list[tuple[WholeNode, Client]],
 ) -> None:
     (first, here), (second, there) = pair
@@ -74,14 +74,14 @@ def test_a_key_that_one_node_has_won_is_seen_on_the_other_and_outlives_the_store
     members = until(lambda: tried(there, "/v3/cluster/member/list"), said)["members"]
     assert [member["clientURLs"] for member in members] == [[f"http://127.0.0.1:{there.port}"]]
     if os.geteuid() == 0:
-        facts = dict(
+        process_status = dict(
             line.split(":\t", 1)
             for line in Path(f"/proc/{first.children()['quorate-etcd']}/status").read_text().splitlines()
         )
         assert (
-            "0" not in facts["Uid"].split() + facts["Gid"].split()
-            and not facts["Groups"].split()
-            and not int(facts["CapPrm"], 16)
+            "0" not in process_status["Uid"].split() + process_status["Gid"].split()
+            and not process_status["Groups"].split()
+            and not int(process_status["CapPrm"], 16)
         )
     first.kill("quorate-store")
     renewed = until(lambda: tried(here, "/v3/lease/keepalive", {"ID": lease}), said)["result"]

@@ -1,5 +1,8 @@
-"""The store on two whole nodes: what eight clients are told under kills, freezes and clock steps is the history of one store, and a name
-that both nodes ask for at once has one owner."""
+"""Test the store on two complete nodes.
+
+The history of eight clients must be linearizable under kills, freezes and clock steps, and a name that both nodes claim
+at once must get one owner.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +38,7 @@ BOOT_STEPS = (86_400, 3, 1_000_000)  # seconds by which the clock of a new boot 
 
 
 class StoreNode:
-    """A node with all its processes. `boot` grows with each power cut."""
+    """A node with all its processes. `boot` increases with each start."""
 
     def __init__(self, node: RealNode) -> None:
         self.node, self.boot = node, 0
@@ -49,29 +52,29 @@ class StoreNode:
         environment = {key: value for key, value in os.environ.items() if key != "QUORATE_RUN"}
         environment["QUORATE_BOOT_ID"] = f"boot-{self.name}-{self.boot}-{os.getpid()}"
         shutil.rmtree(self.run, ignore_errors=True)  # a boot clears it
-        stepped = (
+        time_namespace = (
             ["unshare", "--time", "--boottime", str(ahead), "--fork", "--kill-child"] if ahead and may_step() else []
         )
-        command = [*stepped, sys.executable, "-m", "quorate.command", "run", "--config", str(self.node.config)]
+        command = [*time_namespace, sys.executable, "-m", "quorate.command", "run", "--config", str(self.node.config)]
         with open(self.node.directory / "stderr", "ab") as errors:
             self.process = subprocess.Popen(command, stderr=errors, env=environment, start_new_session=True)
 
     def processes(self) -> dict[int, str]:
-        """All of the node, by the session that they belong to."""
+        """Return the names of the node's processes by PID. They are found by their session."""
         assert self.process is not None
-        found = {}
+        names = {}
         for entry in Path("/proc").iterdir():
             if entry.name.isdecimal():
                 try:
                     name, _, state = (entry / "stat").read_text().partition("(")[2].rpartition(")")
                     if os.getsid(int(entry.name)) == self.process.pid and state.split()[0] != "Z":
-                        found[int(entry.name)] = name
+                        names[int(entry.name)] = name
                 except (ProcessLookupError, FileNotFoundError):
                     continue
-        return found
+        return names
 
     def cut_power(self) -> None:
-        """Nothing of it is left afterwards."""
+        """Kill all of the node's processes."""
         if self.process is not None:
             while left := self.processes():
                 for process in left:
@@ -96,11 +99,11 @@ def with_no_error(process: int, number: signal.Signals) -> None:
     try:
         os.kill(process, number)
     except ProcessLookupError:
-        pass  # it has just ended
+        pass  # it has just exited
 
 
 def may_step() -> bool:
-    """Whether this machine lets a process have another boot clock (a time namespace)."""
+    """Return whether this machine can give a process another boot clock with a time namespace."""
     probe = ["unshare", "--time", "--boottime", "60", "--fork", "true"]
     return (
         shutil.which("unshare") is not None and subprocess.run(probe, capture_output=True, check=False).returncode == 0
@@ -108,14 +111,14 @@ def may_step() -> bool:
 
 
 class Talk:
-    """A connection to the store of a node, one question after the other."""
+    """A connection to a node's store, with one request at a time."""
 
     def __init__(self, node: StoreNode) -> None:
         self._path = node.run / rq.SOCKET_NAME
         self._streams: tuple[asyncio.StreamReader, asyncio.StreamWriter] | None = None
 
     async def ask(self, request: object) -> object:
-        """Raises OSError and EOFError when the answer is lost."""
+        """Send a request and return the answer. Raises OSError or EOFError if the answer is lost."""
         try:
             if self._streams is None:
                 self._streams = await asyncio.open_unix_connection(str(self._path))
@@ -134,7 +137,7 @@ class Talk:
 
 
 class Client:
-    """Takes keys that nobody has, gives them back, and looks who has them. It survives its node, as a program outside would."""
+    """Acquires free keys, releases them, and reads their holders. Like an external program, it survives its node."""
 
     def __init__(self, name: str, node: StoreNode, seed: int) -> None:
         self.name, self._talk, self._luck = name, Talk(node), random.Random(f"{seed}/{name}")
@@ -152,7 +155,9 @@ class Client:
         self._talk.close()
 
     async def _ask(self, key: bytes, operation: str, request: object) -> tuple[object, int]:
-        """The answer, None if it was lost; and when it was asked for. What certainly has no effect is no answer either."""
+        """Return the answer and the time of the call. The answer is None if it was lost or the store was
+        unavailable.
+        """
         called = clock.now()
         try:
             answer = await self._talk.ask(request)
@@ -162,7 +167,7 @@ class Client:
         if isinstance(answer, rq.UnavailableReply):
             if answer.may_take_effect and operation != "look":
                 self._note(key, operation, called, "none", token=self._tokens[key])
-                self._tokens[key] = 0  # a look will tell
+                self._tokens[key] = 0  # a later read will show who holds it
             return None, called
         return answer, called
 
@@ -179,8 +184,8 @@ class Client:
         self.calls[key].append(call)
 
     async def _take(self, key: bytes) -> None:
-        do = Transaction((Compare(key, "created", 0),), (Put(key, self.name.encode()),))
-        answer, called = await self._ask(key, "acquire", rq.TransactionRequest(do))
+        transaction = Transaction((Compare(key, "created", 0),), (Put(key, self.name.encode()),))
+        answer, called = await self._ask(key, "acquire", rq.TransactionRequest(transaction))
         if isinstance(answer, rq.TransactionDone) and answer.succeeded:
             self._tokens[key] = answer.revision
             self._note(key, "acquire", called, "granted", told=answer.revision)
@@ -213,12 +218,12 @@ class Client:
 async def is_open(node: StoreNode) -> bool:
     talk = Talk(node)
     try:
-        looks = await talk.ask(rq.StoreStateRequest())
+        state = await talk.ask(rq.StoreStateRequest())
     except (OSError, EOFError):
         return False
     finally:
         talk.close()
-    return isinstance(looks, rq.StoreState) and not looks.why
+    return isinstance(state, rq.StoreState) and not state.why
 
 
 async def both_open(nodes: list[StoreNode]) -> None:
@@ -229,14 +234,16 @@ async def both_open(nodes: list[StoreNode]) -> None:
 
 
 async def lose_power(nodes: list[StoreNode], victim: StoreNode, ahead: int) -> None:
-    """A person says that it is off; the other one goes on alone; then it boots with another clock."""
+    """Power the victim off, confirm its fencing, let the other node continue alone, and reboot it with a
+    stepped clock.
+    """
     other = next(node for node in nodes if node is not victim)
     await asyncio.to_thread(victim.cut_power)
 
     def is_lost() -> bool:
         reply = other.ask(protocol.StatusQuery(serial=1, cib=False))
         return isinstance(reply, protocol.StatusReply) and any(
-            each.name == victim.name and each.presence == "lost" for each in reply.nodes
+            member.name == victim.name and member.presence == "lost" for member in reply.nodes
         )
 
     while not await asyncio.to_thread(is_lost):
@@ -266,29 +273,32 @@ async def trouble(nodes: list[StoreNode], rounds: int, luck: random.Random) -> N
 
 @pytest.fixture
 def pair(tmp_path: Path) -> Iterator[list[StoreNode]]:
-    made = [StoreNode(node) for node in RealCluster(tmp_path, 2, token_ms=1000, stall_ms=10_000).nodes]
-    for node in made:
+    pair = [StoreNode(node) for node in RealCluster(tmp_path, 2, token_ms=1000, stall_ms=10_000).nodes]
+    for node in pair:
         node.start()
-    yield made
-    for node in made:
+    yield pair
+    for node in pair:
         node.cut_power()
 
 
 def examine(pair: list[StoreNode], rounds: int, seed: int, least: int = 0) -> int:
-    """How many calls there were. On a fast machine the rounds are short: they are repeated until there are `least` calls."""
+    """Inject faults, check the history, and return the number of calls.
+
+    Rounds are short on a fast machine, so they are repeated until there are `least` calls.
+    """
 
     async def scenario() -> list[Client]:
         await both_open(pair)
         clients = [Client(f"c{number}", pair[number % 2], seed) for number in range(8)]
         over = asyncio.Event()
-        working = [asyncio.create_task(client.work(over)) for client in clients]
-        luck = random.Random(seed)
-        await trouble(pair, rounds, luck)
+        tasks = [asyncio.create_task(client.work(over)) for client in clients]
+        rng = random.Random(seed)
+        await trouble(pair, rounds, rng)
         while sum(len(calls) for client in clients for calls in client.calls.values()) < least:
-            await trouble(pair, rounds, luck)
+            await trouble(pair, rounds, rng)
         await asyncio.sleep(1)
         over.set()
-        await asyncio.gather(*working)
+        await asyncio.gather(*tasks)
         return clients
 
     clients = asyncio.run(scenario())
@@ -299,20 +309,20 @@ def examine(pair: list[StoreNode], rounds: int, seed: int, least: int = 0) -> in
         assert {"granted", "released", "held"} <= {call.outcome for call in calls}, "the history shows nothing"
         impossible = first_impossible(calls)
         assert impossible is None, impossible
-        wrong = [
+        corrupted = [
             msgspec.structs.replace(call, told=call.told - 1) if call.outcome == "held" else call for call in calls
         ]
-        assert first_impossible(wrong) is not None, "the checker is blind"
+        assert first_impossible(corrupted) is not None, "the checker is blind"
     return count
 
 
-def test_the_history_of_eight_clients_is_that_of_one_store(pair: list[StoreNode]) -> None:
+def test_the_history_of_eight_clients_is_linearizable(pair: list[StoreNode]) -> None:
     examine(pair, rounds=1, seed=1)
 
 
 @pytest.mark.soak
 @pytest.mark.parametrize("seed", range(2, 6))
-def test_long_histories_are_those_of_one_store(pair: list[StoreNode], seed: int) -> None:
+def test_long_histories_are_linearizable(pair: list[StoreNode], seed: int) -> None:
     count = examine(pair, rounds=5, seed=seed, least=600)
     print(
         f"seed {seed}: {count} calls are linearizable; the clocks of new boots were {'' if may_step() else 'not '}stepped"
@@ -320,7 +330,7 @@ def test_long_histories_are_those_of_one_store(pair: list[StoreNode], seed: int)
 
 
 async def claimed(node: StoreNode, names: list[str]) -> dict[str, str]:
-    """Name -> its owner, as this node was told. Forty programs ask at once."""
+    """Claim all names from forty concurrent clients, and return the owner that this node reports for each."""
     owners: dict[str, str] = {}
     left = iter(names)
 

@@ -1,4 +1,6 @@
-"""systemd units while systemd is slow, replaces itself, loses its bus, or is not alone in starting and stopping."""
+"""Test systemd units while systemd is slow, re-executes itself or loses its bus, or while others start and
+stop them.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +24,7 @@ WEB = "web.service"
 
 
 class SystemdRig:
-    """A runner and the stand-in on one loop."""
+    """An agent runner and a fake systemd on one event loop."""
 
     def __init__(self, place: Path) -> None:
         self.place = place
@@ -88,15 +90,16 @@ def test_the_state_counts_once_the_job_has_ended(rig: SystemdRig, eager: bool, s
         rig.systemd.eager, rig.systemd.signals = eager, signals
         for _ in range(3):
             for operation, code in (("start", 0), ("monitor", 0), ("stop", 0), ("monitor", 7)):
-                done = await rig.run(operation)
-                assert (done.rc, done.reason) == (code, ""), operation
+                result = await rig.run(operation)
+                assert (result.rc, result.reason) == (code, ""), operation
 
     rig.play(story)
 
 
-def test_systemd_replaces_itself_meanwhile(rig: SystemdRig) -> None:
-    """As `systemctl daemon-reexec` does, in each upgrade of systemd: questions under way are never answered, and for a moment nobody
-    has its name."""
+def test_operations_survive_a_reexec_of_systemd(rig: SystemdRig) -> None:
+    """Every systemd upgrade runs `systemctl daemon-reexec`. Calls in flight are never answered, and the bus name is
+    briefly unowned.
+    """
 
     async def story(rig: SystemdRig) -> None:
         assert (await rig.run("start")).rc == 0
@@ -108,8 +111,8 @@ def test_systemd_replaces_itself_meanwhile(rig: SystemdRig) -> None:
             await asyncio.sleep(0.3)
             rig.systemd.answer_s = 0.0
             await rig.systemd.appear()
-            done = await rig.end()
-            assert (done.rc, done.reason) == (code, ""), operation
+            result = await rig.end()
+            assert (result.rc, result.reason) == (code, ""), operation
         await rig.systemd.vanish()
         rig.begin("monitor")
         await asyncio.sleep(0.2)
@@ -119,7 +122,7 @@ def test_systemd_replaces_itself_meanwhile(rig: SystemdRig) -> None:
     rig.play(story)
 
 
-def test_the_bus_is_started_anew(rig: SystemdRig) -> None:
+def test_a_monitor_survives_a_restart_of_the_bus(rig: SystemdRig) -> None:
     async def story(rig: SystemdRig) -> None:
         assert (await rig.run("start")).rc == 0
         await rig.systemd.vanish()
@@ -134,17 +137,17 @@ def test_the_bus_is_started_anew(rig: SystemdRig) -> None:
     rig.play(story)
 
 
-def test_without_an_answer_nothing_is_stopped_and_the_reason_is_told(rig: SystemdRig) -> None:
+def test_without_an_answer_operations_time_out_with_a_reason(rig: SystemdRig) -> None:
     async def story(rig: SystemdRig) -> None:
         await rig.systemd.vanish()
         for operation in ("monitor", "stop"):
-            done = await rig.run(operation, timeout_ms=300)
-            assert done.timed_out and done.rc == 1 and "systemd does not answer" in done.reason
+            result = await rig.run(operation, timeout_ms=300)
+            assert result.timed_out and result.rc == 1 and "systemd does not answer" in result.reason
 
     rig.play(story)
 
 
-def test_a_unit_that_forgets_itself_is_loaded_again(rig: SystemdRig) -> None:
+def test_an_unloaded_unit_is_loaded_again(rig: SystemdRig) -> None:
     async def story(rig: SystemdRig) -> None:
         assert rig.systemd._bus is not None
         rig.systemd._bus.unexport(rig.systemd.path(WEB))
@@ -156,8 +159,8 @@ def test_a_unit_that_forgets_itself_is_loaded_again(rig: SystemdRig) -> None:
     rig.play(story)
 
 
-def test_who_starts_it_again_does_not_fail_the_stop(rig: SystemdRig) -> None:
-    """A socket or a timer of the unit, or an administrator."""
+def test_a_stop_is_retried_if_something_restarts_the_unit(rig: SystemdRig) -> None:
+    """The unit's socket or timer, or an administrator, may start it again."""
 
     async def story(rig: SystemdRig) -> None:
         assert (await rig.run("start")).rc == 0
@@ -168,7 +171,7 @@ def test_who_starts_it_again_does_not_fail_the_stop(rig: SystemdRig) -> None:
     rig.play(story)
 
 
-def test_why_a_unit_has_not_started(rig: SystemdRig) -> None:
+def test_a_failed_start_reports_the_reason(rig: SystemdRig) -> None:
     async def story(rig: SystemdRig) -> None:
         for state, result, reason in (
             ("failed", "failed", "web.service has failed"),
@@ -182,18 +185,18 @@ def test_why_a_unit_has_not_started(rig: SystemdRig) -> None:
     rig.play(story)
 
 
-def test_a_job_that_waits_says_nothing_of_a_unit_that_runs(rig: SystemdRig) -> None:
+def test_a_pending_job_delays_the_monitor_only_of_an_inactive_unit(rig: SystemdRig) -> None:
     async def story(rig: SystemdRig) -> None:
-        rig.web.active, rig.web.job = "active", 99  # its reload takes for ever
+        rig.web.active, rig.web.job = "active", 99  # its reload never finishes
         assert (await rig.run("monitor")).rc == 0
-        rig.web.active = "inactive"  # its start is about to come
-        done = await rig.run("monitor", timeout_ms=200)
-        assert done.timed_out and "its job has not finished" in done.reason
+        rig.web.active = "inactive"  # its start is pending
+        result = await rig.run("monitor", timeout_ms=200)
+        assert result.timed_out and "its job has not finished" in result.reason
 
     rig.play(story)
 
 
-def test_units_that_start_together_are_read_together(rig: SystemdRig) -> None:
+def test_units_that_start_together_share_a_daemon_reload(rig: SystemdRig) -> None:
     async def story(rig: SystemdRig) -> None:
         rig.systemd.reload_s = 0.2
         for number in range(8):
@@ -207,8 +210,8 @@ def test_units_that_start_together_are_read_together(rig: SystemdRig) -> None:
     assert {unit.active for unit in units} == {"active"}
 
 
-def test_no_start_or_stop_waits_for_systemd_to_read_its_units(rig: SystemdRig) -> None:
-    """It needs seconds for that on a busy machine, and refuses it when /run is nearly full."""
+def test_no_start_or_stop_waits_for_a_daemon_reload(rig: SystemdRig) -> None:
+    """A reload takes seconds on a busy machine, and systemd refuses it when /run is nearly full."""
 
     async def story(rig: SystemdRig) -> None:
         rig.systemd.reload_s = 60
@@ -217,17 +220,17 @@ def test_no_start_or_stop_waits_for_systemd_to_read_its_units(rig: SystemdRig) -
     rig.play(story)
 
 
-def test_no_monitor_fails_while_systemd_reads_its_units_for_us(rig: SystemdRig) -> None:
+def test_no_monitor_fails_during_our_own_daemon_reload(rig: SystemdRig) -> None:
     async def story(rig: SystemdRig) -> None:
         rig.systemd.reload_s, rig.systemd.is_deaf = 3, True
         assert (await rig.run("start")).rc == 0
-        done = await rig.run("monitor", timeout_ms=2_000)
-        assert (done.rc, done.timed_out) == (0, False)
+        result = await rig.run("monitor", timeout_ms=2_000)
+        assert (result.rc, result.timed_out) == (0, False)
 
     rig.play(story)
 
 
-def test_a_unit_whose_file_has_changed_is_read_before_its_start(rig: SystemdRig) -> None:
+def test_a_changed_unit_file_is_reloaded_before_the_start(rig: SystemdRig) -> None:
     async def story(rig: SystemdRig) -> None:
         for reloads in (True, False):
             rig.web.outdated, rig.systemd.reloads = True, reloads
@@ -238,7 +241,7 @@ def test_a_unit_whose_file_has_changed_is_read_before_its_start(rig: SystemdRig)
     rig.play(story)
 
 
-def test_a_unit_that_was_started_often_is_started_all_the_same(rig: SystemdRig) -> None:
+def test_a_unit_starts_despite_its_start_limit(rig: SystemdRig) -> None:
     async def story(rig: SystemdRig) -> None:
         rig.systemd.starts_refused[WEB] = None
         assert (await rig.run("start")).rc == 0
@@ -246,7 +249,7 @@ def test_a_unit_that_was_started_often_is_started_all_the_same(rig: SystemdRig) 
     rig.play(story)
 
 
-def test_a_unit_that_ends_by_itself_is_told_until_the_cluster_stops_it(rig: SystemdRig) -> None:
+def test_a_unit_that_exits_is_reported_unless_the_cluster_stopped_it(rig: SystemdRig) -> None:
     async def story(rig: SystemdRig) -> None:
         assert (await rig.run("start")).rc == 0
         rig.web.emit_properties_changed({"SubState": "exited"})
@@ -261,6 +264,6 @@ def test_a_unit_that_ends_by_itself_is_told_until_the_cluster_stops_it(rig: Syst
         assert (await rig.run("start")).rc == 0
         assert (await rig.run("stop")).rc == 0
         rig.web.emit_properties_changed({"ActiveState": "inactive"})
-        assert (await rig.run("monitor")).rc == 7  # nothing was told before this answer
+        assert (await rig.run("monitor")).rc == 7  # no hint came before this answer
 
     rig.play(story)

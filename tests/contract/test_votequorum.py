@@ -1,7 +1,8 @@
-"""Votequorum's options and a quorum device on real Corosync: what it says comes through as a veto, and as nothing else.
+"""Test votequorum's options and a quorum device on real Corosync. Its verdict must act only as a veto.
 
-`vetoed` is all that a view takes from votequorum; the rights are given by this stack's own quorum (`core/quorum`), which
-counts its own votes (tests/unit/core/quorum). So an option that makes votequorum content with fewer nodes lifts its veto only.
+A view takes nothing from votequorum except `is_quorum_vetoed`. Permissions come from our own quorum (`core/quorum`),
+which counts its own votes (tests/unit/core/quorum). An option that lets votequorum accept fewer nodes therefore only
+lifts its veto.
 """
 
 from __future__ import annotations
@@ -42,11 +43,11 @@ Make = Callable[[int, str], CorosyncDriver]
 
 @pytest.fixture
 def make() -> Iterator[Make]:
-    made: list[CorosyncDriver] = []
+    drivers: list[CorosyncDriver] = []
 
     def start(nodes: int, quorum: str) -> CorosyncDriver:
         driver = CorosyncDriver(nodes, TOKEN_MS, quorum)
-        made.append(driver)
+        drivers.append(driver)
         if "device" in quorum:
             driver.cluster.start_arbiter()
         driver.start(*range(1, nodes + 1))
@@ -55,20 +56,20 @@ def make() -> Iterator[Make]:
         assert driver.wait(says(driver, range(1, nodes + 1), range(1, nodes + 1), False), 30), told(driver)
         for node in range(1, nodes + 1):
             if "device" in quorum:
-                driver.node(node).start_device()  # not before: it ends at once where Corosync does not answer yet
+                driver.node(node).start_device()  # no earlier, because it exits at once if Corosync does not answer
         return driver
 
     yield start
-    for driver in made:
+    for driver in drivers:
         driver.close()
 
 
 def says(driver: CorosyncDriver, at: range, nodes: range, vetoed: bool) -> Callable[[], bool]:
-    """Each node of `at` is in a view of `nodes`, in which votequorum says no, or does not."""
+    """Return a check that each node in `at` has a view of `nodes`, with or without votequorum's veto."""
 
     def check() -> bool:
         latest = [views(driver, node)[-1:] for node in at]
-        return all(each and (each[0].nodes, each[0].is_quorum_vetoed) == (tuple(nodes), vetoed) for each in latest)
+        return all(last and (last[0].nodes, last[0].is_quorum_vetoed) == (tuple(nodes), vetoed) for last in latest)
 
     return check
 
@@ -79,12 +80,12 @@ def told(driver: CorosyncDriver) -> str:
 
 @pytest.mark.parametrize("last_man_standing", [True, False])
 def test_last_man_standing_lifts_the_veto_of_half(make: Make, last_man_standing: bool) -> None:
-    """Four nodes lose one and then another: two of four are half, which only last_man_standing is content with."""
+    """Four nodes lose one node and then another. Two of four are quorate only with last_man_standing."""
     options = "    last_man_standing: 1\n    last_man_standing_window: 500\n" if last_man_standing else ""
     driver = make(4, options)
     driver.kill(4)
     assert driver.wait(says(driver, range(1, 4), range(1, 4), False), 20 * TOKEN), told(driver)
-    if last_man_standing:  # its window is over when votequorum expects the lost node's vote no more
+    if last_man_standing:  # the window is over when votequorum no longer expects the lost node's vote
         assert driver.wait(
             lambda: all(driver.node(node).quorum_says("Expected", "votes:", "3") for node in range(1, 4)), 30
         )
@@ -103,14 +104,14 @@ def test_auto_tie_breaker_vetoes_one_half_only(make: Make) -> None:
 
 @pytest.mark.parametrize("has_arbiter", [True, False])
 def test_an_arbiter_that_is_added_lifts_the_veto_of_half(make: Make, has_arbiter: bool) -> None:
-    """Of a pair that runs: Corosync reads its file again."""
+    """The arbiter is added to a running pair, and Corosync reloads its file."""
     driver = make(2, "")
     present = Settings.parse(driver.node(1).config.read_text(), "quorate.toml")
     alone = msgspec.structs.replace(present, quorum=Quorum())
-    helped = msgspec.structs.replace(
+    with_arbiter = msgspec.structs.replace(
         alone, arbiters=(Arbiter(name="disk", kind="disk", options={"device": "/dev/sdx"}),)
     )
-    for following in (alone, helped) if has_arbiter else (alone,):
+    for following in (alone, with_arbiter) if has_arbiter else (alone,):
         for node in (driver.node(1), driver.node(2)):
             node.conf.write_text(plan_reloads(node.conf.read_text(), present, following).final_text)
         run("ip", "netns", "exec", driver.node(1).namespace, "corosync-cfgtool", "-R")
@@ -124,7 +125,9 @@ def test_an_arbiter_that_is_added_lifts_the_veto_of_half(make: Make, has_arbiter
     reason="apt-get install corosync-qdevice corosync-qnetd",
 )
 def test_a_quorum_device_gives_its_vote_to_one_of_two(make: Make) -> None:
-    """The cut comes when both nodes have the device's vote: an arbiter that has seen one of them only waits for the other."""
+    """The cut comes after both nodes have the device's vote, because an arbiter that has seen only one waits for the
+    other.
+    """
     driver = make(2, _DEVICE)
     assert driver.wait(lambda: all(driver.node(node).has_devices_vote() for node in (1, 2)), 60), told(driver)
     driver.partition((1,), (2,))
@@ -138,6 +141,7 @@ def test_a_quorum_device_gives_its_vote_to_one_of_two(make: Make) -> None:
     favoured = vetoes().index(False) + 1
     assert driver.cluster.arbiter is not None
     driver.cluster.arbiter.kill()
-    assert driver.wait(lambda: vetoes() == [True, True], 60), told(driver)  # its ring is the same, its mind is not
-    numbers = [view.id for view in views(driver, favoured)]
-    assert all(former < later for former, later in itertools.pairwise(numbers))
+    # The ring is unchanged, but the veto changes.
+    assert driver.wait(lambda: vetoes() == [True, True], 60), told(driver)
+    view_ids = [view.id for view in views(driver, favoured)]
+    assert all(former < later for former, later in itertools.pairwise(view_ids))

@@ -1,4 +1,4 @@
-"""Whole nodes under `quorate run` on the loopback: every process may be killed, and what cannot start says why."""
+"""Run complete nodes under `quorate run` on loopback. Any process may be killed, and a failed start is explained."""
 
 from __future__ import annotations
 
@@ -24,24 +24,24 @@ from .whole_nodes_helpers import STALL_MS, WholeNode, until
 @pytest.fixture
 def nodes(tmp_path: Path) -> Iterator[list[WholeNode]]:
     cluster = RealCluster(tmp_path, 3, token_ms=1000, stall_ms=STALL_MS)
-    made = [WholeNode(node) for node in cluster.nodes]
-    yield made
-    for node in made:
+    whole_nodes = [WholeNode(node) for node in cluster.nodes]
+    yield whole_nodes
+    for node in whole_nodes:
         if node.process is not None and node.process.poll() is None:
             node.process.kill()
             node.process.wait()
 
 
 def is_whole(nodes: list[WholeNode]) -> bool:
-    """All nodes are quorate, synchronised, and agree on the DC."""
-    seen = [node.status() for node in nodes]
+    """Return whether all nodes are quorate, synchronised and agreed on the DC."""
+    statuses = [node.status() for node in nodes]
     return all(
         status is not None
         and status.quorate
         and status.dc is not None
-        and status.dc == (seen[0] and seen[0].dc)
+        and status.dc == (statuses[0] and statuses[0].dc)
         and [facts.synced for facts in status.nodes] == [True] * len(nodes)
-        for status in seen
+        for status in statuses
     )
 
 
@@ -58,7 +58,7 @@ def test_three_nodes_come_up_and_any_process_may_be_killed(nodes: list[WholeNode
     assert "Traceback" not in victim.node.said()
 
 
-def test_programs_in_a_group_ride_beside_the_manager_and_its_restart_ends_their_membership(
+def test_group_members_run_beside_the_manager_and_its_restart_ends_their_membership(
     nodes: list[WholeNode],
 ) -> None:
     for node in nodes:
@@ -68,11 +68,11 @@ def test_programs_in_a_group_ride_beside_the_manager_and_its_restart_ends_their_
     async def scenario() -> None:
         one, two = [await group.join("app", config=node.node.config) for node in nodes[:2]]
         await asyncio.gather(*(one.send(b"%d" % number) for number in range(200)))
-        heard: list[bytes] = []
-        while len(heard) < 200:
+        received: list[bytes] = []
+        while len(received) < 200:
             event = await two.receive()
-            heard += [event.payload] if isinstance(event, group.Message) else []
-        assert heard == [b"%d" % number for number in range(200)]
+            received += [event.payload] if isinstance(event, group.Message) else []
+        assert received == [b"%d" % number for number in range(200)]
         nodes[1].kill("quorated")
         with pytest.raises(group.Ended, match="the manager of this node is gone"):
             while True:
@@ -99,20 +99,20 @@ def test_nodes_leave_cleanly_by_command_and_by_signal(nodes: list[WholeNode]) ->
         node.start()
     until(lambda: is_whole(nodes), nodes)
     command = [sys.executable, "-m", "quorate.command", "stop", "--config", str(nodes[2].node.config)]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False)
-    assert (done.returncode, done.stderr) == (0, "")
+    result = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False)
+    assert (result.returncode, result.stderr) == (0, "")
     assert nodes[2].process is not None and nodes[2].process.wait(PATIENCE_SECONDS) == 0
     first = nodes[0].status()
     assert first is not None and first.quorate and first.fences == ()
     assert nodes[1].process is not None
     nodes[1].process.send_signal(signal.SIGTERM)
     assert nodes[1].process.wait(PATIENCE_SECONDS) == 0
-    done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False)
-    assert done.returncode == 1 and "nobody answers" in done.stderr
+    result = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False)
+    assert result.returncode == 1 and "nobody answers" in result.stderr
 
 
-def test_a_guardian_that_is_killed_takes_its_node_along(nodes: list[WholeNode]) -> None:
-    """Also the receiver of answers, though it has changed its user, which ends what a process has asked the kernel for."""
+def test_a_killed_supervisor_takes_all_its_children_with_it(nodes: list[WholeNode]) -> None:
+    """This includes the answer receiver, although changing its user clears its parent-death signal."""
     node = nodes[0]
     with node.node.config.open("a") as file:
         file.write(f'[alerts]\nanswer_listen = "127.0.0.1:{free_port()}"\n')
@@ -121,15 +121,15 @@ def test_a_guardian_that_is_killed_takes_its_node_along(nodes: list[WholeNode]) 
     until(lambda: len(node.children()) == 6, nodes[:1])
     children = node.children()
     assert "quorate-answers" in children and node.process is not None
-    if os.geteuid() == 0:  # whoever takes it over has no rights
-        facts = dict(
+    if os.geteuid() == 0:  # an attacker who compromises it gains no privileges
+        process_status = dict(
             line.split(":\t", 1)
             for line in Path(f"/proc/{children['quorate-answers']}/status").read_text().splitlines()
         )
         assert (
-            "0" not in facts["Uid"].split() + facts["Gid"].split()
-            and not facts["Groups"].split()
-            and not int(facts["CapPrm"], 16)
+            "0" not in process_status["Uid"].split() + process_status["Gid"].split()
+            and not process_status["Groups"].split()
+            and not int(process_status["CapPrm"], 16)
         )
     node.process.kill()
     node.process.wait()
@@ -151,9 +151,9 @@ def test_a_second_start_of_one_node_is_refused(nodes: list[WholeNode]) -> None:
     first.start()
     until(lambda: first.status() is not None, nodes[:1])
     command = [sys.executable, "-m", "quorate.command", "run", "--config", str(second.config)]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False)
-    assert done.returncode == 78
-    assert "is already running here" in done.stderr and "Traceback" not in done.stderr
+    result = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False)
+    assert result.returncode == 78
+    assert "is already running here" in result.stderr and "Traceback" not in result.stderr
     assert first.process is not None and first.process.poll() is None
 
 

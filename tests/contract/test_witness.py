@@ -1,4 +1,6 @@
-"""The witness as a process, asked by the real drivers and the real fence agent: exclusive, restart-safe, and the loser is cut."""
+"""Test the witness process with the real drivers and fence agent: one winner, also across a restart, and a fenced
+loser.
+"""
 
 from __future__ import annotations
 
@@ -28,9 +30,9 @@ from tests.waiting import PATIENCE_SECONDS, come, make_punctual, until
 from .lock_service import write_certificate
 
 AGENT = Path(__file__).parents[2] / "agents" / "fence" / "fence_quorate_witness"
-LEASE_MS = 15_000  # what is done meanwhile starts programs
-SHORT_MS = 3_000  # where its end is waited for
-LONG_MS = 600_000  # where it must not end meanwhile
+LEASE_MS = 15_000  # long, because the tests start programs during the lease
+SHORT_MS = 3_000  # for tests that wait for the lease to expire
+LONG_MS = 600_000  # for tests in which it must not expire
 FAKE = """#!/bin/sh
 while read line; do case "$line" in action=*) action="${line#action=}";; node=*) node="${line#node=}";; esac; done
 echo "$action $node" >> @DIR@/switch
@@ -41,7 +43,7 @@ touch @DIR@/off-$node
 
 
 class Service:
-    """quorate-witness on the loopback, for the cluster `pair` with nodes n1 and n2."""
+    """Runs quorate-witness on the loopback interface, for the cluster `pair` with the nodes n1 and n2."""
 
     def __init__(self, directory: Path, *, lease_ms: int = LEASE_MS, **cluster: object) -> None:
         self.directory = directory
@@ -52,7 +54,7 @@ class Service:
         agent = directory / "fence_fake"
         agent.write_text(FAKE.replace("@DIR@", str(directory)))
         agent.chmod(0o755)
-        SqliteStore(directory / "state", is_first_use=True).close()  # nothing can be out yet
+        SqliteStore(directory / "state", is_first_use=True).close()  # no earlier grant can be outstanding
         self.tokens = {name: directory / f"{name}.token" for name in ("n1", "n2")}
         nodes = ""
         for name, path in self.tokens.items():
@@ -110,8 +112,8 @@ class Service:
         try:
             yield both
         finally:
-            for one in both:
-                await one.close()
+            for driver in both:
+                await driver.close()
 
     def driver(self, node: str, **more: str) -> Driver:
         options = {
@@ -121,9 +123,10 @@ class Service:
             "report_ms": "60000",
             **more,
         }
-        one = Arbiter(name="third", kind="witness", timeout_ms=2_000, lease_ms=self.lease_ms, options=options)
+        arbiter = Arbiter(name="third", kind="witness", timeout_ms=2_000, lease_ms=self.lease_ms, options=options)
         return Driver(
-            one, msgspec.structs.replace(surroundings(self.directory / "no-manager"), node=node, boot_id=f"boot-{node}")
+            arbiter,
+            msgspec.structs.replace(surroundings(self.directory / "no-manager"), node=node, boot_id=f"boot-{node}"),
         )
 
     def fence(self, by: str, action: str, target: str = "", **more: str) -> subprocess.CompletedProcess[str]:
@@ -136,10 +139,10 @@ class Service:
 
 @pytest.fixture
 def service(tmp_path: Path) -> Iterator[Service]:
-    one = Service(tmp_path)
-    yield one
-    one.kill()
-    assert "Traceback" not in one.log()
+    instance = Service(tmp_path)
+    yield instance
+    instance.kill()
+    assert "Traceback" not in instance.log()
 
 
 def question(
@@ -169,7 +172,7 @@ async def contest(one: Driver, two: Driver) -> tuple[ArbiterAnswer, ArbiterAnswe
     return await asyncio.gather(one.ask(question("n1", Operation.ACQUIRE)), two.ask(question("n2", Operation.ACQUIRE)))
 
 
-def test_exactly_one_side_goes_on_and_the_losers_power_is_cut(service: Service) -> None:
+def test_exactly_one_partition_wins_and_the_loser_is_powered_off(service: Service) -> None:
     service.start()
 
     async def scenario() -> None:
@@ -177,31 +180,33 @@ def test_exactly_one_side_goes_on_and_the_losers_power_is_cut(service: Service) 
             await one._send_state(NodeFacts(members=("n1", "n2")))
             await two._send_state(NodeFacts(members=("n1", "n2"), active_resources=4))
             lost, won = await contest(one, two)
-            assert (lost.verdict, won.verdict) == (Verdict.HELD, Verdict.GRANTED)  # n2 serves
+            assert (lost.verdict, won.verdict) == (Verdict.HELD, Verdict.GRANTED)  # n2 runs the services
             assert won.token > 0 and won.holder == "n2"
             await come(service.switched)
             assert service.switched() == ["reboot n1"]
             renewed = await two.ask(question("n2", Operation.RENEW, token=won.token))
             assert (renewed.verdict, renewed.token) == (Verdict.GRANTED, won.token)
             assert (await one.ask(question("n1", Operation.ACQUIRE))).verdict is Verdict.HELD
-            assert service.fence("n1", "off", "n2").returncode == 1  # the loser may not shoot back
-            done = service.fence("n2", "reboot", "n1")
-            assert done.returncode == 0 and service.switched() == ["reboot n1"]  # just done: not twice
+            assert service.fence("n1", "off", "n2").returncode == 1  # the loser may not fence back
+            result = service.fence("n2", "reboot", "n1")
+            assert result.returncode == 0 and service.switched() == ["reboot n1"]  # the recent fencing is not repeated
 
     asyncio.run(scenario())
-    told = subprocess.run(
+    record = subprocess.run(
         [sys.executable, "-m", "quorate.cli.quorate_witness", "show", "--config", str(service.file)],
         capture_output=True,
         text=True,
         timeout=PATIENCE_SECONDS,
         check=True,
     ).stdout
-    assert "pair granted side=n2 holder=n2" in told and "cutting node=n1" in told and "refused node=n2 by=n1" in told
+    assert (
+        "pair granted side=n2 holder=n2" in record and "cutting node=n1" in record and "refused node=n2 by=n1" in record
+    )
 
 
 @contextmanager
 def restarted(tmp_path: Path, lease_ms: int) -> Iterator[tuple[Service, int]]:
-    """A service that was killed after n1 had won, and started again. With n1's token."""
+    """Yield a service that was killed and restarted after n1 had won, and n1's token."""
     service = Service(tmp_path, lease_ms=lease_ms)
     service.start()
 
@@ -221,7 +226,7 @@ def restarted(tmp_path: Path, lease_ms: int) -> Iterator[tuple[Service, int]]:
     assert "Traceback" not in service.log()
 
 
-def test_after_a_restart_only_the_former_winner_goes_on(tmp_path: Path) -> None:
+def test_after_a_restart_only_the_previous_winner_continues(tmp_path: Path) -> None:
     with restarted(tmp_path, LONG_MS) as (service, token):
 
         async def after() -> None:
@@ -238,7 +243,7 @@ def test_after_a_restart_only_the_former_winner_goes_on(tmp_path: Path) -> None:
 
 
 def test_nothing_is_granted_after_a_restart_until_what_may_be_out_has_run_out(tmp_path: Path) -> None:
-    began = clock.now()
+    started_at = clock.now()
     with restarted(tmp_path, SHORT_MS) as (service, token):
 
         async def after() -> None:
@@ -247,13 +252,13 @@ def test_nothing_is_granted_after_a_restart_until_what_may_be_out_has_run_out(tm
                 while (answer := await two.ask(ask("n2", Operation.ACQUIRE, epoch=2))).verdict is Verdict.HELD:
                     await asyncio.sleep(0.05)
                 assert answer.verdict is Verdict.GRANTED and answer.token > token
-                assert clock.now() - began >= SHORT_MS * 10**6
+                assert clock.now() - started_at >= SHORT_MS * 10**6
                 assert (await one.ask(ask("n1", Operation.ACQUIRE, epoch=1))).verdict is Verdict.STALE
 
         asyncio.run(asyncio.wait_for(after(), PATIENCE_SECONDS))
 
 
-def test_a_switch_that_fails_is_tried_again_while_the_grant_lasts(service: Service) -> None:
+def test_a_failed_fencing_is_retried_while_the_grant_lasts(service: Service) -> None:
     (service.directory / "broken").touch()
     service.start()
 
@@ -273,14 +278,14 @@ def test_a_switch_that_fails_is_tried_again_while_the_grant_lasts(service: Servi
     asyncio.run(scenario())
 
 
-def test_a_node_that_left_is_not_cut_and_the_agent_lists_and_monitors(service: Service) -> None:
+def test_a_node_that_left_is_not_fenced_and_the_agent_lists_and_monitors(service: Service) -> None:
     service.start()
 
     async def scenario() -> None:
         async with service.drivers() as (one, two):
             await one._send_state(NodeFacts(members=("n1", "n2"), active_resources=1))
             await two._send_state(NodeFacts(members=("n1", "n2")))
-            await two.close()  # says that it leaves
+            await two.close()  # this announces that n2 leaves
             assert (await one.ask(question("n1", Operation.ACQUIRE))).verdict is Verdict.GRANTED
             await asyncio.sleep(0.3)
             assert service.switched() == []
@@ -291,7 +296,7 @@ def test_a_node_that_left_is_not_cut_and_the_agent_lists_and_monitors(service: S
     assert service.fence("n1", "off", "n9").stderr.strip().endswith("there is no node 'n9' in pair")
 
 
-def test_over_tls_with_the_right_authority_only(service: Service) -> None:
+def test_tls_works_only_with_the_right_ca(service: Service) -> None:
     certificate, key = write_certificate(service.directory)
     other = service.directory / "other"
     other.mkdir()
@@ -315,8 +320,10 @@ def test_over_tls_with_the_right_authority_only(service: Service) -> None:
     assert untrusted.returncode == 1 and "no answer from the witness" in untrusted.stderr
 
 
-def test_a_witness_whose_token_goes_back_is_not_believed(service: Service) -> None:
-    """As one that was set up anew under the same address while its clock was wrong, or a second one beside it."""
+def test_a_witness_whose_token_decreases_is_not_trusted(service: Service) -> None:
+    """This happens if it was reinstalled at the same address with a wrong clock, or if a second witness runs
+    beside it.
+    """
     service.start()
 
     async def scenario() -> None:
@@ -329,35 +336,35 @@ def test_a_witness_whose_token_goes_back_is_not_believed(service: Service) -> No
     asyncio.run(scenario())
 
 
-def test_many_questions_for_one_switch_start_its_agent_once(service: Service) -> None:
+def test_concurrent_requests_for_one_device_share_an_agent_run(service: Service) -> None:
     service.start()
     agent = service.directory / "fence_fake"
     agent.write_text(agent.read_text().replace('test "$action" = status &&', 'sleep 1; test "$action" = status &&'))
 
     async def scenario() -> None:
         async with service.drivers() as (one, _):
-            asked = b'{"action": "status", "target": "n2"}'
-            told = await asyncio.gather(*(one._post("power", asked) for _ in range(30)))
-            assert {answer.status for answer in told} == {200}
+            body = b'{"action": "status", "target": "n2"}'
+            answers = await asyncio.gather(*(one._post("power", body) for _ in range(30)))
+            assert {answer.status for answer in answers} == {200}
 
     asyncio.run(scenario())
     assert 1 <= service.switched().count("status n2") <= 3, "30 at once would hold up the grants"
 
 
-def test_one_that_is_refused_again_and_again_is_recorded_once(service: Service) -> None:
+def test_repeated_refusals_are_recorded_once(service: Service) -> None:
     service.start()
 
     async def scenario() -> None:
         async with service.drivers() as (one, two):
             assert (await one.ask(question("n1", Operation.ACQUIRE))).verdict is Verdict.GRANTED
-            told = [await two._post("power", b'{"action": "off", "target": "n1"}') for _ in range(20)]
-            assert {answer.status for answer in told} == {409}
+            answers = [await two._post("power", b'{"action": "off", "target": "n1"}') for _ in range(20)]
+            assert {answer.status for answer in answers} == {409}
 
     asyncio.run(scenario())
     assert (service.directory / "state" / "witness.record").read_text().count('"refused"') == 1
 
 
-def test_strangers_malformed_states_and_a_dead_witness(service: Service, tmp_path: Path) -> None:
+def test_unknown_clients_malformed_states_and_a_dead_witness(service: Service, tmp_path: Path) -> None:
     service.start()
 
     async def scenario() -> None:
@@ -377,9 +384,9 @@ def test_strangers_malformed_states_and_a_dead_witness(service: Service, tmp_pat
             assert (await one._client.ask("POST", "/v1/clusters/other/state", {}, b"{}")).status == 401
             service.tokens["n2"].write_text("qa_wrong\n")
             other = service.driver("n2")
-            stranger = await other.ask(question("n2", Operation.ACQUIRE))
+            unauthorized = await other.ask(question("n2", Operation.ACQUIRE))
             await other.close()
-            assert stranger.verdict is Verdict.SILENT and "401: send the client's token" in stranger.detail
+            assert unauthorized.verdict is Verdict.SILENT and "401: send the client's token" in unauthorized.detail
             service.kill()
             silent = await one.ask(question("n1", Operation.ACQUIRE))
             assert silent.verdict is Verdict.SILENT and silent.detail

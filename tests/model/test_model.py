@@ -21,7 +21,7 @@ MODELS = Path(__file__).parent
 MISSING_TOOLS = [tool for tool in ("spin", "gcc") if shutil.which(tool) is None]
 # Each model is a single process, so partial order reduction would gain nothing. MEMLIM is in megabytes.
 COMPILE = ("gcc", "-O1", "-w", "-DSAFETY", "-DNOREDUCE", "-DMEMLIM=6000", "-o", "pan", "pan.c")
-# The greatest depth; a deadlock is no error, because the liveness checks end the process; no list of unreached code.
+# The options set the maximum depth, allow deadlocks (the liveness checks end the process), and omit unreached code.
 SEARCH = ("./pan", "-m1000000", "-E", "-n")
 
 

@@ -1,5 +1,7 @@
-"""Alerts: whatever happens and however often the manager is killed, every event is told to each recipient, in order; and
-nothing that comes from the network or the disk upsets its reader."""
+"""Test that every alert reaches each recipient in order, however often the manager is killed.
+
+Also test that no input from the network or the disk crashes its parser.
+"""
 
 from __future__ import annotations
 
@@ -35,10 +37,10 @@ STEPS = st.lists(
 
 @at_least(100)
 @given(STEPS)
-def test_every_event_is_told_to_everybody_in_order_over_any_restarts(steps: list[tuple[str, object]]) -> None:
-    """A kill loses what runs and what is in memory; a cut (`cut`) loses also the last records, which a boot may."""
+def test_every_event_reaches_everybody_in_order_across_restarts(steps: list[tuple[str, object]]) -> None:
+    """A kill loses running agents and memory. A `cut` also loses the last journal records, as a reboot may."""
     node = AlertsRig(TWO)
-    done: list[tuple[str, int]] = []
+    delivered: list[tuple[str, int]] = []
     for number, (step, what) in enumerate(steps):
         if step == "result":
             node.result("start", uuid=str(number))
@@ -51,7 +53,7 @@ def test_every_event_is_told_to_everybody_in_order_over_any_restarts(steps: list
         elif step == "end" and node.running:
             call = node.end(int(str(what)))
             if what != 75:
-                done.append((call.recipient.id, call.event.sequence))
+                delivered.append((call.recipient.id, call.event.sequence))
         elif step == "kill":
             node = restarted(node, TWO)
         elif step == "cut" and all(
@@ -62,19 +64,19 @@ def test_every_event_is_told_to_everybody_in_order_over_any_restarts(steps: list
     for _ in range(200):
         if node.running:
             call = node.end(0)
-            done.append((call.recipient.id, call.event.sequence))
+            delivered.append((call.recipient.id, call.event.sequence))
         else:
             node.wait(seconds=61)
-    total = max((sequence for _, sequence in done), default=0)
+    total = max((sequence for _, sequence in delivered), default=0)
     for recipient in ("r1", "r2"):
-        told = [sequence for each, sequence in done if each == recipient]
-        assert set(told) == set(range(1, total + 1)), "none is lost"
-        assert list(dict.fromkeys(told)) == sorted(set(told)), "in the order in which they happened"
+        sequences = [sequence for recipient_id, sequence in delivered if recipient_id == recipient]
+        assert set(sequences) == set(range(1, total + 1)), "none is lost"
+        assert list(dict.fromkeys(sequences)) == sorted(set(sequences)), "in the order in which they happened"
     assert len(node.alerts._queue) == 0
 
 
 @given(st.lists(st.tuples(st.sampled_from(["a", "b", "c"]), st.sampled_from(["x", "y", ""])), max_size=30))
-def test_what_was_told_of_each_subject_is_known_after_a_restart(tells: list[tuple[str, str]]) -> None:
+def test_the_last_reported_state_of_each_subject_survives_a_restart(tells: list[tuple[str, str]]) -> None:
     node = AlertsRig(TWO)
     for subject, state in tells:
         node.alerts._set_reported(subject, state)
@@ -99,7 +101,7 @@ def test_any_bytes_are_a_request_or_are_refused(head: bytes, parts: list[bytes])
 
 
 @given(st.text(max_size=300) | st.from_regex(answers.PATTERN.pattern, fullmatch=True))
-def test_no_text_is_taken_for_a_token(text: str) -> None:
+def test_no_arbitrary_text_is_accepted_as_a_token(text: str) -> None:
     try:
         answers.read(text, [b"k" * 32], "demo", 0)
     except answers.AnswerError as error:
@@ -112,12 +114,12 @@ WORDS = st.text(min_size=1, max_size=30)
 
 
 @given(WORDS, WORDS, WORDS, st.sampled_from(answers.DECISIONS), st.integers(0, 2**40), st.integers(0, 10_000))
-def test_a_token_survives_its_way_and_no_changed_character_does(
+def test_a_token_round_trips_and_any_changed_character_invalidates_it(
     cluster: str, target: str, by: str, word: str, until: int, at: int
 ) -> None:
-    made = answers.SignedAnswer(cluster, target, "boot", word, by, until)
-    token = answers.sign(made, b"k" * 32)
-    assert answers.read(token, [b"k" * 32], cluster, until) == made
+    answer = answers.SignedAnswer(cluster, target, "boot", word, by, until)
+    token = answers.sign(answer, b"k" * 32)
+    assert answers.read(token, [b"k" * 32], cluster, until) == answer
     at %= len(token)
     changed = token[:at] + ("A" if token[at] != "A" else "B") + token[at + 1 :]
     try:
@@ -133,10 +135,10 @@ def test_any_journal_is_read_without_an_exception(data: bytes) -> None:
     with tempfile.TemporaryDirectory() as directory:
         path = Path(directory)
         (path / FILE_NAME).write_bytes(data)
-        told: list[str] = []
-        records = AlertJournal(path, path / "state", lambda severity, code, fields: told.append(code)).load()
+        codes: list[str] = []
+        records = AlertJournal(path, path / "state", lambda severity, code, fields: codes.append(code)).load()
         assert not records or all(isinstance(record, msgspec.Struct) for record in records)
-        assert not data or records or told
+        assert not data or records or codes
 
 
 @given(st.text(max_size=40), st.integers(0, 4_000_000_000_000_000))

@@ -1,4 +1,4 @@
-"""Patch sets and digests against Pacemaker's own tools, where they are installed."""
+"""Compare patch sets and digests with Pacemaker's own tools, where they are installed."""
 
 from __future__ import annotations
 
@@ -76,7 +76,7 @@ def test_digests_equal_those_of_cibadmin(cib: Cib) -> None:
         file.write_bytes(cib.serialize())
         ours = (cib.digest(), cib.disk_digest())
         theirs = tuple(run("cibadmin", flag, "--xml-file", str(file)) for flag in ("--md5-sum-versioned", "--md5-sum"))
-    assert ours == tuple(each.stdout.decode().split()[-1] for each in theirs)
+    assert ours == tuple(result.stdout.decode().split()[-1] for result in theirs)
 
 
 @settings(max_examples=EXAMPLES // 2)

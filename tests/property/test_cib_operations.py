@@ -1,4 +1,4 @@
-"""Whatever is done to a CIB: all or nothing, valid, told truly by the patch set, and the index follows."""
+"""Test that every CIB operation is atomic, leaves a valid CIB, gives an accurate patch set, and updates the index."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The paths of patch sets lead to what XPath finds, also after changes."""
+"""Test that patch set paths resolve to the same elements as XPath, also after changes."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ TAGS = ("x", "y-z")
 
 @st.composite
 def trees(draw: st.DrawFn, depth: int = 3) -> etree._Element:
-    made = etree.Element(draw(st.sampled_from(TAGS)))
+    element = etree.Element(draw(st.sampled_from(TAGS)))
     for name in ("id", "id-ref", "name"):
         if draw(st.booleans()):
-            made.set(name, draw(st.sampled_from(NAMES)))
+            element.set(name, draw(st.sampled_from(NAMES)))
     for _ in range(draw(st.integers(0, 4)) if depth else 0):
-        made.append(etree.Comment("n") if draw(st.integers(0, 9)) == 0 else draw(trees(depth - 1)))
-    return made
+        element.append(etree.Comment("n") if draw(st.integers(0, 9)) == 0 else draw(trees(depth - 1)))
+    return element
 
 
 TESTS = st.builds("[@{}='{}']".format, st.sampled_from(("id", "id-ref", "name")), st.sampled_from(NAMES)) | st.just(
@@ -39,23 +39,23 @@ def by_xpath(root: etree._Element, path: str) -> etree._Element | None:
     st.lists(st.tuples(PATHS, st.sampled_from(("look", "remove", "rename"))), max_size=12),
     st.sampled_from(NAMES),
 )
-def test_they_lead_to_what_xpath_finds(top: etree._Element, todo: list[tuple[str, str]], name: str) -> None:
+def test_paths_resolve_like_xpath(top: etree._Element, todo: list[tuple[str, str]], name: str) -> None:
     root = etree.Element("cib")
     root.append(top)
     finder = PathFinder(root)
     for _ in range(INDEX_THRESHOLD):
         finder.find("/cib")
     for path, then in todo:
-        found = finder.find(f"/cib{path}")
-        assert found is by_xpath(root, f"/cib{path}")
-        if found is None or then == "look":
+        element = finder.find(f"/cib{path}")
+        assert element is by_xpath(root, f"/cib{path}")
+        if element is None or then == "look":
             continue
         if then == "remove":
-            finder.on_remove(found)
-            parent = found.getparent()
+            finder.on_remove(element)
+            parent = element.getparent()
             assert parent is not None
-            parent.remove(found)
+            parent.remove(element)
         else:
-            before = index_keys(found)
-            found.set("id", name)
-            finder.on_attributes_changed(found, before)
+            before = index_keys(element)
+            element.set("id", name)
+            finder.on_attributes_changed(element, before)

@@ -1,5 +1,4 @@
-"""Our grammar against Pacemaker's schema, where it is installed: the same verdict on a rich
-document and on random damage."""
+"""Compare our grammar with Pacemaker's schema, where it is installed, on a rich document with random damage."""
 
 from __future__ import annotations
 
@@ -33,16 +32,19 @@ VALUES = (
 )
 ADDED = (("foo", "1"), ("id", "zz9"), ("id-ref", "zz9"), ("score", "5"), ("rsc", "q"), ("node", "n"), ("template", "t"),
          ("description", "d"), ("role", "Started"), ("kind", "Optional"), ("value", "3"))  # fmt: skip
-# where we accept what the schema of 3.9 refuses, because other generations (or its own text) accept it
+# We accept these although schema 3.9 refuses them, because other schema versions or its own text accept them.
 LENIENT = (
-    ("nvpair", "value"),  # optional in every generation but for cluster options since 3.9
+    ("nvpair", "value"),  # optional in every version, except for cluster options since 3.9
     ("date_expression", "operation"),  # optional in Pacemaker 3
     ("fencing-level", "devices"),  # its pattern forbids blanks inside names
 )
 
 
 def has_idle_part(text: bytes) -> bool:
-    """A `date_spec` or a `duration` where the operation reads none: it changes nothing, and every member has to accept the same."""
+    """Return whether a `date_spec` or `duration` is unused by its operation.
+
+    Such a part has no effect, and all members must accept the same documents.
+    """
     return any(
         expression.find("duration" if expression.get("operation") == "date_spec" else "date_spec") is not None
         for expression in etree.fromstring(text).iter("date_expression")
@@ -51,15 +53,15 @@ def has_idle_part(text: bytes) -> bool:
 
 @st.composite
 def damage(draw: st.DrawFn) -> tuple[bytes, tuple[str, ...]]:
-    """The rich document with one thing changed, and what it was."""
+    """Return the rich document with one change, and a description of that change."""
     cib = Cib.parse(RICH.read_bytes())
     elements = list(cib.configuration.iter(etree.Element))
     element = draw(st.sampled_from(elements))
     kind = draw(st.sampled_from(("drop attribute", "drop element", "value", "add", "tag", "id", "empty", "move")))
-    told: tuple[str, ...] = (kind, str(element.tag))
+    description: tuple[str, ...] = (kind, str(element.tag))
     if kind in ("drop attribute", "value") and element.attrib:
         name = draw(st.sampled_from(sorted(element.attrib)))
-        told += (str(name),)
+        description += (str(name),)
         if kind == "value":
             element.set(name, draw(st.sampled_from(VALUES)))
         else:
@@ -81,22 +83,22 @@ def damage(draw: st.DrawFn) -> tuple[bytes, tuple[str, ...]]:
         target = draw(st.sampled_from(elements))
         if element not in target.iterancestors() and element is not target:
             target.append(element)
-    return cib.serialize(), told
+    return cib.serialize(), description
 
 
 @pytest.mark.skipif(not SCHEMA.exists(), reason="Pacemaker's schemas are not installed (package pacemaker-common)")
 @at_least(150)
 @given(damage())
 def test_validation_agrees_with_the_schema(damaged: tuple[bytes, tuple[str, ...]]) -> None:
-    text, told = damaged
+    text, description = damaged
     try:
         reports = validate(Cib.parse(text))
     except CibError:
         return
-    theirs = _schema().validate(etree.fromstring(text))
-    if (told[1:] in LENIENT or has_idle_part(text)) and not theirs:
+    is_valid_by_schema = _schema().validate(etree.fromstring(text))
+    if (description[1:] in LENIENT or has_idle_part(text)) and not is_valid_by_schema:
         return
-    assert theirs == (not reports), (told, [str(report) for report in reports])
+    assert is_valid_by_schema == (not reports), (description, [str(report) for report in reports])
 
 
 _loaded: list[etree.RelaxNG] = []
@@ -133,7 +135,7 @@ def test_an_edit_is_checked_like_the_whole(data: st.DataObject) -> None:
 
 
 @pytest.mark.skipif(not SCHEMA.exists(), reason="Pacemaker's schemas are not installed (package pacemaker-common)")
-def test_a_part_that_the_operation_does_not_read_is_accepted_here_only() -> None:
+def test_only_our_grammar_accepts_an_unused_date_part() -> None:
     text = RICH.read_bytes().replace(b"<duration ", b"<date_spec ")
     assert text != RICH.read_bytes() and has_idle_part(text) and not has_idle_part(RICH.read_bytes())
     assert validate(Cib.parse(text)) == [] and not _schema().validate(etree.fromstring(text))

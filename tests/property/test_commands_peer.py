@@ -1,8 +1,8 @@
-"""The same generated command lines for Pacemaker 2.1's tools and for these: exit code, XML output, configuration afterwards.
+"""Run generated command lines with Pacemaker 2.1's tools and with ours, and compare exit code, XML and resulting CIB.
 
-Clusters are random; each runs through a simulated settling, so that there is a status to speak of. Skipped where the tools are
-not installed. Runs in which the peer's tool crashes are left out. What differs on purpose (wording of failures, spellings of
-Pacemaker 3) is in docs/commands.md and docs/compatibility.md; the lines here keep away from it.
+The clusters are random, and a simulated transition gives each a realistic status. The test is skipped if the tools are
+not installed, and ignores runs in which Pacemaker's tool crashes. The generated lines avoid the intended differences
+(wording of failures, Pacemaker 3 spellings), which docs/commands.md and docs/compatibility.md list.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ def meaning(element: etree._Element) -> tuple[object, ...]:
 
 
 def answer(text: str, code: int) -> object:
-    """Without the times, the request and, where it failed, the wording."""
+    """Return the output in comparable form, without times, the request and the wording of errors."""
     if not text.lstrip().startswith("<"):
         return text.strip()
     root = etree.fromstring(text.encode())
@@ -76,7 +76,7 @@ def answer(text: str, code: int) -> object:
 
 def peers(line: list[str], file: Path) -> tuple[int, str]:
     environment = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "CIB_file": str(file), "TZ": "UTC", "LC_ALL": "C.UTF-8"}
-    done = subprocess.run(
+    result = subprocess.run(
         [PLACE / line[0], *line[1:]],
         env=environment,
         capture_output=True,
@@ -84,7 +84,7 @@ def peers(line: list[str], file: Path) -> tuple[int, str]:
         timeout=PATIENCE_SECONDS,
         check=False,
     )
-    return done.returncode, done.stdout
+    return result.returncode, result.stdout
 
 
 @pytest.mark.parametrize("command", [crm_mon, crm_resource, crm_attribute, cibadmin, crm_ticket])
@@ -92,10 +92,9 @@ def test_the_same_answer_as_pacemaker(
     command: Callable[[Cluster], list[str]], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("TZ", "UTC")
-    monkeypatch.setattr(
-        output_schema, "SCHEMA_DIRECTORY", SCHEMAS
-    )  # the other tests' setting has attributes that this Pacemaker does not know
-    differ = []
+    # The schema that other tests use has attributes that this Pacemaker does not know.
+    monkeypatch.setattr(output_schema, "SCHEMA_DIRECTORY", SCHEMAS)
+    differences = []
     for seed in range(int(os.environ.get("QUORATE_PEER_LINES", LINES))):
         cluster = Cluster(seed)
         line = command(cluster)
@@ -113,5 +112,5 @@ def test_the_same_answer_as_pacemaker(
                 for word, left, right in zip(("code", "output", "configuration"), *results, strict=True)
                 if left != right
             ]
-            differ.append(f"{seed}: {' '.join(line)}: {', '.join(which)} {results[0][0]} {results[1][0]}")
-    assert not differ, "\n".join(differ)
+            differences.append(f"{seed}: {' '.join(line)}: {', '.join(which)} {results[0][0]} {results[1][0]}")
+    assert not differences, "\n".join(differences)

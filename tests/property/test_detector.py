@@ -1,4 +1,4 @@
-"""The detector over any observation, and keepalived.conf parsed from any text."""
+"""Test the detector on arbitrary observations, and the keepalived.conf parser on arbitrary text."""
 
 from __future__ import annotations
 
@@ -54,27 +54,27 @@ def observations(draw: st.DrawFn) -> ClusterObservation:
 
 @given(observations())
 def test_the_order_of_nodes_and_addresses_changes_nothing(seen: ClusterObservation) -> None:
-    turned = msgspec.structs.replace(seen, nodes=seen.nodes[::-1], addresses=seen.addresses[::-1])
-    assert worst_state(check_observation(seen)) is worst_state(check_observation(turned))
+    reversed_observation = msgspec.structs.replace(seen, nodes=seen.nodes[::-1], addresses=seen.addresses[::-1])
+    assert worst_state(check_observation(seen)) is worst_state(check_observation(reversed_observation))
     assert {(f.code, f.subject) for f in check_observation(seen)} == {
-        (f.code, f.subject) for f in check_observation(turned)
+        (f.code, f.subject) for f in check_observation(reversed_observation)
     }
 
 
 @given(observations())
 def test_seeing_less_never_makes_a_split_brain(seen: ClusterObservation) -> None:
-    """Forget one fact after the other: proof only gets less."""
+    """Remove one fact at a time. Less evidence must never produce a split brain."""
     if worst_state(check_observation(seen)) is PluginState.SPLIT_BRAIN:
         return
-    for place, node in enumerate(seen.nodes):
-        for less in (
+    for index, node in enumerate(seen.nodes):
+        for reduced in (
             msgspec.structs.replace(node, alive=ProbeAnswer.UNKNOWN),
             msgspec.structs.replace(node, held_addresses={}),
             msgspec.structs.replace(node, dc=None),
             msgspec.structs.replace(node, locks={}),
             msgspec.structs.replace(node, services=dict.fromkeys(node.services, ProbeAnswer.UNKNOWN)),
         ):
-            nodes = (*seen.nodes[:place], less, *seen.nodes[place + 1 :])
+            nodes = (*seen.nodes[:index], reduced, *seen.nodes[index + 1 :])
             assert (
                 worst_state(check_observation(msgspec.structs.replace(seen, nodes=nodes)))
                 is not PluginState.SPLIT_BRAIN
@@ -97,11 +97,11 @@ WORDS = ["vrrp_instance", "web", "{", "}", "virtual_router_id", "51", "state", "
 
 @given(st.lists(st.sampled_from(WORDS), max_size=60).map(" ".join) | st.text(max_size=300))
 def test_any_text_is_a_keepalived_configuration_with_problems(text: str) -> None:
-    read = keepalived_conf.parse(text, "n1")
-    for instance in read.instances:
+    config = keepalived_conf.parse(text, "n1")
+    for instance in config.instances:
         assert instance.router_id is None or 1 <= instance.router_id <= 255
-    assert len(read.problems) <= 64
-    for finding in check_configurations({"n1": read, "n2": keepalived_conf.parse(text, "n1")}):
+    assert len(config.problems) <= 64
+    for finding in check_configurations({"n1": config, "n2": keepalived_conf.parse(text, "n1")}):
         assert finding.state is PluginState.WARNING
 
 
@@ -114,5 +114,5 @@ def test_ids_that_differ_are_always_found(one: int, other: int, how: str) -> Non
         )
         for name, number in (("n1", one), ("n2", other))
     }
-    found = [finding.code for finding in check_configurations(files)]
-    assert ("router-id-mismatch" in found) == (one != other)
+    codes = [finding.code for finding in check_configurations(files)]
+    assert ("router-id-mismatch" in codes) == (one != other)

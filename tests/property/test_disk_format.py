@@ -1,4 +1,7 @@
-"""A quorum disk's blocks: what was written is read back; anything else is one sentence, never an exception or a wrong value."""
+"""Test that a quorum disk's blocks round-trip, and that any other data gives a one-line fault, never a wrong value.
+
+No input may raise an exception.
+"""
 
 from __future__ import annotations
 
@@ -54,14 +57,14 @@ def header(block_bytes: int = 512, cluster: str = "c", disk: bytes = b"d" * 16, 
 
 
 @given(RECORDS, st.integers(0, 31), SIZES)
-def test_a_record_comes_back_as_it_was(record: Record, slot: int, size: int) -> None:
+def test_a_record_round_trips(record: Record, slot: int, size: int) -> None:
     data = form.encode_record(record, slot, header(size))
     assert len(data) == size
     assert form.read_record([data, bytes(size)], slot, record.node_id, header(size)) == record
 
 
 @given(ID, U64, st.booleans(), U32, U64, st.text(max_size=100), SIZES)
-def test_a_letter_comes_back_as_it_was(
+def test_a_poison_pill_round_trips(
     boot: bytes, number: int, off: bool, by: int, wall_ms: int, cause: str, size: int
 ) -> None:
     cause = cause.replace("\0", "").encode()[: form.CAUSE_BYTES_MAX].decode(errors="ignore")
@@ -71,15 +74,15 @@ def test_a_letter_comes_back_as_it_was(
 
 
 @given(st.lists(st.integers(1, 2**31), min_size=1, max_size=32, unique=True), U64, U64, SIZES)
-def test_a_header_comes_back_as_it_was_from_either_copy(nodes: list[int], created: int, term: int, size: int) -> None:
-    made = msgspec.structs.replace(header(size), created_at=created, base_term=term, nodes=tuple(nodes))
-    data = form.encode_header(made, KEY)
+def test_a_header_round_trips_from_either_copy(nodes: list[int], created: int, term: int, size: int) -> None:
+    original = msgspec.structs.replace(header(size), created_at=created, base_term=term, nodes=tuple(nodes))
+    data = form.encode_header(original, KEY)
     enough = form.disk_bytes(size)
     both = (data + data).ljust(8192, b"\0")
-    assert form.read_header(both, "c", (KEY,), enough) == made
-    assert form.read_header(bytes(size) + both[size:], "c", (KEY,), enough) == made
+    assert form.read_header(both, "c", (KEY,), enough) == original
+    assert form.read_header(bytes(size) + both[size:], "c", (KEY,), enough) == original
     damaged = b"QUORDISK" + b"\xff" * (size - 8) + both[size:]
-    assert form.read_header(damaged, "c", (KEY,), enough) == made
+    assert form.read_header(damaged, "c", (KEY,), enough) == original
     short = form.read_header(both, "c", (KEY,), enough - 1)
     assert isinstance(short, Fault)
     assert has_message(short.text, "disk.wrong-size")
@@ -87,17 +90,17 @@ def test_a_header_comes_back_as_it_was_from_either_copy(nodes: list[int], create
 
 @at_least(150)
 @given(st.binary(max_size=600), st.integers(0, 40), st.one_of(st.just(b""), st.just(form.MAGIC)))
-def test_any_bytes_are_one_sentence(data: bytes, slot: int, begin: bytes) -> None:
+def test_arbitrary_bytes_give_a_one_line_fault(data: bytes, slot: int, begin: bytes) -> None:
     noise = begin + data
-    for found in (
+    for result in (
         form.read_record([noise, noise], slot, 1, header()),
         form.read_header(noise, "c", (KEY,), 10**9),
         form.read_letter(noise.ljust(512, b"\1"), slot, header()),
     ):
-        assert isinstance(found, Fault)
-        assert found.text
-        assert "\n" not in found.text
-        assert not found.text.endswith(".")
+        assert isinstance(result, Fault)
+        assert result.text
+        assert "\n" not in result.text
+        assert not result.text.endswith(".")
 
 
 @at_least(150)
@@ -109,13 +112,13 @@ def test_a_changed_byte_is_found_even_where_the_checksum_is_made_to_fit(
     data[at] ^= change
     if mended:
         data[508:512] = struct.pack("<I", zlib.crc32(bytes(data[:508])))
-    found = form.read_record([bytes(data), bytes(512)], 2, record.node_id, header())
-    assert isinstance(found, Fault) or (mended and found == record and at >= 508)
+    result = form.read_record([bytes(data), bytes(512)], 2, record.node_id, header())
+    assert isinstance(result, Fault) or (mended and result == record and at >= 508)
 
 
 @given(RECORDS, st.integers(0, 512))
 def test_a_torn_write_is_a_write_that_did_not_happen(record: Record, cut: int) -> None:
-    """The former content of the copy that is written, and the other copy, which holds the last whole write."""
+    """The torn copy mixes new and old content, and the other copy holds the last complete write."""
     record = msgspec.structs.replace(record, sequence=9)
     last = msgspec.structs.replace(record, sequence=8, boot=b"l" * 16)
     former, other = msgspec.structs.replace(record, sequence=7, boot=b"f" * 16), form.encode_record(last, 1, header())
@@ -141,34 +144,34 @@ RECORD = Record(node_id=7, boot=b"b" * 16, sequence=3)
         (form.encode_record(RECORD, 0, header())[:-1] + b"\x00", "is damaged"),
     ],
 )
-def test_what_cannot_be_used_is_told_with_the_remedy(data: bytes, said: str) -> None:
-    found = form.read_record([data, data], 0, 7, header())
-    assert isinstance(found, Fault)
-    assert said in found.text
-    assert ";" in found.text
+def test_an_unusable_block_is_reported_with_the_remedy(data: bytes, said: str) -> None:
+    result = form.read_record([data, data], 0, 7, header())
+    assert isinstance(result, Fault)
+    assert said in result.text
+    assert ";" in result.text
 
 
 def test_another_format_is_named() -> None:
     data = bytearray(form.encode_record(RECORD, 0, header()))
     data[8] = 9
     data[508:512] = struct.pack("<I", zlib.crc32(bytes(data[:508])))
-    found = form.read_record([bytes(data)] * 2, 0, 7, header())
-    assert isinstance(found, Fault)
-    assert has_message(found.text, "disk.other-format", version="9")
+    result = form.read_record([bytes(data)] * 2, 0, 7, header())
+    assert isinstance(result, Fault)
+    assert has_message(result.text, "disk.other-format", version="9")
 
 
 def test_another_clusters_header_is_named() -> None:
     data = form.encode_header(header(cluster="harbour"), OTHER_KEY).ljust(8192, b"\0")
-    found = form.read_header(data, "c", (KEY,), 10**9)
-    assert isinstance(found, Fault)
-    assert has_message(found.text, "disk.of-cluster", cluster="harbour")
+    result = form.read_header(data, "c", (KEY,), 10**9)
+    assert isinstance(result, Fault)
+    assert has_message(result.text, "disk.of-cluster", cluster="harbour")
 
 
-def test_the_disks_own_key_is_had_with_the_clusters_only() -> None:
+def test_the_disk_key_can_be_read_only_with_the_cluster_key() -> None:
     data = form.encode_header(header(), KEY).ljust(8192, b"\0")
     assert b"o" * 32 not in data
     assert "oooo" not in repr(header())
     assert form.read_header(data, "c", (OTHER_KEY, KEY), 10**9) == header()
-    found = form.read_header(data, "c", (OTHER_KEY,), 10**9)
-    assert isinstance(found, Fault)
-    assert has_message(found.text, "disk.other-key")
+    result = form.read_header(data, "c", (OTHER_KEY,), 10**9)
+    assert isinstance(result, Fault)
+    assert has_message(result.text, "disk.other-key")

@@ -1,8 +1,10 @@
-"""The lease of a quorum disk, attacked: never two holders, whatever order reads and writes take, however late, torn or lost
-they are, whoever stands still or is started anew in between, with clocks that drift as far as is declared.
+"""Test that the lease of a quorum disk never has two holders.
 
-The disk is bytes: what a node writes goes through the real codec, a torn write leaves half of it. Each node has its own
-clock. A grant is believed as the core believes it: from the moment of asking, for the lease less the drift.
+Reads and writes happen in any order and may be late, torn or lost. Nodes may pause or restart at any point, and their
+clocks drift up to the declared limit.
+
+The disk is a byte array. Writes go through the real codec, and a torn write stores only half a block. As in the core, a
+node relies on a grant from the time of its request, for the lease minus the drift.
 """
 
 from __future__ import annotations
@@ -39,7 +41,7 @@ BLOCK = 512
 
 
 class Node(msgspec.Struct):
-    """`rate`: how many nanoseconds of its clock pass in a million of true ones."""
+    """A simulated node. `rate` is the number of nanoseconds that its clock advances per million true nanoseconds."""
 
     slot: int
     rate: int
@@ -54,7 +56,7 @@ class Node(msgspec.Struct):
 
 
 class World:
-    """True time is in nanoseconds; a node's clock runs fast or slow within the declared drift."""
+    """The disk and its nodes. True time is in nanoseconds, and each node's clock drifts within the declared limit."""
 
     def __init__(self, count: int, rates: list[int]) -> None:
         self.true = 0
@@ -115,9 +117,9 @@ class World:
                 node.timers[effect.name] = effect.at
 
     def replied(self, node: Node, reply: DiskReply) -> None:
-        asked = node.asked_at.pop(reply.client)
+        asked_at = node.asked_at.pop(reply.client)
         if reply.answer.verdict is Verdict.GRANTED:
-            believed = asked + LEASE_MS * MILLISECOND * (1_000_000 - DRIFT_PPM) // 1_000_000
+            believed = asked_at + LEASE_MS * MILLISECOND * (1_000_000 - DRIFT_PPM) // 1_000_000
             node.believes_until = max(node.believes_until, believed)
             node.token = reply.answer.token
             self.grants.append((reply.answer.token, node.slot, node.boot))
@@ -128,7 +130,7 @@ class World:
         node = self.nodes[number]
         self.key += 1
         if operation is Operation.RELEASE:
-            node.believes_until = -1  # who gives it back has stopped before
+            node.believes_until = -1  # a node stops its services before it releases
         node.asked_at[self.key] = self.clock(node)
         question = Question(
             arbiter="disk",
@@ -143,8 +145,11 @@ class World:
         self.give(node, QuestionReceived(client=self.key, question=question))
 
     def land(self, number: int, how: str) -> None:
-        """The operation under way ends: whole, torn and reported as failed, failed without a trace, or failed although it
-        is there."""
+        """Finish the pending operation.
+
+        `how` is "whole" (success), "torn" (half written, reported as failed), "lost" (not written, reported as failed)
+        or "late" (written, but reported as failed).
+        """
         node = self.nodes[number]
         pending, node.pending = node.pending, None
         if pending is None:
@@ -163,15 +168,14 @@ class World:
             self.give(node, DiskDone(key=pending.key, error="input/output error"))
 
     def slots(self) -> tuple[Record | Fault, ...]:
-        found = []
+        records = []
         for slot, node in enumerate(self.header.nodes):
             copies = [bytes(self.disk[form.record_at(BLOCK, slot, c) :][:BLOCK]) for c in (0, 1)]
-            found.append(form.read_record(copies, slot, node, self.header))
-        return tuple(found)
+            records.append(form.read_record(copies, slot, node, self.header))
+        return tuple(records)
 
     def restart(self, number: int, new_boot: bool) -> None:
-        """The process ends and is there again; with a new boot nothing of it is left running. What was on its way to the
-        disk is gone, or was there before."""
+        """Restart the disk process and drop its pending operation. After a new boot the node also holds nothing."""
         node = self.nodes[number]
         node.pending = None
         node.asked_at.clear()
@@ -183,7 +187,7 @@ class World:
         self.give(node, DiskOpened())
 
     def advance(self, duration: int) -> None:
-        """Time passes and due timers fire, also those of a node that has an operation under way."""
+        """Advance time and fire due timers, even on a node that has an operation in flight."""
         self.true += duration
         for node in self.nodes:
             for name, at in sorted(node.timers.items(), key=lambda item: item[1]):
@@ -201,7 +205,9 @@ class World:
             assert owners.setdefault(token, (slot, boot)) == (slot, boot), f"one token, two owners: {self.grants}"
 
     def settle(self, number: int, paused: int = -1) -> None:
-        """Everything works and one node asks: it has the lease within a bound. `paused` stands still."""
+        """Run without faults while one node requests the lease, which it must get in bounded time. `paused`
+        is frozen.
+        """
         for _ in range(120):
             for other, node in enumerate(self.nodes):
                 for _ in range(3):
@@ -262,8 +268,8 @@ def test_never_two_holders(count: int, rates: list[int], steps: list[tuple[str, 
 
 @at_least(100)
 @given(RATES, st.lists(st.tuples(st.integers(0, 1), st.integers(1, 3)), min_size=20, max_size=80), st.booleans())
-def test_two_takers_at_once(rates: list[int], turns: list[tuple[int, int]], lapsed: bool) -> None:
-    """Both ask at the same moment, and their operations are mixed in any order: never both, and in the end one."""
+def test_two_nodes_acquire_at_once(rates: list[int], turns: list[tuple[int, int]], lapsed: bool) -> None:
+    """Their operations interleave in any order. They never both hold the lease, and in the end one does."""
     world = World(2, rates)
     for number in (0, 1):
         while world.nodes[number].pending is not None:
@@ -283,8 +289,8 @@ def test_two_takers_at_once(rates: list[int], turns: list[tuple[int, int]], laps
     assert world.holders() == [1]
 
 
-def test_a_paused_taker_that_wakes_between_read_and_write_is_too_late() -> None:
-    """It has read that the lease lapsed; while it stands still the holder claims again. Its ballot then leads nowhere."""
+def test_a_contender_that_pauses_between_read_and_write_is_too_late() -> None:
+    """The contender has read that the lease expired. The holder renews it during the pause, so the ballot must fail."""
     world = World(2, [1_000_000] * 3)
     world.settle(0)
     for _ in range(20):
@@ -294,7 +300,7 @@ def test_a_paused_taker_that_wakes_between_read_and_write_is_too_late() -> None:
     world.ask(1, Operation.ACQUIRE)
     while not (isinstance(world.nodes[1].pending, Write) and world.nodes[1].pending.record.ballot_term > 1001):
         world.land(1, "whole")
-    world.settle(0, paused=1)  # claims again: nobody has begun the next term on the disk
+    world.settle(0, paused=1)  # the holder can renew, because nobody has started the next term on the disk
     assert world.nodes[0].token == 1001
     for _ in range(8):
         world.land(1, "whole")
@@ -304,19 +310,19 @@ def test_a_paused_taker_that_wakes_between_read_and_write_is_too_late() -> None:
 
 
 def seeds_find(count: int = 400) -> bool:
-    """Whether random steps on two nodes, with clocks as far apart as is declared, make two holders."""
+    """Return whether random steps on two nodes with maximal clock drift produce two holders."""
     for seed in range(count):
-        chance = random.Random(seed)
+        rng = random.Random(seed)
         steps: list[tuple[str, int, object]] = []
         for _ in range(150):
-            kind = chance.choices(["ask", "land", "pass", "rush"], [3, 6, 2, 2])[0]
+            kind = rng.choices(["ask", "land", "pass", "rush"], [3, 6, 2, 2])[0]
             argument: object = {
                 "ask": Operation.ACQUIRE,
                 "land": "whole",
-                "pass": chance.choice([1, 20, 60, 500, 4_100, 9_000]),
-                "rush": chance.randrange(1, 12),
+                "pass": rng.choice([1, 20, 60, 500, 4_100, 9_000]),
+                "rush": rng.randrange(1, 12),
             }[kind]
-            steps.append((kind, chance.randrange(2), argument))
+            steps.append((kind, rng.randrange(2), argument))
         try:
             run(2, [1_010_000, 990_000, 1_000_000], steps)
         except AssertionError:
@@ -341,19 +347,18 @@ STAND = disk_lease.Lease._start_ballot
 
 
 @pytest.mark.parametrize("bug", BUGS)
-def test_the_checks_find_each_planted_bug(bug: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_checks_find_each_mutant(bug: str, monkeypatch: pytest.MonkeyPatch) -> None:
     name, replacement = BUGS[bug]
     monkeypatch.setattr(disk_lease.Lease, name, replacement)
     assert seeds_find()
 
 
-def test_the_same_steps_find_nothing_in_the_algorithm_as_it_is() -> None:
+def test_the_same_steps_find_nothing_in_the_real_algorithm() -> None:
     assert not seeds_find(60)
 
 
-def test_a_slow_holder_and_a_fast_taker(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Clocks as far apart as is declared: the taker waits until the holder has ceased to believe; without the drift in its
-    sum it does not."""
+def test_a_slow_holder_and_a_fast_contender(monkeypatch: pytest.MonkeyPatch) -> None:
+    """At maximal drift, the contender waits until the holder has given up. Without the drift allowance it does not."""
 
     def taken_over() -> int:
         world = World(2, [990_000, 1_010_000])

@@ -1,4 +1,4 @@
-"""The doctor has an answer for every valid configuration, whatever it finds, and its answer is whole."""
+"""Test that the doctor gives a complete diagnosis for every valid configuration."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ AGENTS = (("stonith", "fence_ipmilan"), ("stonith", "fence_quorate_disk"), ("sto
 
 @st.composite
 def configurations(draw: st.DrawFn) -> Cib:
-    """Of two families, with devices, locks and cluster options of every kind."""
+    """Draw a CIB from one of two generators, and add fence devices, locks and cluster options of every kind."""
     if draw(st.booleans()):
         cib = draw(documents())
     else:
@@ -80,7 +80,7 @@ def test_every_configuration_has_a_diagnosis(cib: Cib, settings: str, is_running
     assert cib.serialize() == before
     for finding in diagnosis.findings:
         assert finding.code in FINDING_CODES and finding.problem and finding.location and finding.remedy
-    told = json.loads(text.format_json(diagnosis, gathered))
-    assert told["exit_code"] == text.exit_code(diagnosis, gathered)
-    assert text.format_report(diagnosis, gathered).splitlines()[-1] == told["verdict"]
+    report = json.loads(text.format_json(diagnosis, gathered))
+    assert report["exit_code"] == text.exit_code(diagnosis, gathered)
+    assert text.format_report(diagnosis, gathered).splitlines()[-1] == report["verdict"]
     assert examine_cluster(gathered.facts) == diagnosis

@@ -1,4 +1,4 @@
-"""Numbers that no program can hold, wherever a configuration has one: who may write one value can't end a manager with it."""
+"""Put oversized numbers wherever a configuration has one. A user who may write one value must not crash a manager."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ STATE = 'in_ccm="true" crmd="online" join="member" expected="member"'
 
 
 @pytest.mark.parametrize("text", HUGE, ids=range(len(HUGE)))
-def test_a_number_is_at_most_one_of_64_bits(text: str) -> None:
+def test_every_parsed_number_fits_in_64_bits(text: str) -> None:
     for value in (parse_integer(text), parse_score(text), parse_interval_ms(text)):
         assert value is None or -INTEGER_MAX <= value <= INTEGER_MAX
     for option in OPTIONS:
@@ -52,12 +52,12 @@ def test_a_number_is_at_most_one_of_64_bits(text: str) -> None:
 
 
 def pairs(owner: str, tag: str, names: tuple[str, ...], value: str) -> str:
-    found = "".join(f'<nvpair id="{owner}-{tag}-{name}" name="{name}" value="{value}"/>' for name in names)
-    return f'<{tag} id="{owner}-{tag}">{found}</{tag}>'
+    nvpairs = "".join(f'<nvpair id="{owner}-{tag}-{name}" name="{name}" value="{value}"/>' for name in names)
+    return f'<{tag} id="{owner}-{tag}">{nvpairs}</{tag}>'
 
 
 def configuration(value: str) -> str:
-    """Everything that has a number, as this value."""
+    """Return resources and constraints in which every number has this value."""
     meta = tuple(
         name
         for option in RESOURCE_OPTIONS
@@ -71,7 +71,7 @@ def configuration(value: str) -> str:
         f'<date_expression id="d" operation="date_spec"><date_spec id="s" {dates}/></date_expression>'
         f'<date_expression id="i" operation="in_range" start="2026-01-01"><duration id="u" {dates}/></date_expression></rule>'
     )
-    compared = "".join(  # with an attribute that is as large
+    compared = "".join(  # compared with an equally large node attribute
         f'<rsc_location id="l-{kind}" rsc="one"><rule id="r-{kind}" score="1"><expression id="e-{kind}" attribute="load" operation="gt" '
         f'type="{kind}" value="{value}"/></rule></rsc_location>'
         for kind in ("integer", "number", "version")
@@ -88,7 +88,7 @@ def configuration(value: str) -> str:
 
 
 def status(value: str) -> str:
-    known = " ".join(
+    attributes = " ".join(
         f'{name}="{value}"'
         for name in ("call-id", "rc-code", "op-status", "interval", "last-rc-change", "exec-time", "queue-time")
     )
@@ -98,7 +98,7 @@ def status(value: str) -> str:
         ("fail-count-one#monitor_0", "last-failure-one#monitor_0", "shutdown", "load"),
         value,
     )
-    history = f'<lrm_rsc_op id="one_last_0" operation="monitor" operation_key="one_monitor_0" transition-key="1:1:7:x" {known}/>'
+    history = f'<lrm_rsc_op id="one_last_0" operation="monitor" operation_key="one_monitor_0" transition-key="1:1:7:x" {attributes}/>'
     return (
         f'<node_state id="1" uname="n1" {STATE}><transient_attributes id="1">{failed}</transient_attributes><lrm id="1"><lrm_resources>'
         f'<lrm_resource id="one" class="ocf" provider="heartbeat" type="Dummy">{history}</lrm_resource></lrm_resources></lrm></node_state>'
@@ -112,8 +112,8 @@ def test_the_scheduler_reads_any_number(text: str) -> None:
         "o", "cluster_property_set", tuple(name for option in CLUSTER_OPTIONS for name in option.names), text
     )
     nodes = f'<nodes><node id="1" uname="n1"/><node id="2" uname="n{text}"/></nodes>'
-    whole = f"<configuration><crm_config>{options}</crm_config>{nodes}{configuration(text)}</configuration><status>{status(text)}</status>"
-    cib = Cib.parse(f'<cib epoch="1" num_updates="0" admin_epoch="0">{whole}</cib>'.encode())
+    body = f"<configuration><crm_config>{options}</crm_config>{nodes}{configuration(text)}</configuration><status>{status(text)}</status>"
+    cib = Cib.parse(f'<cib epoch="1" num_updates="0" admin_epoch="0">{body}</cib>'.encode())
     read_devices(cib)
     actions = [action for synapse in schedule(cib.root, 1_800_000_000).graph.synapses for action in synapse.actions]
     times = [
@@ -125,29 +125,29 @@ def test_the_scheduler_reads_any_number(text: str) -> None:
     assert all(-INTEGER_MAX <= int(value) <= INTEGER_MAX for value in times)
 
 
-def test_a_running_cluster_takes_any_number() -> None:
-    """Every option in turn, on managers that have timers and send what they read."""
-    life = AdministeredCluster(World(3), ["n1", "n2"])
-    assert life.wait_until_idle()
+def test_a_running_cluster_survives_any_number() -> None:
+    """Set each option in turn, on managers that run timers and send the values that they read."""
+    cluster = AdministeredCluster(World(3), ["n1", "n2"])
+    assert cluster.wait_until_idle()
     for option in CLUSTER_OPTIONS:
         if option.names[0] in ("stop-all-resources", "maintenance-mode"):
             continue
         for text in HUGE[:4]:
-            life.set_option("n1", option.names[0], text, 3 * SECOND)
-    serial, request = life.new_request("huge")
+            cluster.set_option("n1", option.names[0], text, 3 * SECOND)
+    serial, request = cluster.new_request("huge")
     xml = f"<configuration>{configuration('9' * 30)}</configuration>".encode()
     answers: list[protocol.Answer] = []
-    life.ask(
+    cluster.ask(
         "n1",
         protocol.CibChange(serial=serial, request=request, kind="modify", xml=xml, allow_create=True),
         answers.append,
     )
-    assert life.wait(lambda: bool(answers), 20 * SECOND)
-    life.wait(lambda: False, 60 * SECOND)
-    assert all(node.manager is not None for node in life.nodes.values())
+    assert cluster.wait(lambda: bool(answers), 20 * SECOND)
+    cluster.wait(lambda: False, 60 * SECOND)
+    assert all(node.manager is not None for node in cluster.nodes.values())
 
 
-def test_thousands_of_digits_in_a_text_of_the_cluster_are_the_greatest_number() -> None:
+def test_thousands_of_digits_in_cluster_data_are_clamped() -> None:
     digits = "9" * 5_000
     metadata = f'<resource-agent name="a"><actions><action name="monitor" timeout="1" depth="{digits}"/></actions></resource-agent>'
     assert parse_metadata(metadata.encode()).actions[0].depth == INTEGER_MAX
@@ -156,7 +156,7 @@ def test_thousands_of_digits_in_a_text_of_the_cluster_are_the_greatest_number() 
     assert split_resource_key(f"a_monitor_{digits}", "a") == ("monitor", INTEGER_MAX)
 
 
-def test_the_scheduler_takes_thousands_of_digits_for_the_time_since_which_a_node_is_online() -> None:
+def test_the_scheduler_accepts_thousands_of_digits_as_a_join_time() -> None:
     state = f'<node_state id="1" uname="n1" in_ccm="true" crmd="{"9" * 5_000}" join="member" expected="member"/>'
     text = f'<cib><configuration><nodes><node id="1" uname="n1"/></nodes></configuration><status>{state}</status></cib>'
     assert [node.online for node in schedule(etree.fromstring(text), 1).working_set.nodes] == [True]

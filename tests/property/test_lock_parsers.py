@@ -1,4 +1,4 @@
-"""Whatever comes from a file or from the network: an answer or one clear mistake, never another exception."""
+"""Test that any input from a file or the network gives a result or one clear error, never another exception."""
 
 from __future__ import annotations
 
@@ -55,13 +55,13 @@ BODIES = (
 
 
 @given(st.binary(max_size=300))
-def test_a_configuration_of_any_bytes(data: bytes):
+def test_arbitrary_bytes_are_refused_as_a_configuration(data: bytes):
     with pytest.raises(SettingsError):
         parse(data, "arbiter.toml")
 
 
 @given(st.integers(0, len(EXAMPLE)), st.integers(0, 40), st.binary(max_size=40))
-def test_a_configuration_that_was_damaged(at: int, length: int, put: bytes):
+def test_a_damaged_configuration_is_parsed_or_refused_with_a_remedy(at: int, length: int, put: bytes):
     try:
         parse(EXAMPLE[:at] + put + EXAMPLE[at + length :], "arbiter.toml")
     except SettingsError as error:
@@ -84,7 +84,7 @@ def test_no_made_up_authorization_header_names_a_client(text: str):
 
 
 @given(st.text(max_size=40), st.text(max_size=20))
-def test_an_address_and_a_name(address: str, name: str):
+def test_any_address_and_name_are_identified_or_refused(address: str, name: str):
     clients = [PlainClient(name="a", address="10.0.0.0/8")]
     try:
         assert identify_plain_client(clients, address, name).name == "a"
@@ -94,20 +94,20 @@ def test_an_address_and_a_name(address: str, name: str):
 
 @given(BODIES, st.sampled_from(Operation))
 @hypothesis.example(b'{"outcome": "granted", "owner": "n1", "token": %d}' % 2**70, Operation.ACQUIRE)
-def test_an_answer_for_the_driver(body: bytes, operation: Operation):
+def test_the_driver_accepts_only_a_valid_grant(body: bytes, operation: Operation):
     question = Question(
         arbiter="x", key=1, operation=operation, cluster="web", holder="n1", epoch=1, lineage=1, lease_ms=1_000, token=5
     )
     try:
-        told = decode_lock_answer(body)
+        reply = decode_lock_answer(body)
     except msgspec.DecodeError:
         return
-    msgspec.msgpack.encode(told)  # the other nodes are told of it
-    verdict = verdict_of(told, question)
+    msgspec.msgpack.encode(reply)  # the answer is forwarded to the other nodes
+    verdict = verdict_of(reply, question)
     if verdict is Verdict.GRANTED:
-        assert (told.outcome, told.owner) == ("granted", "n1")
+        assert (reply.outcome, reply.owner) == ("granted", "n1")
         assert operation in (Operation.ACQUIRE, Operation.RENEW)
-        assert told.token > 0
+        assert reply.token > 0
 
 
 @pytest.fixture(scope="module")
@@ -133,7 +133,9 @@ def _service(agent: ModuleType, interface: str, status: int, body: bytes) -> Any
     BODIES,
     st.sampled_from(("acquire", "renew", "release")),
 )
-def test_an_answer_for_the_agent(agent: ModuleType, interface: str, status: int, body: bytes, operation: str):
+def test_the_agent_accepts_only_a_valid_grant(
+    agent: ModuleType, interface: str, status: int, body: bytes, operation: str
+):
     try:
         is_granted, token, _ = _service(agent, interface, status, body).ask(operation, 5)
     except (agent.Silent, agent.Failure) as error:
@@ -152,7 +154,7 @@ def test_an_answer_for_the_agent(agent: ModuleType, interface: str, status: int,
     st.binary(max_size=400),
     st.sampled_from((b"", b"HTTP/1.1 200 OK\r\n", b"HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n")),
 )
-def test_any_bytes_for_an_answer(data: bytes, head: bytes):
+def test_the_http_client_survives_any_response(data: bytes, head: bytes):
     async def once() -> None:
         async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
             await reader.readuntil(b"\r\n\r\n")
@@ -162,8 +164,8 @@ def test_any_bytes_for_an_answer(data: bytes, head: bytes):
         async with await asyncio.start_server(answer, "127.0.0.1", 0) as server:
             client = HttpClient(f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}")
             try:
-                found = await asyncio.wait_for(client.ask("GET", "/"), PATIENCE_SECONDS)
-                assert 100 <= found.status <= 999
+                response = await asyncio.wait_for(client.ask("GET", "/"), PATIENCE_SECONDS)
+                assert 100 <= response.status <= 999
             except (OSError, HttpError) as error:
                 assert str(error)
             finally:

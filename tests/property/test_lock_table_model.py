@@ -1,7 +1,7 @@
-"""The lock table against clients that believe what they were told, by clocks of their own.
+"""Test the lock table against clients that rely on their grants, each by its own clock.
 
-Requests and answers take their time or are lost, the service crashes before or after the write and comes back with any boot
-clock, an old copy of its disk is put back, and no two clients ever believe at the same instant that they hold the lock.
+Requests and answers are delayed or lost. The service crashes before or after a write and restarts with any boot clock,
+and old copies of its disk are restored. No two clients may ever believe at the same instant that they hold the lock.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ LONGEST_MS = 8_000
 
 
 class Client(msgspec.Struct):
-    """Counts in its own milliseconds: `rate` of them pass in a million real ones."""
+    """A client whose clock advances `rate` milliseconds per million real ones."""
 
     name: str
     rate: int
@@ -45,7 +45,7 @@ class Flight(msgspec.Struct):
     request: LockRequest
     asked_at: int  # the client's clock
     answer: tuple[LockOutcome, int] | None = None
-    is_void: bool = False  # who asked does not listen any more
+    is_void: bool = False  # the client no longer waits for the answer
 
 
 class Locks(RuleBasedStateMachine):
@@ -54,7 +54,7 @@ class Locks(RuleBasedStateMachine):
         base=st.integers(0, 10**9),
     )
     def begin(self, rates: tuple[int, int, int, int], base: int) -> None:
-        # The declared drift is what two clocks may differ by.
+        # The declared drift is the maximum difference between two clocks.
         self.real_ms = 0
         self.clients = [Client(name=name, rate=rate) for name, rate in zip(CLIENTS, rates, strict=False)]
         self.service_rate, self.base = rates[3], base
@@ -94,7 +94,7 @@ class Locks(RuleBasedStateMachine):
         client.epoch += newer
         has_lease = client.clock(self.real_ms) < client.believes_until or operation is Operation.RELEASE
         if operation is Operation.RELEASE:
-            client.believes_until = 0  # first it stops, then it says so
+            client.believes_until = 0  # the client stops before it releases
             for flight in self.flights:
                 flight.is_void = flight.is_void or flight.client is client
         request = LockRequest(
@@ -156,11 +156,13 @@ class Locks(RuleBasedStateMachine):
         if lock.owner:
             if "web" in self.disk and self.disk["web"].owner != lock.owner:
                 self.backup = dict(self.disk)
-            self.disk["web"] = msgspec.structs.replace(lock, expires_at=0)  # instants mean nothing on a disk
+            self.disk["web"] = msgspec.structs.replace(lock, expires_at=0)  # clock readings are meaningless on disk
 
     @rule(base=st.integers(0, 10**9), is_put_back=st.booleans())
     def restarts(self, base: int, is_put_back: bool) -> None:
-        """To put a copy back takes longer than anybody waits for an answer. Tokens go on by the wall clock."""
+        """Restart the service. Restoring a backup outlasts every pending request, and tokens continue from the wall
+        clock.
+        """
         self.base = base
         if is_put_back:
             self.flights = [flight for flight in self.flights if flight.answer is not None]
@@ -171,10 +173,10 @@ class Locks(RuleBasedStateMachine):
 
     @rule(which=st.integers(0, 20), is_lost=st.booleans())
     def hears(self, which: int, is_lost: bool) -> None:
-        told = [flight for flight in self.flights if flight.answer is not None]
-        if not told:
+        answered = [flight for flight in self.flights if flight.answer is not None]
+        if not answered:
             return
-        flight = told[which % len(told)]
+        flight = answered[which % len(answered)]
         self.flights.remove(flight)
         assert flight.answer is not None
         outcome, token = flight.answer
@@ -196,10 +198,10 @@ TestLocks.settings = at_least(100, stateful_step_count=40, deadline=None)
 
 
 def _forgets_at_restart(patch: pytest.MonkeyPatch) -> None:
-    whole = LockTable.__init__
+    original = LockTable.__init__
 
     def forgetful(self: LockTable, **fields: object) -> None:
-        whole(self, **fields)  # type: ignore[arg-type]
+        original(self, **fields)  # type: ignore[arg-type]
         self.restart_wait_ends_at = 0
         self._locks = {name: msgspec.structs.replace(lock, expires_at=0) for name, lock in self._locks.items()}
 
@@ -207,12 +209,12 @@ def _forgets_at_restart(patch: pytest.MonkeyPatch) -> None:
 
 
 def _gives_tokens_again(patch: pytest.MonkeyPatch) -> None:
-    whole = table.grant_lease
+    original = table.grant_lease
     patch.setattr(
         table,
         "grant_lease",
         lambda *given, new_token: msgspec.structs.replace(
-            whole(*given, new_token=new_token), token=given[0].token or 1
+            original(*given, new_token=new_token), token=given[0].token or 1
         ),
     )
 
@@ -232,18 +234,20 @@ def _forgets_epochs(patch: pytest.MonkeyPatch) -> None:
 
 
 def _shortens_leases(patch: pytest.MonkeyPatch) -> None:
-    whole = table.grant_lease
+    original = table.grant_lease
     patch.setattr(
         table,
         "grant_lease",
         lambda *given, new_token: msgspec.structs.replace(
-            whole(*given, new_token=new_token), expires_at=given[2].now + given[1].ttl_ms * MS, lease_ms=given[1].ttl_ms
+            original(*given, new_token=new_token),
+            expires_at=given[2].now + given[1].ttl_ms * MS,
+            lease_ms=given[1].ttl_ms,
         ),
     )
 
 
 @pytest.mark.parametrize("plant", [_forgets_at_restart, _gives_tokens_again, _renews_for_anybody, _shortens_leases])
-def test_a_planted_bug_is_found(plant: Callable[[pytest.MonkeyPatch], None], monkeypatch: pytest.MonkeyPatch):
+def test_a_mutant_is_found(plant: Callable[[pytest.MonkeyPatch], None], monkeypatch: pytest.MonkeyPatch):
     plant(monkeypatch)
     eager = settings(
         max_examples=2_000,
@@ -260,7 +264,7 @@ def test_a_planted_bug_is_found(plant: Callable[[pytest.MonkeyPatch], None], mon
         run_state_machine_as_test(Locks, settings=eager)
 
 
-def test_a_planted_bug_that_random_steps_seldom_show_is_found_by_its_own(monkeypatch: pytest.MonkeyPatch):
+def test_a_mutant_that_random_steps_rarely_expose_is_found_by_a_fixed_scenario(monkeypatch: pytest.MonkeyPatch):
     def older_settings_come_after_newer_ones() -> None:
         locks = Locks()
         locks.begin((1_000_000,) * 4, 0)

@@ -1,4 +1,4 @@
-"""Names from outside, whatever text they are, lead to a file of the folder that they are joined to, or nowhere."""
+"""Test that any untrusted name resolves to a file inside its directory, or to nothing."""
 
 from __future__ import annotations
 
@@ -18,23 +18,23 @@ TEXT = st.one_of(
 
 
 @given(agent_class=st.sampled_from(CLASSES), provider=st.none() | TEXT, name=TEXT)
-def test_an_agent_lies_in_a_folder_of_agents(agent_class: str, provider: str | None, name: str) -> None:
+def test_an_agent_is_inside_an_agent_directory(agent_class: str, provider: str | None, name: str) -> None:
     try:
         path = find_program(FOLDERS, agent_class, provider, name, lambda path: True)
     except NoSuchAgent:
         return
     assert posixpath.normpath(path) == path and "\0" not in path
-    folder, _, file = path.rpartition("/")
-    assert file == name and folder in search_path(FOLDERS, agent_class, provider)
-    above = folder.rpartition("/")[0] if agent_class == "ocf" else folder
+    directory, _, file = path.rpartition("/")
+    assert file == name and directory in search_path(FOLDERS, agent_class, provider)
+    above = directory.rpartition("/")[0] if agent_class == "ocf" else directory
     assert above in {"ocf": FOLDERS.ocf, "stonith": FOLDERS.fence}.get(agent_class, (FOLDERS.lsb,))
     assert agent_class != "stonith" or name.startswith("fence_")
 
 
 @given(TEXT)
-def test_a_file_lies_in_its_folder(text: str) -> None:
+def test_a_file_is_inside_its_directory(text: str) -> None:
     path = f"/folder/{text}"
     if is_contained_path(text):
         assert posixpath.normpath(path) == path and "\0" not in text
     assert is_plain_file_name(text) == (is_contained_path(text) and "/" not in text)
-    assert (found := plugin_path(text)) is None or posixpath.normpath(found) == found
+    assert (plugin := plugin_path(text)) is None or posixpath.normpath(plugin) == plugin

@@ -1,4 +1,4 @@
-"""core/replication/machine: cuts, heals and restarts at random, by an ideal group layer."""
+"""Test core/replication/machine under random partitions and merges, on an ideal group layer."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.unit.core.replication.machine_helpers import digests, options
 
 @pytest.mark.parametrize("seed", range(20))
 def test_random_partitions_keep_what_was_acknowledged(seed: int):
-    """Cuts, heals and restarts at random: acknowledged changes survive, replicas of one component are identical."""
+    """Acknowledged changes survive, and the replicas within a partition are identical."""
     rng = random.Random(seed)
     size = rng.choice((2, 3, 5))
     bus = Bus(size)
@@ -28,10 +28,10 @@ def test_random_partitions_keep_what_was_acknowledged(seed: int):
         for part in parts:
             for _ in range(rng.randrange(3)):
                 number += 1
-                who = rng.choice(part)
-                bus.submit(who, change(number))
+                node = rng.choice(part)
+                bus.submit(node, change(number))
                 bus.run()
-                if change(number) in bus.members[who].committed:
+                if change(number) in bus.members[node].committed:
                     acknowledged.add(f"o{number}")
             assert len(digests(bus, *part)) == 1
             dcs = {bus.members[name].replica.dc for name in part}

@@ -1,5 +1,8 @@
-"""What holds for every cluster: the same decision twice, an acyclic graph, nothing left to do afterwards, and on the way
-there no state that a constraint forbids, whatever the sequence in which independent actions end."""
+"""Test properties of the scheduler that hold for every cluster.
+
+It is deterministic, its graph is acyclic, and nothing is left to do after the transition. No intermediate state
+violates a constraint, in whatever order independent actions finish.
+"""
 
 from __future__ import annotations
 
@@ -34,23 +37,25 @@ def has_cycle(graph: Graph) -> bool:
 
 
 def sequence(graph: Graph, seed: int) -> Iterator[Action]:
-    """The actions in one of the sequences that the graph allows."""
-    rnd = random.Random(seed)
+    """Yield the actions in a random order that the graph allows."""
+    rng = random.Random(seed)
     actions = {
         action.id: (action, {n for n in synapse.inputs}) for synapse in graph.synapses for action in synapse.actions
     }
-    done: set[int] = set()
+    finished: set[int] = set()
     while True:
-        ready = sorted(n for n, (_, needs) in actions.items() if n not in done and not needs & actions.keys() - done)
+        ready = sorted(
+            n for n, (_, needs) in actions.items() if n not in finished and not needs & actions.keys() - finished
+        )
         if not ready:
             return
-        number = rnd.choice(ready)
-        done.add(number)
+        number = rng.choice(ready)
+        finished.add(number)
         yield actions[number][0]
 
 
 class Watch(msgspec.Struct):
-    """The state on the way. `active`: primitive -> nodes."""
+    """Tracks and checks the state during a transition. `active` maps each primitive to its nodes."""
 
     ws: WorkingSet
     members: dict[str, list[str]] = msgspec.field(default_factory=dict)  # top-level resource -> its primitives' names
@@ -79,7 +84,7 @@ class Watch(msgspec.Struct):
                 self.banned.add((element.get("rsc"), element.get("node")))
 
     def places(self, name: str) -> set[str]:
-        """Nodes where any part of the resource is active."""
+        """Return the nodes on which any part of the resource is active."""
         return set().union(*(self.active[member] for member in self.members[name]))
 
     def is_up(self, name: str) -> bool:
@@ -116,16 +121,16 @@ class Watch(msgspec.Struct):
 
 
 def check_the_way(root: etree._Element, seed: int) -> None:
-    done = schedule(root, NOW)
-    assert done.working_set is not None
-    assert not has_cycle(done.graph)
+    result = schedule(root, NOW)
+    assert result.working_set is not None
+    assert not has_cycle(result.graph)
     watch = Watch(unpack(root, NOW))
-    for action in sequence(done.graph, seed):
+    for action in sequence(result.graph, seed):
         watch.take(action)
 
 
 def check_the_end(root: etree._Element) -> None:
-    """At rest: mandatory colocations hold, and no primitive is active twice."""
+    """Assert that mandatory colocations hold in the settled cluster, and that no primitive is active twice."""
     watch = Watch(unpack(root, NOW))
     for element in root.find("configuration/constraints"):
         if element.tag == "rsc_colocation" and element.get("score") == "INFINITY":
@@ -139,7 +144,7 @@ def check_the_end(root: etree._Element) -> None:
 
 
 def placement(root: etree._Element) -> dict[str, str]:
-    """Primitive on node -> role."""
+    """Return the next role of each primitive, keyed by "primitive node"."""
     ws = schedule(root, NOW).working_set
     assert ws is not None
     return {
@@ -150,8 +155,8 @@ def placement(root: etree._Element) -> dict[str, str]:
 
 
 def shuffled(root: etree._Element, seed: int) -> etree._Element:
-    """The same cluster written in another order wherever order has no meaning."""
-    rnd = random.Random(seed)
+    """Return the same cluster with its elements shuffled wherever their order has no meaning."""
+    rng = random.Random(seed)
     result = deepcopy(root)
     for path in (
         "configuration/constraints",
@@ -163,7 +168,7 @@ def shuffled(root: etree._Element, seed: int) -> etree._Element:
     ):
         for element in result.iterfind(path):
             children = list(element)
-            rnd.shuffle(children)
+            rng.shuffle(children)
             element[:] = children
     return result
 
@@ -178,9 +183,12 @@ def left_to_do(root: etree._Element) -> list[str]:
 
 
 def come_to_rest(root: etree._Element) -> etree._Element:
-    """The CIB after its transition, at which nothing is left to do. Rarely a second look sees what the first could not (a
-    tie of nodes that was broken by instances that did not run yet; a promotion after a restart): then there is one more
-    transition, as Pacemaker has it, and it is the last."""
+    """Return the CIB after its transitions, and assert that nothing is left to do.
+
+    Rarely, a second scheduler run sees what the first could not, such as a tie between nodes that instances break once
+    they run, or a promotion after a restart. As in Pacemaker, one more transition then follows, and it must be the
+    last.
+    """
     result = settled(root)
     if left_to_do(result):
         result = settled(result)
@@ -198,7 +206,7 @@ def test_deterministic_acyclic_and_settled(seed: int, nodes: int) -> None:
     check_the_end(come_to_rest(root))
 
 
-def test_a_second_look_is_rare() -> None:
+def test_a_second_transition_is_rare() -> None:
     needed = [seed for seed in range(60) if left_to_do(settled(cluster(seed, 1 + seed % 4)))]
     assert len(needed) <= 1, needed
 
@@ -229,7 +237,7 @@ def test_the_order_in_which_things_are_written_does_not_matter(seed: int, nodes:
 
 @pytest.mark.parametrize("seed", [2075, 4370, 5769])
 def test_what_follows_a_clone_is_not_restarted_for_an_instance_that_cannot_start(seed: int) -> None:
-    """Pacemaker restarts it at every look."""
+    """Pacemaker restarts it in every transition."""
     root = settled(settled(cluster(seed, 1 + seed % 4)))
     assert left_to_do(root) == []
     check_the_end(root)

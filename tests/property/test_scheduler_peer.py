@@ -1,7 +1,8 @@
-"""The same random clusters for this scheduler and for the distribution's crm_simulate (Pacemaker 2.1): the same actions.
+"""Compare this scheduler's actions with the distribution's crm_simulate (Pacemaker 2.1) on random clusters.
 
-Skipped where that is not installed. Two changes between 2.1 and 3 show here, both in clusters with a colocation that is
-negative or whose primary is a clone (docs/conformance.md): there a few decisions differ; elsewhere none may.
+The tests are skipped if that is not installed. Two changes between Pacemaker 2.1 and 3 show here, both in clusters with
+a colocation that is negative or whose primary is a clone (docs/conformance.md). A few decisions may differ in those
+clusters, and none in the others.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from tests.property.scheduler_helpers import NOW, cluster, disturbed, settled
 from tests.waiting import PATIENCE_SECONDS
 
 PEER = "/usr/sbin/crm_simulate"
-MOMENT = "2023-11-14T22:13:20Z"  # NOW
+MOMENT = "2023-11-14T22:13:20Z"  # the same instant as NOW
 CLUSTERS = 60
 CHANGED_SHARE_MAX = 0.12
 SHAPES = 40
@@ -34,7 +35,7 @@ Decision = set[tuple[str, str | None]]
 
 
 def plain(key: str) -> str:
-    """Which of the equal instances of a clone is on a node is nobody's concern."""
+    """Remove the instance number, because it does not matter which of a clone's equal instances runs on a node."""
     return re.sub(r":\d+_", "_", key)
 
 
@@ -75,7 +76,7 @@ def concerns_a_change(root: etree._Element) -> bool:
 
 @pytest.mark.parametrize("kind", ["cold", "disturbed"])
 def test_the_same_actions_as_pacemaker(kind: str, tmp_path: Path) -> None:
-    differ: dict[int, tuple[Decision, Decision]] = {}
+    differences: dict[int, tuple[Decision, Decision]] = {}
     concerned = 0
     for seed in range(CLUSTERS):
         root = cluster(seed, 1 + seed % 4)
@@ -85,22 +86,24 @@ def test_the_same_actions_as_pacemaker(kind: str, tmp_path: Path) -> None:
         if concerns_a_change(root):
             concerned += 1
             if mine != theirs:
-                differ[seed] = (mine - theirs, theirs - mine)
+                differences[seed] = (mine - theirs, theirs - mine)
         else:
             assert mine == theirs, f"cluster {seed}"
-    assert len(differ) <= CHANGED_SHARE_MAX * concerned, differ
+    assert len(differences) <= CHANGED_SHARE_MAX * concerned, differences
 
 
 @pytest.mark.parametrize("kind", ["cold", "disturbed"])
 def test_the_same_actions_for_richer_shapes(kind: str, tmp_path: Path) -> None:
-    """Bundles, tickets, rules with dates and attributes, utilization, sets: of 999 such clusters 15 differed, most of them in
-    where the replicas of a bundle go (docs/conformance.md)."""
-    differ: dict[int, tuple[Decision, Decision]] = {}
+    """Use bundles, tickets, date and attribute rules, utilization and sets.
+
+    Of 999 such clusters 15 differed, mostly in the placement of bundle replicas (docs/conformance.md).
+    """
+    differences: dict[int, tuple[Decision, Decision]] = {}
     for seed in range(SHAPES):
         root = shaped(seed, 1 + seed % 4)
         if kind == "disturbed":
             root = disturbed(settled(root), seed)
         mine, theirs = ours(root), peers(root, tmp_path)
         if mine != theirs:
-            differ[seed] = (mine - theirs, theirs - mine)
-    assert len(differ) <= SHAPES_DIFFER_MAX, differ
+            differences[seed] = (mine - theirs, theirs - mine)
+    assert len(differences) <= SHAPES_DIFFER_MAX, differences

@@ -1,4 +1,4 @@
-"""Whatever is changed, in whatever order: quorate.toml says exactly what was agreed, and each node keeps what is its own."""
+"""Test that after any sequence of changes, quorate.toml has exactly the agreed settings and keeps its local ones."""
 
 from __future__ import annotations
 
@@ -63,12 +63,12 @@ def test_the_file_follows_every_change(steps):
             continue
         is_gone = following.name_of(Settings.parse(text, "").node_id) is None
         if is_gone:
-            continue  # nobody writes there any more
+            continue  # a removed node's file is no longer written
         agreed, text = following, update_settings_text(text, following)
-        found = Settings.parse(text, "")
-        assert AgreedSettings.from_settings(found) == agreed
-        assert (found.log_file, found.watchdog.device) == ("/var/log/q", "/dev/watchdog")
+        parsed = Settings.parse(text, "")
+        assert AgreedSettings.from_settings(parsed) == agreed
+        assert (parsed.log_file, parsed.watchdog.device) == ("/var/log/q", "/dev/watchdog")
         assert "# ours" in text and "# its own" in text
-        shared = f'node = "{found.node}"\n[watchdog]\ndevice = "/dev/watchdog"\n'
+        shared = f'node = "{parsed.node}"\n[watchdog]\ndevice = "/dev/watchdog"\n'
         head, tables = format_shared_part(agreed).split("\n\n", 1)
         assert AgreedSettings.from_settings(Settings.parse(f"{head}\n{shared}{tables}", "")) == agreed

@@ -1,4 +1,4 @@
-"""Operations compared, step by step, with what cibadmin did (cibadmin.json, see record.py)."""
+"""Compare CIB operations, step by step, with recorded results of cibadmin (cibadmin.json, see record.py)."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from quorate.model.cib.document import Element
 CASES = {case["name"]: case for case in json.loads((Path(__file__).parent / "cibadmin.json").read_text())}
 FIELDS = ("kind", "section", "xpath", "allow_create", "force")
 
-# case and step (from 0) where we decide otherwise: why. The document is then taken over from the recording.
+# (case, step counted from 0) -> why we deviate. After such a step, the test continues from the recorded document.
 DEVIATIONS = {
     ("replace by XPath", 0): "cibadmin moves the replacement to the end of its parent, we leave it in its place",
     (

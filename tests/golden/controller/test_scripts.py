@@ -1,8 +1,8 @@
-"""Golden scripts of the controller and the fencer: what happens, and what one node does about it.
+"""Run golden scripts of the controller and the fencer, which record how one node reacts to events.
 
-A script is a text file: lines that begin with ">" are events, "#" comments; below each event stand, indented, the
-effects of the node in order (entries that it puts into the log, requests to the driver, timers, messages).
-`QUORATE_GOLDEN=write` writes the effects anew; the change is then reviewed as a difference.
+A script is a text file in which lines that begin with ">" are events and those with "#" are comments. The node's
+effects follow each event, indented and in order: log entries, requests to the driver, timers and messages.
+`QUORATE_GOLDEN=write` rewrites the effects, and the change is then reviewed as a diff.
 """
 
 from __future__ import annotations
@@ -128,29 +128,29 @@ class Script:
         number, what, rest = int(match["id"]), match["what"], match["rest"].split()
         names = [word for word in rest if "=" not in word]
         attributes = dict(word.split("=", 1) for word in rest if "=" in word)
-        made: Action
+        action: Action
         if what == "pseudo":
-            made = pseudo(number)
+            action = pseudo(number)
         elif what == "fence":
-            made = fencing(number, *names, **attributes)
+            action = fencing(number, *names, **attributes)
         elif what in ("do_shutdown", "clear_failcount"):
-            made = event(number, what, *names, **attributes)
+            action = event(number, what, *names, **attributes)
         else:
             again = "again" in names
-            made = operation(
+            action = operation(
                 number, what, *(name for name in names if name != "again"), int(match["interval"] or 0), **attributes
             )
-            if again:  # as the scheduler marks what it has seen under way
-                made = rig.again(made)
+            if again:  # the scheduler marks an action that it saw in flight
+                action = rig.again(action)
         after = [int(each) for each in (match["after"] or "").split(",") if each]
-        self.synapses = (*self.synapses, synapse(made, *after, priority=int(match["priority"] or 0)))
+        self.synapses = (*self.synapses, synapse(action, *after, priority=int(match["priority"] or 0)))
 
     def do_result(self, rig: ControllerRig, words: list[str]) -> None:
         resource, what, *rest = words
         facts = {key: int(value) for key, value in (word.split("=") for word in rest if "=" in word)}
         nodes = [word for word in rest if "=" not in word]
-        asked = [r for r in rig.requests() if (r.resource, r.operation) == (resource, what)]
-        request = [r for r in asked if not nodes or r.node in nodes][-1]
+        requests = [r for r in rig.requests() if (r.resource, r.operation) == (resource, what)]
+        request = [r for r in requests if not nodes or r.node in nodes][-1]
         rig.foreign(result_of(request, facts.get("rc", 0), facts.get("status", 0)))
 
     def do_agent(self, rig: ControllerRig, words: list[str]) -> None:
@@ -167,7 +167,7 @@ class Script:
         rig.foreign(change())
 
     def do_fenced(self, rig: ControllerRig, words: list[str]) -> None:
-        """Another executor's result for the last request."""
+        """Deliver another executor's result for the last fencing request."""
         fence = list(rig.state.fences.values())[-1].request
         rig.foreign(
             entries.FenceResult(
@@ -204,7 +204,7 @@ class Script:
 
 
 def render(item: object, rig: ControllerRig) -> str:
-    """One effect as one line; ids and keys shortened to what a reader needs."""
+    """Format an effect as one line, with IDs and keys shortened to what a reader needs."""
     match item:
         case str():
             return item
