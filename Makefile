@@ -176,7 +176,7 @@ test test-long test-all: .venv/.ready .venv/.compiled
 	@sh tests/machines/packages.sh --optional
 	@env -u PYTHONDONTWRITEBYTECODE $(BIN)/pytest -n $(PARALLEL) --dist loadfile $(CHOSEN) tests
 
-# Rerun the failed tests alone. A test that fails only in a parallel run hits a race or a limit, in itself or in quorate.
+# Rerun the failed tests alone. One that fails only in a parallel run hits a race or a limit, in itself or in quorate.
 test-again: .venv/.ready
 	@$(BIN)/pytest -p tests.again tests
 
