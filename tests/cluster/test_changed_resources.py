@@ -84,6 +84,6 @@ def test_after_a_change_of_agent_the_old_agent_stops_its_service(cluster: Daily)
         cluster.run("cibadmin", "--modify", "--allow-create", "--xml-text", changed)
         cluster.idle()
         assert cluster.on("thing") != []
-        left = [cluster.lab.run(each, files, check=False).stdout.split() for each in NODES]
+        left = [cluster.lab.run(other_node, files, check=False).stdout.split() for other_node in NODES]
         assert not any("Dummy-thing.state" in names for names in left)
         assert cluster.fenced() == []

@@ -106,7 +106,7 @@ def test_a_report_covers_all_nodes_and_has_no_secrets(live: Live) -> None:
     for node in NODES:
         assert b"<configuration>" in files[f"outage/{node}/cib.xml"]
         assert f"node: {node}".encode() in files[f"outage/{node}/system.txt"]
-        assert all(f"Node {each}: online".encode() in files[f"outage/{node}/crm_mon.txt"] for each in NODES)
+        assert all(f"Node {member}: online".encode() in files[f"outage/{node}/crm_mon.txt"] for member in NODES)
     assert any(name.startswith("outage/n") and "/pengine/pe-input-" in name for name in files)
     plain = {name: bz2.decompress(data) if name.endswith(".bz2") else data for name, data in files.items()}
     assert not [name for name, data in plain.items() if b"clear-text" in data or b"hush hush" in data]

@@ -140,7 +140,7 @@ def only(name: str, node: str) -> str:
     """Return constraints that ban the resource from all other nodes."""
     others = (other for other in NODES if other != node)
     return "".join(
-        f'<rsc_location id="{name}-not-{one}" rsc="{name}" node="{one}" score="-INFINITY"/>' for one in others
+        f'<rsc_location id="{name}-not-{banned}" rsc="{name}" node="{banned}" score="-INFINITY"/>' for banned in others
     )
 
 

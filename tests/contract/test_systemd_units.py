@@ -179,8 +179,8 @@ def test_a_failed_start_reports_the_reason(rig: SystemdRig) -> None:
             ("inactive", "done", "Type=oneshot needs RemainAfterExit=yes"),
         ):
             rig.web.results["start"] = [(state, result)]
-            done = await rig.run("start")
-            assert done.rc == 1 and reason in done.reason
+            outcome = await rig.run("start")
+            assert outcome.rc == 1 and reason in outcome.reason
 
     rig.play(story)
 

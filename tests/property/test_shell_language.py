@@ -1,4 +1,4 @@
-"""Whatever an object holds, its line says it: shown, split and parsed again it is the same."""
+"""Test that every configuration object is unchanged after it is rendered, split into words and parsed again."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ CONTEXT = ParseContext(find_element=lambda id: None, resolve_agent=lambda spec: 
 
 
 @given(TEXT)
-def test_a_value_comes_back(value: str) -> None:
+def test_a_value_round_trips(value: str) -> None:
     assert split_line(f"x={quote_value(value)}") == [f"x={value}"]
 
 
@@ -35,7 +35,7 @@ PAIRS = st.dictionaries(NAME, TEXT, max_size=3)
 
 
 @given(ID, PAIRS, PAIRS, st.lists(st.tuples(st.sampled_from(["monitor", "start"]), TEXT), max_size=2), TEXT)
-def test_a_primitive_comes_back(
+def test_a_primitive_round_trips(
     name: str, parameters: dict[str, str], meta: dict[str, str], operations: list[tuple[str, str]], about: str
 ) -> None:
     element = etree.Element("primitive", id=name, attrib={"class": "ocf", "provider": "heartbeat", "type": "Dummy"})
@@ -65,7 +65,7 @@ def test_a_primitive_comes_back(
         max_size=4,
     )
 )
-def test_resource_sets_come_back(sets: list[tuple[list[str], str, dict[str, str]]]) -> None:
+def test_resource_sets_round_trip(sets: list[tuple[list[str], str, dict[str, str]]]) -> None:
     element = etree.Element("rsc_order", id="o", kind="Mandatory")
     for members, action, attributes in sets:
         holder = etree.SubElement(element, "resource_set", attributes)

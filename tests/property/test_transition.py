@@ -1,4 +1,4 @@
-"""A transition against a simple model: random graphs, ends in random order, failures and aborts at random."""
+"""Test a transition against a simple model, with random graphs, completion orders, failures and aborts."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from quorate.model.graph import Action, ActionKind, Graph, Synapse
 
 @st.composite
 def graphs(draw: st.DrawFn) -> Graph:
-    """Without cycles: an action waits only for actions of lower numbers."""
+    """Draw an acyclic graph, in which each action waits only for actions with lower numbers."""
     synapses = []
     for number in range(1, draw(st.integers(1, 14)) + 1):
         pseudo = draw(st.booleans())
@@ -36,15 +36,15 @@ def test_order_limits_and_end(graph: Graph, data: st.DataObject) -> None:
     transition = Transition(graph, 1, "uuid", node_limit)
     inputs = {synapse.actions[0].id: synapse for synapse in graph.synapses}
     confirmed: set[int] = set()
-    begun: set[int] = set()
+    started: set[int] = set()
     failed = False
     for _ in range(200):
         for action in transition.fire(lambda action: True):
             synapse = inputs[action.id]
-            assert action.id not in begun
+            assert action.id not in started
             assert set(synapse.inputs) <= confirmed
             assert synapse.priority >= transition.abort_priority
-            begun.add(action.id)
+            started.add(action.id)
             if action.kind is ActionKind.PSEUDO:
                 transition.confirm(action)
                 confirmed.add(action.id)
@@ -52,13 +52,13 @@ def test_order_limits_and_end(graph: Graph, data: st.DataObject) -> None:
             transition.begin(InFlightAction(action=action, key=transition.key(action)))
             flights = [flight.action for flight in transition.in_flight_actions.values()]
             assert not graph.batch_limit or len(flights) <= graph.batch_limit
-            alike = [
+            same_kind = [
                 f
                 for f in flights
                 if f.node == action.node and (f.operation == "start") == (action.operation == "start")
             ]
-            assert len(alike) <= node_limit
-            moving = sum(each.operation == "migrate_to" and each.node == action.node for each in flights)
+            assert len(same_kind) <= node_limit
+            moving = sum(other.operation == "migrate_to" and other.node == action.node for other in flights)
             assert graph.migration_limit < 0 or action.operation != "migrate_to" or moving <= graph.migration_limit
         if not transition.in_flight_actions:
             break
@@ -76,7 +76,7 @@ def test_order_limits_and_end(graph: Graph, data: st.DataObject) -> None:
             transition.confirm(flight.action)
             confirmed.add(chosen)
     assert not transition.in_flight_actions
-    assert transition.unfired_count == len(graph.synapses) - len(begun)
+    assert transition.unfired_count == len(graph.synapses) - len(started)
     if not failed and graph.migration_limit != 0:
         assert confirmed == set(inputs) and transition.is_over
     if failed:
@@ -84,7 +84,7 @@ def test_order_limits_and_end(graph: Graph, data: st.DataObject) -> None:
 
 
 @given(graphs())
-def test_what_is_refused_is_offered_again(graph: Graph) -> None:
+def test_a_refused_action_is_offered_again(graph: Graph) -> None:
     transition = Transition(graph, 1, "uuid")
     offered: list[int] = []
 

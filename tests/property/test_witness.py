@@ -1,4 +1,4 @@
-"""The witness over any story: what nodes write, who asks, what is granted, which switches fail; and over any bytes."""
+"""Test the witness on any sequence of reports, requests, grants and failed fencings, and its decoders on any bytes."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def test_one_winner_and_no_cut_without_proof(story: list[tuple[str, str, tuple[s
     now = SECOND
     last: dict[str, NodeState] = {}
     member_boots: set[tuple[str, str]] = set()
-    grant_until, grant_side = 0, frozenset[str]()
+    grant_until, grant_partition = 0, frozenset[str]()
     for what, node, group, number, flag in story:
         now += number * 300 * MILLISECOND
         members = tuple(sorted({node, *group}))
@@ -48,8 +48,8 @@ def test_one_winner_and_no_cut_without_proof(story: list[tuple[str, str, tuple[s
             later = now + SECOND
             assert sum(witness.contest_result(name, later).wins is True for name in NODES) <= 1
             now = later
-        elif what == "grant" and (now >= grant_until or node in grant_side):
-            grant_until, grant_side = now + 8 * SECOND, frozenset(members)
+        elif what == "grant" and (now >= grant_until or node in grant_partition):
+            grant_until, grant_partition = now + 8 * SECOND, frozenset(members)
             for cut in witness.on_granted(Partition(holder=node, members=members), grant_until, now):
                 assert cut.node not in members
                 assert (cut.node, cut.boot_id) in member_boots
@@ -60,7 +60,7 @@ def test_one_winner_and_no_cut_without_proof(story: list[tuple[str, str, tuple[s
             for other in NODES:
                 allowed = witness.power_off_permission(one, other, now, is_startup_wait_over=True)
                 if allowed.is_allowed and not allowed.is_already_off and now < grant_until:
-                    assert one in grant_side
+                    assert one in grant_partition
                 assert not (allowed.is_allowed and one == other)
 
 
@@ -75,10 +75,10 @@ trees = st.recursive(
 def test_any_body_is_a_message_or_refused(body: bytes) -> None:
     for kind in (StateReport, GrantRequest, PowerRequest):
         with contextlib.suppress(msgspec.DecodeError, UnicodeDecodeError, OverflowError):
-            read = msgspec.json.decode(body, type=kind)
-            if isinstance(read, StateReport):
+            message = msgspec.json.decode(body, type=kind)
+            if isinstance(message, StateReport):
                 assert (
-                    len(read.members) <= 64
-                    and read.resource_count >= 0
-                    and all(len(name) <= 64 for name in read.members)
+                    len(message.members) <= 64
+                    and message.resource_count >= 0
+                    and all(len(name) <= 64 for name in message.members)
                 )

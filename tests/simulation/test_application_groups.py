@@ -1,4 +1,4 @@
-"""Application groups under faults: seeds under all invariants, and planted bugs that the invariants must find."""
+"""Test the invariants of application groups under random faults, and that they catch mutants."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.unit.core.groups.stations import Cluster, Program, Station
 
 
 class Chaos:
-    """Programs that come, talk and go while nodes crash, managers restart and the network parts."""
+    """Clients that join, send and leave while nodes crash, managers restart and the network partitions."""
 
     def __init__(self, seed: int) -> None:
         self.cluster = Cluster(f"groups-{seed}", 4)
@@ -26,7 +26,7 @@ class Chaos:
         return [program for program in self.cluster.programs.values() if not program.ended]
 
     def once(self) -> None:
-        """Some faults close together, and talk all the time until their view changes are over."""
+        """Inject a few faults in quick succession, and keep sending until their view changes are over."""
         for node, station in self.cluster.stations.items():
             if station.engine.is_up and self.random.random() < 0.9:
                 self.cluster.program(node, "g")
@@ -47,25 +47,25 @@ class Chaos:
             self.cluster.run(0.004)
 
     def fault(self, kind: str) -> None:
-        cluster, draw = self.cluster, self.random
-        node = draw.randint(1, 4)
+        cluster, rng = self.cluster, self.random
+        node = rng.randint(1, 4)
         station = cluster.stations[node]
         if kind == "join" and station.engine.is_up:
-            cluster.program(node, draw.choice(("g", "h")))
+            cluster.program(node, rng.choice(("g", "h")))
         elif kind in ("leave", "again") and self.live():
-            program = draw.choice(self.live())
+            program = rng.choice(self.live())
             cluster.leave(program)
             if kind == "again":
                 cluster.program(program.node, program.name)
         elif kind == "manager" and station.engine.is_up:
             station.drop_manager()
-            cluster.world.after(draw.choice((1, SECOND)), lambda: station.join() if station.engine.is_up else None)
-        elif kind == "crash" and station.engine.is_up and draw.random() < 0.5:
+            cluster.world.after(rng.choice((1, SECOND)), lambda: station.join() if station.engine.is_up else None)
+        elif kind == "crash" and station.engine.is_up and rng.random() < 0.5:
             station.crash()
-            cluster.world.after(draw.randint(1, SECOND), station.start)
+            cluster.world.after(rng.randint(1, SECOND), station.start)
         elif kind == "part":
-            side = tuple(n for n in cluster.ids if draw.random() < 0.5)
-            cluster.network.partition(side, tuple(n for n in cluster.ids if n not in side))
+            partition = tuple(n for n in cluster.ids if rng.random() < 0.5)
+            cluster.network.partition(partition, tuple(n for n in cluster.ids if n not in partition))
         elif kind == "heal":
             cluster.network.heal()
 
@@ -75,7 +75,7 @@ def check(programs: list[Program]) -> None:
     epochs: dict[tuple[str, applications.GroupViewId], dict[str, tuple[list[bytes], applications.GroupView]]] = {}
     for program in programs:
         last = None
-        heard: list[bytes] = []
+        received: list[bytes] = []
         fates: list[int] = []
         for event in program.told:
             if isinstance(event, applications.GroupView):
@@ -85,11 +85,11 @@ def check(programs: list[Program]) -> None:
                 assert set(event.transitional_members) <= set(event.members)
                 assert contents.setdefault((program.name, event.id), event.members) == event.members
                 if last is not None:
-                    epochs.setdefault((program.name, last.id), {})[me] = (heard, event)
-                last, heard = event, []
+                    epochs.setdefault((program.name, last.id), {})[me] = (received, event)
+                last, received = event, []
             elif isinstance(event, applications.GroupMessage):
                 assert last is not None and event.sender in last.members
-                heard.append(event.payload)
+                received.append(event.payload)
                 fates += [event.token] if event.token is not None else []
             elif isinstance(event, applications.GroupMessageLost):
                 fates.append(event.token)
@@ -102,10 +102,10 @@ def check(programs: list[Program]) -> None:
             own = [int(payload.split(b"/")[1]) for payload in payloads if payload.split(b"/")[0] == sender]
             assert own == sorted(own), "first in, first out"
     for members in epochs.values():
-        for node, (heard, following) in members.items():
-            for other, (heard_there, following_there) in members.items():
+        for node, (received, following) in members.items():
+            for other, (received_there, following_there) in members.items():
                 if following.id == following_there.id and other in following.transitional_members:
-                    assert node in following_there.transitional_members and heard == heard_there
+                    assert node in following_there.transitional_members and received == received_there
 
 
 @pytest.mark.parametrize("seed", range(3))
@@ -114,21 +114,21 @@ def test_groups_agree_under_faults(seed: int) -> None:
 
 
 class Forgetful(GroupLayer):
-    """Planted: what was void is not sent again."""
+    """Mutant: a voided message is not sent again."""
 
     def _requeue(self, submission: machine._Submission) -> None:
         pass
 
 
 class OutOfOrder(GroupLayer):
-    """Planted: what was void goes behind what waits."""
+    """Mutant: a voided message is requeued behind the waiting ones."""
 
     def _requeue(self, submission: machine._Submission) -> None:
         super()._requeue(msgspec.structs.replace(submission, message_number=1 << 60))
 
 
 class Hasty(GroupLayer):
-    """Planted: the first roster settles a view."""
+    """Mutant: the first roster already settles a view."""
 
     def _on_roster(self, sender: NodeId, roster: applications.Roster) -> None:
         self._awaited_rosters &= {sender}
@@ -136,7 +136,7 @@ class Hasty(GroupLayer):
 
 
 class Silent(GroupLayer):
-    """Planted: who comes to a settled view is not told who was there."""
+    """Mutant: a node that joins a settled view does not learn its existing members."""
 
     def _on_view_changed(self, view: group.View) -> None:
         if self._roster_view_id is not None:
@@ -146,7 +146,7 @@ class Silent(GroupLayer):
 
 @pytest.mark.parametrize(("layer", "shown_by"), [(Forgetful, 2), (OutOfOrder, 1), (Hasty, 0), (Silent, 1)])
 def test_the_checks_bite(layer: type[GroupLayer], shown_by: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    """`run_seed`: the seed that does as the code stands; another may after a change."""
+    """`shown_by` is a seed that exposes the mutant in the current code. After a change, another seed may be needed."""
     names = {NodeId(n): f"n{n}" for n in range(1, 5)}
     monkeypatch.setattr(Station, "fresh", lambda self: layer(NodeId(self.node), names))
     assert any(notices(seed) for seed in (shown_by, *range(12))), layer.__doc__
@@ -161,7 +161,7 @@ def notices(seed: int) -> bool:
 
 
 def whole_run(seed: int) -> list[tuple[str, ...]]:
-    """Faults, then peace: checked throughout. Returns the members that each program of the group sees in the end."""
+    """Run faults and then a quiet phase, and check the invariants. Return each client's final list of members."""
     chaos = Chaos(seed)
     for _ in range(10):
         chaos.once()

@@ -1,4 +1,4 @@
-"""The settings are changed right after a node was stopped: the arbiter, whose vote keeps the quorum, is still being asked."""
+"""Change the settings just after a node has stopped, while the arbiter whose vote keeps quorum is still being asked."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from quorate.simulation.campaigns.life.run import LOCK_ARBITER
 from quorate.simulation.world import World
 
 
-def test_the_change_waits_for_the_arbiters_word() -> None:
+def test_the_change_waits_for_the_answer_of_the_arbiter() -> None:
     cluster = AdministeredCluster(World(1), ["n1", "n2"], (LOCK_ARBITER,))
     assert cluster.wait(
         lambda: all(cluster.agreed_settings(name) for name in ("n1", "n2")) and not idle.busy_reason(cluster),
@@ -29,5 +29,5 @@ def test_the_change_waits_for_the_arbiters_word() -> None:
     while not is_thinking():
         assert cluster.world.now < end, "the arbiter was asked before"
         cluster.world.run_until(cluster.world.now + MILLISECOND)
-    told = cluster.request_settings("n1", changes.rename_node(present, "n2", "m2"))
-    assert told is not None and (told.rc, told.message) == (0, "")
+    reply = cluster.request_settings("n1", changes.rename_node(present, "n2", "m2"))
+    assert reply is not None and (reply.rc, reply.message) == (0, "")

@@ -1,6 +1,6 @@
-"""Whole clusters in virtual time: seeds without a violation, planted bugs that are caught, one seed one trace.
+"""Simulate whole clusters: seeds have no violation, mutants are caught, and a seed always gives the same trace.
 
-`quorate simulate` runs the long campaigns; its last figures stand in docs/simulation.md.
+`quorate simulate` runs the long campaigns. Their latest results are in docs/simulation.md.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from quorate.simulation.cluster import LINKS
 from . import hash_seeds
 
 SEEDS = range(1, 4)
-# planted bugs that show within a few seeds; `quorate simulate --mutants` hunts all of them
+# These mutants show within a few seeds. `quorate simulate --mutants` runs all of them.
 QUICK = (
     "failed-fencing-counts",
     "quorum-off-by-one",
@@ -47,13 +47,13 @@ def test_no_violation(seed: int):
 
 
 @pytest.mark.parametrize("name", QUICK)
-def test_planted_bug_is_caught(name: str):
+def test_a_mutant_is_caught(name: str):
     outcome = find_failing_seed(name, QUICK_SEEDS, (2, 3, 5), 1)
     assert outcome is not None, f"{name} escaped: {MUTANTS[name].description}"
 
 
-def test_a_path_that_takes_no_large_packets_costs_no_node_the_state():
-    """Beats pass, so the link is the best one; the other link is sound."""
+def test_a_node_syncs_although_one_path_drops_large_packets():
+    """Heartbeats get through, so the faulty link is the preferred one. The other link is healthy."""
     cluster = PlannedCluster(
         3, SeedPlan(node_count=3, fault_phase_ns=0, fault_kinds=(), two_node=False, no_quorum_policy="stop")
     )
@@ -94,8 +94,8 @@ def test_every_recipe_can_happen():
     assert {plan.no_quorum_policy for plan in plans if plan.two_node} == {"stop", "freeze", "demote", "ignore"}
 
 
-def test_who_boots_alone_serves_once_a_person_has_called_the_other_off():
-    """And it is no violation that it has not seen the other."""
+def test_a_node_that_boots_alone_starts_services_once_the_other_is_confirmed_off():
+    """It is then no violation that the node has not seen its peer."""
     plan = SeedPlan(node_count=2, fault_phase_ns=0, fault_kinds=(), two_node=True, no_quorum_policy="stop")
     cluster = PlannedCluster(1, plan)
     cluster.form()
@@ -110,8 +110,8 @@ def test_who_boots_alone_serves_once_a_person_has_called_the_other_off():
     assert cluster.configuration.exclusive_resources <= set(cluster.nodes["n1"].machine.services)
 
 
-def test_a_person_who_takes_a_living_node_for_off_makes_no_second_owner():
-    """The heartbeats are filtered and the fence device is broken; the machines answer each other."""
+def test_wrongly_confirming_a_live_node_as_off_creates_no_second_owner():
+    """The heartbeats are filtered and the fence device is broken, but the machines answer each other's probes."""
     cluster = PlannedCluster(
         1, SeedPlan(node_count=2, fault_phase_ns=0, fault_kinds=(), two_node=True, no_quorum_policy="stop")
     )
@@ -130,7 +130,7 @@ def test_a_person_who_takes_a_living_node_for_off_makes_no_second_owner():
     assert {*cluster.nodes["n1"].machine.services} == before
 
 
-def test_writes_of_one_disk_become_durable_in_the_order_of_asking():
+def test_writes_to_one_disk_become_durable_in_request_order():
     cluster = PlannedCluster(1, plan_for(1))
     node = cluster.nodes["n1"]
     node.boot()
@@ -143,7 +143,7 @@ def test_writes_of_one_disk_become_durable_in_the_order_of_asking():
     assert [position.index for position, _ in node.machine.disk.journal] == list(range(30))
 
 
-def test_a_supervisor_gives_up_on_a_manager_that_fails_again_and_again():
+def test_a_supervisor_gives_up_on_a_manager_that_keeps_failing():
     cluster = PlannedCluster(1, plan_for(1))
     node = cluster.nodes["n1"]
     node.boot()

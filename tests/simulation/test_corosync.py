@@ -1,4 +1,4 @@
-"""The engine on simulated Corosync: seeds with all faults, and planted bugs that the checkers must find."""
+"""Test the engine on simulated Corosync with all faults, and that the checkers catch mutants."""
 
 from __future__ import annotations
 
@@ -28,9 +28,9 @@ def run(seed: int, nodes: int, kinds: tuple[str, ...] = ()) -> GroupSeedResult:
 @pytest.mark.parametrize("nodes", [2, 3, 5, 8])
 @pytest.mark.parametrize("seed", range(SEEDS))
 def test_invariants_hold(seed: int, nodes: int) -> None:
-    done = run(seed, nodes)
-    assert done.violation is None, done.violation + "\n" + "\n".join(done.trace[-60:])
-    assert done.view_count and done.delivery_count
+    result = run(seed, nodes)
+    assert result.violation is None, result.violation + "\n" + "\n".join(result.trace[-60:])
+    assert result.view_count and result.delivery_count
 
 
 def test_the_same_seed_gives_the_same_trace_under_any_hash_seed() -> None:
@@ -74,15 +74,15 @@ PLANTED: dict[str, tuple[Any, str, Callable[..., Any]]] = {
 
 
 @pytest.mark.parametrize("name", PLANTED)
-def test_planted_bug_is_caught(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    owner, attribute, bug = PLANTED[name]
-    monkeypatch.setattr(owner, attribute, bug)
+def test_a_mutant_is_caught(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    owner, attribute, mutation = PLANTED[name]
+    monkeypatch.setattr(owner, attribute, mutation)
     hunts = ((seed, nodes, kinds) for seed in range(30) for nodes in (3, 5) for kinds in ((), ("pause", "flood")))
     assert any(run(*hunt).violation for hunt in hunts), f"{name}: no checker bites"
 
 
-def test_the_model_is_awkward() -> None:
-    """What Corosync does to its clients happens in the runs, or they prove nothing."""
+def test_the_model_exercises_the_awkward_cases_of_corosync() -> None:
+    """The runs prove nothing unless they include refused sends, repeated agreements and dropped messages."""
     refused = again = dropped = 0
     for seed in range(4):
         seen: list[CorosyncCluster] = []

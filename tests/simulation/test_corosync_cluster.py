@@ -1,4 +1,4 @@
-"""Whole nodes whose group layer is the model of Corosync: seeds without a violation, and planted bugs that are caught."""
+"""Simulate whole nodes on the model of Corosync: seeds have no violation, and mutants are caught."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ def test_a_killed_corosync_is_found_again_and_its_manager_joins_again() -> None:
     assert node.machine.boot_count == 1, "its manager came back within its grace: nobody fenced the node"
 
 
-def test_of_two_words_about_quorum_the_later_one_counts() -> None:
+def test_the_later_of_two_quorum_notifications_wins() -> None:
     cluster = PlannedCluster(3, plan_for(3, sizes=(3,), engine="corosync"))
     cluster.form()
     assert isinstance(cluster.engine, CorosyncEngines)
@@ -113,9 +113,9 @@ PLANTED: dict[str, tuple[str, Callable[..., Any], tuple[str, ...], tuple[int, ..
 
 
 @pytest.mark.parametrize("name", PLANTED)
-def test_planted_bug_is_caught(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    attribute, bug, kinds, sizes, seeds = PLANTED[name]
-    monkeypatch.setattr(CorosyncGroup, attribute, bug)
+def test_a_mutant_is_caught(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    attribute, mutation, kinds, sizes, seeds = PLANTED[name]
+    monkeypatch.setattr(CorosyncGroup, attribute, mutation)
     outcomes = (run_seed(seed, sizes, kinds or ALL_FAULTS, engine="corosync") for seed in seeds)
-    found = next((outcome.violation for outcome in outcomes if outcome.violation), "")
-    assert found, f"{name}: no checker bites"
+    violation = next((outcome.violation for outcome in outcomes if outcome.violation), "")
+    assert violation, f"{name}: no checker bites"

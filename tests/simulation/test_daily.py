@@ -1,4 +1,6 @@
-"""The simulated administrator's day: the same seed gives the same trace, and the shell's commands work in the simulated cluster."""
+"""Test the simulated administrator's day: it is deterministic, and the shell's commands work in the simulated
+cluster.
+"""
 
 from __future__ import annotations
 
@@ -38,13 +40,13 @@ print([(seed, outcome.digest, outcome.event_count) for seed in (3, 8, 117) for o
 
 
 def test_the_same_seed_gives_the_same_trace_under_any_hash_seed() -> None:
-    said = {
+    outputs = {
         subprocess.run(
             [sys.executable, "-c", ONE_DAY], env={**os.environ, "PYTHONHASHSEED": seed}, capture_output=True, check=True
         ).stdout
         for seed in ("1", "2")
     }
-    assert len(said) == 1
+    assert len(outputs) == 1
 
 
 @pytest.mark.parametrize("seed", range(1, 4))
@@ -54,7 +56,7 @@ def test_a_day_without_a_violation(seed: int) -> None:
 
 @pytest.mark.parametrize("seed", [1, 4])
 def test_nothing_is_stopped_because_an_engine_is_started_again(seed: int) -> None:
-    """Its node is given a moment; what is ordered behind its services runs on elsewhere."""
+    """The node gets a grace period, and resources that are ordered after its services keep running elsewhere."""
     outcome = run_day(SimulatedDay(seed, run_crm, ("restart-engine",), ("chain",)))
     assert outcome.violation == "" and outcome.scenario_counts["restart-engine"]
 
@@ -65,26 +67,26 @@ def test_an_administrator_works_during_a_fault_of_the_table(fault: str) -> None:
     assert outcome.violation == "" and outcome.scenario_counts[fault]
 
 
-def test_without_quorum_all_runs_on_where_the_policy_is_freeze(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Also what is ordered behind services of nodes that are lost."""
+def test_services_keep_running_without_quorum_if_the_policy_is_freeze(monkeypatch: pytest.MonkeyPatch) -> None:
+    """This includes resources that are ordered after services on lost nodes."""
     monkeypatch.setattr(configuration, "NO_QUORUM_POLICIES", ("freeze",))
     outcome = run_day(SimulatedDay(1, run_crm, ("power", "cut"), ("chain",)))
     assert outcome.violation == "" and outcome.scenario_counts["cut"]
 
 
-def test_a_node_in_standby_is_emptied_where_the_policy_is_freeze() -> None:
-    """In this day, the node loses its quorum just after the command."""
+def test_a_node_in_standby_is_drained_if_the_policy_is_freeze() -> None:
+    """With this seed, the node loses quorum just after the command."""
     assert run_day(SimulatedDay(150000005, run_crm)).violation == ""
 
 
-def test_replicas_follow_who_stays_promoted_of_two() -> None:
-    """The operator insisted, both sides of a cut promoted, and one is demoted when they see each other again."""
+def test_replicas_follow_the_instance_that_stays_promoted() -> None:
+    """The operator accepted the risk, both partitions promoted an instance, and one is demoted when they merge."""
     assert run_day(SimulatedDay(8, run_crm, ("without-defence",))).violation == ""
 
 
 @pytest.mark.parametrize("name", QUICK_BUGS)
 def test_a_planted_bug_is_caught(name: str) -> None:
-    """All of them: `quorate simulate --daily --mutants`."""
+    """`quorate simulate --daily --mutants` runs all mutants."""
     assert find_catching_seed(BUGS[name], range(1, 11), run_crm, jobs=1) is not None
 
 
@@ -109,8 +111,8 @@ options = { url = "https://192.0.2.9:7480", token_file = "/etc/quorate/lock.toke
 """
 
 
-def test_any_quorate_toml_and_cib_come_to_the_stage() -> None:
-    """Without its peer a node serves on by the word of the arbiter."""
+def test_any_quorate_toml_and_cib_can_be_simulated() -> None:
+    """The arbiter's grant lets a node run services without its peer."""
     world = World(1)
     cib = format_cib(["db1", "db2"], [ConfigurationPiece(id="web", xml=format_primitive("web", "Service"))], {}, 100)
     cluster = SimulatedCluster.from_settings(world, Settings.parse(SETTINGS, "quorate.toml"), cib)
@@ -141,29 +143,29 @@ def test_commands_of_the_shell_change_what_runs(formed: SimulatedDay) -> None:
 
 
 def test_software_is_stopped_and_started_while_services_run(formed: SimulatedDay) -> None:
-    """The machine stays on; what its manager began lives on."""
+    """The machine stays on, and the services that its manager started keep running."""
     name, node = next((name, node) for name, node in formed.cluster.nodes.items() if node.machine.services)
-    before = {resource: life.started_at for resource, life in node.machine.services.items()}
+    before = {resource: service.started_at for resource, service in node.machine.services.items()}
     assert formed.crm("-F configure property maintenance-mode=true") == 0
     node.ask_to_stop()
     formed.world.run_until(formed.world.now + 20 * SECOND)
     assert node.has_departed and node.manager is None
-    assert {resource: life.started_at for resource, life in node.machine.services.items()} == before, name
+    assert {resource: service.started_at for resource, service in node.machine.services.items()} == before, name
     node.start_software()
     assert formed.wait_idle()
     assert node.manager is not None
-    assert {resource: life.started_at for resource, life in node.machine.services.items()} == before
+    assert {resource: service.started_at for resource, service in node.machine.services.items()} == before
 
 
 @pytest.mark.parametrize("act", ["stop-that-fails", "device-fails", "dies-meanwhile", "without-defence"])
-def test_troubles_with_what_keeps_nodes_apart(act: str) -> None:
+def test_faults_of_fencing_and_split_brain_protection(act: str) -> None:
     outcome = run_day(SimulatedDay(1, run_crm, (act,), ("plain", "layers")))
     assert outcome.violation == ""
     assert outcome.scenario_counts[act]
 
 
-def test_a_node_that_is_missing_when_the_whole_cluster_starts_anew_is_fenced() -> None:
-    """It has left cleanly, but nobody remembers that. So this is no violation."""
+def test_a_node_that_is_missing_after_a_full_cluster_restart_is_fenced() -> None:
+    """The node left cleanly, but nobody remembers that, so the fencing is no violation."""
     day = next(
         day
         for seed in range(1, 10)

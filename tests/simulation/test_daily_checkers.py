@@ -1,4 +1,4 @@
-"""Each checker of the simulated days is shown what it must object to."""
+"""Test that each checker of the simulated days detects the violation that it exists for."""
 
 from __future__ import annotations
 
@@ -45,11 +45,11 @@ def one() -> SimulatedDay:
 
 @pytest.fixture
 def replicated() -> SimulatedDay:
-    return formed(database((), random.Random(2)))  # with what stands behind its promotion
+    return formed(database((), random.Random(2)))  # includes the resources ordered after its promotion
 
 
 def violation(act: Callable[[], object]) -> str:
-    """Its code, "" for none."""
+    """Call `act`, and return the code of the violation that it raises, or "" if there is none."""
     try:
         act()
     except Violation as found:
@@ -58,7 +58,7 @@ def violation(act: Callable[[], object]) -> str:
 
 
 def where(day: SimulatedDay, resource: str) -> tuple[str, str]:
-    """A node on which it runs, and one on which it does not."""
+    """Return a node on which the resource runs, and one on which it does not."""
     owner = day.cluster.owners(resource)[0]
     return owner, next(name for name in day.node_names if name != owner)
 
@@ -107,11 +107,11 @@ def test_a_start_before_the_promotion_has_ended(replicated: SimulatedDay) -> Non
     )
 
 
-def test_two_sides_that_serve_on_the_operators_word_do_not_await_each_other() -> None:
-    """One side has the store and may start the shop; the other has just begun to start a store of its own."""
-    both = "".join(format_primitive(each, "Heavy", {"setting": "a"}) for each in ("store", "shop"))
+def test_partitions_with_an_accepted_split_brain_do_not_wait_for_each_other() -> None:
+    """One partition has `store` and may start `shop`. The other has just begun to start its own `store`."""
+    primitives = "".join(format_primitive(name, "Heavy", {"setting": "a"}) for name in ("store", "shop"))
     chain = ConfigurationPiece(
-        id="store", xml=both, constraints='<rsc_order id="store-first" first="store" then="shop"/>'
+        id="store", xml=primitives, constraints='<rsc_order id="store-first" first="store" then="shop"/>'
     )
     day = formed(chain, options={ACCEPT_RISK_OPTION: "accepted", **UNSAFE_OPTIONS})
     day.owner_checker.is_split_brain_accepted = True
@@ -133,7 +133,7 @@ def test_a_node_without_power_may_be_fenced_again(one: SimulatedDay) -> None:
     assert violation(lambda: one.cluster.fence("n1", power_off("n2"), lambda rc: None)) == ""
 
 
-def test_a_service_is_stopped_by_a_harmless_act(one: SimulatedDay) -> None:
+def test_a_service_is_stopped_by_a_harmless_scenario(one: SimulatedDay) -> None:
     owner, _ = where(one, "one")
     one.stop_checker.active_scenario = "a restart"
     assert (
@@ -142,11 +142,11 @@ def test_a_service_is_stopped_by_a_harmless_act(one: SimulatedDay) -> None:
 
 
 def test_transitions_without_end(one: SimulatedDay) -> None:
-    begun = fx.Report(severity="info", code="transition-begun", fields={"actions": "2"})
-    assert violation(lambda: [one.cluster.observe("n1", begun) for _ in range(50)]) == "restless"
+    report = fx.Report(severity="info", code="transition-begun", fields={"actions": "2"})
+    assert violation(lambda: [one.cluster.observe("n1", report) for _ in range(50)]) == "restless"
 
 
-def test_two_nodes_switch_each_other_off() -> None:
+def test_two_nodes_fence_each_other() -> None:
     day = SimulatedDay(4, run_crm, fixed_cib=format_cib(["n1", "n2"], [], {}, 0))
     day._start_cluster()
     day.fencing_checker.allow_fencing()
@@ -155,14 +155,14 @@ def test_two_nodes_switch_each_other_off() -> None:
     assert violation(lambda: day.world.run_until(day.world.now + 5 * SECOND)) == "shot-each-other"
 
 
-def test_at_rest_something_does_not_run(one: SimulatedDay) -> None:
+def test_an_idle_cluster_lacks_a_service(one: SimulatedDay) -> None:
     assert idle.describe_wrong_service(one.cluster) == ""
     owner, _ = where(one, "one")
     del one.cluster.nodes[owner].machine.services["one"]
     assert "one is active on no node" in idle.describe_wrong_service(one.cluster)
 
 
-def test_at_rest_the_cluster_has_forgotten_what_runs(one: SimulatedDay) -> None:
+def test_an_idle_cluster_has_forgotten_a_running_service(one: SimulatedDay) -> None:
     idle.check_idle_cluster(one.cluster)
     _, other = where(one, "one")
     one.cluster.nodes[other].machine.services["one"] = RunningService(
@@ -171,13 +171,13 @@ def test_at_rest_the_cluster_has_forgotten_what_runs(one: SimulatedDay) -> None:
     assert violation(lambda: idle.check_idle_cluster(one.cluster)) == "forgotten"
 
 
-def test_at_rest_a_service_has_former_parameters(one: SimulatedDay) -> None:
+def test_an_idle_cluster_has_a_service_with_stale_parameters(one: SimulatedDay) -> None:
     owner, _ = where(one, "one")
     one.cluster.nodes[owner].machine.services["one"].parameters = {"setting": "former"}
     assert violation(lambda: idle.check_idle_cluster(one.cluster)) == "stale-parameters"
 
 
-def test_at_rest_a_replica_follows_nobody(replicated: SimulatedDay) -> None:
+def test_an_idle_cluster_has_a_replica_without_a_primary(replicated: SimulatedDay) -> None:
     idle.check_idle_cluster(replicated.cluster)
     replica = next(node for node in replicated.cluster.nodes.values() if not node.machine.services["db"].is_promoted)
     replica.machine.services["db"].followed_node = replica.name
@@ -207,7 +207,7 @@ def test_nothing_is_expected_of_a_cluster_in_maintenance(one: SimulatedDay) -> N
     assert not one.wait_healthy()
 
 
-def test_a_trouble_that_nobody_has_noticed_yet_still_counts(one: SimulatedDay) -> None:
+def test_an_undetected_fault_still_counts(one: SimulatedDay) -> None:
     assert one.is_healthy()
     one.fencing_checker.allow_fencing("n2")
     assert not one.is_healthy()
@@ -216,10 +216,10 @@ def test_a_trouble_that_nobody_has_noticed_yet_still_counts(one: SimulatedDay) -
 
 
 @pytest.mark.parametrize("make", [blocking, slow])
-def test_what_waits_or_is_slow_is_known_under_any_name(make: Callable[..., ConfigurationPiece]) -> None:
+def test_blocking_and_slow_resources_are_recognised_under_any_name(make: Callable[..., ConfigurationPiece]) -> None:
     cib = format_cib(["n1"], [make((), random.Random(1)), plain((), random.Random(1))], {}, 0)
     configuration = etree.fromstring(cib).find("configuration")
-    (waits,) = configuration.xpath("resources/primitive[@id='bank' or @id='big']")
-    waits.set("id", "renamed")
+    (primitive,) = configuration.xpath("resources/primitive[@id='bank' or @id='big']")
+    primitive.set("id", "renamed")
     assert not recovers_quickly(configuration, "renamed") and not recovers_quickly(configuration, "renamed:0")
     assert recovers_quickly(configuration, "one")

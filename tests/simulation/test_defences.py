@@ -1,4 +1,4 @@
-"""Named defences under the faults of their arbiters: no violation, and the planted bugs of arbitration are caught."""
+"""Test each named split-brain defence under arbiter faults, and that the mutants of arbitration are caught."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def test_no_violation(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", QUICK)
-def test_planted_bug_is_caught(name: str) -> None:
+def test_a_mutant_is_caught(name: str) -> None:
     run = find_failing_seed(name, range(1, 9), MUTANTS[name].cluster_sizes, 1)
     assert run is not None, f"{name} escaped: {MUTANTS[name].description}"
     assert not run.violation.startswith("exception: "), f"{name} no longer fits the code that it patches"
@@ -86,7 +86,7 @@ def test_a_few_of_all_pairs(script: FaultScript) -> None:
         ("fencing", "the active node loses its power", "the other node, after 2 s"),
     ],
 )
-def test_who_serves_is_as_the_page_says(recipe: str, situation: str, expected: str) -> None:
+def test_the_surviving_node_is_as_the_page_says(recipe: str, situation: str, expected: str) -> None:
     assert format_cell(recipe, situation) == expected
     page = (Path(__file__).parents[2] / "docs" / "split-brain.md").read_text()
     head, row = (
@@ -104,8 +104,9 @@ def test_every_arbiters_fault_and_every_defence_can_happen() -> None:
 
 
 def test_the_last_two_of_five_serve_on() -> None:
-    """One node after the other loses its power; each loss leaves a majority of those who then vote, and the five never are less
-    than they were told."""
+    """The nodes lose power one after the other. Each loss leaves a majority of the current voters, and the electorate
+    grows back to five when they return.
+    """
     plan = SeedPlan(
         node_count=5,
         fault_phase_ns=0,
@@ -134,7 +135,7 @@ def test_the_last_two_of_five_serve_on() -> None:
 
 
 def test_those_who_were_left_behind_have_no_quorum_though_they_are_most() -> None:
-    """Three of five were dropped one after the other and fenced; they boot apart from the other two."""
+    """Three of five nodes were fenced and dropped one after the other. They then boot in their own partition."""
     plan = SeedPlan(
         node_count=5,
         fault_phase_ns=0,
@@ -162,7 +163,7 @@ def test_those_who_were_left_behind_have_no_quorum_though_they_are_most() -> Non
 def test_a_grant_is_given_away_only_when_nobody_counts_it_any_more(
     monkeypatch: pytest.MonkeyPatch, is_mutated: bool
 ) -> None:
-    """The service moves, and the heartbeats are cut before the other node has heard that the grant was taken back."""
+    """The service moves, and the heartbeats are cut before the other node learns that the grant was withdrawn."""
     schedule = Schedule("lock-held", 2)
     cluster, withdraw = schedule.cluster, Arbitration._withdraw
 
@@ -186,7 +187,7 @@ def test_a_grant_is_given_away_only_when_nobody_counts_it_any_more(
 
 
 def test_a_node_that_was_isolated_starts_nothing_while_the_other_still_stops(monkeypatch: pytest.MonkeyPatch) -> None:
-    """It meets the third in the moment in which that loses who serves, and whose stops take 15 s."""
+    """It reconnects to the third node just as that one loses the active node, whose stops take 15 s."""
     monkeypatch.setitem(
         RECIPES,
         "majority",

@@ -1,4 +1,4 @@
-"""`quorate drill SERVICE` on simulated nodes: the program's own steps, with the real manager, scheduler and fencing."""
+"""Run the real steps of `quorate drill SERVICE` on simulated nodes, with the real manager, scheduler and fencing."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from quorate.tools.failure import CommandFailed
 
 
 class Site:
-    """A cluster at rest with a service, and a program on the other node, whose time is the cluster's."""
+    """An idle cluster with a service, and a drill command that runs on another node in the cluster's virtual time."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.day = SimulatedDay(3, run_crm, (), ("plain",))
@@ -44,8 +44,8 @@ class Site:
 
     @property
     def service(self) -> DrilledService:
-        (found,) = find_services(self.backend.cib(), self.cluster.nodes[self.target].wall_time, (self.name,))
-        return found
+        (service,) = find_services(self.backend.cib(), self.cluster.nodes[self.target].wall_time, (self.name,))
+        return service
 
     def drilled(self, *, is_hard: bool = False, limit_s: int = 120) -> Drill:
         if is_hard:
@@ -53,8 +53,8 @@ class Site:
         plan = DrillPlan(
             service=self.service, home=self.home, target=self.target, is_hard=is_hard, time_limit_s=limit_s
         )
-        begun = Drill(id="d", service=self.name, at=1, user="root", cuts_power=is_hard, cib_version="0.0.0")
-        return DrillRunner(plan, self.backend, None, lambda line: None).run(begun)
+        drill = Drill(id="d", service=self.name, at=1, user="root", cuts_power=is_hard, cib_version="0.0.0")
+        return DrillRunner(plan, self.backend, None, lambda line: None).run(drill)
 
     @property
     def has_constraint(self) -> bool:
@@ -66,33 +66,33 @@ def site(monkeypatch: pytest.MonkeyPatch) -> Site:
     return Site(monkeypatch)
 
 
-def test_a_sound_cluster_may_be_drilled(site: Site) -> None:
+def test_a_healthy_cluster_may_be_drilled(site: Site) -> None:
     wall = site.cluster.nodes[site.target].wall_time
     assert list(drill_objections(site.service, site.backend.status(), site.backend.cib(), wall)) == []
 
 
 @pytest.mark.parametrize("is_hard", [False, True])
-def test_a_service_goes_there_and_back(site: Site, is_hard: bool) -> None:
-    done = site.drilled(is_hard=is_hard)
-    assert done.outcome == "done"
-    there, back = done.steps
+def test_a_service_moves_away_and_back(site: Site, is_hard: bool) -> None:
+    result = site.drilled(is_hard=is_hard)
+    assert result.outcome == "done"
+    there, back = result.steps
     assert there.origin == back.target == site.home and there.target == back.origin != site.home
     assert is_hard or there.target == site.target
     assert site.cluster.owners(site.name) == [site.home] and not site.has_constraint
 
 
-def test_a_takeover_that_was_over_between_two_looks_has_been_one(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A home that boots at once may have its service back before anybody has looked."""
+def test_a_failover_that_finishes_between_two_polls_still_counts(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A node that reboots at once may get its service back before the next poll."""
     monkeypatch.setattr(trial, "POLL_SECONDS", 130.0)
-    done = site.drilled(is_hard=True)
-    assert done.outcome == "done" and done.steps[0].target != site.home
+    result = site.drilled(is_hard=True)
+    assert result.outcome == "done" and result.steps[0].target != site.home
 
 
 @pytest.mark.parametrize("told_after_s", [0, 8])
 def test_a_home_that_boots_at_once_does_not_spare_the_takeover(
     site: Site, monkeypatch: pytest.MonkeyPatch, told_after_s: int
 ) -> None:
-    """The configuration prefers the home, and that may be a member again before the fence device has told of its success."""
+    """The configuration prefers the original node, which may rejoin before the fence device reports success."""
     assert site.day.write_section(
         "constraints", f'<rsc_location id="home" rsc="{site.name}" node="{site.home}" score="1000"/>'
     )
@@ -115,13 +115,13 @@ def test_nothing_moves_if_the_power_cannot_be_cut(site: Site, monkeypatch: pytes
         raise CommandFailed(1, "the device refuses")
 
     monkeypatch.setattr(trial.fencing, "fence_node", refuses)
-    done = site.drilled(is_hard=True)
-    assert done.outcome == "the device refuses" and done.steps == ()
+    result = site.drilled(is_hard=True)
+    assert result.outcome == "the device refuses" and result.steps == ()
     assert not site.has_constraint and b"drill-" not in site.backend.query()
 
 
 class KilledError(BaseException):
-    """The program cannot do anything any more, also not bring the service back."""
+    """Simulates a kill, after which the command can do nothing, not even move the service back."""
 
 
 @pytest.mark.parametrize("how", [KeyboardInterrupt, KilledError])
@@ -172,6 +172,6 @@ def test_a_drill_that_is_stopped_in_any_step_leaves_the_service_running(
 
 def test_a_start_that_fails_ends_the_drill_early(site: Site) -> None:
     site.cluster.agents.failing_actions.add((site.target, site.name, "start"))
-    done = site.drilled()
-    assert "the cluster has started it again on" in done.outcome or "no other node" in done.outcome
+    result = site.drilled()
+    assert "the cluster has started it again on" in result.outcome or "no other node" in result.outcome
     assert site.sleeps < 100 and site.cluster.owners(site.name) == [site.home]

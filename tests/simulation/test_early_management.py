@@ -1,4 +1,4 @@
-"""An upgrade script goes on at once: the services of a node are managed again while its new software is still starting."""
+"""Manage a node's services again while its new software is still starting, as an impatient upgrade script would."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ WAYS = {
 
 
 def upgraded(way: str, names: list[str]) -> tuple[SimulatedDay, SimulatedNode]:
-    """The software of the node that has the service is stopped, the service runs on."""
+    """Stop the cluster software on the service's node while the service keeps running."""
     pieces = [ConfigurationPiece(id=name, xml=format_primitive(name, "Service")) for name in ("web", "one", "two")]
     day = SimulatedDay(1, run_crm, fixed_cib=format_cib(names, pieces, {"stonith-enabled": "true"}, 100))
     day._start_cluster()
@@ -35,8 +35,8 @@ def upgraded(way: str, names: list[str]) -> tuple[SimulatedDay, SimulatedNode]:
 
 @pytest.mark.parametrize("after_ms", [-2_000, 0, 150, 350])
 @pytest.mark.parametrize("way", WAYS)
-def test_a_node_on_its_way_back_is_not_fenced(way: str, after_ms: int) -> None:
-    """`after_ms`: from the start of the software to the command."""
+def test_a_node_that_is_restarting_is_not_fenced(way: str, after_ms: int) -> None:
+    """`after_ms` is the time from the start of the software to the command."""
     day, node = upgraded(way, ["n1", "n2", "n3"])
     boot, since = node.machine.boot_count, node.machine.services["web"].started_at
     if after_ms >= 0:
@@ -51,7 +51,7 @@ def test_a_node_on_its_way_back_is_not_fenced(way: str, after_ms: int) -> None:
     assert (node.machine.boot_count, node.machine.services["web"].started_at) == (boot, since)
 
 
-def test_a_node_that_stays_away_is_fenced_and_its_service_starts_elsewhere() -> None:
+def test_a_node_that_stays_offline_is_fenced_and_its_service_starts_elsewhere() -> None:
     day, node = upgraded("node", ["n1", "n2", "n3"])
     day.fencing_checker.allow_fencing(node.name)
     boot = node.machine.boot_count

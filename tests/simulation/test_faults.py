@@ -1,4 +1,4 @@
-"""The table of faults, and the one cluster on each of its engines."""
+"""Test the table of faults, and the simulated cluster on each of its engines."""
 
 from __future__ import annotations
 
@@ -27,13 +27,13 @@ from quorate.simulation.world import World
 
 def test_every_fault_has_a_row() -> None:
     modules = [
-        importlib.import_module(f"{faults.__name__}.{each.name}") for each in pkgutil.iter_modules(faults.__path__)
+        importlib.import_module(f"{faults.__name__}.{item.name}") for item in pkgutil.iter_modules(faults.__path__)
     ]
     defined = {
-        each
+        item
         for module in modules
-        for each in vars(module).values()
-        if isinstance(each, type) and issubclass(each, Fault)
+        for item in vars(module).values()
+        if isinstance(item, type) and issubclass(item, Fault)
     }
     assert defined - {Fault, NodeFault} == {row.fault_class for row in FAULTS.values()}, "add a row to FAULTS"
 
@@ -69,7 +69,7 @@ def test_a_fault_that_campaigns_draw_begins_and_ends_and_has_a_text(name: str) -
 @pytest.mark.parametrize(
     "engine", [ViewsEngines, HeartbeatEngines, CorosyncEngines], ids=lambda engine: engine.__name__
 )
-def test_a_service_is_taken_over_after_a_power_cut_on_every_engine(engine: EnginesFactory) -> None:
+def test_a_service_fails_over_after_a_power_cut_on_every_engine(engine: EnginesFactory) -> None:
     world = World(1)
     cluster = SimulatedCluster.from_settings(world, initial_settings(["n1", "n2", "n3"]), initial_cib(), engine)
     cluster.observers.append(ExclusiveResourceChecker(cluster))
@@ -80,5 +80,5 @@ def test_a_service_is_taken_over_after_a_power_cut_on_every_engine(engine: Engin
     (owner,) = cluster.owners("vip")
     PowerCut(node=owner, is_unplugged=True).inject(cluster)
     world.run_until(world.now + 10 * SECOND)
-    (heir,) = cluster.owners("vip")
-    assert heir != owner
+    (new_owner,) = cluster.owners("vip")
+    assert new_owner != owner

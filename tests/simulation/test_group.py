@@ -1,4 +1,4 @@
-"""The group layer in virtual time: seeds with all faults, planted bugs, and the promises on time."""
+"""Test the group layer in virtual time: seeds with all faults, mutants, and its timing guarantees."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from quorate.simulation.campaigns.group.token import run_adaptive_token_seed
 from . import hash_seeds
 from .group_helpers import diagnoses, listened, settle_ms, together
 
-FIRST = 7  # seeds 3 and 4 alone would take half of the time: a flood among eight nodes
+FIRST = 7  # seeds 3 and 4, a flood among eight nodes, would take half of the total time
 SEEDS = int(os.environ.get("QUORATE_GROUP_SEEDS", "1"))
 
 
@@ -32,14 +32,17 @@ def test_invariants_hold(seed: int, nodes: int) -> None:
 
 
 @pytest.mark.parametrize("seed", [5, 17])
-def test_nobody_stands_still_where_only_some_packets_get_through(seed: int) -> None:
-    """5: one node hears two others that should propose in turn, and neither can be talked to. 17: the paths are whole again when a loss has
-    just been noticed, and is not at rest yet."""
+def test_nobody_stalls_when_only_some_packets_get_through(seed: int) -> None:
+    """Replay two seeds with partial connectivity.
+
+    With seed 5, one node hears two others that should propose in turn, but can reach neither. With seed 17, the paths
+    recover just after a loss was detected, before the view has settled.
+    """
     run = run_group_seed(seed, 4, kinds=("hole", "cross", "cut-link"))
     assert run.violation is None, run.violation + "\n" + "\n".join(run.trace[-60:])
 
 
-# (seed, nodes) that shows a planted bug, or one of the next seeds does. `make planted` finds new ones.
+# The (seed, nodes) that exposes each mutant, or else one of the next seeds does. `make planted` finds new ones.
 SHOWN_BY = {
     "no-freeze": (1, 5), "no-fill": (0, 5), "own-ack-frees": (4, 6), "lower-round": (5, 6), "no-mark-merge": (5, 6),
     "stale-install": (2, 4), "lowest-cut": (1, 5), "over-gaps": (0, 2), "fastest-stable": (2, 8), "stream-order": (0, 3),
@@ -52,7 +55,7 @@ SHOWN_BY = {
 
 
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.name)
-def test_planted_bug_is_caught(mutant: GroupMutant) -> None:
+def test_a_mutant_is_caught(mutant: GroupMutant) -> None:
     first, nodes = SHOWN_BY[mutant.name]
     with mutant.patch():
         is_caught = any(mutant.run_seed(seed, nodes).violation for seed in range(first, first + 4))
@@ -63,7 +66,7 @@ def test_planted_bug_is_caught(mutant: GroupMutant) -> None:
 
 
 @pytest.mark.parametrize("seed", range(FIRST, FIRST + SEEDS))
-def test_a_token_that_adapts_loses_nobody_who_runs(seed: int) -> None:
+def test_an_adaptive_token_loses_nobody_who_runs(seed: int) -> None:
     run = run_adaptive_token_seed(seed)
     assert run.violation is None, run.violation + "\n" + "\n".join(run.trace[-60:])
     assert run.detection_ms
@@ -97,7 +100,7 @@ def test_a_crash_is_a_new_view_shortly_after_the_token() -> None:
         assert 850 < settle_ms(cluster) < 1150
 
 
-def test_a_good_bye_is_a_new_view_at_once() -> None:
+def test_a_clean_stop_gives_a_new_view_at_once() -> None:
     cluster = together()
     cluster.stop(1)
     assert settle_ms(cluster) < 20
@@ -158,7 +161,7 @@ def test_the_serial_line_alone_keeps_the_view_and_carries_small_messages() -> No
 
 
 def test_a_large_message_on_a_busy_serial_line_costs_no_member() -> None:
-    """More small ones wait all the time than the line carries."""
+    """Small messages are queued faster than the line can carry them."""
     cluster = together(2, links=("lan", "serial0"))
     cluster.run(2)
     cluster.network.cut(1, 2, "lan")
@@ -173,19 +176,19 @@ def test_a_large_message_on_a_busy_serial_line_costs_no_member() -> None:
     assert cluster.checker.view_count == views
 
 
-def test_nobody_is_given_up_when_the_network_is_back_beside_a_busy_serial_line() -> None:
-    """What waits for the line has waited for longer than anything may on a network."""
+def test_nobody_is_dropped_when_the_network_returns_beside_a_busy_serial_line() -> None:
+    """Data that is queued for the serial line has waited longer than the network's timeout allows."""
     cluster = together(2, links=("lan", "serial0"))
     engine = cluster.nodes[1].engine
     assert engine is not None
-    conversation, now, token = engine._delivery, cluster.world.now, cluster.token_ns
-    assert conversation.sequencer is not None
-    conversation.sequencer.acked[2] -= 1  # it lacks one block
-    conversation.uses_slow_link = True
-    assert conversation.check_unresponsive(now) == conversation.check_unresponsive(now + 5 * token) == ()
-    conversation.uses_slow_link = False
-    assert conversation.check_unresponsive(now + 5 * token) == conversation.check_unresponsive(now + 6 * token) == ()
-    assert conversation.check_unresponsive(now + 7 * token) == (2,)
+    delivery, now, token = engine._delivery, cluster.world.now, cluster.token_ns
+    assert delivery.sequencer is not None
+    delivery.sequencer.acked[2] -= 1  # it lacks one block
+    delivery.uses_slow_link = True
+    assert delivery.check_unresponsive(now) == delivery.check_unresponsive(now + 5 * token) == ()
+    delivery.uses_slow_link = False
+    assert delivery.check_unresponsive(now + 5 * token) == delivery.check_unresponsive(now + 6 * token) == ()
+    assert delivery.check_unresponsive(now + 7 * token) == (2,)
 
 
 def test_the_largest_message_goes_through() -> None:
@@ -201,29 +204,29 @@ def test_nothing_is_sent_again_while_nothing_is_lost() -> None:
     conditions.delay_ns_min = conditions.delay_ns_max  # no packet overtakes another
     cluster.start()
     cluster.run(1)
-    for node in (1, 3):  # of these, node 1 numbers the blocks
+    for node in (1, 3):  # node 1 is the sequencer
         cluster.managers[node].submit(200_000)
         cluster.run(1)
         assert cluster.is_converged()
-    facts = [node.engine._delivery.status_counters() for node in cluster.nodes.values() if node.engine is not None]
-    assert [(each["delivered"], each["repaired"], each["resent"]) for each in facts] == [(2, 0, 0)] * 3
+    counters = [node.engine._delivery.status_counters() for node in cluster.nodes.values() if node.engine is not None]
+    assert [(counter["delivered"], counter["repaired"], counter["resent"]) for counter in counters] == [(2, 0, 0)] * 3
 
 
 @pytest.mark.parametrize("sender", [1, 3], ids=["who numbers the blocks", "another"])
-def test_large_blocks_rest_after_a_loss(sender: int) -> None:
+def test_large_blocks_are_suspended_after_a_loss(sender: int) -> None:
     cluster = GroupCluster(0, 3)
     cluster.start()
     cluster.run(1)
-    whole, frames = cluster.network.send, set()
+    original_send, frames = cluster.network.send, set()
 
     def send(link: str, source: int, target: int, data: Sized, count: int = 1, frame_bytes: int = 0) -> None:
         frames.add(count)
-        whole(link, source, target, data, count, frame_bytes)
+        original_send(link, source, target, data, count, frame_bytes)
 
     cluster.network.send = send  # type: ignore[method-assign]
 
     def sent() -> int:
-        """The frames of the largest packet of a large message."""
+        """Send a large message, and return the number of frames in its largest packet."""
         frames.clear()
         cluster.managers[sender].submit(100_000)
         cluster.run(3)
@@ -241,13 +244,13 @@ def test_large_blocks_rest_after_a_loss(sender: int) -> None:
 
 def test_a_dead_manager_never_costs_the_node_view() -> None:
     cluster = together()
-    seen: list[group.View] = []
+    views: list[group.View] = []
     node = cluster.nodes[1]
     inner = node.listener
 
     def listen(event: group.EngineEvent) -> None:
         if isinstance(event, group.ViewChanged):
-            seen.append(event.view)
+            views.append(event.view)
         inner(event)
 
     node.listener = listen
@@ -255,7 +258,7 @@ def test_a_dead_manager_never_costs_the_node_view() -> None:
     cluster.run(2)
     cluster.managers[3].join()
     settle_ms(cluster)
-    assert [(view.nodes, view.members, view.transitional, view.id.minor) for view in seen] == [
+    assert [(view.nodes, view.members, view.transitional, view.id.minor) for view in views] == [
         ((1, 2, 3), (1, 2), (1, 2), 1),
         ((1, 2, 3), (1, 2, 3), (1, 2), 2),
     ]
@@ -287,16 +290,16 @@ def test_a_pause_shorter_than_the_token_costs_nothing() -> None:
 
 def test_one_way_loss_is_diagnosed_and_ends_in_two_views() -> None:
     cluster = together(2)
-    told = listened(cluster, 2)
+    events = listened(cluster, 2)
     cluster.network.cut(2, 1)
     cluster.run(6)
-    assert diagnoses(told) == [("one-way", 1, "lan")]
+    assert diagnoses(events) == [("one-way", 1, "lan")]
     assert "nodes=(1,)" in cluster.checker.format_divergence() and "nodes=(2,)" in cluster.checker.format_divergence()
 
 
 @pytest.mark.parametrize("nodes, crossed", [(2, 1), (2, 2), (3, 1), (3, 3)])
 def test_messages_go_where_the_other_node_hears(nodes: int, crossed: int) -> None:
-    """One node hears the others on one link only, and they hear it on the other one."""
+    """One node hears the others on only one link, and they hear it only on the other link."""
     cluster = together(nodes, links=("lan", "ring"))
     views = cluster.checker.view_count
     for other in set(cluster.nodes) - {crossed}:
@@ -312,48 +315,50 @@ def test_messages_go_where_the_other_node_hears(nodes: int, crossed: int) -> Non
 def test_who_is_heard_but_takes_no_messages_is_no_member_for_long(deaf: int) -> None:
     cluster = together(3, links=("lan", "ring"))
     for other in set(cluster.nodes) - {deaf}:
-        cluster.network.drop_large_datagrams(other, deaf, 240)  # less than the smallest part
+        cluster.network.drop_large_datagrams(other, deaf, 240)  # less than the smallest fragment
         cluster.network.drop_large_datagrams(deaf, other, 240)
     others = [node for node in cluster.nodes if node != deaf]
-    told = {node: listened(cluster, node) for node in others}
+    events_by_node = {node: listened(cluster, node) for node in others}
     for node in others:
         cluster.managers[node].submit(1_000)
     cluster.run(4)
     for node in others:
-        assert len([event for event in told[node] if isinstance(event, group.MessageDelivered)]) == 2
-        assert [event.view.nodes for event in told[node] if isinstance(event, group.ViewChanged)][0] == tuple(others)
+        assert len([event for event in events_by_node[node] if isinstance(event, group.MessageDelivered)]) == 2
+        assert [event.view.nodes for event in events_by_node[node] if isinstance(event, group.ViewChanged)][0] == tuple(
+            others
+        )
 
 
 @pytest.mark.parametrize("hole", ["lan", "ring"])
-def test_a_path_that_loses_large_packets_is_named_on_both_links_until_it_is_mended(hole: str) -> None:
+def test_a_path_that_loses_large_packets_is_reported_on_either_link_until_it_is_fixed(hole: str) -> None:
     cluster = together(2, links=("lan", "ring"))
-    told = listened(cluster, 2)
-    whole = cluster.network.send
+    events = listened(cluster, 2)
+    original_send = cluster.network.send
     lost: set[int] = set()
 
     def send(link: str, source: int, target: int, data: Sized, frames: int = 1, frame_bytes: int = 0) -> None:
         if link == hole and source == 1 and len(data) > 1_000:
             lost.add(len(data))
         else:
-            whole(link, source, target, data, frames, frame_bytes)
+            original_send(link, source, target, data, frames, frame_bytes)
 
     cluster.network.send = send  # type: ignore[method-assign]
     cluster.run(20)
-    assert diagnoses(told) == [("large-lost", 1, hole)] and lost == {1_400, 1_200}  # large heartbeats and probes
-    cluster.network.send = whole  # type: ignore[method-assign]
+    assert diagnoses(events) == [("large-lost", 1, hole)] and lost == {1_400, 1_200}  # large heartbeats and probes
+    cluster.network.send = original_send  # type: ignore[method-assign]
     cluster.run(6)
-    told.clear()
+    events.clear()
     cluster.run(20)
-    assert diagnoses(told) == []
+    assert diagnoses(events) == []
 
 
-def test_a_path_that_loses_and_reorders_everything_is_not_said_to_lose_large_packets() -> None:
+def test_general_loss_and_reordering_is_not_reported_as_loss_of_large_packets() -> None:
     cluster = together(3, links=("lan", "ring"))
-    told = [listened(cluster, node) for node in (1, 2, 3)]
+    events_by_node = [listened(cluster, node) for node in (1, 2, 3)]
     for conditions in cluster.network.conditions.values():
         conditions.loss, conditions.reorder = 0.2, 0.5
     cluster.run(200)
-    assert all(code != "large-lost" for each in told for code, _, _ in diagnoses(each))
+    assert all(code != "large-lost" for events in events_by_node for code, _, _ in diagnoses(events))
 
 
 @pytest.mark.parametrize("token_ms", [200, 5000])
@@ -374,7 +379,7 @@ def test_thirty_two_nodes() -> None:
 
 
 def test_heartbeats_cost_a_node_in_proportion_to_the_number_of_nodes() -> None:
-    """Settled: one packet to each peer in a tenth of the token, and a beat that hardly grows."""
+    """In a stable view, each peer gets one packet per tenth of the token timeout, and its size hardly grows."""
     sizes = {}
     for nodes in (8, 32):
         cluster = together(nodes)
@@ -397,7 +402,7 @@ def test_heartbeats_cost_a_node_in_proportion_to_the_number_of_nodes() -> None:
 
 @pytest.mark.parametrize("healthy", [1, 2, 3])
 def test_a_peer_whose_engine_is_killed_again_and_again_costs_the_healthy_nothing(healthy: int) -> None:
-    """Both others are killed in turn, sometimes while one of two links is cut; each time all are together soon."""
+    """The other two are killed in turn, sometimes while one of two links is cut. Each time the view soon recovers."""
     cluster = together(links=("lan", "ring"))
     others = [node for node in (1, 2, 3) if node != healthy]
     for turn in range(12):
@@ -414,7 +419,7 @@ def test_a_peer_whose_engine_is_killed_again_and_again_costs_the_healthy_nothing
         cluster.run(0.5)
 
 
-def test_newcomers_that_a_member_cannot_hear_take_nobodys_place() -> None:
+def test_newcomers_that_a_member_cannot_hear_displace_nobody() -> None:
     cluster = GroupCluster("newcomers", 5)
     cluster.start(1, 2, 3)
     assert settle_ms(cluster) < 1300
@@ -423,8 +428,8 @@ def test_newcomers_that_a_member_cannot_hear_take_nobodys_place() -> None:
         cluster.network.cut(newcomer, 1)
     cluster.start(4, 5)
     cluster.run(5)
-    shown = cluster.checker.format_divergence()
-    assert shown.count("nodes=(1, 2, 3)") == 3 and shown.count("nodes=(4, 5)") == 2
+    divergence = cluster.checker.format_divergence()
+    assert divergence.count("nodes=(1, 2, 3)") == 3 and divergence.count("nodes=(4, 5)") == 2
     cluster.network.heal()
     assert settle_ms(cluster) < 1500
 
@@ -439,11 +444,11 @@ def speaking(*versions: tuple[int, int]) -> GroupCluster:
 
 @pytest.mark.parametrize(("before", "after"), [((1, 1), (1, 2)), ((1, 2), (2, 3)), ((1, 2), (2, 2))])
 def test_rolling_upgrade_loses_neither_members_nor_messages(before: tuple[int, int], after: tuple[int, int]) -> None:
-    """One node after the other is stopped, gets the next release and comes back, while all talk."""
+    """Each node in turn stops, gets the next release and rejoins, while all nodes send messages."""
     cluster = speaking(before, before, before)
     assert cluster.run_while(lambda: not cluster.is_converged(), 5)
     assert set(cluster.protocol_versions_in_use().values()) == {before[1]}
-    told = {node: listened(cluster, node) for node in (1, 2, 3)}
+    events_by_node = {node: listened(cluster, node) for node in (1, 2, 3)}
     for node in (1, 2, 3):
         for talker in (1, 2, 3):
             cluster.managers[talker].submit(100)
@@ -456,21 +461,23 @@ def test_rolling_upgrade_loses_neither_members_nor_messages(before: tuple[int, i
         cluster.start(node)
         assert settle_ms(cluster) < 300
         assert set(cluster.protocol_versions_in_use().values()) == {after[1] if node == 3 else min(before[1], after[1])}
-    views = [event.view for event in told[1] if isinstance(event, group.ViewChanged)]
+    views = [event.view for event in events_by_node[1] if isinstance(event, group.ViewChanged)]
     assert all(len(view.nodes) >= 2 for view in views)
-    assert not [event for events in told.values() for event in events if isinstance(event, group.SubmissionLost)]
-    assert not [event for events in told.values() for event in events if isinstance(event, group.Diagnosis)]
+    assert not [
+        event for events in events_by_node.values() for event in events if isinstance(event, group.SubmissionLost)
+    ]
+    assert not [event for events in events_by_node.values() for event in events if isinstance(event, group.Diagnosis)]
 
 
 def test_a_node_that_shares_no_version_is_refused_in_words_on_both_sides() -> None:
     cluster = speaking((1, 1), (1, 2), (3, 4))
-    told = {node: listened(cluster, node) for node in (1, 2, 3)}
+    events_by_node = {node: listened(cluster, node) for node in (1, 2, 3)}
     cluster.run(5)
-    shown = cluster.checker.format_divergence()
-    assert shown.count("nodes=(1, 2)") == 2 and shown.count("nodes=(3,)") == 1
+    divergence = cluster.checker.format_divergence()
+    assert divergence.count("nodes=(1, 2)") == 2 and divergence.count("nodes=(3,)") == 1
     fields = {
         node: [(event.code, event.peer, event.fields) for event in events if isinstance(event, group.Diagnosis)]
-        for node, events in told.items()
+        for node, events in events_by_node.items()
     }
     assert fields == {
         1: [("version", 3, {"theirs": "3 and later", "ours": "1", "behind": "this node"})],
@@ -486,11 +493,11 @@ def test_a_node_that_shares_no_version_is_refused_in_words_on_both_sides() -> No
     )
 
 
-def test_who_shares_a_version_with_each_of_two_strangers_stays_where_it_is() -> None:
+def test_a_node_compatible_with_two_incompatible_peers_stays_in_its_view() -> None:
     cluster = speaking((1, 1), (1, 2), (2, 3))
     cluster.run(10)
-    shown = cluster.checker.format_divergence()
-    assert shown.count("nodes=(1, 2)") == 2 and shown.count("nodes=(3,)") == 1
+    divergence = cluster.checker.format_divergence()
+    assert divergence.count("nodes=(1, 2)") == 2 and divergence.count("nodes=(3,)") == 1
     cluster.stop(1)
     cluster.nodes[1].install_release((1, 2))
     cluster.start(1)
@@ -498,8 +505,8 @@ def test_who_shares_a_version_with_each_of_two_strangers_stays_where_it_is() -> 
     assert set(cluster.protocol_versions_in_use().values()) == {2}
 
 
-def test_a_node_back_from_a_pause_accepts_no_view_without_those_whom_it_hears() -> None:
-    """A third node that has just started may invite it before the others have taken it back (found by seed 1369)."""
+def test_a_node_back_from_a_pause_accepts_no_view_without_the_peers_that_it_hears() -> None:
+    """A node that has just started may invite it before the others have readmitted it (found by seed 1369)."""
     cluster = together(3)
     cluster.run(1)
     cluster.pause(3)
@@ -518,7 +525,7 @@ def test_a_node_back_from_a_pause_accepts_no_view_without_those_whom_it_hears() 
 
 
 @pytest.mark.parametrize("paused", [(2, 3), (1, 5), (1, 2, 3, 4)])
-def test_nodes_that_come_back_from_a_pause_together_do_not_wait_for_each_other_for_ever(
+def test_nodes_that_resume_together_do_not_wait_for_each_other_forever(
     paused: tuple[int, ...],
 ) -> None:
     cluster = together(5)

@@ -1,4 +1,4 @@
-"""Settings that change under running engines, in virtual time: told in any order, seconds apart, on wires that lose packets."""
+"""Simulate settings changes under running engines, delivered in any order and seconds apart, on lossy links."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def test_nobody_who_stays_is_lost(seed: int) -> None:
 
 
 def test_a_node_that_missed_a_change_of_the_token_comes_back() -> None:
-    """It still counts by the former one: the others keep to its pace until it has been told."""
+    """The node still uses the old token timeout, so the others keep its pace until it gets the change."""
     cluster = ReconfigurableCluster("missed", make_settings((1, 2, 3), {0: "blue"}, 300))
     cluster.run_until_common_view(5)
     cluster.stop(3)
@@ -43,7 +43,7 @@ def test_a_node_that_missed_a_change_of_the_token_comes_back() -> None:
     )
 
 
-def test_who_has_not_got_the_settings_holds_them_up_and_is_named() -> None:
+def test_a_node_without_the_new_settings_delays_the_change_and_is_reported() -> None:
     cluster = ReconfigurableCluster("late", make_settings((1, 2, 3), {0: "blue"}, 500))
     cluster.run_until_common_view(5)
     cluster.change_settings(make_settings((1, 2, 3), {0: "green"}, 500, 2), {3: 30 * SECOND})

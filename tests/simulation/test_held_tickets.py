@@ -1,4 +1,4 @@
-"""The whole cluster is stopped while its services run on. A ticket outlasts that, unless it was revoked or has expired."""
+"""Test that a ticket survives a full cluster stop with running services, unless it was revoked or has expired."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from quorate.simulation.campaigns.daily.configuration import ConfigurationPiece,
 from quorate.simulation.campaigns.daily.run import SimulatedDay
 from tests.build import cib
 
-WALL = 1_700_000_000  # of the simulator when it begins
+WALL = 1_700_000_000  # the simulator's wall clock at the start
 
 
 def in_maintenance(size: int, owner: str, expires_s: int = 600) -> SimulatedDay:
@@ -104,5 +104,5 @@ def test_a_ticket_that_has_expired_meanwhile_is_lost() -> None:
     assert day.cluster.owners("branch") == []
 
 
-def test_the_day_that_found_it() -> None:
+def test_the_seed_that_found_the_lost_ticket() -> None:
     assert run_day(SimulatedDay(18518215, run_crm)).violation == ""

@@ -1,6 +1,6 @@
-"""The account of an incident agrees with what really happened: its cause, its beginning and end, and what was not served.
+"""Test that an incident report matches what really happened: the cause, the start and end, and the outages.
 
-`QUORATE_INCIDENTS=200` plays so many.
+`QUORATE_INCIDENTS=200` sets the number of simulated incidents.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ NEAR_NS = SECOND // 5
 def account_of(directory: Path, teller: str) -> list[Incident]:
     reader = FactReader()
     return group_into_incidents(
-        fact for film in find_recordings(directory).segments_by_node[teller] for fact in reader.read_segment(film)
+        fact for segment in find_recordings(directory).segments_by_node[teller] for fact in reader.read_segment(segment)
     )
 
 
@@ -34,42 +34,49 @@ def is_near(one: int | None, other: int | None) -> bool:
 
 
 def differences(one: Incident, truth: Told) -> list[str]:
-    """In words. A service that dies is noticed by its monitor: before that the account names the last answer, and not the death."""
-    found = []
+    """Describe how the report differs from the truth.
+
+    A dead service is noticed by its monitor, so the report gives the time of its last good answer and not of its death.
+    """
+    problems = []
     if one.cause is not truth.cause or truth.about not in (
         one.cause_fact.node,
         one.cause_fact.resource,
         *one.cause_fact.reason_text.split(),
     ):
-        found.append(f"the cause is {truth.cause} of {truth.about}, not {one.cause} of {one.cause_fact}")
-    earliest = min((each.since for each in one.interruptions), default=one.started_at - (MONITOR_S + 1) * SECOND)
+        problems.append(f"the cause is {truth.cause} of {truth.about}, not {one.cause} of {one.cause_fact}")
+    earliest = min((entry.since for entry in one.interruptions), default=one.started_at - (MONITOR_S + 1) * SECOND)
     if not min(earliest, one.started_at) - NEAR_NS <= wall(truth.begins) <= one.started_at + NEAR_NS:
-        found.append(f"it began {(one.started_at - wall(truth.begins)) / SECOND:.2f} s before it is said to")
+        problems.append(f"it began {(one.started_at - wall(truth.begins)) / SECOND:.2f} s before it is said to")
     if not is_near(one.ended_at, None if truth.ends is None else wall(truth.ends)):
-        found.append(f"it ended at {truth.ends}, not {one.ended_at and one.ended_at - wall(0)}")
-    told = sorted((each.resource, each.is_promoted, each.since, each.noticed, each.until) for each in one.interruptions)
-    true = sorted(
+        problems.append(f"it ended at {truth.ends}, not {one.ended_at and one.ended_at - wall(0)}")
+    reported = sorted(
+        (entry.resource, entry.is_promoted, entry.since, entry.noticed, entry.until) for entry in one.interruptions
+    )
+    actual = sorted(
         (*service, wall(since), until and wall(until), truth.last_answer[service, since])
         for service, since, until in truth.away
     )
-    if [each[:2] for each in told] != [each[:2] for each in true]:
-        return [*found, f"away were {[each[0] for each in true]}, not {[each[0] for each in told]}"]
-    for (name, _, since, noticed, until), (_, _, began, ended, answered) in zip(told, true, strict=True):
+    if [entry[:2] for entry in reported] != [entry[:2] for entry in actual]:
+        return [*problems, f"away were {[entry[0] for entry in actual]}, not {[entry[0] for entry in reported]}"]
+    for (name, _, since, noticed, until), (_, _, began_at, ended, answered) in zip(reported, actual, strict=True):
         if not (
-            since - NEAR_NS <= began <= noticed + NEAR_NS and is_near(until, ended) and is_near(since, wall(answered))
+            since - NEAR_NS <= began_at <= noticed + NEAR_NS
+            and is_near(until, ended)
+            and is_near(since, wall(answered))
         ):
             figures = [round((at - wall(0)) / SECOND, 2) for at in (since, noticed, until or wall(0))]
-            truth_s = [round((at - wall(0)) / SECOND, 2) for at in (wall(answered), began, ended or wall(0))]
-            found.append(f"{name} was away {truth_s}, not {figures}")
-    return found
+            truth_s = [round((at - wall(0)) / SECOND, 2) for at in (wall(answered), began_at, ended or wall(0))]
+            problems.append(f"{name} was away {truth_s}, not {figures}")
+    return problems
 
 
 @pytest.mark.parametrize("seed", range(SEEDS))
 def test_the_account_agrees_with_the_truth(seed: int, tmp_path: Path) -> None:
     fault, teller, truth = played(seed, tmp_path)
-    found = account_of(tmp_path, teller)
-    assert len(found) == 1, f"{fault}: {[(one.cause, one.cause_fact) for one in found]}"
-    assert differences(found[0], truth) == [], fault
+    incidents = account_of(tmp_path, teller)
+    assert len(incidents) == 1, f"{fault}: {[(incident.cause, incident.cause_fact) for incident in incidents]}"
+    assert differences(incidents[0], truth) == [], fault
 
 
 def test_two_failures_are_two_incidents_and_a_restart_of_quorate_is_none(tmp_path: Path) -> None:
@@ -82,10 +89,10 @@ def test_two_failures_are_two_incidents_and_a_restart_of_quorate_is_none(tmp_pat
     play.cluster.nodes["n3"].replace_engine()
     play.run(30)
     play.tapes.write(tmp_path)
-    assert [one.cause_fact.resource for one in account_of(tmp_path, "n1")] == ["mail", "mail"]
+    assert [incident.cause_fact.resource for incident in account_of(tmp_path, "n1")] == ["mail", "mail"]
 
 
-def test_a_node_that_was_off_says_so_and_a_report_lets_another_one_tell(tmp_path: Path) -> None:
+def test_a_node_that_was_off_reports_a_gap_and_another_recording_fills_it(tmp_path: Path) -> None:
     play = Play(2)
     node = play.served_by("mail")
     play.cluster.nodes[node].power_off()
@@ -95,5 +102,5 @@ def test_a_node_that_was_off_says_so_and_a_report_lets_another_one_tell(tmp_path
     assert own.cause is IncidentCause.RECORDING_GAP and set(own.cause_fact.actor.split(", ")) == {"n1", "n2", "n3"} - {
         node
     }
-    told = "\n".join(format_incident(tmp_path, "last", None, None))
-    assert f"{node} IS LOST" in told and "Unavailable: mail for" in told
+    text = "\n".join(format_incident(tmp_path, "last", None, None))
+    assert f"{node} IS LOST" in text and "Unavailable: mail for" in text

@@ -1,4 +1,6 @@
-"""`quorate explain --incident` on recordings of simulated clusters: the first cause, what followed, and how long a service was away."""
+"""Test `quorate explain --incident` on simulated recordings: the first cause, what followed, and the outage's
+length.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +26,7 @@ LOST_S = 120
 
 @pytest.fixture(scope="module")
 def report(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A service dies and cannot be stopped, so its node is fenced. Later another node loses its power."""
+    """Record a service that dies and fails to stop, so that its node is fenced. Later another node loses power."""
     tapes = Tapes(every=200)
     cluster = PlannedCluster(
         3,
@@ -41,7 +43,7 @@ def report(tmp_path_factory: pytest.TempPathFactory) -> Path:
         cluster.world.run_until(cluster.world.now + SECOND // 10)
     cluster.agent_faults.fail_probability = 0.0
     cluster.world.run_until(LOST_S * SECOND)
-    victim = next(each for each in cluster.nodes.values() if each is not node and each.machine.services)
+    victim = next(other for other in cluster.nodes.values() if other is not node and other.machine.services)
     victim.is_unplugged = True
     victim.power_off()
     cluster.world.run_until((LOST_S + 40) * SECOND)
@@ -51,7 +53,7 @@ def report(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def test_the_chain_begins_with_the_first_cause_and_ends_with_what_was_done(report: Path):
-    told = "\n".join(format_incident(report, format_date_time((WALL_EPOCH + 50) * SECOND), "service1", None))
+    text = "\n".join(format_incident(report, format_date_time((WALL_EPOCH + 50) * SECOND), "service1", None))
     steps = [
         "monitor of service1 on",
         "FAILED after 0.1 s: not running",
@@ -63,17 +65,17 @@ def test_the_chain_begins_with_the_first_cause_and_ends_with_what_was_done(repor
         "In short: monitor of service1",
         "was fenced",
     ]
-    places = [told.find(step) for step in steps]
-    assert -1 not in places and places == sorted(places), told
-    assert "was lost" not in told  # it was silent because it was fenced
+    positions = [text.find(step) for step in steps]
+    assert -1 not in positions and positions == sorted(positions), text
+    assert "was lost" not in text  # it was silent because it was fenced
 
 
 def test_without_a_time_it_is_the_last_one(report: Path):
-    told = "\n".join(format_incident(report, "last", None, None))
-    assert "IS LOST" in told and "was heard for the last time" in told and "monitor of service1" not in told
+    text = "\n".join(format_incident(report, "last", None, None))
+    assert "IS LOST" in text and "was heard for the last time" in text and "monitor of service1" not in text
 
 
-def test_another_member_tells_the_same(report: Path):
+def test_another_member_reports_the_same(report: Path):
     survivors = [
         node for node in ("n1", "n2", "n3") if "IS FENCED" in "\n".join(format_incident(report, "last", None, node))
     ]
@@ -91,22 +93,22 @@ def test_another_member_tells_the_same(report: Path):
     ],
 )
 def test_a_mistake_gets_one_sentence(report: Path, arguments: list[str], said: str):
-    done = CliRunner().invoke(quorate, ["explain", *(each.format(report) for each in arguments)])
-    assert done.exit_code not in (0, 1)
-    assert said in done.output
+    result = CliRunner().invoke(quorate, ["explain", *(argument.format(report) for argument in arguments)])
+    assert result.exit_code not in (0, 1)
+    assert said in result.output
 
 
-def test_a_node_that_has_booted_says_how_long_it_was_away(report: Path):
-    told = "\n".join(
+def test_a_rebooted_node_reports_how_long_it_was_offline(report: Path):
+    text = "\n".join(
         line
         for node in ("n1", "n2", "n3")
         for line in format_incident(report, format_date_time((WALL_EPOCH + 50) * SECOND), None, node)
     )
-    (seconds,) = re.findall(r"has no record of the last ([\d.]+) s", told)
+    (seconds,) = re.findall(r"has no record of the last ([\d.]+) s", text)
     assert float(seconds) > 1
 
 
-def test_a_node_that_ran_on_is_not_called_fenced(tmp_path: Path):
+def test_a_node_that_kept_running_is_not_called_fenced(tmp_path: Path):
     tapes = Tapes(every=200)
     cluster = PlannedCluster(
         3,
@@ -122,15 +124,15 @@ def test_a_node_that_ran_on_is_not_called_fenced(tmp_path: Path):
     cluster.network.heal()
     cluster.world.run_until(100 * SECOND)
     tapes.write(tmp_path)
-    told = "\n".join(format_incident(tmp_path, format_date_time((WALL_EPOCH + 42) * SECOND), None, "n1"))
+    text = "\n".join(format_incident(tmp_path, format_date_time((WALL_EPOCH + 42) * SECOND), None, "n1"))
     assert (
-        "REPORTED THAT n3 IS OFF, BUT n3 KEPT RUNNING" in told
-        and "reported that n3 was off, but it kept running" in told
-    ), told
-    assert "IS FENCED" not in told and "was fenced" not in told, told
+        "REPORTED THAT n3 IS OFF, BUT n3 KEPT RUNNING" in text
+        and "reported that n3 was off, but it kept running" in text
+    ), text
+    assert "IS FENCED" not in text and "was fenced" not in text, text
 
 
-def test_every_node_begins_with_the_event_that_was_true(tmp_path: Path):
+def test_every_node_starts_the_incident_with_the_real_event(tmp_path: Path):
     tapes = Tapes(every=200)
     cluster = PlannedCluster(
         3,
@@ -140,15 +142,15 @@ def test_every_node_begins_with_the_event_that_was_true(tmp_path: Path):
     cluster.form()
     cluster.world.run_until(40 * SECOND)
     node = next(node for node in cluster.nodes.values() if "service1" in node.machine.services)
-    news = ServiceStopHint(subject_kind="service", name="service1")
-    node.deliver(news)  # The service runs on.
+    hint = ServiceStopHint(subject_kind="service", name="service1")
+    node.deliver(hint)  # a false hint: the service keeps running
     cluster.world.run_until(43 * SECOND)
     cluster.crash_service(node.name, "service1")
-    node.deliver(news)
+    node.deliver(hint)
     cluster.world.run_until(80 * SECOND)
     tapes.write(tmp_path)
-    for teller in cluster.nodes:
-        lines = list(format_incident(tmp_path, "last", None, teller))
+    for name in cluster.nodes:
+        lines = list(format_incident(tmp_path, "last", None, name))
         assert format_date_time((WALL_EPOCH + 43) * SECOND) in lines[0] and lines[2].endswith(
             f"a process of service1 ended on {node.name}"
         ), lines

@@ -1,4 +1,4 @@
-"""The last node leaves with a service running that the configuration does not know any more. Only its own disk can tell."""
+"""The last node leaves while a service runs that is no longer configured. Only that node's disk records it."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from quorate.simulation.world import World
 from .started_anew_helpers import SETTINGS
 
 
-def test_what_was_renamed_while_it_ran_is_found_and_stopped_when_both_nodes_are_back() -> None:
+def test_a_service_renamed_while_running_is_found_and_stopped_when_both_nodes_return() -> None:
     world = World(1)
     cib = format_cib(["n1", "n2"], [ConfigurationPiece(id="web", xml=format_primitive("web", "Service"))], {}, 100)
     cluster = SimulatedCluster.from_settings(world, Settings.parse(SETTINGS, "quorate.toml"), cib)

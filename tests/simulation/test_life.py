@@ -1,4 +1,4 @@
-"""The simulated life of a cluster: the same seed gives the same trace, cuts come where they do harm, and planted bugs are caught."""
+"""Test the simulated life cycle of a cluster: determinism, partitions at the worst moments, and mutants."""
 
 from __future__ import annotations
 
@@ -35,40 +35,40 @@ def test_a_life_without_a_violation(seed: int) -> None:
     assert run_seed(seed).violation == ""
 
 
-def test_a_manager_that_is_killed_just_before_all_change_their_engine() -> None:
-    """This seed has it with these acts."""
-    assert run_seed(60680, tuple(each for each in SCENARIOS if each != "engine-and-power")).violation == ""
+def test_a_manager_is_killed_just_before_an_engine_change() -> None:
+    """This seed produces that situation with these scenarios."""
+    assert run_seed(60680, tuple(name for name in SCENARIOS if name != "engine-and-power")).violation == ""
 
 
 @pytest.mark.parametrize("seed", [1, 2])
-def test_who_loses_power_while_all_change_their_engine_finds_the_others(seed: int) -> None:
+def test_a_node_that_loses_power_during_an_engine_change_rejoins(seed: int) -> None:
     assert run_seed(seed, ("engine-and-power",)).violation == ""
 
 
 @pytest.mark.parametrize("change", away_scenarios.SCENARIOS)
-def test_changes_while_a_node_is_away_leave_the_others_their_quorum(change: str) -> None:
-    """In these lives there is an arbiter."""
+def test_changes_while_a_node_is_offline_keep_the_others_quorate(change: str) -> None:
+    """The test picks a seed whose cluster has an arbiter."""
     seed = next(seed for seed in range(8, 99) if make_simulation(seed, (change,)).cluster.arbiters.models)
     assert run_seed(seed, (change,)).violation == ""
 
 
 def test_a_node_that_missed_the_removal_of_its_arbiter_gets_no_quorum() -> None:
-    """It starts where it reaches the lock service and the fence device, but not the other node."""
+    """The node starts where it can reach the lock service and the fence device, but not the other node."""
     world = World(1)
     cluster = AdministeredCluster(world, ["n1", "n2"], (LOCK_ARBITER,))
     world.run_until(80 * SECOND)
-    serving, away = cluster.nodes.values()
+    serving, offline = cluster.nodes.values()
     boot = serving.machine.boot_count
-    away.ask_to_stop()
+    offline.ask_to_stop()
     world.run_until(100 * SECOND)
     answer = cluster.request_settings("n1", remove_arbiter(cluster.query_settings("n1"), LOCK_ARBITER.name))
     assert answer is not None and answer.rc == 0
     world.run_until(130 * SECOND)
     cluster.network.partition((1,), (2,))
     cluster.on_network_changed()
-    away.start_software()
+    offline.start_software()
     world.run_until(170 * SECOND)
-    assert not away.manager.situation.rights.quorate
+    assert not offline.manager.situation.rights.quorate
     assert serving.machine.boot_count == boot and serving.manager.situation.rights.quorate
 
 
@@ -128,7 +128,7 @@ def test_a_restarted_node_that_acquires_the_grant_does_not_suspect_the_node_that
 
 
 def test_a_renamed_machine_is_fenced_by_its_outlet() -> None:
-    """The power switch has the former name. This life has a remote node, too."""
+    """The fence device still knows the old name. This seed's cluster also has a remote node."""
     outcome = run_seed(11, ("tie-breaker", "rename"))
     assert outcome.violation == "" and outcome.scenario_counts["rename"] > 1
 
@@ -149,12 +149,12 @@ def agreed(*votes: int) -> AgreedSettings:
     [
         ((1, 1, 1), (3, 1, 1), [("n1",)]),
         ((1, 1, 3), (1, 3, 1), [("n1", "n2")]),
-        ((1, 1, 1), (1, 3, 1), []),  # n1 hears of it first, and the third alone is no majority
+        ((1, 1, 1), (1, 3, 1), []),  # n1 learns of it first, and n3 alone is no majority
         ((1, 1, 1), (1, 1, 1), []),
         ((1, 1, 1, 1, 1), (1, 4, 1, 1, 1), [("n1", "n2")]),
     ],
 )
-def test_the_worst_sides_of_a_change(
+def test_the_partitions_with_a_double_majority_are_found(
     present: tuple[int, ...], following: tuple[int, ...], sides: list[tuple[str, ...]]
 ) -> None:
     assert double_majority_partitions(agreed(*present), agreed(*following), "n1") == sides
@@ -165,30 +165,32 @@ def test_a_node_that_is_only_added_changes_no_majority() -> None:
     assert double_majority_partitions(present, add_node(present, "n4", [node_address("n4")], votes=9), "n1") == []
 
 
-def test_a_file_that_was_put_right_is_read_while_the_manager_runs() -> None:
-    """Else it would go on as a wish, and with another file that is edited later it would remove a node."""
+def test_a_corrected_file_is_read_while_the_manager_runs() -> None:
+    """Otherwise the edit would stay pending, and together with a later edit of another file it could remove a node."""
     cluster = AdministeredCluster(World(1), ["n1", "n2"])
     assert cluster.wait(
         lambda: all(cluster.agreed_settings(name) for name in ("n1", "n2")) and not idle.busy_reason(cluster),
         60 * SECOND,
     )
-    right = cluster.agreed_settings("n1")
-    assert right is not None
+    original = cluster.agreed_settings("n1")
+    assert original is not None
 
     def files() -> list[AgreedSettings | None]:
-        told = cluster.request_settings("n1")
-        assert told is not None
-        return [each.file_settings for each in told.nodes]
+        reply = cluster.request_settings("n1")
+        assert reply is not None
+        return [node.file_settings for node in reply.nodes]
 
-    edited = msgspec.structs.replace(right.without_change_state, token_ms=5_000)
-    for file, seen in ((edited, [None, edited]), (right, [None, None])):
+    edited = msgspec.structs.replace(original.without_change_state, token_ms=5_000)
+    for file, expected in ((edited, [None, edited]), (original, [None, None])):
         cluster.edit_settings_file("n2", file)
         cluster.world.run_until(cluster.world.now + FILE_POLL_NS + SECOND)
-        assert files() == seen
+        assert files() == expected
 
 
-def test_another_machine_of_the_same_name_is_in_another_boot() -> None:
-    """Else the keys of its transitions are those of the former one, and the other nodes take a new action for one that they know."""
+def test_a_replacement_machine_with_the_same_name_has_another_boot_id() -> None:
+    """Otherwise its transition keys would repeat the old machine's, and peers would mistake new actions for
+    known ones.
+    """
     cluster = AdministeredCluster(World(1), ["n1", "n2"])
     assert cluster.wait(lambda: all(cluster.agreed_settings(name) for name in ("n1", "n2")), 60 * SECOND)
     former, present = cluster.nodes["n1"], cluster.agreed_settings("n1")

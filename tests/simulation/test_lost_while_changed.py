@@ -1,4 +1,6 @@
-"""One of two nodes loses its power while a quorum disk is added or moved: the other one asks the new disk too, and goes on."""
+"""One of two nodes loses power while a quorum disk is added or moved. The survivor also asks the new disk, and
+continues.
+"""
 
 from __future__ import annotations
 
@@ -16,11 +18,11 @@ NODES = ("n1", "n2")
 
 @pytest.fixture
 def cluster() -> AdministeredCluster:
-    made = AdministeredCluster(World(1), NODES)
-    assert made.wait(
-        lambda: all(made.agreed_settings(name) for name in NODES) and not idle.busy_reason(made), 60 * SECOND
+    cluster = AdministeredCluster(World(1), NODES)
+    assert cluster.wait(
+        lambda: all(cluster.agreed_settings(name) for name in NODES) and not idle.busy_reason(cluster), 60 * SECOND
     )
-    return made
+    return cluster
 
 
 def device(name: str) -> dict[str, str]:
@@ -36,7 +38,7 @@ def test_the_other_node_has_its_quorum(cluster: AdministeredCluster, change: str
     following = changes.add_arbiter(present, "disk", "disk", device("a"))
     if change == "weighed":  # nodes need more votes than their arbiter
         following = msgspec.structs.replace(
-            following, nodes=tuple(msgspec.structs.replace(each, votes=2) for each in following.nodes)
+            following, nodes=tuple(msgspec.structs.replace(node, votes=2) for node in following.nodes)
         )
     cluster.arbiters.add_missing(following.arbiters)
     if change != "added":

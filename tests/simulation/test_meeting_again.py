@@ -1,4 +1,4 @@
-"""Two nodes lose each other and meet again while the order to a power switch is on its way."""
+"""Two nodes are partitioned and reconnect while a fencing request is in flight."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ SWITCH_MS = 9_000
 
 
 @pytest.mark.parametrize("apart_ms", [3_000, 5_000])
-def test_the_one_that_is_switched_off_is_fenced_once(monkeypatch: pytest.MonkeyPatch, apart_ms: int) -> None:
-    """Its state is the newer one when they meet, and knows nothing of the order."""
+def test_the_target_is_fenced_only_once(monkeypatch: pytest.MonkeyPatch, apart_ms: int) -> None:
+    """When they reconnect, the target has the newer state, which does not contain the request."""
     cluster = PlannedCluster(1, plan_for_script(("fencing", ())))
     cluster.configuration = single_service_configuration(sorted(cluster.nodes), stonith=True)
     cluster.form()
@@ -24,13 +24,13 @@ def test_the_one_that_is_switched_off_is_fenced_once(monkeypatch: pytest.MonkeyP
     (serving,) = cluster.owners("service1")
     (other,) = set(cluster.nodes) - {serving}
     boots = {name: node.machine.boot_count for name, node in cluster.nodes.items()}
-    parted = cluster.world.now
+    partitioned_at = cluster.world.now
     cluster.allow_fencing()
     cluster.network.partition([1], [2])
     for number in range(6):
-        at = parted + (1_900 + 150 * number) * MILLISECOND
+        at = partitioned_at + (1_900 + 150 * number) * MILLISECOND
         cluster.world.at(at, lambda number=number: cluster.set_attribute(other, f"a{number}", "1", other))
-    cluster.world.run_until(parted + apart_ms * MILLISECOND)
+    cluster.world.run_until(partitioned_at + apart_ms * MILLISECOND)
     cluster.network.heal()
     for _ in range(90):
         cluster.allow_fencing()
@@ -43,10 +43,10 @@ def test_the_one_that_is_switched_off_is_fenced_once(monkeypatch: pytest.MonkeyP
     assert not cluster.unsettled_reason()
 
 
-def test_a_node_that_boots_faster_than_its_power_switch_works_is_not_fenced_again_and_again(
+def test_a_node_that_boots_faster_than_its_fencing_completes_is_fenced_only_once(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """A virtual machine has crashed and is there again when the hypervisor carries out the order."""
+    """A virtual machine has crashed, and is back up by the time the hypervisor executes the fencing."""
     cluster = PlannedCluster(1, plan_for_script(("fencing", ())))
     cluster.configuration = single_service_configuration(sorted(cluster.nodes), stonith=True)
     cluster.form()

@@ -1,4 +1,4 @@
-"""A misspelt option costs nobody the protection that it stands for."""
+"""Test that a misspelt option value does not disable the protection that the option controls."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from quorate.simulation.campaigns.random_faults.plan import (
 def test_a_lost_node_counts_as_fenced_only_without_fencing(
     value: str, presence: Presence, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Two nodes with a lock service, without watchdogs, and a device that knows neither of them: one is cut off for two minutes."""
+    """Two nodes have a lock service, no watchdogs, and a device that can fence neither. One is off for two minutes."""
     monkeypatch.setitem(RECIPES, "bare", DefenceRecipe(name="bare", description="", arbiters=RECIPES["lock"].arbiters))
     cluster = PlannedCluster(
         3,
@@ -33,12 +33,14 @@ def test_a_lost_node_counts_as_fenced_only_without_fencing(
             recipe="bare",
         ),
     )
-    made = single_service_configuration(sorted(cluster.nodes), stonith=True)
-    xml = made.xml.replace(b'name="stonith-enabled" value="true"', f'name="stonith-enabled" value="{value}"'.encode())
+    original = single_service_configuration(sorted(cluster.nodes), stonith=True)
+    xml = original.xml.replace(
+        b'name="stonith-enabled" value="true"', f'name="stonith-enabled" value="{value}"'.encode()
+    )
     xml = xml.replace(b'name="pcmk_host_list" value="n1 n2"', b'name="pcmk_host_list" value="n8 n9"')
     assert b"n8 n9" in xml and value.encode() in xml
-    cluster.configuration = msgspec.structs.replace(made, xml=xml)
-    cluster.owner_checker.exclusive_resources = made.exclusive_resources
+    cluster.configuration = msgspec.structs.replace(original, xml=xml)
+    cluster.owner_checker.exclusive_resources = original.exclusive_resources
     cluster.form()
     (owner,) = cluster.owners("service1")
     (other,) = set(cluster.nodes) - {owner}

@@ -54,7 +54,7 @@ def test_a_small_mtu_together_with_ordinary_loss_costs_no_node() -> None:
 
 def test_ordinary_loss_of_large_messages_is_not_reported_as_a_small_mtu() -> None:
     cluster = together(2)
-    told = listened(cluster, 1)
+    events = listened(cluster, 1)
     cluster.network.conditions["lan"].loss = 0.15
     for _ in range(20):
         cluster.managers[1].submit(20_000)
@@ -63,17 +63,17 @@ def test_ordinary_loss_of_large_messages_is_not_reported_as_a_small_mtu() -> Non
     assert engine is not None and engine.detector.peers[NodeId(2)].links["lan"].mtu.search_number, (
         "the loss has started searches"
     )
-    assert all(code != "small-mtu" for code, _, _ in diagnoses(told))
+    assert all(code != "small-mtu" for code, _, _ in diagnoses(events))
 
 
-def test_a_peer_that_cannot_put_parts_together_gets_none_and_the_path_is_reported() -> None:
+def test_a_peer_that_cannot_reassemble_gets_no_fragments_and_the_path_is_reported() -> None:
     cluster = GroupCluster("old-peer", 2)
     cluster.nodes[2].install_release((1, 1))
     cluster.start()
     settle_ms(cluster)
-    told = listened(cluster, 1)
+    events = listened(cluster, 1)
     cluster.network.drop_large_datagrams(1, 2, 1300)
     cluster.run(12)
     engine = cluster.nodes[1].engine
     assert engine is not None and engine.detector.datagram_bytes(NodeId(2), "lan") == 0
-    assert [event.fields for event in told if isinstance(event, group.Diagnosis)] == [{"bytes": "1400"}]
+    assert [event.fields for event in events if isinstance(event, group.Diagnosis)] == [{"bytes": "1400"}]

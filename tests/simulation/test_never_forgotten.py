@@ -1,5 +1,4 @@
-"""What runs is never forgotten: what was deleted or renamed while nobody managed it is known until it has ended, whatever is asked
-anew meanwhile."""
+"""Test that a resource deleted or renamed while unmanaged stays known until it has stopped, even across a refresh."""
 
 from __future__ import annotations
 
@@ -18,7 +17,7 @@ CLUSTER = ("-F configure property maintenance-mode=true", "-F configure property
 
 
 def formed(service: str) -> tuple[SimulatedDay, str]:
-    """The day, and the node that has the service."""
+    """Start a cluster, and return the simulation and the node that runs the service."""
     day = SimulatedDay(
         1,
         run_crm,
@@ -31,7 +30,9 @@ def formed(service: str) -> tuple[SimulatedDay, str]:
 @pytest.mark.parametrize("begins, ends", [NODE, CLUSTER], ids=["node", "cluster"])
 @pytest.mark.parametrize("change", ["rename web shop", "delete web", "clone all web meta globally-unique=true"])
 @pytest.mark.parametrize("asked", ["refresh", "refresh web {node}"])
-def test_a_refresh_looks_for_what_is_no_longer_configured(begins: str, ends: str, change: str, asked: str) -> None:
+def test_a_refresh_probes_resources_that_are_no_longer_configured(
+    begins: str, ends: str, change: str, asked: str
+) -> None:
     day, node = formed(format_primitive("web", "Address", {"ip": "10.0.0.1"}))
     for command in (begins.format(node=node), f"-F configure {change}", f"resource {asked.format(node=node)}"):
         assert day.crm(command) == 0
@@ -44,7 +45,7 @@ def test_a_refresh_looks_for_what_is_no_longer_configured(begins: str, ends: str
     assert day.cluster.owners("web") == []
 
 
-def test_a_refresh_forgets_what_has_ended_by_itself() -> None:
+def test_a_refresh_forgets_a_resource_that_stopped_by_itself() -> None:
     day, node = formed(format_primitive("web", "Service"))
     for command in (f"node maintenance {node}", "-F configure delete web"):
         assert day.crm(command) == 0
@@ -56,13 +57,15 @@ def test_a_refresh_forgets_what_has_ended_by_itself() -> None:
     assert dc is not None and possibly_active_resources(dc.state.cib, node) == ()
 
 
-def test_a_probe_in_the_midst_of_a_live_migration_is_not_the_last_word() -> None:
-    """The cluster goes into maintenance meanwhile, so nobody completes the migration."""
+def test_a_probe_during_a_live_migration_is_not_final() -> None:
+    """The cluster enters maintenance mode meanwhile, so nobody completes the migration."""
     day, source = formed(format_primitive("web", "Guest", meta={"allow-migrate": "true"}))
     target = next(name for name in NAMES if name != source)
     assert day.crm(f"resource move web {target}") == 0
     day.world.run_until(day.world.now + 300 * MILLISECOND)
-    assert any(each.operation == "migrate_to" for each in day.cluster.nodes[source].machine.running_actions.values())
+    assert any(
+        action.operation == "migrate_to" for action in day.cluster.nodes[source].machine.running_actions.values()
+    )
     for command in (CLUSTER[0], *["resource refresh"] * 3):
         assert day.crm(command) == 0
         day.world.run_until(day.world.now + 600 * MILLISECOND)

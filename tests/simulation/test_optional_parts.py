@@ -69,33 +69,33 @@ def fail(*_):
 
 @pytest.mark.parametrize(("part", "kind", "method"), ENTRIES)
 def test_services_keep_running_and_a_lost_node_is_fenced(part, kind, method, monkeypatch):
-    play = Cluster()
-    cluster = play.cluster
+    simulation = Cluster()
+    cluster = simulation.cluster
     (owner,) = cluster.owners("vip")
     cluster.broken_parts.add(part)
     monkeypatch.setattr(kind, method, fail)
     for name, node in cluster.nodes.items():
-        play.ask(name, protocol.StatusQuery)
+        simulation.ask(name, protocol.StatusQuery)
         for resource in ("vip", "db"):
             node.deliver_later(0, ev.ServiceStopHint(subject_kind="service", name=resource))
-    play.wait(5)
+    simulation.wait(5)
     assert cluster.owners("vip") == [owner]
 
     PowerCut(node=owner).inject(cluster)
-    play.wait(10)
-    assert "fenced" in play.codes and cluster.owners("vip") not in ([], [owner])
-    (heir,) = cluster.owners("vip")
-    cluster.nodes[heir].deliver_later(0, ev.ServiceStopHint(subject_kind="service", name="vip"))
-    play.wait(1)
-    banners = " ".join(play.ask(heir, protocol.StatusQuery).banners)
-    assert f'The part "{part}" of {heir} is disabled' in banners and "secret" not in banners
-    assert part == "alerts" or (heir, heir, part) in play.alerts
+    simulation.wait(10)
+    assert "fenced" in simulation.codes and cluster.owners("vip") not in ([], [owner])
+    (new_owner,) = cluster.owners("vip")
+    cluster.nodes[new_owner].deliver_later(0, ev.ServiceStopHint(subject_kind="service", name="vip"))
+    simulation.wait(1)
+    banners = " ".join(simulation.ask(new_owner, protocol.StatusQuery).banners)
+    assert f'The part "{part}" of {new_owner} is disabled' in banners and "secret" not in banners
+    assert part == "alerts" or (new_owner, new_owner, part) in simulation.alerts
 
 
 def test_another_node_raises_the_alert_of_a_node_whose_alerts_are_disabled():
-    play = Cluster()
+    simulation = Cluster()
     for number in range(2):
-        play.ask(
+        simulation.ask(
             "n1",
             protocol.AttributeSet,
             request=f"set-{number}",
@@ -103,24 +103,24 @@ def test_another_node_raises_the_alert_of_a_node_whose_alerts_are_disabled():
             value=f"alerts {number}",
             private=True,
         )
-    assert play.alerts == [("n2", "n1", "alerts")]
+    assert simulation.alerts == [("n2", "n1", "alerts")]
     assert any(
         has_message(banner, "manager.part-disabled", part="alerts", node="n1")
-        for banner in play.ask("n3", protocol.StatusQuery).banners
+        for banner in simulation.ask("n3", protocol.StatusQuery).banners
     )
 
 
 def test_requests_to_a_disabled_part_are_refused_but_an_update_can_be_abandoned(monkeypatch):
-    play = Cluster()
-    play.cluster.broken_parts |= {"updates", "alerts"}
+    simulation = Cluster()
+    simulation.cluster.broken_parts |= {"updates", "alerts"}
     monkeypatch.setattr(RollingUpdateCoordinator, "updates", property(fail))
     monkeypatch.setattr(Alerts, "on_alert_raised", fail)
     for answer in (
-        play.ask("n1", protocol.UpdateChange, request="a", verb="plan"),
-        play.ask("n1", protocol.RaiseAlertRequest),
+        simulation.ask("n1", protocol.UpdateChange, request="a", verb="plan"),
+        simulation.ask("n1", protocol.RaiseAlertRequest),
     ):
         assert answer.rc != 0 and has_message(answer.message, "manager.part-disabled")
-    assert play.ask("n1", protocol.UpdateChange, request="b", verb="abandon").rc == 0
+    assert simulation.ask("n1", protocol.UpdateChange, request="b", verb="abandon").rc == 0
 
 
 def test_the_simulator_fails_when_a_part_is_disabled_unasked(monkeypatch):

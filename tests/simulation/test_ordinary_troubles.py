@@ -1,4 +1,4 @@
-"""Ordinary things that end in an outage: each bug of this kind is seen, and so are a cluster that stands still and a silent one."""
+"""Test that everyday causes of outages are detected: their mutants, a stalled cluster, and an unexplained outage."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def test_a_planted_bug_is_caught(name: str) -> None:
 
 
 @pytest.mark.parametrize("act", ACTS)
-def test_without_it_nothing_is_found(act: str) -> None:
+def test_the_scenarios_pass_without_a_mutant(act: str) -> None:
     outcome = run_day(SimulatedDay(1, run_crm, (act,), ("plain",)))
     assert outcome.violation == "" and outcome.scenario_counts[act]
 
@@ -55,8 +55,10 @@ def one() -> SimulatedDay:
     return day
 
 
-def test_a_member_to_whom_nothing_can_be_said(one: SimulatedDay, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The members stay together, though no message gets through, as with links that work in one direction each."""
+def test_members_that_cannot_exchange_messages_are_a_violation(
+    one: SimulatedDay, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The view stays although no message gets through, as with links that each work in only one direction."""
     monkeypatch.setattr(ViewModel, "_update_views", lambda self: None)
     one.cluster.network.partition([1], [2], [3])
     for name in one.node_names:
@@ -66,30 +68,34 @@ def test_a_member_to_whom_nothing_can_be_said(one: SimulatedDay, monkeypatch: py
         one.world.run_until(one.world.now + 10 * SECOND)
 
 
-def test_a_service_that_is_down_and_nobody_is_told_why(one: SimulatedDay, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_unexplained_outage_is_a_violation(one: SimulatedDay, monkeypatch: pytest.MonkeyPatch) -> None:
     one.crm("resource unmanage one")
     one.cluster.crash_service(one.cluster.owners("one")[0], "one")
-    one.world.run_until(
-        one.world.now + 3 * unexplained_outage.LONG_OUTAGE_NS
-    )  # whoever asks is told that it is not managed
-    told = json.loads(one._explain("one"))
+    # `quorate explain` reports that the resource is unmanaged.
+    one.world.run_until(one.world.now + 3 * unexplained_outage.LONG_OUTAGE_NS)
+    explanation = json.loads(one._explain("one"))
     monkeypatch.setattr(unexplained_outage, "CAUSE_KEYS", ("not_running",))
-    assert not told["primitives"][0]["not_running"] and not told["waiting"]
+    assert not explanation["primitives"][0]["not_running"] and not explanation["waiting"]
     with pytest.raises(Violation, match="down-untold"):
         one.world.run_until(one.world.now + 3 * unexplained_outage.LONG_OUTAGE_NS)
 
 
-def test_a_service_is_not_down_without_a_word_because_its_failure_expires_as_one_asks(one: SimulatedDay) -> None:
-    """The plan that starts it is a moment away."""
+def test_a_failure_that_expires_during_the_query_is_no_unexplained_outage(one: SimulatedDay) -> None:
+    """The transition that starts the service is about to be computed."""
     one.crm("resource unmanage one")
     one.cluster.crash_service(one.cluster.owners("one")[0], "one")
-    explained, said = (
+    checker, explanation = (
         unexplained_outage.UnexplainedOutageChecker(one.cluster, lambda resource: next(answers)),
         one._explain("one"),
     )
     answers = iter(
-        [json.dumps({"waiting": [], "primitives": []}), said, json.dumps({"waiting": [], "primitives": []}), said]
+        [
+            json.dumps({"waiting": [], "primitives": []}),
+            explanation,
+            json.dumps({"waiting": [], "primitives": []}),
+            explanation,
+        ]
     )
-    explained.watch()
+    checker.watch()
     one.world.run_until(one.world.now + 3 * unexplained_outage.LONG_OUTAGE_NS)
     assert not list(answers)

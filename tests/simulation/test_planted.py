@@ -1,4 +1,4 @@
-"""Every planted bug still fits the code: one that only raises a TypeError would be caught, and show nothing."""
+"""Test that every mutant still fits the code. One that only raised a TypeError would be caught, but prove nothing."""
 
 from __future__ import annotations
 
@@ -24,18 +24,18 @@ ALL = {
 
 
 @pytest.mark.parametrize("name", ALL)
-def test_what_is_planted_takes_what_the_original_takes(name: str) -> None:
+def test_a_mutant_accepts_the_arguments_of_the_original(name: str) -> None:
     patches = ALL[name]()
     assert patches
     for patch in patches:
         if not hasattr(patch, "getter"):
-            continue  # an entry of a table
+            continue  # this patches a table entry
         original = inspect.getattr_static(patch.getter(), patch.attribute)
         original = getattr(original, "__func__", original)
         new = getattr(patch.new, "__func__", patch.new)
         if not inspect.isfunction(original) or not inspect.isfunction(new):
             continue
-        given = inspect.signature(original).parameters.values()
-        named = {each.name: None for each in given if each.kind is each.KEYWORD_ONLY}
-        placed = [None for each in given if each.kind is each.POSITIONAL_OR_KEYWORD]
-        inspect.signature(new).bind(*placed, **named)
+        parameters = inspect.signature(original).parameters.values()
+        keywords = {parameter.name: None for parameter in parameters if parameter.kind is parameter.KEYWORD_ONLY}
+        positionals = [None for parameter in parameters if parameter.kind is parameter.POSITIONAL_OR_KEYWORD]
+        inspect.signature(new).bind(*positionals, **keywords)

@@ -1,4 +1,4 @@
-"""Long runs tell how far they are, and can be run in parts."""
+"""Test that long runs report their progress and can be split into parts."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`quorate prove`: planted mistakes are found, each with the remedy that was played; sound clusters come out sound."""
+"""Test that `quorate prove` finds configuration mistakes, each with a simulated remedy, and passes correct clusters."""
 
 from __future__ import annotations
 
@@ -260,14 +260,14 @@ MISTAKES = {
 
 
 @pytest.mark.parametrize("name", MISTAKES)
-def test_a_planted_mistake_is_found_with_its_remedy(name: str) -> None:
-    inputs, text, word, lines = MISTAKES[name]
+def test_a_mistake_is_found_with_its_remedy(name: str) -> None:
+    inputs, text, expected_outcome, lines = MISTAKES[name]
     proof = played(inputs, text)
     verdict = proof.find_verdict(text)
     assert verdict is not None and not verdict.problem
-    assert verdict.outcome is word
-    found = find_remedies(inputs, proof)
-    assert found[verdict.id].lines == lines
+    assert verdict.outcome is expected_outcome
+    remedies = find_remedies(inputs, proof)
+    assert remedies[verdict.id].lines == lines
 
 
 TOGETHER = '<rsc_colocation id="together" rsc="web" with-rsc="data" score="INFINITY"/>'
@@ -293,26 +293,26 @@ SAFEGUARDS = {
 
 
 @pytest.mark.parametrize("name", SAFEGUARDS)
-def test_no_remedy_takes_away_a_safeguard(name: str) -> None:
+def test_no_remedy_removes_a_safeguard(name: str) -> None:
     proof = played(SAFEGUARDS[name], "db1 loses power")
     (verdict,) = proof.verdicts
     assert verdict.outcome is FaultOutcome.STAYS_DOWN
-    lines = [line for each in find_remedies(SAFEGUARDS[name], proof).values() for line in each.lines]
+    lines = [line for remedy in find_remedies(SAFEGUARDS[name], proof).values() for line in remedy.lines]
     assert not [line for line in lines if "fencing_topology" in line or "together" in line]
 
 
 @pytest.mark.parametrize("name", ["web", "web$(id)", "web;id", "web`id`", "web|id"])
-def test_no_remedy_has_a_shell_run_what_a_strangers_id_says(name: str) -> None:
-    """Administrators copy the lines, and an unchecked configuration can have any text as an id."""
+def test_no_remedy_contains_shell_syntax_from_an_untrusted_id(name: str) -> None:
+    """Administrators copy these lines, and an unvalidated configuration can have any text as an ID."""
     configuration = cib(devices(), service(name, monitor=""))
     configuration.root.set("validate-with", "none")
     proof = played(given(configuration), f"{name} dies")
-    lines = [line for each in find_remedies(given(configuration), proof).values() for line in each.lines]
+    lines = [line for remedy in find_remedies(given(configuration), proof).values() for line in remedy.lines]
     assert lines == (["crm configure monitor web 10s:30s"] if name == "web" else [])
 
 
-def test_nothing_runs_that_a_strangers_configuration_names(tmp_path: Path) -> None:
-    """Also when remedies are tried, by the shell itself."""
+def test_no_program_named_by_an_untrusted_configuration_runs(tmp_path: Path) -> None:
+    """This also holds while the crm shell tries the remedies."""
     ran = tmp_path / "ran"
     (tmp_path / "probe").write_text(f"#!/bin/sh\necho $0 >>{ran}\n")
     (tmp_path / "probe").chmod(0o755)
@@ -327,22 +327,22 @@ def test_a_start_that_takes_minutes_is_waited_for() -> None:
         "</operations>", '<op id="db-b" name="start" interval="0" timeout="900s"/></operations>'
     )
     proof = played(given(cib(devices(), slow, status=took("db1", "db", start=400_000))), "db1 loses power")
-    assert [(each.text, each.outcome) for each in proof.verdicts] == [("db1 loses power", FaultOutcome.OUTAGE)]
+    assert [(verdict.text, verdict.outcome) for verdict in proof.verdicts] == [("db1 loses power", FaultOutcome.OUTAGE)]
     assert proof.verdicts[0].outage_seconds > 400
 
 
 def test_only_a_running_service_makes_its_stop_hang() -> None:
     held = given(cib(devices(), service("web", stop="20s"), status=took("db1", "web", stop=40_000)))
     proof = played(held, "web dies", "web dies, its start fails", "db1 is put into standby")
-    fenced = {each.text: {*each.worst_run.fenced_by} for each in proof.verdicts}
+    fenced = {verdict.text: {*verdict.worst_run.fenced_by} for verdict in proof.verdicts}
     assert fenced == {"web dies": set(), "web dies, its start fails": set(), "db1 is put into standby": {"db1"}}
 
 
-def test_a_fault_that_cannot_be_played_is_not_survived() -> None:
+def test_a_fault_that_cannot_be_simulated_does_not_count_as_survived() -> None:
     hangs = {"id": "c1", "said": say("proving.hangs", node="db1"), "key": "db1 hangs", "kind": "node", "service": ""}
     unknown = build_verdict([CaseRun(seed=1, problem="a mistake")], (), fault_count=1, **hangs)
     known = build_verdict([CaseRun(seed=1, down_services=("web",))], ("web",), fault_count=1, **hangs)
-    proofs = [Proof(verdicts=[each], services=("web",)) for each in (known, unknown)]
+    proofs = [Proof(verdicts=[verdict], services=("web",)) for verdict in (known, unknown)]
     inputs = given(cib(devices(), WEB))
     assert "0 faults survived" in "\n".join(format_proof(inputs, proofs[1], {}))
     assert '"verdict": "not-played"' in format_json(inputs, proofs[1], {}, 3)
@@ -358,10 +358,10 @@ def test_without_any_fencing_the_cluster_does_not_start_and_devices_help() -> No
     assert first.startswith("crm configure primitive fence-db1 stonith:")
 
 
-def test_switched_off_fencing_lets_a_service_run_twice() -> None:
+def test_disabled_fencing_lets_a_service_run_twice() -> None:
     inputs = given(cib(devices(3), WEB, count=3, stonith_enabled="false"), settings(3))
     proof = played(inputs, "db1 hangs")
-    assert [each.outcome for each in proof.verdicts] == [FaultOutcome.UNSAFE]
+    assert [verdict.outcome for verdict in proof.verdicts] == [FaultOutcome.UNSAFE]
     assert find_remedies(inputs, proof)["c4"].lines == ("crm configure property stonith-enabled=true",)
 
 
@@ -375,7 +375,7 @@ def test_a_sound_cluster_survives_or_takes_over() -> None:
     )
     texts = (*texts, "db1 is cut off from every network", "db2 is cut off from every network")
     proof = played(given(cib(devices(), WEB)), *texts)
-    assert {each.text: each.outcome for each in proof.verdicts} == {
+    assert {verdict.text: verdict.outcome for verdict in proof.verdicts} == {
         "db1 loses power": FaultOutcome.OUTAGE,
         "db1 hangs": FaultOutcome.OUTAGE,
         "every heartbeat link fails": FaultOutcome.SURVIVES,
@@ -403,7 +403,9 @@ def test_two_faults_in_order() -> None:
     inputs = given(cib(devices(), WEB))
     text = "fence-db1 fails, then db1 loses power"
     proof = prove(inputs.settings, inputs.cib, is_selected=lambda fault: fault.text == text, in_pairs=True)
-    assert [(each.outcome, each.affected_services) for each in proof.verdicts] == [(FaultOutcome.STAYS_DOWN, ("web",))]
+    assert [(verdict.outcome, verdict.affected_services) for verdict in proof.verdicts] == [
+        (FaultOutcome.STAYS_DOWN, ("web",))
+    ]
 
 
 def test_times_of_a_recording() -> None:
@@ -421,16 +423,16 @@ def test_times_of_a_recording() -> None:
     assert longest_durations(iter(facts)) == {("db", "start"): 3_000, ("web", "stop"): 21_000, ("power", "off"): 3_000}
 
 
-def test_what_somebody_has_switched_off_is_no_fault() -> None:
+def test_a_deliberately_stopped_service_is_no_fault() -> None:
     proof = played(given(cib(devices(), WEB, service("app", target_role="Stopped"))), "db1 loses power")
-    assert [each.text for each in proof.verdicts] == ["db1 loses power"]
+    assert [verdict.text for verdict in proof.verdicts] == ["db1 loses power"]
     assert proof.disabled_services == ("app",)
 
 
 @pytest.mark.parametrize("resources", [(), (WEB,)])
-def test_a_primary_by_the_store_moves_when_its_node_is_off(resources: tuple[str, ...]) -> None:
-    """Also where the cluster runs no service itself."""
+def test_a_store_based_primary_moves_when_its_node_is_off(resources: tuple[str, ...]) -> None:
+    """This also holds if the cluster itself runs no service."""
     inputs = given(cib(devices(), *resources), settings(more='[store]\nnodes = ["db1", "db2"]\n'))
-    found = worst_store_effects(("db1", "db2"), played(inputs, "db1 loses power", "db2 loses power").verdicts)
-    assert [each.lost_node for each in found] == ["db1", "db2"]
-    assert all(each.outage_ms is not None and ELECTION_MS < each.outage_ms < 30_000 for each in found)
+    effects = worst_store_effects(("db1", "db2"), played(inputs, "db1 loses power", "db2 loses power").verdicts)
+    assert [effect.lost_node for effect in effects] == ["db1", "db2"]
+    assert all(effect.outage_ms is not None and ELECTION_MS < effect.outage_ms < 30_000 for effect in effects)

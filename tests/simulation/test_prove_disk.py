@@ -1,4 +1,7 @@
-"""Disk fencing in a proof: a lost node answers no letter, and who can neither read the disk nor has most of the votes is ended."""
+"""Test disk fencing in a proof.
+
+A lost node does not acknowledge a poison pill, and a node with neither the disk nor a majority self-fences.
+"""
 
 from __future__ import annotations
 
@@ -21,13 +24,13 @@ device = "/dev/disk/by-id/quorum"
 EVICT = device("evict", agent="fence_quorate_disk", pcmk_host_list="db1 db2")
 
 
-def test_a_lost_node_is_waited_for_until_its_watchdog_has_struck() -> None:
-    chosen = settings(more=WATCHDOG + DISK, two_node=False)
+def test_a_lost_node_is_waited_for_until_its_watchdog_has_fired() -> None:
+    disk_settings = settings(more=WATCHDOG + DISK, two_node=False)
     texts = ("db1 loses power", "db2 loses power", "db1 loses power and qd fails")
-    proof = prove(chosen, cib(EVICT, service("web")), is_selected=lambda fault: fault.text in texts, seeds_max=1)
-    times = disk_timing.times_of(chosen, chosen.arbiters[0])
-    (taken_over,) = (each for each in proof.verdicts if each.outcome is FaultOutcome.OUTAGE)
-    assert taken_over.outage_seconds * 1000 > disk_timing.death_ms(times)
+    proof = prove(disk_settings, cib(EVICT, service("web")), is_selected=lambda fault: fault.text in texts, seeds_max=1)
+    times = disk_timing.times_of(disk_settings, disk_settings.arbiters[0])
+    (failover,) = (verdict for verdict in proof.verdicts if verdict.outcome is FaultOutcome.OUTAGE)
+    assert failover.outage_seconds * 1000 > disk_timing.death_ms(times)
     alone = proof.find_verdict("db1 loses power and qd fails")
     assert (
         alone is not None and alone.worst_run.self_fenced_nodes == ("db2",) and alone.worst_run.placement["web"] == ()
@@ -42,4 +45,4 @@ def test_without_a_watchdog_the_silence_of_a_lost_node_proves_nothing() -> None:
         is_selected=lambda fault: fault.text in texts,
         seeds_max=1,
     )
-    assert {each.outcome for each in proof.verdicts} == {FaultOutcome.STAYS_DOWN, FaultOutcome.AT_RISK}
+    assert {verdict.outcome for verdict in proof.verdicts} == {FaultOutcome.STAYS_DOWN, FaultOutcome.AT_RISK}

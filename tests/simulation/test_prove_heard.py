@@ -1,4 +1,4 @@
-"""A proof knows which services are noticed at once when they die, and what is said of those that are only polled."""
+"""Test that a proof distinguishes services whose death is noticed at once from those that are only polled."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ from .proved import cib, devices, given, service
         ("Dummy", 70, "web; its monitor runs every 60 s"),
     ],
 )
-def test_how_long_a_dead_service_is_away(agent: str, most: int, told: str) -> None:
+def test_the_outage_of_a_dead_service(agent: str, most: int, told: str) -> None:
     inputs = given(cib(devices(), service("web", monitor="60s", agent=agent)))
     proof = prove(inputs.settings, inputs.cib, jobs=1, seeds_max=1, is_selected=lambda fault: fault.text == "web dies")
-    found = proof.find_verdict("web dies")
-    assert found is not None and 0 < found.outage_seconds < most
-    assert (found.outage_seconds > 50) is (agent == "Dummy")
-    assert in_words(detail_message(found, proof)) == told
+    verdict = proof.find_verdict("web dies")
+    assert verdict is not None and 0 < verdict.outage_seconds < most
+    assert (verdict.outage_seconds > 50) is (agent == "Dummy")
+    assert in_words(detail_message(verdict, proof)) == told

@@ -1,4 +1,6 @@
-"""A proof of a cluster without a fence device: it shows the promise, and its times are those of the real feeder."""
+"""Test the proof of a cluster without a fence device: it shows the self-fencing promise, with the real
+feeder's times.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`quorate prove` on configurations as guides and tutorials have them: what looks safe and is not, and the other way round."""
+"""Run `quorate prove` on configurations from guides and tutorials, which may look safe and not be, or the reverse."""
 
 from __future__ import annotations
 
@@ -31,18 +31,18 @@ def only(proof: Proof, text: str) -> FaultVerdict:
 
 
 def lost(inputs: ProofInputs) -> tuple[Proof, str]:
-    """Either node loses its power; the fault that hits the service."""
+    """Simulate a power loss of each node. Return the proof and the fault that affects the service."""
     proof = played(inputs, "db1 loses power", "db2 loses power")
     return proof, max(proof.verdicts, key=lambda verdict: verdict.outcome).text
 
 
 def remedy(inputs: ProofInputs, proof: Proof, text: str) -> tuple[str, ...]:
-    found = find_remedies(inputs, proof).get(only(proof, text).id)
-    return found.lines if found is not None else ()
+    match = find_remedies(inputs, proof).get(only(proof, text).id)
+    return match.lines if match is not None else ()
 
 
 @pytest.mark.parametrize("agent", ["external/sbd", "fence_sbd"])
-def test_letters_that_nobody_reads_fence_nobody_and_the_disk_can_be_used_otherwise(agent: str) -> None:
+def test_sbd_devices_fence_nobody_and_the_quorum_disk_is_proposed(agent: str) -> None:
     inputs = given(cib(device("sbd", agent), WEB))
     proof, text = lost(inputs)
     assert only(proof, text).outcome is FaultOutcome.STAYS_DOWN
@@ -50,7 +50,7 @@ def test_letters_that_nobody_reads_fence_nobody_and_the_disk_can_be_used_otherwi
 
 
 def failed_start(*nodes: str) -> str:
-    """A status in which the device has not started on these nodes."""
+    """Return a status section in which the device has failed to start on these nodes."""
     record = '<lrm_rsc_op id="power_last_failure_0" operation="start" call-id="1" rc-code="1" op-status="4"/>'
     history = f'<lrm_resource id="power" class="stonith" type="fence_apc">{record}</lrm_resource>'
     return "".join(
@@ -77,15 +77,15 @@ POWERLESS = {
 
 @pytest.mark.parametrize("name", POWERLESS)
 def test_a_device_that_cannot_work_is_named_first_and_fences_nobody(name: str) -> None:
-    configuration, said, helps = POWERLESS[name]
+    configuration, expected_problem, expected_remedy = POWERLESS[name]
     inputs = read(settings(), configuration, "cib.xml")
     proof, text = lost(inputs)
     assert only(proof, text).outcome is FaultOutcome.STAYS_DOWN
-    assert remedy(inputs, proof, text) == (helps,)
-    assert format_proof(inputs, proof, {})[1] == f"FENCING     {said}"
+    assert remedy(inputs, proof, text) == (expected_remedy,)
+    assert format_proof(inputs, proof, {})[1] == f"FENCING     {expected_problem}"
 
 
-def test_a_device_whose_package_is_elsewhere_or_that_runs_somewhere_is_believed() -> None:
+def test_a_device_that_is_not_installed_here_or_runs_somewhere_is_trusted() -> None:
     for configuration in (
         cib(device("power", "fence_apc", pcmk_host_list=BOTH), WEB),
         cib(
@@ -98,22 +98,22 @@ def test_a_device_whose_package_is_elsewhere_or_that_runs_somewhere_is_believed(
 
 
 def own(*nodes: str) -> str:
-    """Constraints that keep each device from one node, as many people say whose it is."""
+    """Return constraints that ban each device from one node, which is how many people mark whose BMC it is."""
     return "".join(
         f'<rsc_location id="l{i}" rsc="bmc{i}" node="{node}" score="-INFINITY"/>' for i, node in enumerate(nodes)
     )
 
 
 @pytest.mark.parametrize("banned", [True, False])
-def test_a_controller_without_a_host_list_switches_its_own_machine(banned: bool) -> None:
-    controllers = "".join(device(f"bmc{i}", ip=f"10.9.0.{i}") for i in range(3))
-    inputs = given(cib(controllers, WEB, count=3, constraints=own(*NODES) if banned else ""), settings(3))
+def test_a_bmc_without_a_host_list_fences_its_own_machine(banned: bool) -> None:
+    bmcs = "".join(device(f"bmc{i}", ip=f"10.9.0.{i}") for i in range(3))
+    inputs = given(cib(bmcs, WEB, count=3, constraints=own(*NODES) if banned else ""), settings(3))
     proof = played(inputs, *(f"{node} hangs" for node in NODES))
     worst = max(proof.verdicts, key=lambda verdict: verdict.outcome)
     assert worst.worst_run.wrongly_fenced and worst.outcome >= FaultOutcome.AT_RISK
-    found = find_remedies(inputs, proof)[worst.id].lines
-    wanted = NODES if banned else ("NODE",) * 3
-    assert found[:3] == tuple(f"crm resource param bmc{i} set pcmk_host_list {node}" for i, node in enumerate(wanted))
+    lines = find_remedies(inputs, proof)[worst.id].lines
+    hosts = NODES if banned else ("NODE",) * 3
+    assert lines[:3] == tuple(f"crm resource param bmc{i} set pcmk_host_list {node}" for i, node in enumerate(hosts))
 
 
 def test_a_service_that_is_bound_to_a_fence_device_goes_down_with_it() -> None:
@@ -125,19 +125,19 @@ def test_a_service_that_is_bound_to_a_fence_device_goes_down_with_it() -> None:
 
 
 def replicated(agent: str) -> Cib:
-    """A promotable database whose failed demote stops it, as the examples of pgsql have it, and its address."""
+    """Return a promotable database and its virtual IP. A failed demote stops it, as in the pgsql examples."""
     more = '<op id="db-p" name="monitor" interval="9s" role="Promoted"/><op id="db-d" name="demote" interval="0" on-fail="stop"/>'
     database = service("db", agent=agent).replace("</operations>", f"{more}</operations>")
     together = '<rsc_colocation id="vip-with-db" rsc="vip" with-rsc="dbs" with-rsc-role="Promoted" score="INFINITY"/>'
     return cib(devices(), clone("dbs", database, promotable="true"), service("vip"), constraints=together)
 
 
-def test_a_database_that_has_ended_comes_back_where_its_agent_can_demote_it() -> None:
+def test_a_crashed_database_recovers_if_its_agent_can_demote_it() -> None:
     assert only(played(given(replicated("pgsql")), "db dies"), "db dies").outcome is FaultOutcome.OUTAGE
     inputs = given(replicated("mysql"))
     proof = played(inputs, "db dies")
-    told = in_words(detail_message(only(proof, "db dies"), proof))
-    assert told == "db vip: its demote may fail where it has crashed, and then on-fail=stop"
+    text = in_words(detail_message(only(proof, "db dies"), proof))
+    assert text == "db vip: its demote may fail where it has crashed, and then on-fail=stop"
     assert remedy(inputs, proof, "db dies") == ("crm configure set db.demote.0.on-fail restart",)
 
 
@@ -147,14 +147,16 @@ def test_services_without_a_monitor_are_one_line_with_all_commands() -> None:
     proof = prove(
         inputs.settings, inputs.cib, is_selected=lambda fault: fault.service in names and fault.fault_count == 1
     )
-    told = [line for line in format_proof(inputs, proof, find_remedies(inputs, proof)) if line.startswith("STAYS DOWN")]
-    assert len(told) == 1 and "a b c: no monitor, so the failure goes unnoticed (and 14 more faults)" in told[0]
-    assert {each.lines for each in find_remedies(inputs, proof).values()} == {
+    lines = [
+        line for line in format_proof(inputs, proof, find_remedies(inputs, proof)) if line.startswith("STAYS DOWN")
+    ]
+    assert len(lines) == 1 and "a b c: no monitor, so the failure goes unnoticed (and 14 more faults)" in lines[0]
+    assert {fix.lines for fix in find_remedies(inputs, proof).values()} == {
         tuple(f"crm configure monitor {name} 10s:30s" for name in names)
     }
 
 
-def test_a_promoted_instance_without_a_monitor_of_its_own_is_told_as_such() -> None:
+def test_a_promoted_instance_without_its_own_monitor_is_reported() -> None:
     proof = played(given(cib(devices(), clone("dbs", service("db"), promotable="true"))), "db dies")
     assert (
         in_words(detail_message(only(proof, "db dies"), proof))
@@ -178,25 +180,25 @@ def test_two_databases_that_may_not_be_promoted_on_one_node() -> None:
     assert has_message(
         in_words(detail_message(only(proof, "db1 loses power"), proof)), "why.colocation", subject="apart"
     )
-    wish = "crm configure colocation apart -1: ones:Promoted twos:Promoted"
-    assert remedy(inputs, proof, "db1 loses power") == ("crm configure delete apart", wish)
+    advisory = "crm configure colocation apart -1: ones:Promoted twos:Promoted"
+    assert remedy(inputs, proof, "db1 loses power") == ("crm configure delete apart", advisory)
 
 
-def test_a_cluster_in_maintenance_is_played_as_it_is_afterwards() -> None:
+def test_a_cluster_in_maintenance_is_simulated_as_it_will_be_afterwards() -> None:
     inputs = read(settings(), cib(devices(), WEB, maintenance_mode="true"), "cib.xml")
     proof, text = lost(inputs)
     assert proof.find_verdict(NO_FAULT_KEY) is None and only(proof, text).outcome is FaultOutcome.OUTAGE
     assert format_proof(inputs, proof, {})[1].startswith("MAINTENANCE no fault is recovered")
 
 
-def test_of_two_reasons_both_are_told_and_the_first_has_its_remedy() -> None:
-    """No fencing, and a location that waits for an attribute which nothing sets."""
+def test_two_reasons_are_both_reported_and_the_first_has_its_remedy() -> None:
+    """There is no fencing, and a location rule needs an attribute that nothing sets."""
     rule = '<rule id="r" score="-INFINITY"><expression id="e" attribute="pingd" operation="not_defined"/></rule>'
     location = f'<rsc_location id="gateway" rsc="web">{rule}</rsc_location>'
     inputs = given(
         cib(WEB, service("app"), constraints=location, stonith_enabled="false", two_nodes_without_defence="refused")
     )
     proof = played(inputs)
-    told = in_words(detail_message(only(proof, NO_FAULT_KEY), proof))
-    assert has_message(told, "why.undefended") and "pingd is not set" in told
+    text = in_words(detail_message(only(proof, NO_FAULT_KEY), proof))
+    assert has_message(text, "why.undefended") and "pingd is not set" in text
     assert remedy(inputs, proof, NO_FAULT_KEY)[-1] == "crm configure property stonith-enabled=true"

@@ -1,4 +1,4 @@
-"""Remote nodes and guests in a proof: what happens when they fail, or the node that runs a guest."""
+"""Test proofs in which a remote node, a guest or a guest's host fails."""
 
 from __future__ import annotations
 
@@ -25,20 +25,21 @@ def power(hosts: str) -> str:
 
 
 def test_a_remote_node_fails() -> None:
+    # Fault -> whether the service returns after the node's reboot.
     lost = {
         "web3 loses power": False,
         "web3 hangs": True,
         "web3 is cut off from every network": False,
-    }  # whether its reboot helps
+    }
     proof = proved(
         cib(power("db1 db2 web3"), FAR, service("site"), constraints=HOME), *lost, "quorate remote on web3 is killed"
     )
     assert proof.services == ("site",)
     for text, returns in lost.items():
-        found = proof.find_verdict(text)
-        assert found is not None and found.outcome is FaultOutcome.OUTAGE, found
-        assert (found.worst_run.placement["site"] == ("web3",)) is returns, found
-    assert [each.text for each in proof.verdicts if each.outcome is FaultOutcome.SURVIVES] == [
+        verdict = proof.find_verdict(text)
+        assert verdict is not None and verdict.outcome is FaultOutcome.OUTAGE, verdict
+        assert (verdict.worst_run.placement["site"] == ("web3",)) is returns, verdict
+    assert [candidate.text for candidate in proof.verdicts if candidate.outcome is FaultOutcome.SURVIVES] == [
         "quorate remote on web3 is killed"
     ]
 
@@ -57,11 +58,15 @@ def test_the_node_that_runs_a_guest_fails() -> None:
     inside = '<rsc_location id="in" rsc="app" node="inside" score="INFINITY"/>'
     configuration = cib(power("db1 db2"), service("vm", remote_node="inside"), service("app"), constraints=inside)
     proof = proved(configuration, "db1 loses power", "db2 loses power", "inside hangs")
-    struck = next(each for each in proof.verdicts if "vm" in each.affected_services and each.text != "inside hangs")
+    affected = next(
+        candidate
+        for candidate in proof.verdicts
+        if "vm" in candidate.affected_services and candidate.text != "inside hangs"
+    )
     assert (
-        struck.outcome is FaultOutcome.OUTAGE
-        and set(struck.affected_services) == {"vm", "app"}
-        and struck.worst_run.placement["app"] == ("inside",)
+        affected.outcome is FaultOutcome.OUTAGE
+        and set(affected.affected_services) == {"vm", "app"}
+        and affected.worst_run.placement["app"] == ("inside",)
     )
     hung = proof.find_verdict("inside hangs")
     assert hung is not None and hung.outcome is FaultOutcome.OUTAGE and not hung.worst_run.fenced_by

@@ -1,4 +1,4 @@
-"""What follows from the same rest is played once, and the proof is the same as if each run had gone to its end."""
+"""Test that a proof simulates the recovery from identical idle states only once, without changing its results."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ def played(*texts: str) -> Proof:
     return prove(settings(), configuration, jobs=1, is_selected=lambda fault: fault.text in texts)
 
 
-def test_a_return_that_was_played_for_another_fault() -> None:
+def test_a_recovery_that_was_simulated_for_another_fault_is_reused() -> None:
     alone, together = played(ENDS[1]), played(*ENDS)
     first, second = together.verdicts
     assert first.worst_run.idle_state_hash and first.worst_run.idle_state_hash == second.worst_run.idle_state_hash
     assert [second] == alone.verdicts
-    assert second.worst_run.placement["agent"] == ("db1", "db2")  # also on the node that has come back
+    assert second.worst_run.placement["agent"] == ("db1", "db2")  # including the node that has rejoined

@@ -1,4 +1,4 @@
-"""Every simulated run can be recorded, and the core does the same again when the recording is played."""
+"""Test that every simulated run can be recorded, and that the core produces the same effects in the replay."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from .taped import Tapes
 
 @pytest.mark.parametrize("seed", range(1, 3))
 def test_a_day_of_many_resources_is_replayed_with_equal_effects(seed: int):
-    """Clones that are promoted, migrations, and what administrators type."""
+    """The day includes promotable clones, migrations and administrators' commands."""
     tapes, day = Tapes(), SimulatedDay(seed, run_crm)
     for node in day.cluster.nodes.values():
         node.make_manager = tapes.make

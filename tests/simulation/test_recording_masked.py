@@ -1,4 +1,4 @@
-"""Recordings in a report: no secret is in them, and they are played with equal effects all the same."""
+"""Test that the recordings in a report contain no secret, and still replay with the same effects."""
 
 from __future__ import annotations
 
@@ -40,8 +40,11 @@ FOR_EVER = 2**40
 
 @pytest.fixture(scope="module")
 def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
-    """A password is set and changed; a node comes back in between and gets the whole state; another one is fenced. What the nodes keep in
-    their journals is so much that its length decides when they write all anew."""
+    """Record a cluster in which a password is set and changed, one node rejoins with a full sync, and another is
+    fenced.
+
+    The journals grow enough that their length decides when the nodes rewrite their state.
+    """
     with pytest.MonkeyPatch.context() as patched:
         patched.setattr("quorate.core.replication.saving.JOURNAL_BYTES_MAX", LONG)
         yield _recorded(tmp_path_factory.mktemp("nodes"))
@@ -79,12 +82,12 @@ def _recorded(directory: Path) -> Path:
 
 
 def everything(value: object) -> Iterator[bytes]:
-    """All bytes in it, also what is packed or encoded within."""
+    """Yield all bytes in the value, including nested and compressed ones."""
     if isinstance(value, dict):
         value = [*value.keys(), *value.values()]
     if isinstance(value, list):
-        for each in value:
-            yield from everything(each)
+        for item in value:
+            yield from everything(item)
     elif isinstance(value, str):
         yield value.encode()
     elif isinstance(value, bytes):
@@ -95,35 +98,35 @@ def everything(value: object) -> Iterator[bytes]:
 
 def unpacked(data: bytes) -> bytes:
     opening, frames = decode_recording(data)
-    found = [opening.checkpoint]
+    chunks = [opening.checkpoint]
     for frame in frames:
-        found.append(frame)
+        chunks.append(frame)
         for moment in moments.decode_events(frame):
             event = moments.unpack_event(moment)
             if isinstance(event, ev.FromEngine) and isinstance(event.event, group.MessageDelivered):
-                found += everything(msgspec.to_builtins(entries.decode(event.event.payload), builtin_types=(bytes,)))
-    return b"\n".join(found)
+                chunks += everything(msgspec.to_builtins(entries.decode(event.event.payload), builtin_types=(bytes,)))
+    return b"\n".join(chunks)
 
 
 def test_no_secret_leaves_the_node_and_the_replay_is_exact(nodes: Path, tmp_path: Path):
     before = b"".join(unpacked(path.read_bytes()) for path in nodes.rglob("*.rec"))
     assert all(secret in before for secret in SECRETS)
-    marks = PlaceholderMasker()
+    masker = PlaceholderMasker()
     for node in ("n1", "n2", "n3"):
         (tmp_path / node / "recording").mkdir(parents=True)
-        for name, data in masked_recordings(nodes / node, 0, FOR_EVER, marks):
+        for name, data in masked_recordings(nodes / node, 0, FOR_EVER, masker):
             assert "LEFT_OUT" not in name, data
             assert not any(secret in unpacked(data) for secret in SECRETS)
             (tmp_path / node / name).write_bytes(data)
-    assert marks.counts == {"passwd": 2}
-    found = find_recordings(tmp_path)
-    assert not found.problems
-    played = [SegmentPlayer(film) for films in found.segments_by_node.values() for film in films]
-    assert len(played) == len(list(nodes.rglob("*.rec")))
-    for player in played:
+    assert masker.counts == {"passwd": 2}
+    recordings = find_recordings(tmp_path)
+    assert not recordings.problems
+    players = [SegmentPlayer(segment) for segments in recordings.segments_by_node.values() for segment in segments]
+    assert len(players) == len(list(nodes.rglob("*.rec")))
+    for player in players:
         assert sum(1 for _ in player.replay_events()) and not player.problem
         assert player.differing_event_count == 0
-    assert any(re.search(rb'name="passwd" value="\*{6,}2"', player.manager.state.cib.serialize()) for player in played)
+    assert any(re.search(rb'name="passwd" value="\*{6,}2"', player.manager.state.cib.serialize()) for player in players)
 
 
 def test_a_secret_inside_a_node_attribute_stays_on_the_node(tmp_path: Path):
@@ -154,8 +157,8 @@ def test_a_secret_inside_a_node_attribute_stays_on_the_node(tmp_path: Path):
             assert "LEFT_OUT" not in name, data
             assert not re.findall(rb"(?s).{0,60}tiger", unpacked(data))
             (tmp_path / "report" / node / name).write_bytes(data)
-    for films in find_recordings(tmp_path / "report").segments_by_node.values():
-        for player in map(SegmentPlayer, films):
+    for segments in find_recordings(tmp_path / "report").segments_by_node.values():
+        for player in map(SegmentPlayer, segments):
             assert sum(1 for _ in player.replay_events()) and not player.problem and player.differing_event_count == 0
 
 
@@ -165,8 +168,10 @@ def test_only_files_of_that_time_are_taken(nodes: Path):
         decode_recording((nodes / "n2" / "recording" / name).read_bytes())[0].wall_ns // SECOND for name in names
     ]
     assert len(names) > 2
-    found = {name for name, _ in masked_recordings(nodes / "n2", openings[1] + 1, openings[1] + 1, PlaceholderMasker())}
-    assert f"recording/{names[1]}" in found and f"recording/{names[-1]}" not in found
+    selected = {
+        name for name, _ in masked_recordings(nodes / "n2", openings[1] + 1, openings[1] + 1, PlaceholderMasker())
+    }
+    assert f"recording/{names[1]}" in selected and f"recording/{names[-1]}" not in selected
 
 
 def test_a_patch_names_the_attribute_beside_its_value():
@@ -188,7 +193,7 @@ def test_a_patch_that_changes_a_url_has_no_password(changed: str):
 
 
 @pytest.mark.parametrize("password", ["tiger", "tiger-2345"])
-def test_the_program_of_an_arbiter_may_get_a_password(password: str, tmp_path: Path):
+def test_a_password_in_the_command_of_an_arbiter_is_masked(password: str, tmp_path: Path):
     more = f'[[arbiters]]\nname = "a"\nkind = "command"\n[arbiters.options]\ncommand = "/check --password {password} --host h"\n'
     agreed = AgreedSettings.from_settings(settings(more=more))
     manager = Manager(
@@ -198,34 +203,34 @@ def test_the_program_of_an_arbiter_may_get_a_password(password: str, tmp_path: P
     event = ev.SettingsFileChanged(file_settings=agreed)
     recorder.record_event(1, event, manager.handle(event, 1))
     recorder.close()
-    marks = PlaceholderMasker()
-    ((name, data),) = masked_recordings(tmp_path, 0, FOR_EVER, marks)
-    mark = "1".rjust(len(password), "*")
-    assert name == "recording/00000001.rec" and f"/check --password {mark} --host h".encode() in unpacked(data)
+    masker = PlaceholderMasker()
+    ((name, data),) = masked_recordings(tmp_path, 0, FOR_EVER, masker)
+    placeholder = "1".rjust(len(password), "*")
+    assert name == "recording/00000001.rec" and f"/check --password {placeholder} --host h".encode() in unpacked(data)
     assert password.encode() not in unpacked(data)
     pair = etree.Element("nvpair", id=SETTINGS_SET_ID, name=SETTINGS_SET_ID, value=agreed.text)
-    hidden = etree.fromstring(marks.mask_xml(etree.tostring(pair))).get("value")
-    assert hidden == agreed.text.replace(password, mark)
+    hidden = etree.fromstring(masker.mask_xml(etree.tostring(pair))).get("value")
+    assert hidden == agreed.text.replace(password, placeholder)
 
 
-def test_there_is_a_bound_for_what_takes_long(nodes: Path, monkeypatch: pytest.MonkeyPatch):
+def test_the_number_of_masked_events_is_limited(nodes: Path, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr("quorate.tools.report.recordings.EVENTS_MAX", 200)
     *taken, (last, why) = masked_recordings(nodes / "n2", 0, FOR_EVER, PlaceholderMasker())
     assert last == "recording/LEFT_OUT" and b"shorter period" in why
     assert 0 < len(taken) < len(list((nodes / "n2" / "recording").iterdir()))
 
 
-def test_a_report_of_a_node_has_them(nodes: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
-    """The state directory of n2 is that of this node; the cluster does not run."""
+def test_a_node_report_includes_the_masked_recordings(nodes: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
+    """This node uses n2's state directory, and the cluster is not running."""
     monkeypatch.setattr(collection, "RECORDINGS_TIMEOUT_SECONDS", 1_000.0)
     config = tmp_path / "quorate.toml"
     config.write_text(f'node = "n2"\nstate_dir = "{nodes / "n2"}"\nrun_dir = "{tmp_path}"\n')
-    found = collection.collect_node_report(
+    files = collection.collect_node_report(
         str(config),
         peer_requests.CollectFilesRequest(since=0, until=FOR_EVER, name_prefixes=("recording/", "masked")),
         pacemaker_commands.execute,
     )
-    kept = {name: data for name, data in found.items() if name.startswith("recording/")}
+    kept = {name: data for name, data in files.items() if name.startswith("recording/")}
     assert len(kept) == len(list((nodes / "n2" / "recording").iterdir()))
     assert not any(secret in unpacked(data) for data in kept.values() for secret in SECRETS)
-    assert found["masked.txt"] == b"passwd 2\n"
+    assert files["masked.txt"] == b"passwd 2\n"

@@ -1,4 +1,4 @@
-"""`crm resource refresh` has a resource looked at anew: whatever it is, nothing is restarted by that."""
+"""Test that `crm resource refresh` probes a resource again without restarting anything."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ from quorate.analysis.shell import run_crm
 from quorate.simulation.campaigns.daily.run import SimulatedDay
 
 
-def test_what_stands_on_a_promoted_database_runs_on() -> None:
-    day = SimulatedDay(1, run_crm)  # its cluster has the promotable clone ms
+def test_a_dependent_of_a_promoted_database_keeps_running() -> None:
+    day = SimulatedDay(1, run_crm)  # this seed's cluster has the promotable clone `ms`
     day._start_cluster()
     for line in (
         "primitive client ocf:simulated:Service op monitor interval=10s",
@@ -19,7 +19,7 @@ def test_what_stands_on_a_promoted_database_runs_on() -> None:
     machines = {name: node.machine for name, node in day.cluster.nodes.items()}
     (home,) = day.cluster.owners("client")
     since = machines[home].services["client"].started_at
-    for asked in ("refresh ms", f"refresh ms {home}", "refresh client"):
-        assert day.crm(f"resource {asked}") == 0
+    for command in ("refresh ms", f"refresh ms {home}", "refresh client"):
+        assert day.crm(f"resource {command}") == 0
         assert day.wait_idle()
-        assert machines[home].services["client"].started_at == since, asked
+        assert machines[home].services["client"].started_at == since, command

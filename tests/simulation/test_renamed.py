@@ -1,4 +1,4 @@
-"""A node that was renamed while it was stopped comes back with its own disk, and so under its former name."""
+"""A node that was renamed while stopped returns with its own disk, and therefore under its old name."""
 
 from __future__ import annotations
 
@@ -13,7 +13,9 @@ from quorate.simulation.world import World
 
 @pytest.mark.parametrize("alone_ms", [0, 1_300, 1_600, 4_000])
 def test_a_renamed_node_is_not_fenced_when_it_joins(alone_ms: int) -> None:
-    """On Corosync it is always alone for a moment. Then it has a history of its own, which no node of the cluster is called after."""
+    """On Corosync a starting node is always alone for a moment, and then has a history under a name that no
+    node has.
+    """
     world = World(1)
     cluster = AdministeredCluster(world, ["n1", "n2"], (LOCK_ARBITER,))
     world.run_until(80 * SECOND)
@@ -37,4 +39,6 @@ def test_a_renamed_node_is_not_fenced_when_it_joins(alone_ms: int) -> None:
     manager = cluster.nodes["n1"].manager
     assert manager is not None and "n2" in manager.situation.online and not manager.state.fences
     assert renamed.machine.is_on and renamed.machine.boot_count == boot
-    assert [each.get("uname") for each in manager.state.cib.status.iterfind("node_state[@id='2']")] == ["m2"]
+    assert [node_state.get("uname") for node_state in manager.state.cib.status.iterfind("node_state[@id='2']")] == [
+        "m2"
+    ]

@@ -1,4 +1,6 @@
-"""`quorate replay` of a simulated failover: what each node knew before and after, from directories, archives and damaged files."""
+"""Test `quorate replay` of a simulated failover: each node's view at a time, from directories, archives and damaged
+files.
+"""
 
 from __future__ import annotations
 
@@ -30,12 +32,12 @@ from tests.messages import has_message
 from .taped import Tapes
 
 LOST_S = 30
-AHEAD_S = 100  # n3's clock
+AHEAD_S = 100  # how far n3's clock is ahead
 
 
 @pytest.fixture(scope="module")
 def report(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
-    """Of three nodes; n1 loses its power in second 30."""
+    """Record three nodes, of which n1 loses power at second 30."""
     tapes = Tapes(every=10_000)
     cluster = PlannedCluster(
         3,
@@ -70,14 +72,14 @@ def test_each_node_says_what_it_knew_then(report: Path):
     assert "n1 is fenced" in after and "n1 is fenced" not in before
 
 
-def test_a_clock_that_is_wrong_is_seen_by_the_messages(report: Path):
-    """A second after the loss, n3 must not be shown as it was 100 seconds earlier or later."""
+def test_a_wrong_clock_is_corrected_from_the_messages(report: Path):
+    """A second before the loss, n3 must not be shown as it was 100 seconds earlier or later."""
     text = shown(report, LOST_S - 1)
     last = "2 of 3 votes"
     assert last not in part(text, "n2") and last not in part(text, "n3")
 
 
-def test_any_command_that_looks_can_be_asked(report: Path):
+def test_any_read_only_command_can_be_run(report: Path):
     assert "Online: [ n1 n2 n3 ]" in shown(report, LOST_S - 2, "n2", "crm_mon -1")
     assert "Started n" in shown(report, LOST_S - 2, "n2", "crm_mon -1 -r")
 
@@ -126,8 +128,8 @@ def test_a_moment_during_a_membership_change_is_shown_as_such(report: Path, tmp_
     path = copied(report, tmp_path, "n2")
     opening, frames = decode_recording(path.read_bytes())
     recorded = [event for frame in frames for event in moments.decode_events(frame)]
-    again = FrameEncoder()
-    path.write_bytes(again.encode_header(opening) + again.encode_frame(msgspec.msgpack.encode(recorded[:events])))
+    encoder = FrameEncoder()
+    path.write_bytes(encoder.encode_header(opening) + encoder.encode_frame(msgspec.msgpack.encode(recorded[:events])))
     text = shown(tmp_path)
     assert "the membership is changing" in text and "It may do nothing" in text
     assert "the membership is changing" in shown(tmp_path, words="crm_mon -1")
@@ -138,7 +140,7 @@ def test_a_moment_during_a_membership_change_is_shown_as_such(report: Path, tmp_
     "words",
     ["crm_resource --force-start -r x", "crm_resource --force-st -r x", "rm -rf x", "stonith_admin -F n1", "", "'"],
 )
-def test_nothing_is_done_by_a_replay(report: Path, words: str):
+def test_a_replay_changes_nothing(report: Path, words: str):
     with pytest.raises(CommandFailed):
         shown(report, None, "n2", words)
 
@@ -162,18 +164,18 @@ def test_a_truncated_recording_is_played_up_to_its_end(report: Path, tmp_path: P
     path = copied(report, tmp_path, "n2")
     opening, frames = decode_recording(path.read_bytes())
     (events,) = frames
-    again = FrameEncoder()
-    path.write_bytes(again.encode_header(opening) + again.encode_frame(events) + again.encode_frame(events)[:-5])
+    encoder = FrameEncoder()
+    path.write_bytes(encoder.encode_header(opening) + encoder.encode_frame(events) + encoder.encode_frame(events)[:-5])
     text = shown(tmp_path)
     assert "can only be read up to here: it is truncated" in text and "n1  absent" in text
 
 
 def changed(path: Path, **fields: object) -> None:
     opening, frames = decode_recording(path.read_bytes())
-    again = FrameEncoder()
+    encoder = FrameEncoder()
     path.write_bytes(
-        again.encode_header(msgspec.structs.replace(opening, **fields))
-        + b"".join(again.encode_frame(each) for each in frames)
+        encoder.encode_header(msgspec.structs.replace(opening, **fields))
+        + b"".join(encoder.encode_frame(frame) for frame in frames)
     )
 
 
@@ -188,22 +190,22 @@ class Harm:
         return os.mkdir, ("harm",)
 
 
-def test_a_report_of_a_stranger_runs_nothing(report: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
+def test_an_untrusted_report_runs_no_code(report: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.chdir(tmp_path)
     changed(copied(report, tmp_path, "n2"), checkpoint=msgspec.msgpack.encode((pickle.dumps(Harm()), ())))
-    done = CliRunner().invoke(replay.replay, [str(tmp_path)])
-    assert done.exit_code == Exit.DATAERR and "cannot be replayed: it names posix.mkdir" in done.output
+    result = CliRunner().invoke(replay.replay, [str(tmp_path)])
+    assert result.exit_code == Exit.DATAERR and "cannot be replayed: it names posix.mkdir" in result.output
     assert not (tmp_path / "harm").exists()
 
 
-def test_events_that_are_none_end_it_with_a_sentence(report: Path, tmp_path: Path):
+def test_an_invalid_event_stops_the_replay_with_a_message(report: Path, tmp_path: Path):
     path = copied(report, tmp_path, "n2")
     opening, _ = decode_recording(path.read_bytes())
-    again = FrameEncoder()
+    encoder = FrameEncoder()
     nonsense = msgspec.msgpack.encode([(opening.boottime_ns, "Started", {"boot_id": 3}, 0)])
-    path.write_bytes(again.encode_header(opening) + again.encode_frame(nonsense))
-    done = CliRunner().invoke(replay.replay, [str(tmp_path)])
-    assert done.exit_code == Exit.DATAERR and has_message(done.output, "recordings.bad-event", kind="Started")
+    path.write_bytes(encoder.encode_header(opening) + encoder.encode_frame(nonsense))
+    result = CliRunner().invoke(replay.replay, [str(tmp_path)])
+    assert result.exit_code == Exit.DATAERR and has_message(result.output, "recordings.bad-event", kind="Started")
 
 
 @pytest.mark.parametrize(
@@ -220,20 +222,20 @@ def test_events_that_are_none_end_it_with_a_sentence(report: Path, tmp_path: Pat
 def test_a_mistake_gets_one_sentence(report: Path, tmp_path: Path, arguments: list[str], said: str):
     (tmp_path / "empty").mkdir()
     (tmp_path / "text").write_text("hello" * 1000)
-    given = [each.format(report, tmp_path / "empty", tmp_path / "text") for each in arguments]
-    done = CliRunner().invoke(replay.replay, given)
-    assert done.exit_code not in (0, 1), done.output
-    assert said in done.output and len(done.output.splitlines()) == 1
+    argv = [argument.format(report, tmp_path / "empty", tmp_path / "text") for argument in arguments]
+    result = CliRunner().invoke(replay.replay, argv)
+    assert result.exit_code not in (0, 1), result.output
+    assert said in result.output and len(result.output.splitlines()) == 1
 
 
-def test_an_archive_that_grows_without_end_is_left(report: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
+def test_an_oversized_archive_is_cut_off(report: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     files = {str(path.relative_to(report)): path.read_bytes() for path in report.rglob("*.rec")}
     write_archive(str(tmp_path / "r.tar.bz2"), files, 0)
     monkeypatch.setattr(
         "quorate.analysis.replay.sources.UNPACKED_BYTES_MAX", len(files["n1/recording/00000001.rec"]) + 1
     )
-    found = find_recordings(tmp_path / "r.tar.bz2")
-    assert list(found.segments_by_node) == ["n1"] and "is too large" in found.problems[0]
+    recordings = find_recordings(tmp_path / "r.tar.bz2")
+    assert list(recordings.segments_by_node) == ["n1"] and "is too large" in recordings.problems[0]
 
 
 def test_a_pipe_in_a_report_is_not_waited_for(report: Path, tmp_path: Path):
@@ -242,10 +244,10 @@ def test_a_pipe_in_a_report_is_not_waited_for(report: Path, tmp_path: Path):
     assert len(find_recordings(tmp_path).segments_by_node["n2"]) == 1
 
 
-def test_no_text_of_a_stranger_reaches_into_the_terminal(capsys: pytest.CaptureFixture[str]):
+def test_untrusted_text_cannot_control_the_terminal(capsys: pytest.CaptureFixture[str]):
     print_lines(["n1 \x1b]0;title\x07 \x9b2J\tä"])
     assert capsys.readouterr().out == "n1 \\x1b]0;title\\x07 \\x9b2J\tä\n"
 
 
-def test_a_node_that_is_silent_from_some_moment_on_is_named(report: Path):
+def test_a_node_whose_recording_ends_early_is_named(report: Path):
     assert "nothing of it is recorded after" in part(shown(report), "n1")

@@ -1,4 +1,4 @@
-"""The right that a start or a promotion needs follows from the resource's `requires`. Resources with the default wait."""
+"""Test that a resource's `requires` decides which permission its start or promotion needs. By default it waits."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def formed(*pieces: ConfigurationPiece, defaults: str = "", remotes: tuple[str, 
 
 
 def lose_unfenced(day: SimulatedDay, *nodes: str) -> None:
-    """The nodes lose their power, and the fence device fails."""
+    """Power the nodes off while the fence device fails."""
     day.cluster.fence_device.fail_probability = 1.0
     for name in nodes:
         day.cluster.nodes[name].power_off()
@@ -112,8 +112,10 @@ def test_it_starts_on_a_remote_node() -> None:
     remote = configuration.REMOTE_NODE_NAME
     connection = f'<primitive id="{remote}" class="ocf" provider="pacemaker" type="remote"/>'
     light = format_primitive("light", "Service", meta={"requires": "quorum"})
-    places = home(remote, "n1") + home("light") + home("light", remote, 100) + home("data", remote, 100)
-    day = formed(ConfigurationPiece(id="light", xml=connection + light, constraints=places), DEFAULT, remotes=(remote,))
+    constraints = home(remote, "n1") + home("light") + home("light", remote, 100) + home("data", remote, 100)
+    day = formed(
+        ConfigurationPiece(id="light", xml=connection + light, constraints=constraints), DEFAULT, remotes=(remote,)
+    )
     assert day.cluster.owners("light") == ["n3"]
     lose_unfenced(day, "n3")
     assert day.cluster.owners("light") == [remote]

@@ -1,4 +1,4 @@
-"""A cluster comes to rest, whatever fails in it: on the simulated day a service dies as soon as it runs."""
+"""Test that transitions stay bounded even if a simulated service dies as soon as it starts."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from quorate.simulation.campaigns.daily.run import SimulatedDay
 
 
 def failing_clone(meta: str, stickiness: int) -> SimulatedDay:
-    """The simulated cluster's observers object to 40 transitions in half a minute."""
+    """Start a cluster with a failing clone. Its checkers raise a violation at 40 transitions in half a minute."""
     one = ConfigurationPiece(id="one", xml=format_primitive("one", "Service"))
     day = SimulatedDay(4, run_crm, fixed_cib=format_cib(["n1", "n2", "n3"], [one], {}, stickiness))
     day._start_cluster()

@@ -34,7 +34,7 @@ def test_a_longer_token_does_not_lengthen_a_promise_that_nobody_has_released():
     assert (schedule.owners, schedule.reset) == (["n2"], ["n1"])
 
 
-def test_a_service_that_requires_nothing_costs_no_reset_when_the_partition_heals():
+def test_a_service_that_requires_nothing_causes_no_reset_when_the_partition_heals():
     schedule = Schedule("majority-lapse", 3)
     schedule.cluster.owner_checker.exclusive_resources = frozenset()  # it may run twice
     for name, value in (("requires", "nothing"), ("target-role", "Stopped"), ("target-role", "Started")):

@@ -1,4 +1,7 @@
-"""Fixed schedules in which a waiting time replaces the fence device. The checkers raise a violation for two owners or a needless reset."""
+"""Run fixed schedules in which a waiting time replaces the fence device.
+
+The checkers raise a violation for two owners or a needless reset.
+"""
 
 from __future__ import annotations
 
@@ -67,7 +70,7 @@ def test_a_node_that_was_lost_without_a_promise_is_waited_for_until_it_is_confir
     assert (schedule.owners, schedule.reset) == (["n1"], [])
     schedule.switch_off_and_confirm("n1", through="n2")
     schedule.wait(1)
-    schedule.cluster.set_option("n2", option, after)  # one of two nodes may write only now
+    schedule.cluster.set_option("n2", option, after)  # in a two-node cluster, n2 may write only now
     assert schedule.wait_for_failover() < 3
 
 
@@ -210,7 +213,7 @@ def test_the_serving_node_wins_although_the_fence_device_refuses_at_first() -> N
     assert (schedule.fenced, schedule.owners) == (["n2"], ["n1"])
 
 
-def test_a_watchdog_that_runs_on_resets_a_paused_node_before_the_failover() -> None:
+def test_a_watchdog_that_keeps_running_resets_a_paused_node_before_the_failover() -> None:
     schedule = Schedule("lock-lapse", 2)
     MachinePause(node="n1", duration_ns=40 * SECOND).inject(schedule.cluster)
     assert schedule.wait_for_failover() <= 11

@@ -1,4 +1,4 @@
-"""News of services that end are lost, doubled, late and false, and the rules hold; a planted bug breaks one."""
+"""Test that the rules for service stop hints hold when hints are lost, duplicated, late or false, and catch mutants."""
 
 from __future__ import annotations
 
@@ -13,6 +13,6 @@ def test_the_rules_hold() -> None:
 
 
 @pytest.mark.parametrize("bug", BUGS)
-def test_a_planted_bug_is_found(bug: str) -> None:
+def test_a_mutant_is_found(bug: str) -> None:
     with planted(bug):
         assert broken(range(400))

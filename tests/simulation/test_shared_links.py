@@ -1,4 +1,4 @@
-"""The embedded engine on links where one datagram reaches all: the same faults and invariants as on any."""
+"""Test the embedded engine on links where one datagram reaches all nodes, with the usual faults and invariants."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ from quorate.simulation.campaigns.group.run import run_group_seed
 
 
 def shared_cluster(name: str, nodes: int, *, token_ms: int, links: tuple[str, ...]) -> GroupCluster:
-    """All but the slow links as multicast."""
-    made = tuple(link if link.startswith("serial") else f"multicast-{link}" for link in links)
-    return GroupCluster(name, nodes, token_ms=token_ms, links=made)
+    """Return a cluster in which all links except the serial ones use multicast."""
+    link_names = tuple(link if link.startswith("serial") else f"multicast-{link}" for link in links)
+    return GroupCluster(name, nodes, token_ms=token_ms, links=link_names)
 
 
 @pytest.mark.parametrize("nodes", [2, 3, 4, 5])
@@ -24,7 +24,7 @@ def test_invariants_hold_on_multicast_links(seed: int, nodes: int) -> None:
     assert run.violation is None, run.violation
 
 
-def test_what_is_for_one_goes_to_one_and_a_proposal_to_its_members() -> None:
+def test_a_packet_for_one_node_is_unicast_and_a_proposal_goes_to_its_members() -> None:
     link = GroupCluster("x", 4, token_ms=500, links=("multicast",)).nodes[1].configuration.links[0]
     assert isinstance(link, LinkConfiguration)
     some, everybody = (NodeId(2), NodeId(3)), (NodeId(2), NodeId(3), NodeId(4))

@@ -1,4 +1,4 @@
-"""Two nodes: one whose cluster software was stopped and started waits until it sees the other, as after a boot."""
+"""Test that in a two-node cluster, a node whose software restarts waits until it sees its peer, as after a boot."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from .started_anew_helpers import SETTINGS
 
 
 def test_a_node_that_was_stopped_and_sees_nobody_serves_nothing_and_fences_nobody() -> None:
-    """Its cables were out when it was started again. The other serves, where clients reach it."""
+    """The node is unplugged when it restarts. The other one runs the service, where clients can reach it."""
     world = World(1)
     cib = format_cib(["n1", "n2"], [ConfigurationPiece(id="web", xml=format_primitive("web", "Service"))], {}, 100)
     cluster = SimulatedCluster.from_settings(world, Settings.parse(SETTINGS, "quorate.toml"), cib)
@@ -20,13 +20,13 @@ def test_a_node_that_was_stopped_and_sees_nobody_serves_nothing_and_fences_nobod
         node.boot()
     world.run_until(20 * SECOND)
     (serving,) = cluster.owners("web")
-    idle = next(name for name in cluster.nodes if name != serving)
-    cluster.nodes[idle].ask_to_stop()
+    standby = next(name for name in cluster.nodes if name != serving)
+    cluster.nodes[standby].ask_to_stop()
     world.run_until(40 * SECOND)
-    assert cluster.nodes[idle].has_departed
+    assert cluster.nodes[standby].has_departed
     cluster.network.partition([1], [2])
     cluster.on_network_changed()
-    cluster.nodes[idle].start_software()
+    cluster.nodes[standby].start_software()
     world.run_until(120 * SECOND)
     assert cluster.owners("web") == [serving]
     assert cluster.nodes[serving].machine.is_on

@@ -1,4 +1,4 @@
-"""Two nodes with a store in virtual time: seeds without a violation, planted bugs that are caught, the same trace for the same seed."""
+"""Simulate two nodes with a store: seeds have no violation, mutants are caught, and a seed gives the same trace."""
 
 from __future__ import annotations
 
@@ -32,13 +32,13 @@ def test_a_planted_bug_is_caught(name: str) -> None:
 
 
 def test_the_same_seed_gives_the_same_trace_under_any_hash_seed() -> None:
-    said = {
+    outputs = {
         subprocess.run(
             [sys.executable, "-c", ONE], env={**os.environ, "PYTHONHASHSEED": seed}, capture_output=True, check=True
         ).stdout
         for seed in ("1", "2")
     }
-    assert len(said) == 1
+    assert len(outputs) == 1
 
 
 def test_a_seed_is_replayed(capsys: pytest.CaptureFixture[str]) -> None:

@@ -1,4 +1,4 @@
-"""Booth gives an order about a ticket to a side that has no quorum: it is neither confirmed and lost, nor forgotten."""
+"""Send booth's ticket commands to a partition without quorum. None may be confirmed and then lost, or forgotten."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ GRANT, REVOKE = ("-t site-a -g --force -S owner -v1 -S term -v1", "-t site-a -r 
 
 @pytest.fixture
 def apart() -> SimulatedDay:
-    """Nobody fences n3, which is cut off."""
+    """Start a cluster with a granted ticket and a failing fence device, so that n3 is not fenced when it is cut off."""
     day = SimulatedDay(4, run_crm, fixed_cib=format_cib(["n1", "n2", "n3"], [], {"no-quorum-policy": "freeze"}, 100))
     day._start_cluster()
     day.cluster.devices["power"] = FenceDevice(fail_probability=1.0)
@@ -46,22 +46,22 @@ def meet(day: SimulatedDay) -> None:
 def test_a_grant_is_refused_and_changes_nothing(apart: SimulatedDay) -> None:
     assert run_crm(apart.cluster, "n1", REVOKE, "crm_ticket")[0] == 0
     parted(apart)
-    code, said = run_crm(apart.cluster, "n3", GRANT, "crm_ticket")
-    assert code and has_message(said, "refusals.ticket-without-quorum") and not granted(apart, "n3")
+    code, output = run_crm(apart.cluster, "n3", GRANT, "crm_ticket")
+    assert code and has_message(output, "refusals.ticket-without-quorum") and not granted(apart, "n3")
     assert run_crm(apart.cluster, "n1", GRANT, "crm_ticket")[0] == 0
 
 
-def test_a_revocation_holds_there_and_is_told_to_the_others_when_they_meet(apart: SimulatedDay) -> None:
+def test_a_revocation_applies_locally_and_reaches_the_others_after_the_merge(apart: SimulatedDay) -> None:
     parted(apart)
-    code, said = run_crm(apart.cluster, "n3", REVOKE, "crm_ticket")
-    assert code and has_message(said, "refusals.ticket-taken-here")
+    code, output = run_crm(apart.cluster, "n3", REVOKE, "crm_ticket")
+    assert code and has_message(output, "refusals.ticket-taken-here")
     apart.world.run_until(apart.world.now + SECOND)
     assert not granted(apart, "n3") and granted(apart, "n1")
     meet(apart)
     assert not any(granted(apart, name) for name in apart.node_names)
 
 
-def test_a_revocation_is_told_although_the_clock_of_who_granted_it_was_ahead(apart: SimulatedDay) -> None:
+def test_a_revocation_wins_although_the_clock_of_the_granting_node_was_ahead(apart: SimulatedDay) -> None:
     assert run_crm(apart.cluster, "n1", f"-t site-a --force -S last-granted -v {2**40}", "crm_ticket")[0] == 0
     apart.wait_idle()
     parted(apart)
@@ -83,7 +83,7 @@ def test_a_newer_grant_of_the_others_stays(apart: SimulatedDay) -> None:
 @pytest.mark.parametrize(("term", "stays"), [(1, False), (3, True)], ids=["older", "newer"])
 @pytest.mark.parametrize("clock", [1, 2**40], ids=["behind", "ahead"])
 def test_booths_own_count_decides_and_no_clock(apart: SimulatedDay, clock: int, term: int, stays: bool) -> None:
-    """The others were given another grant, and the clock of who gave it is wrong."""
+    """The other nodes get another grant, from a sender whose clock is wrong."""
     parted(apart)
     assert run_crm(apart.cluster, "n3", REVOKE.replace("-S term -v1", "-S term -v2"), "crm_ticket")[0]
     grant = f"{GRANT.replace('-S term -v1', f'-S term -v{term}')} -S last-granted -v {clock}"
@@ -93,9 +93,7 @@ def test_booths_own_count_decides_and_no_clock(apart: SimulatedDay, clock: int, 
 
 
 @pytest.mark.parametrize("order", [GRANT, REVOKE])
-def test_an_order_is_not_confirmed_if_the_quorum_is_lost_while_it_is_on_its_way(
-    apart: SimulatedDay, order: str
-) -> None:
+def test_a_command_is_not_confirmed_if_quorum_is_lost_while_it_is_in_flight(apart: SimulatedDay, order: str) -> None:
     assert run_crm(apart.cluster, "n1", REVOKE if order == GRANT else GRANT, "crm_ticket")[0] == 0
     apart.wait_idle()
     isolate_node(apart, "n3")  # n3 has not noticed it yet

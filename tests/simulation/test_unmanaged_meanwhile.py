@@ -1,4 +1,4 @@
-"""Somebody takes a service out of the cluster's hands while it is being promoted: what is ordered behind it still waits."""
+"""Unmanage a service while it is being promoted. Resources that are ordered after the promotion must still wait."""
 
 from __future__ import annotations
 
@@ -10,15 +10,15 @@ from quorate.simulation.campaigns.daily.configuration import database, format_ci
 from quorate.simulation.campaigns.daily.run import SimulatedDay
 
 
-def test_what_stands_behind_a_promotion_waits_for_it_though_it_is_unmanaged_meanwhile() -> None:
-    """The simulated cluster's observers object to a start before its time."""
+def test_a_dependent_waits_for_a_promotion_that_becomes_unmanaged() -> None:
+    """The simulated cluster's checkers raise a violation for a premature start."""
     day = SimulatedDay(4, run_crm, fixed_cib=format_cib(["n1", "n2", "n3"], [database((), random.Random(2))], {}, 100))
     day._start_cluster()
     assert day.crm("resource stop ms") == 0
     assert day.wait_idle()
     assert day.crm("resource start ms") == 0
     agents = [node.machine.running_actions for node in day.cluster.nodes.values()]
-    while not any(running.operation == "promote" for each in agents for running in each.values()):
+    while not any(running.operation == "promote" for actions in agents for running in actions.values()):
         day.world.run_until(day.world.now + SECOND // 20)
     assert day.crm("resource unmanage ms") == 0
     day.world.run_until(day.world.now + 20 * SECOND)

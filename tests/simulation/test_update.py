@@ -1,4 +1,7 @@
-"""`quorate update` in the simulated cluster. Many more seeds: `quorate simulate --daily --acts update-leader-dies,...`."""
+"""Test `quorate update` in the simulated cluster.
+
+For many more seeds, run `quorate simulate --daily --acts update-leader-dies,...`.
+"""
 
 from __future__ import annotations
 
@@ -26,11 +29,13 @@ CAUGHT = {
 
 @pytest.mark.parametrize("name", CAUGHT)
 def test_a_planted_bug_is_caught(name: str) -> None:
-    bug = BUGS[name]
-    found = (
-        violation for seed in range(1, 9) if (violation := run_seed(seed, run_crm, bug.acts, bug.pieces, bug).violation)
+    mutant = BUGS[name]
+    violations = (
+        violation
+        for seed in range(1, 9)
+        if (violation := run_seed(seed, run_crm, mutant.acts, mutant.pieces, mutant).violation)
     )
-    assert next(found, "none").partition(":")[0] in CAUGHT[name].split()
+    assert next(violations, "none").partition(":")[0] in CAUGHT[name].split()
 
 
 def test_other_days_have_no_update() -> None:

@@ -1,4 +1,4 @@
-"""`quorate what-if`: an incident is re-enacted, and then played with another setting."""
+"""Test `quorate what-if`, which re-enacts an incident and then simulates it with another setting."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ CIB = b"""<cib epoch="1" num_updates="0" admin_epoch="0" validate-with="pacemake
 
 
 def standby(cluster: SimulatedCluster) -> None:
-    """A person empties db1, and the database needs longer for its stop than it may."""
+    """Put db1 into standby, while the database's stop takes longer than its timeout."""
     cluster.agents.duration_override = lambda node, effect: (
         25 * SECOND if (effect.resource, effect.operation) == ("pgsql", "stop") else None
     )
@@ -87,7 +87,7 @@ def attribute(cluster: SimulatedCluster) -> None:
 
 
 def dies(cluster: SimulatedCluster) -> None:
-    """The database ends by itself, and cannot be stopped: its node is fenced before anybody misses it."""
+    """Crash the database and make its stop fail, so that its node is fenced without having been lost."""
     cluster.agents.failing_actions.add(("db1", "pgsql", "stop"))
     cluster.crash_service("db1", "pgsql")
 
@@ -113,10 +113,10 @@ def recorded(trouble: Callable[[SimulatedCluster], None], directory: Path) -> No
 
 @pytest.fixture(scope="module")
 def reports(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
-    found = {name: tmp_path_factory.mktemp(name) for name in TROUBLES}
-    for name, path in found.items():
+    directories = {name: tmp_path_factory.mktemp(name) for name in TROUBLES}
+    for name, path in directories.items():
         recorded(TROUBLES[name], path)
-    return found
+    return directories
 
 
 def answer(path: Path, change: str) -> list[str]:
@@ -127,40 +127,40 @@ def row(lines: list[str], begins: str) -> str:
     return next(line for line in lines if line.startswith(begins))
 
 
-def test_a_longer_stop_would_have_saved_the_node_if_it_ends_at_all(reports: dict[str, Path]):
-    told = answer(reports["standby"], "pgsql.stop.timeout=40s")
-    assert row(told, "20s (was)").endswith("db1")
-    assert row(told, "40s, at best").endswith("none")
-    assert row(told, "40s, at worst").endswith("db1")
-    assert any("was cut off by its timeout" in line for line in told)
+def test_a_longer_stop_timeout_saves_the_node_if_the_stop_ever_finishes(reports: dict[str, Path]):
+    lines = answer(reports["standby"], "pgsql.stop.timeout=40s")
+    assert row(lines, "20s (was)").endswith("db1")
+    assert row(lines, "40s, at best").endswith("none")
+    assert row(lines, "40s, at worst").endswith("db1")
+    assert any("was cut off by its timeout" in line for line in lines)
 
 
 def test_a_setting_of_the_nodes(reports: dict[str, Path]):
     """A lost node is noticed later, and nothing else changes."""
-    told = answer(reports["power"], "token_ms=9000")
-    was, then = row(told, "1000 (was)"), row(told, "9000")
-    assert was.endswith("db1") and then.endswith("db1")
-    seconds = [int(line.split("vip ")[1].split(" s")[0]) for line in (was, then)]
+    lines = answer(reports["power"], "token_ms=9000")
+    before, after = row(lines, "1000 (was)"), row(lines, "9000")
+    assert before.endswith("db1") and after.endswith("db1")
+    seconds = [int(line.split("vip ")[1].split(" s")[0]) for line in (before, after)]
     assert seconds[1] >= seconds[0] + 6
-    assert any("db1 had lost its power" in line for line in told)
-    assert "my " in was  # another instance was promoted
+    assert any("db1 had lost its power" in line for line in lines)
+    assert "my " in before  # another instance was promoted
 
 
 def away(line: str, service: str) -> list[int]:
-    """At least and at most, in seconds."""
+    """Return the shortest and the longest outage of the service, in seconds."""
     return [int(word) for word in line.split(f"{service} ")[1].split(" s")[0].split(" to ")]
 
 
 def test_a_monitor_that_runs_more_often_notices_earlier(reports: dict[str, Path]):
-    """Nobody knows when the service ended: between its last answer and the monitor that failed."""
-    told = answer(reports["dies"], "pgsql.monitor.interval=1s")
-    was, then = away(row(told, "10s (was)"), "pgsql"), away(row(told, "1s"), "pgsql")
-    assert was[0] + 10 == was[1] and then[0] + 1 == then[1] and abs(was[0] - then[0]) <= 2
+    """The service died at an unknown time between its last good monitor and the failed one."""
+    lines = answer(reports["dies"], "pgsql.monitor.interval=1s")
+    before, after = away(row(lines, "10s (was)"), "pgsql"), away(row(lines, "1s"), "pgsql")
+    assert before[0] + 10 == before[1] and after[0] + 1 == after[1] and abs(before[0] - after[0]) <= 2
 
 
-def test_what_ran_on_a_node_that_was_fenced_early_was_away_in_both(reports: dict[str, Path]):
-    told = answer(reports["dies"], "pgsql.stop.timeout=40s")
-    assert "vip" in row(told, "20s (was)") and row(told, "20s (was)").endswith("db1")
+def test_a_service_on_a_node_that_was_fenced_early_is_down_in_both_cases(reports: dict[str, Path]):
+    lines = answer(reports["dies"], "pgsql.stop.timeout=40s")
+    assert "vip" in row(lines, "20s (was)") and row(lines, "20s (was)").endswith("db1")
 
 
 def test_an_attribute_that_moved_services_is_part_of_the_script(reports: dict[str, Path]):
@@ -187,6 +187,6 @@ def test_what_cannot_be_re_enacted_gets_no_answer(reports: dict[str, Path], monk
     ],
 )
 def test_a_mistake_gets_one_sentence(reports: dict[str, Path], change: str, said: str):
-    done = CliRunner().invoke(what_if.what_if, [change, "--recording", str(reports["power"])])
-    assert done.exit_code not in (0, 1), done.output
-    assert said in done.output and len(done.output.splitlines()) == 1
+    result = CliRunner().invoke(what_if.what_if, [change, "--recording", str(reports["power"])])
+    assert result.exit_code not in (0, 1), result.output
+    assert said in result.output and len(result.output.splitlines()) == 1

@@ -142,7 +142,7 @@ class Script:
             )
             if again:  # the scheduler marks an action that it saw in flight
                 action = rig.again(action)
-        after = [int(each) for each in (match["after"] or "").split(",") if each]
+        after = [int(input_id) for input_id in (match["after"] or "").split(",") if input_id]
         self.synapses = (*self.synapses, synapse(action, *after, priority=int(match["priority"] or 0)))
 
     def do_result(self, rig: ControllerRig, words: list[str]) -> None:
