@@ -72,10 +72,10 @@ def test_identical_nodes_have_no_findings(site: Site) -> None:
 
 def test_a_defect_of_the_standby_is_named_while_the_service_runs(site: Site) -> None:
     home, other = site.settle()
-    for break_command, fix_command, code in DEFECTS:
-        site.lab.run(other, ["sh", "-c", break_command])
+    for breaks, fix_command, code in DEFECTS:
+        site.lab.run(other, ["sh", "-c", breaks])
         lacks = site.check()["lacks"]
-        assert any(lack["code"] == f"drill.{code}" and lack["node"] == other for lack in lacks), (break_command, lacks)  # type: ignore[attr-defined]
+        assert any(lack["code"] == f"drill.{code}" and lack["node"] == other for lack in lacks), (breaks, lacks)  # type: ignore[attr-defined]
         site.lab.run(other, ["sh", "-c", fix_command])
     assert site.place() == home
 

@@ -1,4 +1,6 @@
-"""`quorate explain --incident` names the true first cause on every node: the kernel's event, or a signal with its sender."""
+"""Test that `quorate explain --incident` names the real first cause on every node: a kernel event or a
+signal's sender.
+"""
 
 from __future__ import annotations
 

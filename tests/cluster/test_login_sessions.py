@@ -99,7 +99,7 @@ def test_a_service_keeps_what_logind_gives_its_user_until_the_cluster_stops_it(t
 
 
 def run_machine(directory: Path) -> str:
-    """Boot a container that has the files of `directory`/files, wait until it has powered off, and return what it has written."""
+    """Boot a container with the files in `directory`/files, wait until it powers off, and return its output."""
     group = cgroup_of_process() / f"login-sessions-{os.getpid()}"
     script = f"""echo 0 >{group}/cgroup.procs; mkdir top; mount -t tmpfs test top; mkdir top/none; cp -a files top/upper
         unshare --net --mount --uts --ipc --pid --cgroup --fork --kill-child \\

@@ -1,4 +1,4 @@
-"""A short run of `make nemesis`. Only safety and eventual recovery count here, because a busy machine misses deadlines."""
+"""Run `make nemesis` briefly. Only safety and eventual recovery count, because a busy machine misses deadlines."""
 
 from __future__ import annotations
 

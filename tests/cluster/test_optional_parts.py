@@ -13,7 +13,8 @@ from quorate.lab.stacks import QuorateStack
 pytestmark = [pytest.mark.namespaces, pytest.mark.soak]
 
 NODES = ("n1", "n2")
-# Appended to the manager's module on the nodes. Each method raises an exception as soon as a file with the name of its part exists.
+# Appended to the manager's module on the nodes. Each method raises an exception as soon as a file with the name of its
+# part exists.
 INJECTION = """
 def _inject(part, kind, name):
     original = getattr(kind, name)

@@ -80,7 +80,9 @@ class Pair:
         return [self.lab.state(node)["boots"] for node in NODES]
 
     def instances(self):
-        """Return the service's instances in the order in which they wrote. One that wrote after another began appears twice."""
+        """Return the service's instances in the order of their writes. One that wrote after another began appears
+        twice.
+        """
         lines = (tuple(line.split()[:2]) for line in self.shared_file.read_text().splitlines()[:-1])
         return [instance for instance, _ in itertools.groupby(lines)]
 

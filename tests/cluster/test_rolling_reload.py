@@ -1,4 +1,4 @@
-"""Three nodes of the last release are reloaded one by one, and one goes back. In every mix of releases, all replicas stay identical."""
+"""Reload three nodes of the last release one by one, and downgrade one. All replicas must stay identical throughout."""
 
 from __future__ import annotations
 
@@ -109,7 +109,9 @@ class MixedCluster(Daily):
         return bool(self.lab.pids(node, self.old_python))
 
     def write(self, step: str) -> None:
-        """Write attributes, the configuration and the store on every node. Only one node asks for `shared-STEP` to be private."""
+        """Write attributes, the configuration and the store on every node. Only one node makes `shared-STEP`
+        private.
+        """
         for node in NODES:
             self.commands(
                 node,

@@ -207,7 +207,7 @@ def test_a_node_that_was_isolated_starts_nothing_while_the_other_still_stops(mon
     cluster.owner_checker.exclusive_resources = cluster.configuration.exclusive_resources
     cluster.form()
     (name,) = cluster.owners("service1")
-    node, ids = cluster.nodes[name], {each: node.machine.id for each, node in cluster.nodes.items()}
+    node, ids = cluster.nodes[name], {node_name: node.machine.id for node_name, node in cluster.nodes.items()}
     lonely, third = (other for other in ids if other != name)
     run_agent = node.runner.run
 

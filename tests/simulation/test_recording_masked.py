@@ -130,7 +130,7 @@ def test_no_secret_leaves_the_node_and_the_replay_is_exact(nodes: Path, tmp_path
 
 
 def test_a_secret_inside_a_node_attribute_stays_on_the_node(tmp_path: Path):
-    """Some checkpoints are taken after the attributes were set, so the values are in the state as well as in the events."""
+    """Some checkpoints follow the attribute changes, so the values are in the state as well as in the events."""
     tapes = Tapes(every=60)
     cluster = PlannedCluster(
         2,

@@ -103,7 +103,7 @@ QUESTIONS = (
 
 
 def test_questions_are_answered_in_every_situation(report: Path):
-    """A live manager defers the status during a membership change. A replayed one cannot, because its time stands still."""
+    """A live manager defers the status during a membership change. A replayed one cannot, as its time stands still."""
     player = SegmentPlayer(find_recordings(report).segments_by_node["n2"][0])
     situations = []
     for _ in player.replay_events():

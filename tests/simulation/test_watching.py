@@ -1,4 +1,4 @@
-"""Gaps, surviving processes and full disks end no worse with events than with polling, and mutants of the rules are caught."""
+"""Test that gaps, surviving processes and full disks end no worse with events than with polling, and catch mutants."""
 
 from __future__ import annotations
 
