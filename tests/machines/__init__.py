@@ -1,6 +1,6 @@
-"""Machines that only tests and measurements need: virtual machines, installations, Pacemaker to compare with, and set-up scripts.
+"""Infrastructure that only tests and benchmarks need: virtual machines, installations, Pacemaker, and setup scripts.
 
-Nodes as namespaces are part of the product (`quorate.lab`).
+The lab whose nodes are namespaces is part of the product (`quorate.lab`).
 """
 
 import os

@@ -1,13 +1,14 @@
 #!/usr/bin/python3 -IS
-"""What a simulated BMC does with a server's power: the program that `ipmi_sim` calls for its chassis.
+"""The chassis control program that `ipmi_sim` calls to switch the power of a simulated BMC's server.
 
-`bmc.py SOCKET NODE get power | set power 0|1 | get boot ...` answers `power:0|1` and drives the laboratory's power switch.
+`bmc.py SOCKET NODE get power` prints `power:0` or `power:1`, and `bmc.py SOCKET NODE set power 0|1` switches the node.
+Both use the lab's fence device. Other requests, such as `get boot`, are ignored.
 """
 
 import sys
 
 sys.path.insert(0, __file__.rpartition("/")[0])
-from serial_switch import ask  # type: ignore[import-not-found]  # noqa: E402 - isolated mode knows no directory of its own
+from serial_switch import ask  # type: ignore[import-not-found]  # noqa: E402 - isolated mode omits this directory
 
 LAN = """\
 name "{node}"

@@ -1,6 +1,7 @@
 #!/bin/sh
-# bundle_image.sh PACKAGE ARCHIVE: the files of a container for tests of bundles, from this machine's package sources: Debian, quorate's
-# package, and stock agents. No registry is asked. `podman import ARCHIVE NAME` makes an image of it.
+# bundle_image.sh PACKAGE ARCHIVE: build a container root file system for the bundle tests.
+# It has Debian, quorate's package and the stock agents, from this machine's package sources. No container registry is
+# used. `podman import ARCHIVE NAME` turns it into an image.
 set -e
 command -v mmdebstrap >/dev/null && command -v podman >/dev/null || {
     echo "Packages are missing. Type this, then the same make command again: apt-get install --no-install-recommends podman crun mmdebstrap" >&2

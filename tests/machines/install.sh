@@ -1,6 +1,7 @@
 #!/bin/sh
-# install.sh PYTHON: the packages of requirements-dev.lock and this project, into the environment of PYTHON.
-# uv does in seconds what takes pip most of a minute. Pip does it where uv is not to be had, fails, or may ask no index.
+# install.sh PYTHON: install this project and the packages of requirements-dev.lock into the environment of PYTHON.
+# uv needs seconds where pip needs most of a minute. pip is the fallback if uv is unavailable or fails, or if pip is
+# configured with no-index.
 python=$1
 pip() { "$python" -Im pip "$@" --disable-pip-version-check; }
 uv() { "$python" -Im uv pip install -q --python "$python" --no-deps "$@" 2>/dev/null; }

@@ -1,5 +1,5 @@
 #!/bin/sh
-# lock.sh PYTHON: write requirements.lock and requirements-dev.lock: the newest versions that pyproject.toml allows.
+# lock.sh PYTHON: write requirements.lock and requirements-dev.lock with the newest versions that pyproject.toml allows.
 set -e
 place=$(mktemp -d)
 trap 'rm -rf "$place"' EXIT

@@ -1,12 +1,12 @@
 #!/bin/sh
-# lowest.sh PYTHON DIRECTORY: an environment with the lowest versions that pyproject.toml allows, and the test tools of the lock file.
-# PYTHON is that of the usual environment; its uv finds the versions.
+# lowest.sh PYTHON DIRECTORY: create an environment with the lowest versions that pyproject.toml allows, and with the
+# locked test tools. PYTHON is the interpreter of the usual environment, whose uv resolves the versions.
 set -e
 python=$1 directory=$2
 "$python" -Im venv --clear --without-pip "$directory"
 tools=$(mktemp)
 trap 'rm -f "$tools"' EXIT
-# What the tests need beside quorate: the one lock file without the other.
+# The test tools are the packages of requirements-dev.lock that are not in requirements.lock.
 grep -vxFf requirements.lock requirements-dev.lock | grep -v '^uv==' >"$tools"
 uv() { "$python" -Im uv pip install -q --python "$directory/bin/python" --only-binary :all: "$@"; }
 uv --resolution lowest-direct -r pyproject.toml

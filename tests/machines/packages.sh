@@ -1,10 +1,12 @@
 #!/bin/sh
-# packages.sh rpm: see that the machine can build RPM packages.
-# packages.sh ansible: see that it has ansible-core.
-# packages.sh machines: see that it can make the virtual machines of `make demo-confinement`.
-# packages.sh [--optional] [ENGINE]: see that the machine has what the laboratory's nodes need: stock resource agents, the demo's
-# web server, and the tools that agents and the laboratory call. With Debian's packages, missing ones are installed when the user is root;
-# else a sentence says what to type (with --optional that is no error: the tests that need them are skipped).
+# packages.sh rpm: ensure that this machine can build RPM packages.
+# packages.sh ansible: ensure that it has ansible-core.
+# packages.sh machines: ensure that it can build the virtual machines of `make demo-confinement`.
+# packages.sh [--optional] [ENGINE]: ensure that it has what the lab's nodes need: the stock resource agents, the demo's
+# web server, and the tools that the agents and the lab call.
+#
+# Missing packages are installed if the user is root and the system has apt-get. Otherwise the script prints the command
+# to run and fails. With --optional it succeeds instead, and the tests that need these packages are skipped.
 optional=
 [ "${1:-}" != --optional ] || { optional=$1; shift; }
 engine=${1:-heartbeat}
@@ -15,7 +17,7 @@ for each in apt-get dnf zypper pacman; do
     [ -n "$installer" ] || ! command -v $each >/dev/null || installer=$each
 done
 missing=
-need() { # FILE-OR-COMMAND, and its package for apt-get, dnf, zypper, pacman; "-": it has none
+need() { # FILE-OR-COMMAND, then its package for apt-get, dnf, zypper and pacman ("-" if there is none)
     case $1 in /*) [ -e "$1" ] ;; *) command -v "$1" >/dev/null ;; esac && return
     case $installer in dnf) package=$3 ;; zypper) package=$4 ;; pacman) package=$5 ;; *) package=$2 ;; esac
     case " - $missing " in *" $package "*) ;; *) missing="$missing $package" ;; esac
@@ -30,7 +32,7 @@ elif [ "$engine" = machines ]; then
     need ip iproute2 - - -
 else
     agents=resource-agents
-    ! grep -qi ubuntu /etc/os-release 2>/dev/null || agents='resource-agents-base resource-agents-extra' # Ubuntu parts it
+    ! grep -qi ubuntu /etc/os-release 2>/dev/null || agents='resource-agents-base resource-agents-extra' # Ubuntu splits the package
     need /usr/lib/ocf/resource.d/heartbeat/IPaddr2 "$agents" resource-agents resource-agents resource-agents
     need /usr/lib/ocf/resource.d/pacemaker/Dummy pacemaker-resource-agents - - -
     need nginx nginx-light nginx nginx nginx
@@ -107,7 +109,8 @@ if ! { apt-get update -qq && apt-get install -y -qq --no-install-recommends $mis
     exit 1
 fi
 rm -f "$log"
-for service in nginx corosync prometheus apache2 redis-server mariadb haproxy; do # installed for the nodes, not for this machine's next start
+# These services are for the nodes, and must not start when this host boots.
+for service in nginx corosync prometheus apache2 redis-server mariadb haproxy; do
     case $missing in
     *$service*) [ -d /run/systemd/system ] && systemctl disable --quiet $service 2>/dev/null ;;
     esac

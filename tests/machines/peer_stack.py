@@ -1,4 +1,4 @@
-"""Corosync 3 with Pacemaker, as the distribution packages them, to compare with."""
+"""The distribution's Corosync 3 and Pacemaker as a lab stack, for comparison with quorate."""
 
 from __future__ import annotations
 
@@ -26,7 +26,10 @@ class PeerStack(ClusterStack):
         return None
 
     def timer_lines(self, token_ms: int) -> list[str]:
-        """Return the timers for corosync.conf. With a token of 1 s and Corosync's defaults, three nodes declare a loss after 3.6 s."""
+        """Return the timers for corosync.conf.
+
+        With a token of 1 s and Corosync's defaults, three nodes declare a loss after 3.6 s.
+        """
         return [f"  token: {token_ms}"]
 
     def plan(
@@ -76,7 +79,9 @@ class PeerStack(ClusterStack):
 
 
 class EqualTimersPeerStack(PeerStack):
-    """The peer with the timers that quorate writes for Corosync, so that both stacks declare a loss after `token_ms`."""
+    """The peer with the timers that quorate writes for Corosync, so that both stacks declare a loss after
+    `token_ms`.
+    """
 
     def timer_lines(self, token_ms: int) -> list[str]:
         return format_timeout_lines(token_ms)

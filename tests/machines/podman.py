@@ -1,7 +1,7 @@
-"""A stand-in for `podman` in laboratory nodes: the commands that the agent ocf:heartbeat:podman calls, and `kill`.
+"""A stand-in for `podman` on lab nodes. It implements the commands that ocf:heartbeat:podman calls, and `kill`.
 
-A container has its own processes, mounts and /run, and does not see the files of the cluster in /etc/quorate. Its image is the node's file
-system, and its network is the node's. The only image is IMAGE; nothing is ever pulled.
+A container has its own PID namespace, mounts and /run, and cannot see the cluster's files in /etc/quorate. It uses the
+node's file system and network. The only image is `IMAGE`, and nothing is ever pulled.
 """
 
 from __future__ import annotations
@@ -22,29 +22,29 @@ _NEW_MOUNTS, _NEW_PROCESSES, _BIND, _PRIVATE_BELOW = 0x20000, 0x20000000, 0x1000
 _LIBC = ctypes.CDLL(None, use_errno=True)
 
 
-def _checked(result: int) -> None:
+def _check_errno(result: int) -> None:
     if result:
         raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
 
 
 def _mount(source: str, target: str, kind: str = "", flags: int = 0) -> None:
-    _checked(_LIBC.mount(source.encode(), target.encode(), kind.encode(), ctypes.c_ulong(flags), None))
+    _check_errno(_LIBC.mount(source.encode(), target.encode(), kind.encode(), ctypes.c_ulong(flags), None))
 
 
-def _become(given: argparse.Namespace) -> NoReturn:
-    """The first process of a container."""
-    _checked(_LIBC.unshare(_NEW_MOUNTS))
+def _exec_container(options: argparse.Namespace) -> NoReturn:
+    """Set up the container's mounts, and execute its command as its main process."""
+    _check_errno(_LIBC.unshare(_NEW_MOUNTS))
     _mount("none", "/", flags=_PRIVATE_BELOW)
-    volumes = [(os.open(source, os.O_PATH), target) for source, target, *_ in (each.split(":") for each in given.v)]
+    volumes = [(os.open(source, os.O_PATH), target) for source, target, *_ in (spec.split(":") for spec in options.v)]
     _mount("proc", "/proc", "proc")
-    for place in ("/run", "/etc/quorate"):
-        _mount("tmpfs", place, "tmpfs")
+    for directory in ("/run", "/etc/quorate"):
+        _mount("tmpfs", directory, "tmpfs")
     for source, target in volumes:
         path = f"/proc/self/fd/{source}"
         Path(target).mkdir(parents=True, exist_ok=True) if os.path.isdir(path) else Path(target).touch()
         _mount(path, target, flags=_BIND)
-    environment = {"PATH": os.environ["PATH"]} | dict(each.split("=", 1) for each in given.e)
-    os.execve(given.command[0], given.command, environment)
+    environment = {"PATH": os.environ["PATH"]} | dict(assignment.split("=", 1) for assignment in options.e)
+    os.execve(options.command[0], options.command, environment)
 
 
 def run(words: list[str]) -> int:
@@ -54,41 +54,42 @@ def run(words: list[str]) -> int:
         parser.add_argument(option, action="append", default=[])
     parser.add_argument("image")
     parser.add_argument("command", nargs=argparse.REMAINDER)
-    given = parser.parse_args(words)
-    if missing := [each for each in given.v if not os.path.exists(each.partition(":")[0])]:
+    options = parser.parse_args(words)
+    if missing := [spec for spec in options.v if not os.path.exists(spec.partition(":")[0])]:
         print(f"Error: statfs {missing[0]}: no such file or directory", file=sys.stderr)
         return NO_SUCH
     CONTAINERS.mkdir(exist_ok=True)
-    begun, tell = os.pipe()
+    ready_read, ready_write = os.pipe()
     if os.fork():
-        os.close(tell)
-        os.read(begun, 1)
+        os.close(ready_write)
+        os.read(ready_read, 1)
         return 0
-    os.setsid()  # from here on as conmon: it stays beside the container, and ends with it
-    output = os.open(CONTAINERS / f"{given.name[0]}.log", os.O_WRONLY | os.O_CREAT | os.O_APPEND)
+    os.setsid()  # from here on this process acts as conmon: it waits for the container, and exits with it
+    output = os.open(CONTAINERS / f"{options.name[0]}.log", os.O_WRONLY | os.O_CREAT | os.O_APPEND)
     for stream in (1, 2):
         os.dup2(output, stream)
-    _checked(_LIBC.unshare(_NEW_PROCESSES))
-    first = os.fork()
-    if not first:
-        _become(given)
-    (CONTAINERS / given.name[0]).write_text(str(first))
-    os.close(tell)
-    os.waitpid(first, 0)
-    (CONTAINERS / given.name[0]).write_text("")
+    _check_errno(_LIBC.unshare(_NEW_PROCESSES))
+    main_pid = os.fork()
+    if not main_pid:
+        _exec_container(options)
+    (CONTAINERS / options.name[0]).write_text(str(main_pid))
+    os.close(ready_write)
+    os.waitpid(main_pid, 0)
+    (CONTAINERS / options.name[0]).write_text("")
     os._exit(0)
 
 
-def end(pid: int, patience_s: float) -> None:
+def stop_process(pid: int, grace_s: float) -> None:
+    """Send SIGTERM, and SIGKILL if the process is still running after `grace_s`. If that is 0, send only SIGKILL."""
     try:
         process = os.pidfd_open(pid)
-        for number, wait_s in ((signal.SIGTERM, patience_s), (signal.SIGKILL, 60.0)):
+        for number, wait_s in ((signal.SIGTERM, grace_s), (signal.SIGKILL, 60.0)):
             if wait_s:
                 signal.pidfd_send_signal(process, number)
             if select.select([process], [], [], wait_s)[0]:
                 return
     except ProcessLookupError:
-        return  # it has just ended
+        return  # it has just exited
 
 
 def main(verb: str, *words: str) -> int:
@@ -113,7 +114,7 @@ def main(verb: str, *words: str) -> int:
     elif verb not in ("stop", "kill"):
         return NO_SUCH
     elif pid:
-        end(int(pid), float(words[0].removeprefix("-t=")) if verb == "stop" else 0)
+        stop_process(int(pid), float(words[0].removeprefix("-t=")) if verb == "stop" else 0)
     return 0
 
 

@@ -1,8 +1,8 @@
 #!/usr/bin/python3 -IS
-"""A power switch with a serial console, in the manner of such boxes: it echoes what is typed, prompts, and knows
-`on N`, `off N`, `status N`. What it switches is the laboratory's power, through a Unix socket.
+"""A simulated PDU with a serial console: `serial_switch.py SOCKET DEVICE... -- OUTLET=NODE...`.
 
-`serial_switch.py SOCKET DEVICE... -- OUTLET=NODE...` serves every device until it is ended.
+Like a real one, it echoes its input, prints a prompt, and accepts `on N`, `off N` and `status N`. It switches the power
+of lab nodes through the Unix socket. It serves all devices until it is killed.
 """
 
 import os
@@ -16,6 +16,7 @@ PROMPT = b"switch> "
 
 
 def ask(path: str, request: str) -> str:
+    """Send one request to the lab's fence device at `path`, and return the reply."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
         connection.connect(path)
         connection.sendall(request.encode() + b"\n")
@@ -26,6 +27,7 @@ def ask(path: str, request: str) -> str:
 
 
 def answer(path: str, outlets: dict[str, str], line: str) -> str:
+    """Execute one console command, and return the text to print."""
     words = line.split()
     if not words:
         return ""
@@ -36,31 +38,31 @@ def answer(path: str, outlets: dict[str, str], line: str) -> str:
     node = outlets.get(words[1])
     if node is None:
         return f"Error: there is no outlet {words[1]}"
-    said = ask(path, f"{words[0]} {node}")
-    if said.startswith("error"):
-        return f"Error: {said}"
-    return f"Outlet {words[1]}: {said.upper()}" if words[0] == "status" else f"Outlet {words[1]}: done"
+    reply = ask(path, f"{words[0]} {node}")
+    if reply.startswith("error"):
+        return f"Error: {reply}"
+    return f"Outlet {words[1]}: {reply.upper()}" if words[0] == "status" else f"Outlet {words[1]}: done"
 
 
 def main() -> None:
     path, *words = sys.argv[1:]
-    middle = words.index("--")
-    outlets = dict(word.split("=", 1) for word in words[middle + 1 :])
-    typed: dict[int, bytes] = {}
-    for device in words[:middle]:
+    separator = words.index("--")
+    outlets = dict(word.split("=", 1) for word in words[separator + 1 :])
+    pending: dict[int, bytes] = {}
+    for device in words[:separator]:
         fd = os.open(device, os.O_RDWR | os.O_NOCTTY)
         tty.setraw(fd, termios.TCSANOW)
-        typed[fd] = b""
+        pending[fd] = b""
     while True:
-        ready, _, _ = select.select(list(typed), [], [])
+        ready, _, _ = select.select(list(pending), [], [])
         for fd in ready:
             data = os.read(fd, 256)
             os.write(fd, data)
-            typed[fd] += data.replace(b"\n", b"\r")
-            while b"\r" in typed[fd]:
-                line, _, typed[fd] = typed[fd].partition(b"\r")
-                said = answer(path, outlets, line.decode("latin-1").strip().lower())
-                os.write(fd, b"\r\n" + said.encode() + b"\r\n" + PROMPT)
+            pending[fd] += data.replace(b"\n", b"\r")
+            while b"\r" in pending[fd]:
+                line, _, pending[fd] = pending[fd].partition(b"\r")
+                reply = answer(path, outlets, line.decode("latin-1").strip().lower())
+                os.write(fd, b"\r\n" + reply.encode() + b"\r\n" + PROMPT)
 
 
 if __name__ == "__main__":

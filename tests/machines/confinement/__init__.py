@@ -1,4 +1,5 @@
-"""`python -m tests.machines.confinement`: a cluster of two virtual machines, one under SELinux and one under AppArmor, both enforcing.
+"""Test a cluster of two virtual machines, one under SELinux and one under AppArmor, both in enforcing mode.
 
-`image.sh` makes their disk and `machines` runs them. `inside` has what runs there, and what must come of it.
+Run it with `python -m tests.machines.confinement`. `image.sh` builds the disk image, and `machines` boots it. The
+directory `inside` holds the checks that run in the machines.
 """

@@ -1,6 +1,7 @@
-"""`python -m tests.machines.confinement`: shows the packages in dist/ under SELinux and AppArmor, and prints what the two machines say.
+"""Test the packages in dist/ under SELinux and AppArmor, and print the progress of both machines.
 
-Their Debian is installed once, in $CONFINEMENT_LAB (default /var/tmp/confinement-lab). Their whole consoles stay there, too.
+Their Debian system is installed once, in $CONFINEMENT_LAB (default /var/tmp/confinement-lab). Their full console logs
+are kept there too.
 """
 
 from __future__ import annotations
@@ -17,11 +18,11 @@ from tests.machines.storage.machines import say
 
 from .machines import HERE, MODULES, Machines
 
-_MARK = "@ "  # of the lines of inside/steps.py
+_MARK = "@ "  # the prefix of the progress lines that inside/steps.py prints
 
 
 def follow(machines: Machines) -> bool:
-    """Until both have passed, or one has failed."""
+    """Print the machines' progress until both have passed or one has failed. Return whether both passed."""
     shown = dict.fromkeys(MODULES, 0)
     while True:
         results = []
@@ -37,7 +38,7 @@ def follow(machines: Machines) -> bool:
             results += [line.strip().partition(": ")[2] for line in lines]
         if results.count("has done its work") == len(MODULES):
             (machines.shared / "worked").touch()
-        if "has failed" in results or machines.have_ended():
+        if "has failed" in results or machines.has_any_exited():
             return False
         if results.count("has passed") == len(MODULES):
             return True
@@ -47,13 +48,13 @@ def follow(machines: Machines) -> bool:
 def main() -> int:
     if os.geteuid() != 0:
         sys.exit("confinement: this needs root, for the disk and the network of the machines")
-    folder = Path(os.environ.get("CONFINEMENT_LAB", "/var/tmp/confinement-lab")).absolute()
-    if subprocess.run(["sh", HERE / "image.sh", folder, *DIST.glob("quorate*.deb")], check=False).returncode:
-        sys.exit("confinement: the disk of the machines could not be made: see above")
-    scratch = folder / "run"
+    directory = Path(os.environ.get("CONFINEMENT_LAB", "/var/tmp/confinement-lab")).absolute()
+    if subprocess.run(["sh", HERE / "image.sh", directory, *DIST.glob("quorate*.deb")], check=False).returncode:
+        sys.exit("confinement: the machines' disk image could not be built: see above")
+    scratch = directory / "run"
     shutil.rmtree(scratch, ignore_errors=True)
     scratch.mkdir()
-    machines = Machines(f"confinement-{os.getpid()}", folder, scratch)
+    machines = Machines(f"confinement-{os.getpid()}", directory, scratch)
     try:
         machines.up()
         has_passed = follow(machines)

@@ -1,6 +1,7 @@
 #!/bin/sh
-# image.sh FOLDER PACKAGE...: makes the disk and the kernel of the machines of `make demo-confinement`: this Debian release with SELinux,
-# AppArmor and quorate's packages. The kernel is Debian's User-Mode Linux, which needs no KVM. No policy is loaded here: only files are written.
+# image.sh DIRECTORY PACKAGE...: build the disk image and the kernel for the machines of `make demo-confinement`.
+# The image has this host's Debian release with SELinux, AppArmor and quorate's packages. The kernel is Debian's
+# User-Mode Linux, which needs no KVM. This script only writes files, and loads no policy on the host.
 set -eu
 folder=$1
 shift

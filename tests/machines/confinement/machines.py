@@ -1,4 +1,7 @@
-"""The two machines: User-Mode Linux, on a bridge in a network namespace of their own. Only their kernels get the policies."""
+"""Run the two User-Mode Linux machines on a bridge in a separate network namespace.
+
+Only their kernels load policies.
+"""
 
 from __future__ import annotations
 
@@ -17,15 +20,18 @@ _INIT = "mount -t hostfs none /mnt && exec /usr/lib/quorate/bin/python3 -EPu /mn
 
 
 class Machines:
-    """`folder`: what image.sh has filled. `scratch`: for their changes to the disk, their consoles, and the files that they share."""
+    """The two machines.
 
-    def __init__(self, name: str, folder: Path, scratch: Path) -> None:
-        self._name, self._folder, self._scratch = name, folder, scratch
+    `directory` holds the output of image.sh. `scratch` gets their copy-on-write disks, console logs and shared files.
+    """
+
+    def __init__(self, name: str, directory: Path, scratch: Path) -> None:
+        self._name, self._directory, self._scratch = name, directory, scratch
         self.shared = scratch / "shared"
         self._kernels: list[subprocess.Popen[bytes]] = []
 
     def up(self) -> None:
-        """Raises CalledProcessError."""
+        """Create the network and start both machines. Raise `CalledProcessError` on failure."""
         shutil.copytree(HERE / "inside", self.shared)
         (self.shared / "authkey").write_text(authkey.format_key_file([authkey.AuthKey(epoch=1, secret=os.urandom(32))]))
         subprocess.run(["ip", "netns", "add", self._name], check=True)
@@ -37,7 +43,7 @@ class Machines:
     def console(self, machine: str) -> Path:
         return self._scratch / f"{machine}.console"
 
-    def have_ended(self) -> bool:
+    def has_any_exited(self) -> bool:
         return any(kernel.poll() is not None for kernel in self._kernels)
 
     def down(self) -> None:
@@ -48,14 +54,14 @@ class Machines:
         subprocess.run(["ip", "netns", "delete", self._name], check=False, capture_output=True)
 
     def _start(self, number: int, machine: str) -> None:
-        """It stays on one processor: its kernel and its programs take turns with every system call."""
-        processors = sorted(os.sched_getaffinity(0))
-        words = [
+        """Start a machine, pinned to one CPU because its kernel and its programs alternate at every system call."""
+        cpus = sorted(os.sched_getaffinity(0))
+        argv = [
             "nsenter",
             f"--net=/run/netns/{self._name}",
             "taskset",
             "--cpu-list",
-            str(processors[number % len(processors)]),
+            str(cpus[number % len(cpus)]),
             "unshare",
             "--pid",
             "--fork",
@@ -64,11 +70,11 @@ class Machines:
             "-c",
             '"$@" 2>&1 | cat',
             "sh",
-            str(self._folder / "kernel"),
+            str(self._directory / "kernel"),
             "mem=700M",
             "root=/dev/ubda",
             "rw",
-            f"ubd0={self._scratch / machine}.disk,{self._folder / 'disk'}",
+            f"ubd0={self._scratch / machine}.disk,{self._directory / 'disk'}",
             "con=null",
             "con0=null,fd:1",
             f"uml_dir={self._scratch}",
@@ -85,7 +91,7 @@ class Machines:
         with open(self.console(machine), "ab") as console:
             self._kernels.append(
                 subprocess.Popen(
-                    words,
+                    argv,
                     stdin=subprocess.DEVNULL,
                     stdout=console,
                     stderr=console,

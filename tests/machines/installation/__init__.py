@@ -1,5 +1,6 @@
-"""`python -m tests.machines.installation`: two machines are set up by docs/install.md alone, and a client measures what happens to them.
+"""Set up two machines by following only docs/install.md, and measure failovers: `python -m
+tests.machines.installation`.
 
-`guide` reads the commands from the page, `pair` types them on the machines of tests/machines/storage, `client` asks the address, `rounds`
-has what happens.
+`guide` extracts the commands from the page, and `pair` runs them on the machines of `containers`. `rounds` injects the
+faults while `client` pings the virtual IP.
 """

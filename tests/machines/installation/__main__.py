@@ -1,7 +1,7 @@
-"""`python -m tests.machines.installation`: two machines by docs/install.md, from the package in dist/ to an address that is served.
+"""Install the package from dist/ on two machines as docs/install.md describes, until they serve a virtual IP.
 
-Then a client measures how long the address does not answer: when quorate is reloaded and upgraded, and when the active node is rebooted,
-loses its power or freezes. It ends with a table.
+A client then measures how long the address is unreachable when quorate is reloaded or upgraded, and when the active
+node reboots, loses power or freezes. Faults with a remote node follow. The result is printed as a table.
 """
 
 from __future__ import annotations
@@ -18,30 +18,30 @@ from . import remote
 from .containers import Containers
 from .packages import prepare
 from .pair import Pair, until
-from .rounds import Rounds, require_one_owner, table
+from .rounds import Rounds, format_table, require_one_owner
 
 
 def run() -> str:
-    with tempfile.TemporaryDirectory(dir="/var/tmp") as folder:  # their disks
-        packages = Path(folder) / "packages"
+    with tempfile.TemporaryDirectory(dir="/var/tmp") as directory:  # holds the machines' disks
+        packages = Path(directory) / "packages"
         packages.mkdir()
         prepare(packages)
-        pair = Pair(Containers(f"install-{os.getpid()}", packages, Path(folder)), say)
+        pair = Pair(Containers(f"install-{os.getpid()}", packages, Path(directory)), say)
         try:
             pair.start()
             say("both machines are up")
             pair.follow()
-            rounds, found = Rounds(pair), []
+            rounds, results = Rounds(pair), []
             for name, event in rounds.all():
-                found.append(rounds.measured(name, event))
-                say(str(found[-1]))
+                results.append(rounds.measured(name, event))
+                say(str(results[-1]))
             remote.add(pair)
             for name, event in rounds.all_remote():
-                found.append(rounds.measured_remote(name, event))
-                say(str(found[-1]))
+                results.append(rounds.measured_remote(name, event))
+                say(str(results[-1]))
             until("the remote node is back", lambda: remote.is_online(pair))
-            require_one_owner(found)
-            return table(found)
+            require_one_owner(results)
+            return format_table(results)
         finally:
             pair.machines.order("down")
 
@@ -50,8 +50,8 @@ def main() -> int:
     try:
         make_ready()
         print(run())
-    except (Trouble, ValueError, subprocess.SubprocessError) as trouble:
-        print(f"installation: {trouble}", file=sys.stderr)
+    except (Trouble, ValueError, subprocess.SubprocessError) as error:
+        print(f"installation: {error}", file=sys.stderr)
         return 1
     return 0
 

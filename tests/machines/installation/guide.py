@@ -1,8 +1,8 @@
-"""The steps of a page in docs/: which commands it tells to type, and on which machine.
+"""Extract the steps from a page in docs/: which commands to run, and on which machine.
 
-A step is an item of a numbered list. Its commands are the lines of its code block. Without a block it is the first command in its text that
-has a space. Machines are named in the text ("On `n1`", "on both machines", "on a cluster node"); a step that names none goes on where the
-former was.
+A step is an item of a numbered list. Its commands are the lines of its code block. If it has no block, its command is
+the first inline code that has arguments. The text names the machine ("On `n1`", "on both machines", "on a cluster
+node"). A step that names none runs where the previous one did.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ BOTH, MEMBER = "both", "a cluster node"
 _ITEM = re.compile(r"^(\d+)\. ", re.MULTILINE)
 _BLOCK = re.compile(r"^ *```\n(.*?)^ *```$", re.MULTILINE | re.DOTALL)
 _CODE = re.compile(r"`([^`]+)`")
-_PLACE = re.compile(rf"\bon ({BOTH}|{MEMBER}|`(\w+)`)", re.IGNORECASE)
+_MACHINE = re.compile(rf"\bon ({BOTH}|{MEMBER}|`(\w+)`)", re.IGNORECASE)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -30,7 +30,7 @@ class Step:
 
 
 def steps(text: str, heading: str) -> list[Step]:
-    """Of the numbered list under `heading`. Raises ValueError without any."""
+    """Return the steps of the numbered list under `heading`. Raise `ValueError` if there are none."""
     _, found, rest = text.partition(f"\n## {heading}\n")
     items = _ITEM.split(rest.partition("\n## ")[0])[1:]
     if not found or not items:
@@ -41,10 +41,10 @@ def steps(text: str, heading: str) -> list[Step]:
 def _steps(items: Sequence[tuple[str, str]]) -> Iterator[Step]:
     machine = ""
     for number, text in items:
-        own = re.split(r"\n(?=\S)", text)[0]  # what follows the list is not indented
-        if place := _PLACE.search(own):
-            machine = place[2] or place[1]
-        yield Step(number=int(number), machine=machine, commands=tuple(_commands(own)))
+        item = re.split(r"\n(?=\S)", text)[0]  # unindented text is no longer part of the list
+        if match := _MACHINE.search(item):
+            machine = match[2] or match[1]
+        yield Step(number=int(number), machine=machine, commands=tuple(_commands(item)))
 
 
 def _commands(text: str) -> list[str]:
@@ -54,6 +54,6 @@ def _commands(text: str) -> list[str]:
 
 
 def put(command: str, values: Mapping[str, str]) -> str:
-    """The command for real machines: whole words of `values` replaced, all at once."""
+    """Replace each whole word in `command` that is a key of `values`. All are replaced in a single pass."""
     words = "|".join(re.escape(word) for word in sorted(values, key=len, reverse=True))
     return re.sub(rf"(?<![\w.])(?:{words})(?![\w]|\.\d)", lambda word: values[word[0]], command)

@@ -1,4 +1,4 @@
-"""The package that is installed, and one of the same code with a higher version, for an upgrade."""
+"""Provide the Debian package to install, and a copy with a higher version number to upgrade to."""
 
 from __future__ import annotations
 
@@ -15,28 +15,28 @@ DIST = TOP / "dist"
 
 
 def built() -> Path | None:
-    """What `make deb` has left, the newest."""
+    """Return the newest package that `make deb` has built, or None."""
     return max(DIST.glob("quorate_*.deb"), key=lambda file: file.stat().st_mtime, default=None)
 
 
-def prepare(folder: Path) -> None:
-    """`folder`/first and `folder`/next, with one package in each. Raises Trouble."""
+def prepare(directory: Path) -> None:
+    """Create the subdirectories `first` and `next` with one package each. Raise `Trouble` if no package is built."""
     if (package := built()) is None:
         raise Trouble("there is no package in dist/: run `make deb`")
     for name in (FIRST, NEXT):
-        (folder / name).mkdir()
-    shutil.copy(package, folder / FIRST)
-    with tempfile.TemporaryDirectory() as place:
-        subprocess.run(["dpkg-deb", "--raw-extract", package, f"{place}/root"], check=True)
-        control = Path(place) / "root/DEBIAN/control"
+        (directory / name).mkdir()
+    shutil.copy(package, directory / FIRST)
+    with tempfile.TemporaryDirectory() as scratch:
+        subprocess.run(["dpkg-deb", "--raw-extract", package, f"{scratch}/root"], check=True)
+        control = Path(scratch) / "root/DEBIAN/control"
         control.write_text(re.sub(r"^(Version: .*)$", r"\1+next", control.read_text(), flags=re.MULTILINE))
-        made = [
+        argv = [
             "dpkg-deb",
             "--root-owner-group",
             "-Zzstd",
             "-z1",
             "--build",
-            f"{place}/root",
-            str(folder / NEXT / package.name),
+            f"{scratch}/root",
+            str(directory / NEXT / package.name),
         ]
-        subprocess.run(made, check=True, stdout=subprocess.DEVNULL)
+        subprocess.run(argv, check=True, stdout=subprocess.DEVNULL)

@@ -1,4 +1,4 @@
-"""A third machine as a remote node, set up by docs/remote.md, with an address that it serves."""
+"""Add a third machine as a remote node that serves a virtual IP, as docs/remote.md describes."""
 
 from __future__ import annotations
 
@@ -19,38 +19,41 @@ _DEVICE = f"crm configure primitive off-{REMOTE} stonith:fence_laboratory params
 
 
 def add(pair: Pair) -> None:
-    """Raises Trouble with the first command that does not work."""
+    """Run the steps of docs/remote.md. Raise `Trouble` at the first command that fails."""
     pair.machines.order("up", REMOTE)
     until(f"{REMOTE} has booted", lambda: pair.says(REMOTE, "systemctl is-system-running", "running"))
     pair.copy(REMOTE)
-    pair.type(REMOTE, "apt-get install ./quorate_*.deb")  # what the first step asks for
-    _lend_key(pair)
+    pair.type(REMOTE, "apt-get install ./quorate_*.deb")  # the first step asks for this in prose
+    _install_ssh_key(pair)
     for step in steps((DOCS / "remote.md").read_text(), "Add a remote node"):
         machine = CONTROLLERS[0] if step.machine == MEMBER else REMOTE
-        for command in [for_here(each, _VALUES) for each in step.commands]:
+        for command in [for_here(line, _VALUES) for line in step.commands]:
             pair.say(f"{step.number}. {machine}: {command}")
             pair.type(machine, command)
-    pair.type(CONTROLLERS[0], _DEVICE)  # what the last step asks for
+    pair.type(CONTROLLERS[0], _DEVICE)  # the last step asks for this in prose
     until(f"{REMOTE} serves {ADDRESS}", lambda: pair.has_address(REMOTE, ADDRESS))
 
 
 def is_online(pair: Pair) -> bool:
-    """And connected: it counts as online when a connection to it begins."""
+    """Return whether the connection resource has started.
+
+    The node itself shows as online while it is still connecting.
+    """
     connected = f"* {REMOTE}\t(ocf:pacemaker:remote):\t Started"
-    return any(pair.says(asked, "crm_mon -1", connected) for asked in CONTROLLERS)
+    return any(pair.says(node, "crm_mon -1", connected) for node in CONTROLLERS)
 
 
 def host(pair: Pair) -> str:
-    """Which machine has the connection, as a running one says."""
-    for asked in CONTROLLERS:
-        code, said = pair.machines.ask(asked, f"crm_resource --resource {REMOTE} --locate --quiet")
-        if code == 0 and said.strip() in CONTROLLERS:
-            return said.strip()
+    """Return the cluster node that runs the connection resource, or "" if no running node knows of one."""
+    for node in CONTROLLERS:
+        code, output = pair.machines.ask(node, f"crm_resource --resource {REMOTE} --locate --quiet")
+        if code == 0 and output.strip() in CONTROLLERS:
+            return output.strip()
     return ""
 
 
-def _lend_key(pair: Pair) -> None:
-    """The laboratory's, so that root may log in at the new machine."""
+def _install_ssh_key(pair: Pair) -> None:
+    """Give the first cluster node the lab's ssh key, so that root can log in to the new machine."""
     key = (built() / "key").read_text()
     script = f"umask 077; mkdir -p .ssh; cat >.ssh/id_ed25519 <<'E'\n{key}E\necho StrictHostKeyChecking accept-new >.ssh/config"
     pair.type(CONTROLLERS[0], script)

@@ -1,4 +1,7 @@
-"""`python -m tests.machines.nemesis`: random faults on a live cluster of each recipe. It exits with 1 if any episode fails."""
+"""`python -m tests.machines.nemesis`: random faults on a live cluster of each recipe.
+
+It exits with 1 if any episode fails.
+"""
 
 from __future__ import annotations
 

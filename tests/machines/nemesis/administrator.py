@@ -1,4 +1,6 @@
-"""The administrator: types commands on the nodes without waiting for them, and puts the settings back after an episode."""
+"""The administrator: runs commands on the nodes without waiting for them, and restores the settings after an
+episode.
+"""
 
 from __future__ import annotations
 
@@ -73,7 +75,10 @@ class Administrator:
         return not self._running
 
     def restore_settings(self) -> bool:
-        """Put back what the commands may have changed. Raises LaboratoryError if the cluster refuses; call it again then."""
+        """Restore what the commands may have changed.
+
+        Raises LaboratoryError if the cluster refuses; call it again then.
+        """
         node = self._recipe.nodes[0]
         properties = {
             Setting.FAILOVER_TIME.value: "auto",

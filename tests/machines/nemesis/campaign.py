@@ -47,7 +47,10 @@ class Result(msgspec.Struct, kw_only=True):
 
 
 def run_recipe(recipe: Recipe, options: Options, report: Callable[[str], None], stop: threading.Event) -> Result:
-    """Run one recipe. A cluster that is not whole after an episode is replaced. `stop` ends the run after the current episode."""
+    """Run one recipe. A cluster that is not whole after an episode is replaced.
+
+    `stop` ends the run after the current episode.
+    """
     result = Result(recipe=recipe)
     schedule: Iterator[tuple[int, str]] = enumerate(scenario_names(recipe, options.seed, options.scenarios), 1)
     cluster: Cluster | None = None

@@ -29,7 +29,8 @@ from .steps import Command, Confirm, Fault, Kind, Repair, Setting, SlowStop, Ste
 POLL_S = 0.1
 CLIENT_EVERY_MS = 100
 RECOVERY_S = 150.0
-# The promises hold for a cluster at rest. An arbiter needs longer: old leases expire, and a held grant follows the service.
+# The promises hold for a cluster at rest. An arbiter needs longer: old leases expire, and a held grant follows the
+# service.
 REST_S, REST_WITH_ARBITER_S = 3.0, 11.0
 
 
@@ -37,7 +38,7 @@ class Played(msgspec.Struct, frozen=True, kw_only=True):
     """The records of one episode."""
 
     evidence: Evidence
-    faults: Counter[str]  # those that struck, by kind
+    faults: Counter[str]  # the injected faults, by kind
     notes: list[tuple[int, str]]  # what the test and the lab did, for the timeline
     trouble: str  # why the cluster is not fit for another episode, or ""
 
@@ -127,7 +128,7 @@ class Cluster:
                 machines.path_on_host(self._lab, node, machines.STOP_DELAY).write_text(f"{seconds}\n")
             case Command(setting):
                 is_typed = self._administrator.type(step)
-                if self._faults or setting is Setting.ARBITER:  # what only prepares an episode is no fault
+                if self._faults or setting is Setting.ARBITER:  # a step that only prepares an episode is not a fault
                     self._count(setting.value, is_typed)
             case Confirm():
                 self._administrator.confirm()
@@ -177,7 +178,9 @@ class Cluster:
         return ""
 
     def _await_service(self) -> None:
-        """Wait until the cluster is whole and the client is still served a second later: a node may be about to be reset."""
+        """Wait until the cluster is whole and the client is still served a second later: a node may be about to be
+        reset.
+        """
 
         def is_steady() -> bool:
             self._stack.wait_until_settled(self._lab, self.recipe.nodes, (machines.SERVICE,), RECOVERY_S)

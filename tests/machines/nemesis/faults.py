@@ -26,7 +26,10 @@ _DAEMONS = {
 
 
 class Injector:
-    """The faults that last in one lab. They may overlap: a cable or a machine works again when the last fault on it is repaired."""
+    """The active faults of one lab.
+
+    They may overlap: a cable or a machine works again when the last fault on it is repaired.
+    """
 
     def __init__(self, lab: Laboratory, recipe: Recipe) -> None:
         self._lab, self._recipe = lab, recipe
@@ -38,7 +41,7 @@ class Injector:
         self._set_switch_mode()
 
     def inject(self, fault: Fault) -> bool:
-        """Inject the fault. Return False if there is nothing to strike, as when the daemon's node is off."""
+        """Inject the fault. Return False if there is no target, as when the daemon's node is off."""
         match fault.kind:
             case Kind.POWER_CUT:
                 self._lab.unplug_power(fault.node)
@@ -75,9 +78,11 @@ class Injector:
                 self._reboot_if_stopped(fault.node)
 
     def limit_disk_writes(self) -> None:
-        """Make the quorum disk refuse the writes of the nodes that are cut off from it. Call this often: a disk process may be new.
+        """Make the quorum disk refuse the writes of the nodes that are cut off from it. Call this often: a disk process
+        may be new.
 
-        The disk is a file, so a file size limit of 0 makes each write fail."""
+        The disk is a file, so a file size limit of 0 makes each write fail.
+        """
         if self._recipe.voter != "disk":
             return
         cut_off = {fault.node for fault in self.lasting if fault.kind in (Kind.ARBITER_CUT, Kind.ISOLATION)}
@@ -90,7 +95,7 @@ class Injector:
                 resource.prlimit(pid, resource.RLIMIT_FSIZE, (limit, resource.RLIM_INFINITY))
 
     def _apply(self, changed: Fault) -> None:
-        """Bring the networks, the quorum disk and the power switch into the state that the lasting faults demand."""
+        """Bring the networks, the quorum disk and the fence device into the state that the active faults demand."""
         dropped = {path for fault in self.lasting for path in self._paths(fault)}
         if dropped != self._dropped:
             self._lab.drop_frames(dropped)

@@ -1,7 +1,7 @@
 """The verdict on one episode, as a pure function of what was seen from outside the cluster software.
 
-The evidence is the shared file, the client's answers, and the log of the power switch and the watchdogs. Nothing that quorate reports is
-evidence. All times are BOOTTIME in nanoseconds.
+The evidence is the shared file, the client's answers, and the log of the fence device and the watchdogs. Nothing that
+quorate reports is evidence. All times are BOOTTIME in nanoseconds.
 """
 
 from __future__ import annotations
@@ -13,7 +13,8 @@ from collections.abc import Iterator, Sequence
 import msgspec
 
 SECOND = 1_000_000_000
-# Rule 9: a node that wakes after its promise has expired self-fences at the feeder's next turn. That is 0.5 s, and the rest is margin.
+# Rule 9: a node that wakes after its promise has expired self-fences at the feeder's next turn. That is 0.5 s, and the
+# rest is margin.
 WAKE_OVERLAP_NS = 3 * SECOND // 2
 INTERRUPTION_NS = 2 * SECOND  # a longer gap between two writes is an interruption; the service writes every 50 ms
 RECOVERED_NS = 3 * SECOND  # at the end of an episode, the client's latest answer must be younger than this
@@ -39,7 +40,7 @@ class Shot(msgspec.Struct, frozen=True):
 
     node: str
     at: int
-    by: str  # who gave the order to the power switch; "watchdog"; or the node itself if it self-fenced
+    by: str  # who sent the request to the fence device; "watchdog"; or the node itself if it self-fenced
 
     @property
     def is_fencing(self) -> bool:
@@ -47,7 +48,7 @@ class Shot(msgspec.Struct, frozen=True):
 
 
 class Pause(msgspec.Struct, frozen=True):
-    """A time in which a node and its watchdog stood still."""
+    """A period in which a node and its watchdog were paused."""
 
     node: str
     began: int
@@ -57,7 +58,7 @@ class Pause(msgspec.Struct, frozen=True):
 class Promise(msgspec.Struct, frozen=True, kw_only=True):
     """What the recipe promises for an episode, beyond one writer at a time and recovery after the repair."""
 
-    # This node is healthy and serves: it is neither shot nor interrupted.
+    # This node is healthy and serves: it is neither fenced nor interrupted.
     spared: str = ""
     # The client is served again after at most this time, while the fault lasts.
     outage_s: float | None = None
@@ -154,7 +155,9 @@ def _check_writers(evidence: Evidence) -> Iterator[Violation]:
 
 
 def _is_excused(old: Run, new: Run, pauses: Sequence[Pause]) -> bool:
-    """Return whether the old writer was paused with its watchdog before the new one began, and stopped in time when it woke."""
+    """Return whether the old writer was paused with its watchdog before the new one began, and stopped in time when
+    it woke.
+    """
     return any(
         pause.node == old.node and pause.began < new.began and old.ended <= pause.ended + WAKE_OVERLAP_NS
         for pause in pauses

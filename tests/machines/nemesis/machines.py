@@ -1,7 +1,8 @@
 """The lab of a recipe: its plan, the files that its nodes share, and its CIB.
 
-Heartbeats use net1 only. net0 carries the client and the way to the third machine, which is the lock service, the witness or the reference
-address. A lock service and a quorum disk exist twice, so that `quorate arbiter change` has a place to move to.
+Heartbeats use net1 only. net0 carries the client and the way to the third machine, which is the lock service, the
+witness or the reference address. A lock service and a quorum disk exist twice, so that `quorate arbiter change` has a
+place to move to.
 """
 
 from __future__ import annotations
@@ -85,7 +86,9 @@ def plan_lab(recipe: Recipe, mutant: str = "") -> LabPlan:
 
 
 def make_shared_files(lab: Laboratory, recipe: Recipe) -> Path:
-    """Make the service's file and the quorum disks, give each node a hard link to them, and return the path of the service's file."""
+    """Make the service's file and the quorum disks, give each node a hard link to them, and return the path of the
+    service's file.
+    """
     shared_file = _share(lab, recipe, SHARED_FILE, 0)
     if recipe.voter == "disk":
         keys = authkey.parse_key_file(lab.plan.files["/etc/quorate/authkey"][0], "authkey")
@@ -101,7 +104,9 @@ def path_on_host(lab: Laboratory, node: str, path: str) -> Path:
 
 
 def configuration(recipe: Recipe) -> Configuration:
-    """Return the CIB. The service's stop has no time-out of its own, so that the administrator can change the default."""
+    """Return the CIB. The service's stop has no time-out of its own, so that the administrator can change the
+    default.
+    """
     resources = [primitive(SERVICE, f"lsb:{SERVICE}", None, [("monitor", "10s", "20s"), ("start", "0s", "20s")])]
     properties = {"stonith-enabled": str(recipe.defence.stonith).lower(), "stonith-timeout": "10s"}
     if recipe.voter == "witness":

@@ -15,11 +15,11 @@ from quorate.simulation.campaigns.random_faults.plan import DefenceRecipe as Def
 from tests.machines import ROOT
 
 MANUAL = Path(ROOT, "docs", "split-brain.md")
-# The manual's times for a fence device come from the simulator, where agents take almost no time. Here a fence agent, the power switch and
-# the service's start are real processes.
+# The manual's times for a fence device come from the simulator, where agents take almost no time. Here a fence agent,
+# the fence device and the service's start are real processes.
 AGENTS_S = 3.0
-# The manual's table counts the time in which no node runs the service. The client also waits while an isolated node still runs it, which
-# that node does until it has noticed that its arbiter is silent.
+# The manual's table counts the time in which no node runs the service. The client also waits while an isolated node
+# still runs it, which that node does until it has noticed that its arbiter is silent.
 UNREACHABLE_S = 5.0
 WATCHDOG_FAILOVER_S = 12.0  # without a working fence device: three nodes, or two with a lock service
 DISK_FAILOVER_S = 20.0  # the same with a quorum disk and hold = true

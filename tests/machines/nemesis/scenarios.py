@@ -1,9 +1,11 @@
-"""Which faults strike when: the seeded schedule of a recipe. Pure.
+"""Draw the seeded fault schedule of a recipe. This module does no I/O.
 
-A schedule is a series of episodes. Each begins with a whole cluster and ends with the repair of everything. Most scenarios aim at one state
-that chance would seldom reach, and draw only their times and variants. `storm` draws everything.
+A schedule is a series of episodes. Each begins with a whole cluster and ends with the repair of everything. Most
+scenarios aim at one state that chance would seldom reach, and draw only their times and variants. `storm` draws
+everything.
 
-An episode depends only on the seed, the recipe, its number and the node that serves at its beginning. So it can be replayed alone.
+An episode depends only on the seed, the recipe, its number and the node that serves at its beginning. So it can be
+replayed alone.
 """
 
 from __future__ import annotations
@@ -53,7 +55,10 @@ class Episode:
         self.steps.append(Wait(least_s if most_s is None else self.rng.uniform(least_s, most_s)))
 
     def await_failover(self, nodes: tuple[str, ...] = (), extra_s: float = 0.0) -> None:
-        """Wait until another node serves, or until it is clear that none will. Then give an overlap the time to show."""
+        """Wait until another node serves, or until it is clear that none will.
+
+        Then give an overlap the time to show.
+        """
         self.steps += [Wait(self.recipe.wait_s + OVERTIME_S + extra_s, Until.SERVED, nodes or self.others), Wait(1.5)]
 
     def maybe_slow_stop(self) -> None:
@@ -180,7 +185,9 @@ def maintenance_ended(episode: Episode) -> None:
 
 @scenario(_waits, times=2)
 def policy_changed(episode: Episode) -> None:
-    """The active node is lost under a policy that keeps its services, and the administrator sets `stop` on a survivor."""
+    """The active node is lost under a policy that keeps its services, and the administrator sets `stop` on a
+    survivor.
+    """
     _change_back_on_survivor(episode, Setting.POLICY, "freeze", "stop")
 
 
@@ -222,8 +229,9 @@ def uncommitted_change(episode: Episode) -> None:
 def grant_returns(episode: Episode) -> None:
     """The heartbeats stay cut. The active node reaches the arbiter, then only the other one, then only the first again.
 
-    The first node stops quickly, so it is not reset and remembers that the other one was off. The other one stops slowly, and may take
-    longer for that than its lease lasts."""
+    The first node stops quickly, so it is not reset and remembers that the other one was off. The other one stops
+    slowly, and may take longer for that than its lease lasts.
+    """
     first, second = episode.active, episode.standby
     extra_s = 0
     if _waits(episode.recipe):
@@ -241,7 +249,10 @@ def grant_returns(episode: Episode) -> None:
 
 @scenario(lambda recipe: bool(recipe.voter) and _waits(recipe))
 def loosened_alone(episode: Episode) -> None:
-    """The active node is alone with the grant. It loses the arbiter and enters maintenance mode, and the other node gets the grant."""
+    """The active node is alone with the grant.
+
+    It loses the arbiter and enters maintenance mode, and the other node gets the grant.
+    """
     cut = episode.inject(Kind.ARBITER_CUT, episode.standby)
     episode.inject(Kind.HEARTBEAT_CUT, episode.active)
     episode.wait(episode.recipe.wait_s + 2)
@@ -253,13 +264,16 @@ def loosened_alone(episode: Episode) -> None:
 
 @scenario(lambda recipe: recipe.has_switch and recipe.defence.two_node)
 def switch_refuses_once(episode: Episode) -> None:
-    """The heartbeats are cut, and the power switch refuses the first attempt. By default, there is only room for a retry at once."""
+    """The heartbeats are cut, and the fence device refuses the first attempt.
+
+    By default, there is only room for a retry at once.
+    """
     _refuse_fencing(episode, 0.0)
 
 
 @scenario(lambda recipe: recipe.has_switch and recipe.defence.two_node)
 def switch_refuses_for_seconds(episode: Episode) -> None:
-    """The same for some seconds, with a fencing delay that leaves room for that."""
+    """The heartbeats are cut and the fence device fails for some seconds, with a fencing delay that allows for that."""
     episode.prepare(Setting.FENCING_DELAY, "15s")
     _refuse_fencing(episode, episode.rng.uniform(1, 4))
 
@@ -290,7 +304,7 @@ def arbiter_moves(episode: Episode) -> None:
 
 @scenario()
 def pause(episode: Episode) -> None:
-    """The active node stands still like a paused virtual machine, and wakes when another node serves."""
+    """The active node is paused like a virtual machine, and wakes when another node serves."""
     fault = episode.inject(Kind.PAUSE, episode.active)
     episode.await_failover()
     episode.repair(fault)
@@ -299,7 +313,9 @@ def pause(episode: Episode) -> None:
 
 @scenario()
 def hung_and_cut(episode: Episode) -> None:
-    """A daemon of the active node hangs or is killed, and the node is cut off, so that it cannot stop its service in the usual way."""
+    """A daemon of the active node hangs or is killed, and the node is cut off, so that it cannot stop its service
+    in the usual way.
+    """
     episode.maybe_slow_stop()
     episode.inject(
         episode.rng.choice((Kind.FREEZE, Kind.KILL)), episode.active, episode.rng.choice(daemons(episode.recipe))
@@ -329,7 +345,10 @@ def storm(episode: Episode) -> None:
 
 
 def daemons(recipe: Recipe) -> list[str]:
-    """Return the daemons that may fail. With neither a fence device nor a watchdog, the feeder and its parent stand in for the watchdog."""
+    """Return the daemons that may fail.
+
+    With neither a fence device nor a watchdog, the feeder and its parent stand in for the watchdog.
+    """
     names = ["manager", "manager", "engine", "scheduler"]
     if recipe.has_switch or recipe.defence.has_watchdog:
         names.append("supervisor")

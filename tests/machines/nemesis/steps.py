@@ -21,8 +21,8 @@ class Kind(enum.Enum):
     ARBITER_CRASH = "arbiter-crash"  # the third machine loses its power
     KILL = "kill"  # the daemon
     FREEZE = "freeze"  # the daemon
-    PAUSE = "pause"  # the whole node stands still, and its watchdog too
-    FENCE_FAILURE = "fence-failure"  # the mode of the power switch: "fail", "hang" or "slow"
+    PAUSE = "pause"  # the whole node is paused, including its watchdog
+    FENCE_FAILURE = "fence-failure"  # the mode of the fence device: "fail", "hang" or "slow"
 
 
 class Fault(msgspec.Struct, frozen=True):
@@ -76,9 +76,7 @@ class Until(enum.Enum):
     SERVED = "served"  # the client gets answers from one of the nodes of the wait
     COMMANDS_ENDED = "commands-ended"
     QUESTION = "question"  # `quorate arbiter change` has made its checks
-    FENCE_ATTEMPT = (
-        "fence-attempt"  # the power switch has got two orders in this episode: a failing attempt calls the agent twice
-    )
+    FENCE_ATTEMPT = "fence-attempt"  # the fence device has received two requests in this episode: a failing attempt calls the agent twice
 
 
 class Wait(msgspec.Struct, frozen=True):

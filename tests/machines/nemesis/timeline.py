@@ -13,7 +13,9 @@ from .judge import SECOND, Violation, runs_of
 
 
 def format_timeline(played: Played, violations: Sequence[Violation]) -> str:
-    """Return a line for each event, with the time of day (UTC) for a search in the nodes' logs, and the seconds since the first step."""
+    """Return a line for each event, with the time of day (UTC) for a search in the nodes' logs, and the seconds
+    since the first step.
+    """
     evidence = played.evidence
     lines = [
         *played.notes,

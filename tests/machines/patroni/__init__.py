@@ -1,2 +1,4 @@
-"""PostgreSQL with stock Patroni on two nodes of a laboratory, which lose their power and their cables while programs write: with quorate's
-store, and with etcd on the same two nodes."""
+"""Test PostgreSQL with stock Patroni on two lab nodes that lose power and network while clients write.
+
+Patroni uses either quorate's store or, for comparison, etcd on the same two nodes.
+"""

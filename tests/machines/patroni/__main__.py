@@ -1,8 +1,8 @@
-"""`python -m tests.machines.patroni [--rounds N] [--patroni debian,newest] [--modes sync,async] [--stores quorate,etcd] [--together N]`
+"""Run stock Patroni on two nodes under pgbench, and inject faults.
 
-Stock Patroni on two nodes under pgbench: N power cuts and N cable cuts in random order for each Patroni, mode and store. It ends with 0 if
-there were never two primaries, the loss of the standby never stopped the primary, and with `synchronous_mode` no acknowledged commit was
-lost.
+Each combination of Patroni version, mode and store gets --rounds power cuts and as many cable cuts, in random order.
+The exit code is 0 if there were never two primaries, losing the standby never stopped the primary, and no acknowledged
+commit was lost with `synchronous_mode`.
 """
 
 from __future__ import annotations
@@ -26,11 +26,11 @@ from quorate.model.ids import SECOND
 
 from . import programs
 from .nodes import plan
-from .rounds import STANDBY, Databases, Round, Trouble, drawn
+from .rounds import STANDBY, Databases, Round, Trouble, draw_faults
 
 
 class Cluster(msgspec.Struct, frozen=True, kw_only=True):
-    """`patroni`: the program."""
+    """One configuration to test. `patroni` is the path of the executable."""
 
     version: str
     patroni: str
@@ -43,7 +43,7 @@ class Cluster(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Verdict(msgspec.Struct, frozen=True, kw_only=True):
-    """`trouble`: why it ended before its last round."""
+    """The result for one cluster. `trouble` is the error that ended the run early, if any."""
 
     cluster: Cluster
     rounds: list[Round]
@@ -54,15 +54,16 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def stops(self) -> int:
-        return sum(each.was_stopped for each in self.rounds if each.fault == STANDBY)
+        """How often the loss of the standby stopped the primary."""
+        return sum(round_.was_stopped for round_ in self.rounds if round_.fault == STANDBY)
 
     @property
     def is_good(self) -> bool:
-        """What the store promises has held. etcd on two nodes promises less, and is only shown."""
+        """Whether the store's guarantees held. etcd guarantees less on two nodes, so its results are only reported."""
         is_broken = self.doubles or self.stops or (self.cluster.synchronous and self.lost)
         return not self.trouble and (self.cluster.with_etcd or not is_broken)
 
-    def lines(self) -> list[str]:
+    def format_lines(self) -> list[str]:
         return [
             f"{self.cluster.title}: {len(self.rounds)} faults, {self.lost} of {self.written} acknowledged commits lost, "
             f"{self.doubles} accepted by a second primary; the loss of the standby stopped the primary {self.stops} times",
@@ -70,26 +71,30 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
         ]
 
 
-def pauses(rounds: Sequence[Round]) -> list[str]:
+def format_pauses(rounds: Sequence[Round]) -> list[str]:
+    """Return one line of statistics for each kind of fault."""
     kinds = defaultdict(list)
-    for each in rounds:
-        kinds[each.kind].append(each)
+    for round_ in rounds:
+        kinds[round_.kind].append(round_)
     lines = []
-    for kind, found in sorted(kinds.items()):
-        times = [each.pause_ns / SECOND for each in found]
+    for kind, matching in sorted(kinds.items()):
+        times = [round_.pause_ns / SECOND for round_ in matching]
         lines.append(
-            f"  {kind}, {len(found)} times: no commits for {statistics.median(times):.1f} s (median), {max(times):.1f} s (worst); "
-            f"the primary was stopped {sum(each.was_stopped for each in found)} times, {sum(each.lost for each in found)} commits lost"
+            f"  {kind}, {len(matching)} times: no commits for {statistics.median(times):.1f} s (median), {max(times):.1f} s (worst); "
+            f"the primary was stopped {sum(round_.was_stopped for round_ in matching)} times, "
+            f"{sum(round_.lost for round_ in matching)} commits lost"
         )
     return lines
 
 
-def run(cluster: Cluster, count: int, seed: int, rate: int, until: int | None) -> Verdict:
-    """No fault strikes after `until`. The disks and logs of a cluster that has broken a promise are kept. Raises LaboratoryError,
-    StackError if it cannot be made."""
-    chance = random.Random(
-        f"{seed} {cluster.version} {cluster.synchronous}"
-    )  # with etcd the same faults as with the store
+def run(cluster: Cluster, count: int, seed: int, rate: int, deadline: int | None) -> Verdict:
+    """Test one cluster. No fault is injected after the time `deadline`.
+
+    The disks and logs of a cluster that fails are kept. Raise `LaboratoryError` or `StackError` if it cannot be
+    created.
+    """
+    # The seed does not depend on the store, so that etcd gets the same faults.
+    rng = random.Random(f"{seed} {cluster.version} {cluster.synchronous}")
     rounds: list[Round] = []
     trouble = ""
     with Laboratory(
@@ -101,17 +106,18 @@ def run(cluster: Cluster, count: int, seed: int, rate: int, until: int | None) -
             lab.power_on()
             if not cluster.with_etcd:
                 databases.configure()
-            for number, (fault, fencing) in enumerate(drawn(count, chance), 1):
-                if until is not None and clock.now() > until:
+            for number, (fault, fencing) in enumerate(draw_faults(count, rng), 1):
+                if deadline is not None and clock.now() > deadline:
                     break
-                rounds.append(databases.strike(fault, "" if cluster.with_etcd else fencing, chance))
+                rounds.append(databases.inject(fault, "" if cluster.with_etcd else fencing, rng))
                 say(
-                    f"{time.strftime('%H:%M:%S')} load {os.getloadavg()[0]:.0f} {cluster.title} {number}/{2 * count} {rounds[-1].line()}"
+                    f"{time.strftime('%H:%M:%S')} load {os.getloadavg()[0]:.0f} {cluster.title} "
+                    f"{number}/{2 * count} {rounds[-1].format_line()}"
                 )
             lost = len(databases.lost())
         except (Trouble, LaboratoryError, StackError) as error:
-            lost, trouble = sum(each.lost for each in rounds), str(error)
-        found = Verdict(
+            lost, trouble = sum(round_.lost for round_ in rounds), str(error)
+        verdict = Verdict(
             cluster=cluster,
             rounds=rounds,
             lost=lost,
@@ -119,15 +125,15 @@ def run(cluster: Cluster, count: int, seed: int, rate: int, until: int | None) -
             doubles=len(databases.doubles()),
             trouble=trouble,
         )
-        say("\n".join(found.lines()))
-        if not found.is_good:
+        say("\n".join(verdict.format_lines()))
+        if not verdict.is_good:
             lab.close(keep_records=True)
             say(f"  its disks and logs are in {lab.directory}")
-        return found
+        return verdict
 
 
 def say(text: str) -> None:
-    print(text + "\n", end="", flush=True)  # in one piece: several clusters speak
+    print(text + "\n", end="", flush=True)  # a single write, because several threads print
 
 
 def main() -> int:
@@ -137,11 +143,11 @@ def main() -> int:
     parser.add_argument("--modes", default="sync,async")
     parser.add_argument("--stores", default="quorate,etcd")
     parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--rate", type=int, default=10, help="pgbench's transactions a second")
-    parser.add_argument("--together", type=int, default=1, help="so many clusters run side by side")
-    parser.add_argument("--minutes", type=int, help="no fault strikes after so long")
-    chosen = parser.parse_args()
-    until = None if chosen.minutes is None else clock.now() + chosen.minutes * 60 * SECOND
+    parser.add_argument("--rate", type=int, default=10, help="pgbench transactions per second")
+    parser.add_argument("--together", type=int, default=1, help="number of clusters to run in parallel")
+    parser.add_argument("--minutes", type=int, help="inject no fault after this many minutes")
+    options = parser.parse_args()
+    deadline = None if options.minutes is None else clock.now() + options.minutes * 60 * SECOND
     try:
         clusters = [
             Cluster(
@@ -150,26 +156,30 @@ def main() -> int:
                 synchronous=mode == "sync",
                 with_etcd=store == "etcd",
             )
-            for store in chosen.stores.split(",")
-            for version in chosen.patroni.split(",")
-            for mode in chosen.modes.split(",")
+            for store in options.stores.split(",")
+            for version in options.patroni.split(",")
+            for mode in options.modes.split(",")
         ]
-        with ThreadPoolExecutor(chosen.together) as threads:
-            found = list(
-                threads.map(lambda cluster: run(cluster, chosen.rounds, chosen.seed, chosen.rate, until), clusters)
+        with ThreadPoolExecutor(options.together) as threads:
+            verdicts = list(
+                threads.map(
+                    lambda cluster: run(cluster, options.rounds, options.seed, options.rate, deadline), clusters
+                )
             )
-    except (programs.Missing, LaboratoryError, StackError) as trouble:
-        say(f"patroni: {trouble}")
+    except (programs.Missing, LaboratoryError, StackError) as error:
+        say(f"patroni: {error}")
         return 1
-    for with_etcd, synchronous in sorted({(each.with_etcd, each.synchronous) for each in clusters}):
+    for with_etcd, synchronous in sorted({(cluster.with_etcd, cluster.synchronous) for cluster in clusters}):
         say(
             f"{'Two etcd members' if with_etcd else 'The store'}, {'with' if synchronous else 'without'} synchronous_mode:"
         )
-        alike = [
-            each for each in found if (each.cluster.with_etcd, each.cluster.synchronous) == (with_etcd, synchronous)
+        matching = [
+            verdict
+            for verdict in verdicts
+            if (verdict.cluster.with_etcd, verdict.cluster.synchronous) == (with_etcd, synchronous)
         ]
-        say("\n".join(pauses([one for each in alike for one in each.rounds])))
-    return 0 if all(each.is_good for each in found) else 1
+        say("\n".join(format_pauses([round_ for verdict in matching for round_ in verdict.rounds])))
+    return 0 if all(verdict.is_good for verdict in verdicts) else 1
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""The two nodes: what their disks have, and what starts with them."""
+"""The lab plan for the two database nodes: their files, and the programs that start at boot."""
 
 from __future__ import annotations
 
@@ -21,14 +21,14 @@ _PARAMETERS = {
     "fsync": "off",
     "shared_buffers": "16MB",
     "max_connections": 30,
-    "checkpoint_timeout": "30s",  # a crashed database recovers soon
-    "wal_sender_timeout": "5s",  # as docs/patroni.md has it
+    "checkpoint_timeout": "30s",  # keeps crash recovery short
+    "wal_sender_timeout": "5s",  # as in docs/patroni.md
 }
 TIMES = {"ttl": 20, "loop_wait": 2, "retry_timeout": 5}
 
 _DATABASE = """\
 #!/bin/sh
-# As its service would: Patroni is started again when it ends.
+# Restart Patroni when it exits, as its systemd service would.
 install -d -o postgres -g postgres -m 755 /run/postgresql /var/lib/postgresql
 export HOME=/var/lib/postgresql
 while :; do
@@ -38,7 +38,7 @@ done
 """
 _LOAD = """\
 #!/bin/sh
-# pgbench on whichever node accepts writes.
+# Run pgbench on whichever node accepts writes.
 while :; do
     if [ "$(psql -h /run/postgresql -U postgres -Atc 'SELECT pg_is_in_recovery()' 2>/dev/null)" = f ]; then
         psql -h /run/postgresql -U postgres -Atc 'SELECT 1 FROM pgbench_accounts LIMIT 1' >/dev/null 2>&1 ||
@@ -51,12 +51,12 @@ done
 
 
 def plan(patroni: str, *, synchronous: bool, with_etcd: bool, rate: int) -> LabPlan:
-    """`with_etcd`: in place of quorate. `rate`: pgbench's transactions a second."""
-    made = QuorateStack().plan(NODES, two_node=True, like_production=True)
+    """Return the plan. With `with_etcd`, etcd runs instead of quorate. `rate` is pgbench's transactions per second."""
+    base = QuorateStack().plan(NODES, two_node=True, like_production=True)
     path = "/etc/quorate/quorate.toml"
-    settings, mode = made.files[path]
+    settings, mode = base.files[path]
     files = {
-        **made.files,
+        **base.files,
         path: (settings + STORE, mode),
         "/etc/laboratory/database": (_DATABASE.replace("{patroni}", patroni), 0o755),
         "/etc/laboratory/load": (_LOAD.replace("{rate}", str(rate)), 0o755),
@@ -69,17 +69,20 @@ def plan(patroni: str, *, synchronous: bool, with_etcd: bool, rate: int) -> LabP
     node_files, node_boot = {}, {}
     for node in NODES:
         node_files[node] = {
-            "/etc/patroni/config.yml": (json.dumps(_configuration(made, node, synchronous, with_etcd), indent=1), 0o644)
+            "/etc/patroni/config.yml": (json.dumps(_configuration(base, node, synchronous, with_etcd), indent=1), 0o644)
         }
-        node_boot[node] = ((_etcd(made, node),) if with_etcd else made.boot) + boot
-    environment = {**made.environment, "PATH": f"{postgres()}:{made.environment['PATH']}"}
-    return dataclasses.replace(made, files=files, node_files=node_files, node_boot=node_boot, environment=environment)
+        node_boot[node] = ((_etcd_command(base, node),) if with_etcd else base.boot) + boot
+    environment = {**base.environment, "PATH": f"{postgres()}:{base.environment['PATH']}"}
+    return dataclasses.replace(base, files=files, node_files=node_files, node_boot=node_boot, environment=environment)
 
 
 def _configuration(plan: LabPlan, node: str, synchronous: bool, with_etcd: bool) -> Mapping[str, Any]:
-    """JSON is YAML, too. The power cut of a laboratory ends all processes, and not the kernel: so `fsync` would only take time."""
+    """Return Patroni's configuration. It is written as JSON, which is valid YAML.
+
+    A power cut in the lab kills all processes but not the kernel, so `fsync` would only cost time.
+    """
     address = plan.address(node)
-    hosts = ",".join(f"{plan.address(each)}:2379" for each in NODES)
+    hosts = ",".join(f"{plan.address(member)}:2379" for member in NODES)
     return {
         "scope": "demo",
         "name": node,
@@ -107,8 +110,8 @@ def _configuration(plan: LabPlan, node: str, synchronous: bool, with_etcd: bool)
     }
 
 
-def _etcd(plan: LabPlan, node: str) -> tuple[str, ...]:
-    urls = {each: f"http://{plan.address(each)}" for each in NODES}
+def _etcd_command(plan: LabPlan, node: str) -> tuple[str, ...]:
+    urls = {member: f"http://{plan.address(member)}" for member in NODES}
     return (
         str(ETCD),
         "--name",

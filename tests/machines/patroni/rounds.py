@@ -1,4 +1,4 @@
-"""Rounds of faults: one strikes, the time without commits is taken, the nodes come back, and the next one strikes."""
+"""Inject one fault at a time, measure how long no commit succeeds, and wait until both nodes have recovered."""
 
 from __future__ import annotations
 
@@ -21,13 +21,13 @@ from quorate.tools.store.client import StoreConnection
 from .commits import Commit, Notes, doubles, pause
 from .nodes import NODES, WRITTEN
 
-PATIENCE_NS = 600 * SECOND
-AWAY_SECONDS = 12.0  # with etcd nobody fences: so long a node is off, or its cables are out
+TIMEOUT_NS = 600 * SECOND
+OFFLINE_SECONDS = 12.0  # with etcd there is no fencing, and a node stays off or disconnected for this long
 AFTER_SECONDS = 2.0
-FAILING_SECONDS = 25.0  # for which a power switch refuses: longer than Patroni's ttl
-_BEHIND_NS = 60 * SECOND  # by then a standby that is promoted at all accepts commits
+FAILING_SECONDS = 25.0  # how long the fence device fails; longer than Patroni's ttl
+_BEHIND_NS = 60 * SECOND  # a standby that is promoted at all accepts commits within this time
 _PATRONI_LOG = "/var/log/patroni.log"
-_RECENT = 200  # commits before a fault that are looked for after it. In the end all are
+_RECENT = 200  # this many commits from before a fault are verified after it; all are verified at the end
 _ADDRESS = f"""\
 crm configure primitive pg-address IPaddr2 params ip={VIRTUAL_IP} cidr_netmask=24 op monitor interval=30s timeout=120s \\
     op start timeout=120s op stop timeout=120s
@@ -42,12 +42,16 @@ SLOW, FAILING, CONFIRMED = (
 
 
 class Trouble(Exception):
-    """The databases do not come back."""
+    """The databases did not recover."""
 
 
 class Round(msgspec.Struct, frozen=True, kw_only=True):
-    """`pause_ns`: the longest time without a commit. `has_moved`: another node is primary. `was_stopped`: the server that was primary does
-    not run any more, or was started again. `lost`: acknowledged commits."""
+    """The result of one fault.
+
+    `pause_ns` is the longest time without a commit. `has_moved` says that the other node is now the primary.
+    `was_stopped` says that the former primary server was stopped or restarted. `lost` counts acknowledged commits that
+    are missing.
+    """
 
     fault: str
     fencing: str
@@ -60,24 +64,24 @@ class Round(msgspec.Struct, frozen=True, kw_only=True):
     def kind(self) -> str:
         return f"{self.fault}, {self.fencing}" if self.fencing else self.fault
 
-    def line(self) -> str:
-        fate = (
+    def format_line(self) -> str:
+        outcome = (
             "; the other node took over" if self.has_moved else "; the primary was stopped" if self.was_stopped else ""
         )
-        return f"{self.kind}: {self.pause_ns / SECOND:.1f} s without commits, {self.lost} lost{fate}"
+        return f"{self.kind}: {self.pause_ns / SECOND:.1f} s without commits, {self.lost} lost{outcome}"
 
 
 class Databases:
-    """On the nodes of a laboratory."""
+    """The two Patroni members on the nodes of a lab."""
 
     def __init__(self, lab: Laboratory, *, synchronous: bool, with_etcd: bool) -> None:
         self._lab, self._synchronous, self._with_etcd = lab, synchronous, with_etcd
         self._notes = [Notes(Path(lab.directory) / node / WRITTEN.removeprefix("/var/"), node) for node in NODES]
         self._commits: list[Commit] = []
-        self._counted: set[int] = set()  # numbers of commits that an earlier round has lost
+        self._counted: set[int] = set()  # the numbers of commits already counted as lost in an earlier round
 
     def configure(self) -> None:
-        """The fencing of docs/install.md, and the address of docs/patroni.md."""
+        """Configure fencing as in docs/install.md, and the virtual IP as in docs/patroni.md."""
         QuorateStack().wait_until_online(self._lab)
         self._lab.run(
             NODES[0], ["cibadmin", "--modify", "--allow-create", "--xml-text", initial_configuration_xml(NODES)]
@@ -85,18 +89,20 @@ class Databases:
         self._lab.run(NODES[0], ["sh", "-c", _ADDRESS])
 
     def commits(self) -> list[Commit]:
-        self._commits += sorted(each for notes in self._notes for each in notes.news())
+        self._commits += sorted(commit for notes in self._notes for commit in notes.news())
         return self._commits
 
     def primary(self) -> str:
-        """ "": there is none, or its standby or its address do not follow it yet."""
+        """Return the primary node, or "" if there is none or if the standby or the virtual IP does not follow it
+        yet.
+        """
         for node in NODES:
             try:
-                done = self._lab.run(node, ["curl", "-s", "-m", "20", "http://127.0.0.1:8008/cluster"], check=False)
-                members = json.loads(done.stdout)["members"]
+                result = self._lab.run(node, ["curl", "-s", "-m", "20", "http://127.0.0.1:8008/cluster"], check=False)
+                members = json.loads(result.stdout)["members"]
             except (LaboratoryError, ValueError, KeyError):
                 return ""
-            roles = {each["name"]: (each["role"], each["state"]) for each in members}
+            roles = {member["name"]: (member["role"], member["state"]) for member in members}
             standby = "sync_standby" if self._synchronous else "replica"
             leaders = [
                 name for name, (role, state) in roles.items() if role in ("leader", "master") and state == "running"
@@ -114,45 +120,52 @@ class Databases:
         return str(leaders[0])
 
     def _has_store(self, node: str) -> bool:
-        """Asked from here: a command would cost more than all the rest."""
+        """Return whether the store runs normally on both nodes, as `node` sees it.
+
+        This connects from the host, because running a command would cost more than all other checks together.
+        """
         try:
             with StoreConnection({"QUORATE_RUN": f"/proc/{self._lab.state(node)['pid']}/root/run/quorate"}) as store:
-                looks = store.query_state()
+                state = store.query_state()
         except CommandFailed:
             return False
-        return looks.mode == "both" and not looks.why
+        return state.mode == "both" and not state.why
 
     def settle(self) -> tuple[str, str]:
-        """The primary and its server (`_server`), once both databases work. Raises Trouble."""
-        deadline = clock.now() + PATIENCE_NS
-        while not (primary := self.primary()) or not self._writes() or not (server := self._server(primary)):
+        """Wait until both databases work. Return the primary and its `_server_identity`. Raise `Trouble` on timeout."""
+        deadline = clock.now() + TIMEOUT_NS
+        while (
+            not (primary := self.primary())
+            or not self._has_recent_commit()
+            or not (server := self._server_identity(primary))
+        ):
             if clock.now() > deadline:
-                raise Trouble(f"the databases are not both back after {PATIENCE_NS // SECOND} s\n{self._logs()}")
+                raise Trouble(f"the databases are not both back after {TIMEOUT_NS // SECOND} s\n{self._logs()}")
             time.sleep(1.5)
         return primary, server
 
-    def _writes(self) -> bool:
-        latest = max((each.acknowledged for each in self.commits()[-_RECENT:]), default=0)
+    def _has_recent_commit(self) -> bool:
+        latest = max((commit.acknowledged for commit in self.commits()[-_RECENT:]), default=0)
         return clock.now() - latest < 2 * SECOND
 
     def _logs(self) -> str:
-        pages = []
+        lines = []
         for node in NODES:
-            pages.append(f"---- {node}")
-            pages += (*self._tail(node, _PATRONI_LOG), *self._tail(node, "/var/log/boot-0.log"))
-        return "\n".join(pages)
+            lines.append(f"---- {node}")
+            lines += (*self._tail(node, _PATRONI_LOG), *self._tail(node, "/var/log/boot-0.log"))
+        return "\n".join(lines)
 
     def _tail(self, node: str, path: str) -> list[str]:
         return (Path(self._lab.directory) / node / path.removeprefix("/var/")).read_text().splitlines()[-12:]
 
-    def strike(self, fault: str, fencing: str, chance: random.Random) -> Round:
-        """Raises Trouble."""
+    def inject(self, fault: str, fencing: str, rng: random.Random) -> Round:
+        """Inject one fault with the given fence device behaviour, and repair it. Raise `Trouble` if recovery fails."""
         primary, server = self.settle()
         standby = _other(primary)
-        victim = standby if fault == STANDBY else primary if fault == PRIMARY else chance.choice(NODES)
-        boots, known = self._boots(), max(0, len(self.commits()) - _RECENT)
+        victim = standby if fault == STANDBY else primary if fault == PRIMARY else rng.choice(NODES)
+        boots, known = self._init_pids(), max(0, len(self.commits()) - _RECENT)
         self._lab.set_fence_device_mode({SLOW: "slow", FAILING: "fail", CONFIRMED: "fail"}.get(fencing, "ok"))
-        struck = clock.now()
+        injected_at = clock.now()
         if fault in (PRIMARY, STANDBY):
             self._lab.power_off(victim)
         else:
@@ -165,83 +178,95 @@ class Databases:
                 self._lab.set_fence_device_mode("ok")
         if fault == CABLES and not self._with_etcd:
             self._await_fencing(boots)
-        self._await_commits(struck)
+        self._await_commits(injected_at)
         self._lab.set_fence_device_mode("ok")
         if fault in (CABLES, REPLICATION):
             self._lab.heal(victim)
-        self._lab.power_on()  # whoever is off, or was fenced and not started again
-        now, server_now = self.settle()
+        self._lab.power_on()  # any node that is off, including one that was fenced and not restarted
+        new_primary, new_server = self.settle()
         recent = self.commits()[known:]
-        lost = {each.number for each in self._missing(now, recent)} - self._counted
+        lost = {commit.number for commit in self._missing(new_primary, recent)} - self._counted
         self._counted |= lost
         return Round(
             fault=fault,
             fencing=fencing,
-            pause_ns=pause(recent, struck, clock.now()),
-            has_moved=now != primary,
-            was_stopped=now != primary or server_now != server,
+            pause_ns=pause(recent, injected_at, clock.now()),
+            has_moved=new_primary != primary,
+            was_stopped=new_primary != primary or new_server != server,
             lost=len(lost),
         )
 
-    def _ask(self, node: str, query: str) -> str:
+    def _query(self, node: str, query: str) -> str:
         return self._lab.run(node, ["psql", "-h", "/run/postgresql", "-U", "postgres", "-Atc", query]).stdout
 
-    def _server(self, node: str) -> str:
-        """Another one after each start, and after each promotion. "": it is no primary, though Patroni's keys may still say so."""
+    def _server_identity(self, node: str) -> str:
+        """Return a value that changes with each start and each promotion of the server.
+
+        It is "" if the server is not a primary, even though Patroni's keys may still say that it is.
+        """
         try:
-            return self._ask(node, "SELECT pg_postmaster_start_time(), left(pg_walfile_name(pg_current_wal_lsn()), 8)")
+            return self._query(
+                node, "SELECT pg_postmaster_start_time(), left(pg_walfile_name(pg_current_wal_lsn()), 8)"
+            )
         except LaboratoryError:
             return ""
 
-    def _boots(self) -> list[int]:
+    def _init_pids(self) -> list[int]:
         return [self._lab.state(node)["pid"] for node in NODES]
 
     def _await_fencing(self, boots: list[int]) -> None:
-        """One of the two must go: until then both are there, and a primary without `synchronous_mode` accepts commits."""
-        deadline = clock.now() + PATIENCE_NS
-        while self._boots() == boots:
+        """Wait until one node is fenced.
+
+        Until then both run, and a primary without `synchronous_mode` accepts commits.
+        """
+        deadline = clock.now() + TIMEOUT_NS
+        while self._init_pids() == boots:
             if clock.now() > deadline:
-                raise Trouble(f"no node is fenced after {PATIENCE_NS // SECOND} s\n{self._logs()}")
+                raise Trouble(f"no node is fenced after {TIMEOUT_NS // SECOND} s\n{self._logs()}")
             time.sleep(0.2)
 
-    def _await_commits(self, struck: int) -> None:
-        """Until the one that is left accepts them again, and has done so for a moment. With etcd it may never do, nor does a
-        standby that is too far behind."""
-        deadline = struck + (int(AWAY_SECONDS * SECOND) if self._with_etcd else PATIENCE_NS)
-        since = max(struck + 3 * SECOND, clock.now())
+    def _await_commits(self, injected_at: int) -> None:
+        """Wait until the surviving node has been accepting commits for a moment.
+
+        That may never happen with etcd, or if the standby is too far behind. The wait then ends without an error.
+        """
+        deadline = injected_at + (int(OFFLINE_SECONDS * SECOND) if self._with_etcd else TIMEOUT_NS)
+        since = max(injected_at + 3 * SECOND, clock.now())
         while clock.now() < deadline:
-            if clock.now() > struck + _BEHIND_NS and self._is_too_far_behind():
+            if clock.now() > injected_at + _BEHIND_NS and self._is_too_far_behind():
                 return
-            later = [each for each in self.commits()[-_RECENT:] if each.began > since]
+            later = [commit for commit in self.commits()[-_RECENT:] if commit.began > since]
             if not self._with_etcd and later and clock.now() - min(later).acknowledged > AFTER_SECONDS * SECOND:
                 return
             time.sleep(0.3)
         if not self._with_etcd:
-            raise Trouble(f"nobody accepts commits after {PATIENCE_NS // SECOND} s\n{self._logs()}")
+            raise Trouble(f"no node accepts commits after {TIMEOUT_NS // SECOND} s\n{self._logs()}")
 
     def _is_too_far_behind(self) -> bool:
-        """Patroni does not promote the standby that is left (`maximum_lag_on_failover`)."""
+        """Return whether Patroni refuses to promote the surviving standby because of `maximum_lag_on_failover`."""
         return any(
             "exceeds maximum replication lag" in line for node in NODES for line in self._tail(node, _PATRONI_LOG)
         )
 
     def lost(self) -> list[Commit]:
-        """Acknowledged, and not in the database. Raises Trouble."""
+        """Return the acknowledged commits that are not in the database. Raise `Trouble` if it does not recover."""
         return self._missing(self.settle()[0], list(self.commits()))
 
-    def _missing(self, primary: str, noted: Sequence[Commit]) -> list[Commit]:
-        """`noted`: before the question, because later ones may not be in its answer."""
-        query = f"SELECT number FROM written WHERE number >= {min(each.number for each in noted)}"
+    def _missing(self, primary: str, commits: Sequence[Commit]) -> list[Commit]:
+        """Return those of `commits` that the primary lacks.
+
+        They must have been read before this call, because later commits might not be in the query's result.
+        """
+        query = f"SELECT number FROM written WHERE number >= {min(commit.number for commit in commits)}"
         try:
-            found = self._ask(primary, query)
+            output = self._query(primary, query)
         except LaboratoryError:
             if not self._with_etcd:
                 raise
-            found = self._ask(
-                self.settle()[0], query
-            )  # while the members of etcd find each other, Patroni may demote it once more
-        there = set(map(int, found.split()))
-        return [each for each in noted if each.number not in there]
+            # Patroni may demote the primary once more while the etcd members reconnect.
+            output = self._query(self.settle()[0], query)
+        stored = set(map(int, output.split()))
+        return [commit for commit in commits if commit.number not in stored]
 
     def doubles(self) -> list[tuple[Commit, Commit]]:
         return doubles(self.commits())
@@ -251,11 +276,19 @@ def _other(node: str) -> str:
     return NODES[1 - NODES.index(node)]
 
 
-def drawn(count: int, chance: random.Random) -> Sequence[tuple[str, str]]:
-    """So many power cuts, and so many cable cuts, each with what the power switch does. It is slow or fails for about two of five."""
+def draw_faults(count: int, rng: random.Random) -> Sequence[tuple[str, str]]:
+    """Return `count` power cuts and `count` cable cuts in random order, each with the behaviour of the fence device.
+
+    The fence device is slow or fails for about two faults in five.
+    """
     faults = [(PRIMARY, STANDBY)[number % 2] for number in range(count)]
     faults += [(CABLES, REPLICATION)[number % 4 == 3] for number in range(count)]
-    chance.shuffle(faults)
+    rng.shuffle(faults)
     power = ("",) * 6 + (SLOW, SLOW, FAILING, CONFIRMED)
-    switches = {PRIMARY: power, STANDBY: power, CABLES: ("",) * 6 + (SLOW, SLOW, FAILING, FAILING), REPLICATION: ("",)}
-    return [(fault, chance.choice(switches[fault])) for fault in faults]
+    behaviours = {
+        PRIMARY: power,
+        STANDBY: power,
+        CABLES: ("",) * 6 + (SLOW, SLOW, FAILING, FAILING),
+        REPLICATION: ("",),
+    }
+    return [(fault, rng.choice(behaviours[fault])) for fault in faults]

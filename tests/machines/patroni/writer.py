@@ -1,7 +1,7 @@
-"""Writes into the PostgreSQL of its own node for as long as that accepts writes, and notes each commit that was acknowledged.
+"""Write to the local PostgreSQL whenever it accepts writes, and log each acknowledged commit: `writer.py FILE`.
 
-Runs in a node, by the Python of Debian: `writer.py FILE`. A line of FILE: when the commit began and when it was acknowledged, both in
-nanoseconds of BOOTTIME, its number, and the time line of the database.
+This runs on a node, with Debian's Python. Each line of FILE has the times at which a commit began and was acknowledged
+(nanoseconds of BOOTTIME), the commit's number, and the database's timeline.
 """
 
 import contextlib
@@ -24,7 +24,7 @@ def is_standby(cursor: Any) -> bool:
 
 
 def write(file: TextIO) -> None:
-    """Until the database refuses. No number is used twice: a commit whose fate is unknown may be in the table."""
+    """Insert rows until the database fails. No number is reused, as a commit of unknown outcome may be in the table."""
     connection = psycopg2.connect(host="/run/postgresql", user="postgres", dbname="postgres", connect_timeout=3)
     connection.autocommit = True
     try:
@@ -38,7 +38,7 @@ def write(file: TextIO) -> None:
             cursor.execute("INSERT INTO written VALUES (%s) RETURNING pg_walfile_name(pg_current_wal_lsn())", (number,))
             timeline = int(cursor.fetchone()[0][:8], 16)
             if any("synchronous replication" in notice for notice in connection.notices):
-                continue  # it says that the commit may be on this node alone
+                continue  # the server warns that the commit may exist only on this node
             file.write(f"{began} {now()} {number} {timeline}\n")
             file.flush()
             time.sleep(PAUSE)
@@ -49,7 +49,7 @@ def write(file: TextIO) -> None:
 def main() -> None:
     with open(sys.argv[1], "a") as file:
         while True:
-            with contextlib.suppress(psycopg2.Error):  # the database is not there, or has ended
+            with contextlib.suppress(psycopg2.Error):  # the database is not running, or has just stopped
                 write(file)
             time.sleep(0.3)
 

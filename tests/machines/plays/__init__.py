@@ -1,1 +1,1 @@
-"""Ansible plays on nodes of a laboratory, with the collection in ansible/: `make demo-ansible`."""
+"""Run Ansible plays with the collection in ansible/ on the nodes of a lab: `make demo-ansible`."""

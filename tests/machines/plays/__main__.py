@@ -1,4 +1,6 @@
-"""`make demo-ansible`: the example play takes three empty nodes to a served address, and is played again in each state that matters."""
+"""Run the example play on three empty nodes until they serve a virtual IP, then again in each relevant cluster
+state.
+"""
 
 from __future__ import annotations
 
@@ -26,21 +28,23 @@ ADDED = "n4"
 CONFIG = "/etc/quorate/quorate.toml"
 TOKEN_MS = 10_000  # Ansible keeps a small machine busy
 OTHER_ADDRESS = "10.77.0.101"
-RESTING = (("n2", "standby"), ("n3", "maintenance"))
+STANDBY_AND_MAINTENANCE = (("n2", "standby"), ("n3", "maintenance"))
 LOG = TOP / "build" / "ansible" / "plays.log"
 
 
 class Failed(Exception):
-    """What was expected and did not happen."""
+    """An expectation was not met."""
 
 
-def expect(is_so: object, what: str) -> None:
-    if not is_so:
+def expect(condition: object, what: str) -> None:
+    if not condition:
         raise Failed(what)
     click.echo(f"   ok: {what}")
 
 
 class Story:
+    """The lab, the inventory and the play variables that consecutive scenarios share."""
+
     def __init__(self, lab: Laboratory, controller: Controller) -> None:
         self.lab = lab
         self.stack = QuorateStack()
@@ -48,19 +52,26 @@ class Story:
         self.nodes: tuple[str, ...] = NODES
         self.variables: dict[str, object] = {"floating_address": VIRTUAL_IP, "token_ms": TOKEN_MS}
 
-    def play(self, title: str, *options: str, book: Path = EXAMPLE, fails: bool = False, **variables: object) -> Played:
+    def play(
+        self, title: str, *options: str, playbook: Path = EXAMPLE, fails: bool = False, **variables: object
+    ) -> Played:
+        """Run a playbook and print its recap. Raise `Failed` unless it fails exactly when `fails` is set."""
         click.echo(f"== {title}")
         began = boottime_ns()
-        played = self.controller.play(book, {node: self._host(node) | variables for node in self.nodes}, *options)
+        result = self.controller.play(
+            playbook, {node: self._host_variables(node) | variables for node in self.nodes}, *options
+        )
         with LOG.open("a") as log:
-            log.write(f"==== {title}\n{played.output}\n")
-        for line in (*played.recap, f"({(boottime_ns() - began) / 1e9:.0f} s, load {os.getloadavg()[0]:.0f})"):
+            log.write(f"==== {title}\n{result.output}\n")
+        for line in (*result.recap, f"({(boottime_ns() - began) / 1e9:.0f} s, load {os.getloadavg()[0]:.0f})"):
             click.echo(f"   {line}")
-        if bool(played.code) != fails:
-            raise Failed(f"the play ends with {'an error' if fails else 'success'}\n{played.output[-4000:]}")
-        return played
+        if bool(result.code) != fails:
+            raise Failed(
+                f"the play was expected to end with {'an error' if fails else 'success'}\n{result.output[-4000:]}"
+            )
+        return result
 
-    def _host(self, node: str) -> dict[str, object]:
+    def _host_variables(self, node: str) -> dict[str, object]:
         lab = self.lab
         environment = [f"{name}={value}" for name, value in lab.environment().items()]
         return {
@@ -89,8 +100,8 @@ class Story:
         click.echo(f"   n1# crm {line}")
         self.lab.run("n1", ["crm", "--wait", *line.split()])
 
-    def serves(self, address: str) -> str:
-        """The node that answers a client outside the cluster."""
+    def serving_node(self, address: str) -> str:
+        """Return the node that answers a client outside the cluster at this address."""
         began = boottime_ns()
         self.lab.client_start(address)
         try:
@@ -98,56 +109,68 @@ class Story:
         finally:
             self.lab.client_stop()
 
-    def is_resting(self) -> bool:
+    def has_standby_and_maintenance(self) -> bool:
+        """Return whether n2 is in standby and n3 is in maintenance."""
         status = self.stack.status(self.lab, "n1")
-        return all(status.find(f"nodes/node[@name='{node}'][@{state}='true']") is not None for node, state in RESTING)
+        return all(
+            status.find(f"nodes/node[@name='{node}'][@{state}='true']") is not None
+            for node, state in STANDBY_AND_MAINTENANCE
+        )
 
 
 def with_bad_input(story: Story) -> None:
     story.lab.power_on("n1", "n2")
-    played = story.play("n3 is unreachable", fails=True)
+    result = story.play("n3 is unreachable", fails=True)
     expect(
-        "n3 has failed, is unreachable" in played.words and story.is_empty(), "the play names n3, and writes nothing"
+        "n3 has failed, is unreachable" in result.words and story.is_empty(), "the play names n3, and writes nothing"
     )
     story.lab.power_on("n3")
-    played = story.play(
+    result = story.play(
         "A misspelt parameter", fails=True, fence_device="stonith:fence_laboratory params pcmk_delay_mx=1"
     )
     expect(
-        "did you mean pcmk_delay_max?" in played.words and story.is_empty(),
+        "did you mean pcmk_delay_max?" in result.words and story.is_empty(),
         "the play names the right one, and writes nothing",
     )
 
 
 def from_nothing(story: Story) -> None:
     story.lab.power_on(*NODES)
-    played = story.play("First run: from nothing")
-    expect(all(played.changed.values()), f"each node has changed, and {story.serves(VIRTUAL_IP)} serves {VIRTUAL_IP}")
+    result = story.play("First run: from nothing")
+    expect(
+        all(result.changed.values()), f"each node has changed, and {story.serving_node(VIRTUAL_IP)} serves {VIRTUAL_IP}"
+    )
     before = story.configuration()
-    played = story.play("Second run")
-    expect(played.changed == dict.fromkeys(NODES, 0) and story.configuration() == before, "changed=0 on each node")
+    result = story.play("Second run")
+    expect(result.changed == dict.fromkeys(NODES, 0) and story.configuration() == before, "changed=0 on each node")
 
 
 def with_outage(story: Story) -> None:
     before = story.configuration()
-    played = story.play("Check mode, with another address", "--check", "--diff", floating_address=OTHER_ADDRESS)
-    told = re.search(r"Predicted outage: address about .*? s\.", played.words)
+    result = story.play("Check mode, with another address", "--check", "--diff", floating_address=OTHER_ADDRESS)
+    prediction = re.search(r"Predicted outage: address about .*? s\.", result.words)
     expect(
-        told and story.configuration() == before,
-        f"nothing has changed, and it says: {told[0] if told else 'no outage'}",
+        prediction and story.configuration() == before,
+        f"nothing has changed, and it says: {prediction[0] if prediction else 'no outage'}",
     )
 
 
-def with_resting_nodes(story: Story) -> None:
+def with_standby_and_maintenance(story: Story) -> None:
     click.echo("== An operator puts n2 into standby, and n3 into maintenance")
     for line in ("node standby n2 n3", "node maintenance n3", "node online n3"):  # so the service is on n1
         story.crm(line)
-    played = story.play("The same play")
-    expect(not any(played.changed.values()) and story.is_resting(), "changed=0, and standby and maintenance stay")
+    result = story.play("The same play")
+    expect(
+        not any(result.changed.values()) and story.has_standby_and_maintenance(),
+        "changed=0, and standby and maintenance stay",
+    )
     story.variables |= {"floating_address": OTHER_ADDRESS, "token_ms": TOKEN_MS + 1000}
-    played = story.play("Another address and another token time-out", "--diff")
-    expect(played.changed["n1"] == 1 and story.is_resting(), "one task has changed, and standby and maintenance stay")
-    expect(story.serves(OTHER_ADDRESS) == "n1", f"n1 serves {OTHER_ADDRESS}")
+    result = story.play("Another address and another token time-out", "--diff")
+    expect(
+        result.changed["n1"] == 1 and story.has_standby_and_maintenance(),
+        "one task has changed, and standby and maintenance stay",
+    )
+    expect(story.serving_node(OTHER_ADDRESS) == "n1", f"n1 serves {OTHER_ADDRESS}")
     expect(
         f"token_ms = {TOKEN_MS + 1000}" in story.lab.run("n3", ["quorate", "settings"]).stdout,
         "n3 has the new time-out",
@@ -155,7 +178,7 @@ def with_resting_nodes(story: Story) -> None:
 
 
 def with_other_modules(story: Story) -> None:
-    story.play("The modules node, resource and facts", book=Path(__file__).with_name("modules.yml"))
+    story.play("The modules node, resource and facts", playbook=Path(__file__).with_name("modules.yml"))
 
 
 def with_a_new_node(story: Story) -> None:
@@ -163,9 +186,9 @@ def with_a_new_node(story: Story) -> None:
     story.lab.power_on(ADDED)
     story.play("A fourth node in the inventory")
     story.stack.wait_until_online(story.lab)
-    expect(story.serves(OTHER_ADDRESS) == "n1", f"{ADDED} is online, and n1 still serves")
-    played = story.play("The same again")
-    expect(played.changed == dict.fromkeys(story.nodes, 0), "changed=0 on each node")
+    expect(story.serving_node(OTHER_ADDRESS) == "n1", f"{ADDED} is online, and n1 still serves")
+    result = story.play("The same again")
+    expect(result.changed == dict.fromkeys(story.nodes, 0), "changed=0 on each node")
 
 
 def with_half_a_cluster(story: Story) -> None:
@@ -173,11 +196,11 @@ def with_half_a_cluster(story: Story) -> None:
     lab.set_fence_device_mode("fail")
     lab.unplug_power(ADDED)
     story.stack.wait_until(f"{ADDED} is lost", lambda: ADDED not in story.stack.online_nodes(lab, "n1"))
-    played = story.play(
+    result = story.play(
         f"{ADDED} is lost, and cannot be fenced", fails=True, floating_address=VIRTUAL_IP, quorate_wait=0
     )
     expect(
-        f"{ADDED} is unreachable and may still run" in played.words and story.configuration() == before,
+        f"{ADDED} is unreachable and may still run" in result.words and story.configuration() == before,
         "refused, nothing has changed",
     )
     lab.unplug_power("n3")
@@ -185,14 +208,14 @@ def with_half_a_cluster(story: Story) -> None:
         "no quorum",
         lambda: not json.loads(lab.run("n1", ["quorate", "status", "--json"], check=False).stdout)["quorate"],
     )
-    played = story.play("Half of the cluster is lost", fails=True, floating_address=VIRTUAL_IP, quorate_wait=0)
+    result = story.play("Half of the cluster is lost", fails=True, floating_address=VIRTUAL_IP, quorate_wait=0)
     expect(
-        "has no quorum (2 of 4 votes)" in played.words and story.configuration() == before,
+        "has no quorum (2 of 4 votes)" in result.words and story.configuration() == before,
         "refused, nothing has changed",
     )
 
 
-SHORT = (from_nothing, with_outage, with_resting_nodes)
+SHORT = (from_nothing, with_outage, with_standby_and_maintenance)
 ALL = (with_bad_input, *SHORT, with_other_modules, with_a_new_node, with_half_a_cluster)
 
 
@@ -217,21 +240,22 @@ def main(version: str, is_all: bool) -> None:
         commands = install(version)
         with tempfile.TemporaryDirectory() as home, Laboratory(plan) as lab:
             story = Story(lab, Controller(commands, Path(home)))
-            said = story.controller.run("ansible-playbook", "--version").output.splitlines()
+            version_lines = story.controller.run("ansible-playbook", "--version").output.splitlines()
             click.echo(
                 next(
-                    (line for line in said if line.startswith("ansible-playbook")), "ansible-playbook tells no version"
+                    (line for line in version_lines if line.startswith("ansible-playbook")),
+                    "ansible-playbook reports no version",
                 )
             )
-            for part in ALL if is_all else SHORT:
-                part(story)
+            for scenario in ALL if is_all else SHORT:
+                scenario(story)
             expect(
                 not lab.overlapping_holdings(VIRTUAL_IP) and not lab.overlapping_holdings(OTHER_ADDRESS),
                 "no address was ever on two nodes",
             )
     except (Failed, LaboratoryError, Missing, StackError) as error:
         sys.exit(f"FAILED: {error}\nAll output of Ansible is in {LOG}")
-    click.echo(f"All is as it should be. All output of Ansible is in {LOG.relative_to(TOP)}")
+    click.echo(f"All checks passed. All output of Ansible is in {LOG.relative_to(TOP)}")
 
 
 if __name__ == "__main__":

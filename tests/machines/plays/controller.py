@@ -1,4 +1,4 @@
-"""Ansible as it is run here: with a configuration of its own, without facts of the machines, and without any server of collections."""
+"""Install and run Ansible with a private configuration, without fact gathering and without a Galaxy server."""
 
 from __future__ import annotations
 
@@ -26,32 +26,37 @@ class Missing(Exception):
 
 
 class Played(msgspec.Struct, frozen=True):
+    """The exit code and the output of an Ansible command."""
+
     code: int
     output: str
 
     @property
     def changed(self) -> dict[str, int]:
-        """By host."""
-        return {found[1]: int(found[2]) for found in _RECAP.finditer(self.output)}
+        """The number of changed tasks, by host."""
+        return {match[1]: int(match[2]) for match in _RECAP.finditer(self.output)}
 
     @property
     def recap(self) -> list[str]:
-        return [found[0].rstrip() for found in _RECAP.finditer(self.output)]
+        return [match[0].rstrip() for match in _RECAP.finditer(self.output)]
 
     @property
     def words(self) -> str:
-        """The output in one line: Ansible breaks its warnings."""
+        """The output as a single line, because Ansible wraps its warnings."""
         return " ".join(self.output.split())
 
 
 def installed() -> Path | None:
-    """The folder of the distribution's ansible-playbook."""
-    found = shutil.which("ansible-playbook", path=PATH)
-    return None if found is None else Path(found).parent
+    """Return the directory of the distribution's ansible-playbook, or None."""
+    path = shutil.which("ansible-playbook", path=PATH)
+    return None if path is None else Path(path).parent
 
 
 def install(version: str) -> Path:
-    """The folder of its commands. `version`: "debian", "newest", or a version on PyPI. Raises Missing."""
+    """Install Ansible, and return the directory of its commands. Raise `Missing` on failure.
+
+    `version` is "debian", "newest", or a version on PyPI.
+    """
     if version == "debian":
         _run("sh", str(TOP / "tests/machines/packages.sh"), "ansible")
         return installed() or Path("/usr/bin")
@@ -71,11 +76,14 @@ def install(version: str) -> Path:
 
 def _run(*argv: str) -> None:
     if code := subprocess.run(argv, check=False).returncode:
-        raise Missing(f"{' '.join(argv)} ended with exit code {code}")
+        raise Missing(f"{' '.join(argv)} exited with code {code}")
 
 
 class Controller:
-    """`home`: for all that Ansible writes."""
+    """An Ansible control node.
+
+    `commands` is the directory of its programs, and `home` gets all files that it writes.
+    """
 
     def __init__(self, commands: Path, home: Path) -> None:
         self._commands = commands
@@ -85,7 +93,7 @@ class Controller:
             "gathering = explicit\npipelining = true\nnocolor = true\ndisplay_skipped_hosts = false\n"
         )
 
-    def run(self, command: str, *words: str) -> Played:
+    def run(self, command: str, *arguments: str) -> Played:
         environment = {
             "PATH": os.environ["PATH"],
             "HOME": str(self._home),
@@ -93,8 +101,8 @@ class Controller:
             "ANSIBLE_CONFIG": str(self._home / "ansible.cfg"),
             "PYTHONDONTWRITEBYTECODE": "1",
         }
-        done = subprocess.run(
-            [str(self._commands / command), *words],
+        result = subprocess.run(
+            [str(self._commands / command), *arguments],
             env=environment,
             cwd=self._home,
             stdin=subprocess.DEVNULL,
@@ -104,10 +112,10 @@ class Controller:
             timeout=PLAY_SECONDS,
             check=False,
         )
-        return Played(done.returncode, done.stdout)
+        return Played(result.returncode, result.stdout)
 
-    def play(self, book: Path, hosts: Mapping[str, Mapping[str, object]], *options: str) -> Played:
-        """`hosts`: of the group web, with their variables."""
+    def play(self, playbook: Path, hosts: Mapping[str, Mapping[str, object]], *options: str) -> Played:
+        """Run a playbook. `hosts` maps each host of the group `web` to its variables."""
         inventory = self._home / "inventory.json"
         inventory.write_text(json.dumps({"web": {"hosts": hosts}}))
-        return self.run("ansible-playbook", "--inventory", str(inventory), str(book), *options)
+        return self.run("ansible-playbook", "--inventory", str(inventory), str(playbook), *options)

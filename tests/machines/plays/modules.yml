@@ -1,4 +1,5 @@
-# The modules for one node and one resource, and the facts, on the cluster of the example. n2 is in standby, and n3 in maintenance.
+# Test the modules node, resource and facts on the example's cluster.
+# At the start, n2 is in standby and n3 in maintenance.
 - name: The other modules
   hosts: n1
   gather_facts: false
@@ -11,7 +12,7 @@
           - ansible_facts.quorate.nodes.n2.standby and ansible_facts.quorate.nodes.n3.maintenance
           - ansible_facts.quorate.resources.address.nodes == ['n1']
 
-    - name: End both on purpose
+    - name: End standby and maintenance explicitly
       quorate.ha.node: {name: "{{ item }}", standby: false, maintenance: false}
       loop: [n2, n3]
 

@@ -1,6 +1,6 @@
-"""Two storage controllers, a shelf and a client as virtual machines: takeovers under a client's writes (`python -m
-tests.machines.storage`).
+"""Test storage takeovers on virtual machines while a client writes: `python -m tests.machines.storage`.
 
-The machines are not made here: a folder with the program `lab` starts them (`machines`). `install` puts this checkout on the controllers,
-`stack` makes cluster, set and client, `writes` judges, `takeovers` has what happens to them, `rounds` the order of it.
+The lab has two storage controllers, a disk shelf and a client. `machines` drives them through `tests/machines/vms`, and
+`install` copies this checkout to the controllers. `stack` sets up the cluster, and `exports` the RAID sets. `takeovers`
+injects the faults, `writes` verifies the client's data, and `rounds` records the result of each event.
 """

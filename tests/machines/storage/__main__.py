@@ -1,11 +1,14 @@
-"""`python -m tests.machines.storage demo|soak [N [CASE [WORD...]]]`: a client writes by two controllers while these fail and come back.
+"""Usage: python -m tests.machines.storage demo|soak [N [CASE [WORD...]]]
 
-`demo` ends with one line of what the client says, and with 0 if no write was lost and none failed. `soak` runs each case in a laboratory of
-its own, N times where it repeats something. With words, only the events of the case that have one of them in their name, N times
-(`soak 3 plain frozen off`). It ends after the first round that is not good.
+A client writes through two storage controllers while they fail and return. The run stops after the first failed round.
 
-The laboratory goes down at the end, unless KEEP is set; the same case can then go on in it. RATE: the writes in a second to each set.
-TOKEN_MS: of the cluster, on a very busy host.
+`demo` prints a one-line summary of what the client saw, and exits with 0 if no write was lost or failed.
+
+`soak` runs each case in its own lab. A case that repeats its events does so N times. With WORDs, it runs only the
+events whose names contain one of them, N times each (`soak 3 plain frozen off`).
+
+The lab is shut down at the end unless $KEEP is set; the same case can then continue in it. $RATE is the number of
+writes per second to each set. $TOKEN_MS sets the cluster's token timeout, for a very busy host.
 """
 
 from __future__ import annotations
@@ -37,45 +40,45 @@ CASES: dict[str, cases.Case] = {
 RELEASES = {"released": years.LAST_RELEASE}
 
 
-def run(case: Callable[[Rounds], None], found: list[Round], release: str = "", *, keep: bool) -> None:
-    """Adds to `found`, however it ends."""
+def run(case: Callable[[Rounds], None], results: list[Round], release: str = "", *, keep: bool) -> None:
+    """Set up a lab and run one case in it. Its rounds are appended to `results` even if the case fails."""
     rounds = Rounds(Stack(Machines()), say)
     try:
         rounds.stack.make(say, release)
         case(rounds)
     finally:
-        found += rounds.found
+        results += rounds.found
         if not keep:
             rounds.stack.machines.order("down")
 
 
-def _case(name: str, count: int, words: list[str], rounds: Rounds) -> None:
-    say(f"the case {name}")
+def _run_case(name: str, count: int, words: list[str], rounds: Rounds) -> None:
+    say(f"running case {name}")
     CASES[name](rounds, count, words)
 
 
-def main(words: list[str]) -> int:
-    count, names = words[1] if len(words) > 1 else "20", words[2:3] or list(CASES)
-    if not words or words[0] not in ("demo", "soak") or not count.isdecimal() or names[0] not in CASES:
-        print(f"{__doc__}\nThe cases: {', '.join(CASES)}", file=sys.stderr)
+def main(argv: list[str]) -> int:
+    count, names = argv[1] if len(argv) > 1 else "20", argv[2:3] or list(CASES)
+    if not argv or argv[0] not in ("demo", "soak") or not count.isdecimal() or names[0] not in CASES:
+        print(f"{__doc__}\nCases: {', '.join(CASES)}", file=sys.stderr)
         return 2
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    found, code, keep = list[Round](), 0, bool(os.environ.get("KEEP"))
+    results, code, keep = list[Round](), 0, bool(os.environ.get("KEEP"))
     try:
         make_ready()
-        if words[0] == "demo":
-            run(cases.demonstration, found, keep=keep)
-        for name in names if words[0] == "soak" else ():
+        if argv[0] == "demo":
+            run(cases.demonstration, results, keep=keep)
+        for name in names if argv[0] == "soak" else ():
             run(
-                partial(_case, name, int(count), words[3:]),
-                found,
+                partial(_run_case, name, int(count), argv[3:]),
+                results,
                 RELEASES.get(name, ""),
                 keep=keep and name == names[-1],
             )
-    except (Trouble, subprocess.SubprocessError, KeyboardInterrupt) as trouble:
-        print(f"storage: {str(trouble) or 'interrupted'}", file=sys.stderr)
+    except (Trouble, subprocess.SubprocessError, KeyboardInterrupt) as error:
+        print(f"storage: {str(error) or 'interrupted'}", file=sys.stderr)
         code = 1
-    print("\n".join([*(totals(found) if words[0] == "soak" else ()), summary(found)]))
+    print("\n".join([*(totals(results) if argv[0] == "soak" else ()), summary(results)]))
     return code
 
 

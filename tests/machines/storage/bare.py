@@ -1,6 +1,7 @@
-"""Machines as Debian installs them, with only what docs/storage.md says.
+"""The case `bare`: machines with Debian's default configuration, plus only what docs/storage.md prescribes.
 
-The other cases save time: udev ignores RAIDs and volumes there, and the client notices a dead path sooner than it does by default.
+The other cases are tuned for speed: udev ignores RAID arrays and volumes there, and the client detects a dead path
+sooner than it does by default.
 """
 
 from __future__ import annotations
@@ -8,14 +9,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
-from .cases import begin, chosen, three
+from .cases import basic_takeovers, select_events, start_writing
 from .exports import SET, SHELF, Volume
 from .files import Files
 from .machines import CONTROLLERS, TOP, Trouble
 from .rounds import Event, Rounds
 from .stack import Stack, on_both, until
 
-_DEBIAN = """set -e
+_DEBIAN_DEFAULTS = """set -e
 cd /etc/udev/rules.d; rm -f 56-front.rules 63-md-raid-arrays.rules 64-md-raid-assembly.rules 69-lvm.rules 99-quiet.rules
 printf 'HOMEHOST <system>\\nMAILADDR root\\n' > /etc/mdadm/mdadm.conf
 echo 'local { }' > /etc/lvm/lvmlocal.conf
@@ -23,8 +24,8 @@ sed -i 's/event_activation = 0/# event_activation = 1/' /etc/lvm/lvm.conf
 systemctl unmask -q lvm2-monitor blk-availability
 systemctl enable -q lvm2-monitor blk-availability rtslib-fb-targetctl
 """
-# "Prepare both controllers"
-_PAGE = """set -e
+# The steps of "Prepare both controllers" in docs/storage.md.
+_DOCUMENTED_SETUP = """set -e
 modprobe -a dm_multipath iscsi_target_mod
 echo 'AUTO -all' >> /etc/mdadm/mdadm.conf
 update-initramfs -u
@@ -33,7 +34,8 @@ echo 'devices { global_filter = [ "a|^/dev/md|", "r|.*|" ] }' >> /etc/lvm/lvmloc
 systemctl disable -q --now rtslib-fb-targetctl
 sync
 """
-# The defaults of open-iscsi and of the kernel, and the file of "Connect a client". It reads the page.
+# Restore the defaults of open-iscsi and the kernel, and install the multipath.conf of "Connect a client".
+# The script reads docs/storage.md from its standard input.
 _CLIENT = """set -e
 sed -i -E 's/(noop_out_interval|noop_out_timeout) = .*/\\1 = 5/; s/(replacement_timeout) = .*/\\1 = 120/' /etc/iscsi/iscsid.conf
 sed -n '/^# .etc.multipath.conf/,/^```/p' | grep -v '^```' > /etc/multipath.conf
@@ -44,35 +46,40 @@ systemctl restart multipathd
 
 
 def bare(rounds: Rounds, count: int, words: Sequence[str] = ()) -> None:
-    """A set by iSCSI and one by NFS. Each takeover once, and a start after both controllers were off."""
+    """Run each kind of takeover once with an iSCSI set and an NFS set, then start again after both controllers were
+    off.
+    """
     stack = rounds.stack
     if not stack.sets():
         _prepare(stack)
     disk = Volume(stack, SET, SHELF[:3], "lun")
     disk.has_default_times = True
-    takeovers = begin(rounds, disk, Files(stack))
-    doctor = ("the doctor", partial(_doctor, stack))
+    takeovers = start_writing(rounds, disk, Files(stack))
+    doctor = ("the doctor", partial(_check_doctor, stack))
     events: list[tuple[str, Event]] = [
         doctor,
-        *three(takeovers),
+        *basic_takeovers(takeovers),
         ("standby", takeovers.standby),
-        ("give back", takeovers.home),
+        ("give back", takeovers.bring_home),
     ]
-    for name, event in chosen([*events, ("both off", partial(takeovers.both, "c1")), doctor], words):
-        rounds.watch(name, event)
+    for name, event in select_events([*events, ("both off", partial(takeovers.power_off_both, "c1")), doctor], words):
+        rounds.run_event(name, event)
 
 
 def _prepare(stack: Stack) -> None:
+    """Undo the lab's tuning, apply the documented settings, and power-cycle both controllers."""
     machines = stack.machines
-    on_both(lambda each: machines.run(each, _DEBIAN + _PAGE))
-    for order in ("off", "on"):
-        on_both(partial(machines.order, order))
+    on_both(lambda controller: machines.run(controller, _DEBIAN_DEFAULTS + _DOCUMENTED_SETUP))
+    for action in ("off", "on"):
+        on_both(partial(machines.order, action))
     machines.run("client", _CLIENT, data=(TOP / "docs/storage.md").read_bytes())
-    until("both controllers are online", lambda: stack.says("c1", "crm_mon -1", f"Online: [ {' '.join(CONTROLLERS)} ]"))
+    until(
+        "both controllers are online", lambda: stack.prints("c1", "crm_mon -1", f"Online: [ {' '.join(CONTROLLERS)} ]")
+    )
 
 
-def _doctor(stack: Stack) -> None:
-    """It finds nothing wrong with the files of the controllers."""
-    said = stack.machines.ask("c1", "quorate doctor")[1]
-    if "storage-" in said:
-        raise Trouble(f"the doctor complains: {said}")
+def _check_doctor(stack: Stack) -> None:
+    """Require that `quorate doctor` reports no storage problem on the controllers."""
+    output = stack.machines.ask("c1", "quorate doctor")[1]
+    if "storage-" in output:
+        raise Trouble(f"`quorate doctor` reports a storage problem: {output}")

@@ -1,4 +1,4 @@
-"""The commands of "Change a set" in docs/storage.md, while the client writes. Each looks whether it has worked."""
+"""Run the commands of "Change a set" in docs/storage.md while the client writes, and check that each one worked."""
 
 from __future__ import annotations
 
@@ -14,18 +14,20 @@ from .takeovers import Takeovers
 from .writes import Writes
 
 CLIENT = "iqn.2000-01.lab:client"
-SECOND_SIZE, MORE = "8M", "+4M"
-DISKS = 3  # of a new set
+SECOND_SIZE, EXTENSION = "8M", "+4M"
+DISKS = 3  # the number of disks in a new set
 
 
 class Changes:
-    """Of one set. Each begins where the set was seen last, and first does what its command would ask for."""
+    """The changes to one set. Each runs on the set's last known controller, and first meets its command's
+    preconditions.
+    """
 
     def __init__(self, stack: Stack, export: Export) -> None:
         self._stack, self._machines, self._export = stack, stack.machines, export
         self._disks, self._takeovers = Disks(stack, export), Takeovers(stack)
         self._second = export.second
-        self._is_open = True
+        self._allows_all_clients = True
 
     def all(self) -> Iterator[tuple[str, Event]]:
         yield "replace a disk", self.replace
@@ -39,60 +41,67 @@ class Changes:
         yield "rename", self.rename
         yield "delete and create", self.delete
 
-    def _type(self, command: str, *words: str, data: bytes | None = None) -> str:
+    def _run_command(self, command: str, *words: str, data: bytes | None = None) -> str:
+        """Run `quorate storage COMMAND` for this set, and return its output."""
         return self._machines.run(
             self._export.node, f"quorate storage {command} {self._export.name} {' '.join(words)} --yes", data=data
         )
 
-    def _settled(self) -> None:
+    def _wait_until_served(self) -> None:
         until(f"{self._export.name} is served", self._stack.is_back)
 
-    def lose(self) -> None:
-        """A fault: what comes next meets a set without this disk."""
-        self._disks.mend()
+    def fail_disk(self) -> None:
+        """Fail a disk, so that the next event finds the set degraded."""
+        self._disks.repair()
         self._disks.fail()
 
     def replace(self) -> None:
-        """Of a disk that has failed: what comes next meets the rebuild. Else of one that works, and the way back."""
+        """Replace a disk.
+
+        If a disk has failed, replace that one and return while it is rebuilt, so that the next event overlaps the
+        rebuild. Otherwise replace a working disk, and then swap it back.
+        """
         if self._disks.stage() == MISSING:
             self._disks.replace()
             return
-        self._with_free_disk()
-        old, new = self._disks.working()[0], self._disks.new()
-        for gone, come in ((old, new), (new, old)):
-            self._type("replace", gone, come)
-            self._export.is_whole = False
-            self._disks.mend()
-            if gone in self._export.disks or come not in self._export.disks:
-                raise Trouble(f"{come} is not in the place of {gone}: {self._export.disks}")
+        self._ensure_free_disk()
+        old, new = self._disks.working()[0], self._disks.take_blank_disk()
+        for removed, added in ((old, new), (new, old)):
+            self._run_command("replace", removed, added)
+            self._export.has_all_disks = False
+            self._disks.repair()
+            if removed in self._export.disks or added not in self._export.disks:
+                raise Trouble(f"{added} has not replaced {removed}: {self._export.disks}")
 
     def spare(self) -> None:
-        """And it takes the place of a disk."""
-        self._with_free_disk()
-        self._type("spare", self._disks.new())
+        """Add a spare, and fail a disk so that the spare takes its place."""
+        self._ensure_free_disk()
+        self._run_command("spare", self._disks.take_blank_disk())
         self._disks.fail()
 
-    def _with_free_disk(self) -> None:
-        """Disks that have failed are taken out."""
+    def _ensure_free_disk(self) -> None:
+        """Repair this set, and other sets too if no disk is free. Remove failed disks from arrays that are complete."""
         for export in self._stack.exports:
             disks = Disks(self._stack, export)
             if export is self._export or not self._disks.free():
-                disks.mend()
+                disks.repair()
             if disks.stage() == REPLACED:
                 self._machines.run(export.node, f"mdadm /dev/{export.name} --remove failed")
 
     def grow(self) -> None:
-        """The shelf has room for one larger set. If there is one, it is made anew with three disks first."""
+        """Add a disk to the set. The shelf has room for only one larger set, so any such set is first recreated with
+        three.
+        """
         for export in self._stack.exports:
-            if Disks(self._stack, export).about("raid_disks") != str(DISKS):
-                Changes(self._stack, export).delete(anew=True)
-        self._with_free_disk()
+            if Disks(self._stack, export).read_attribute("raid_disks") != str(DISKS):
+                Changes(self._stack, export).delete(wipe=True)
+        self._ensure_free_disk()
         before, speeds = self._free_bytes(), f"/sys/block/{self._export.name}/md/sync_speed_m??"
         self._machines.run(self._export.node, f"echo 20000 | tee {speeds}")
-        self._type("grow", self._disks.new())
-        self._disks.mend()
+        self._run_command("grow", self._disks.take_blank_disk())
+        self._disks.repair()
         if self._free_bytes() <= before:
-            raise Trouble(f"{self._export.name} has no more room than before")
+            raise Trouble(f"{self._export.name} has no more free space than before")
 
     def _free_bytes(self) -> int:
         return int(
@@ -101,75 +110,87 @@ class Changes:
             )
         )
 
-    def _with_room(self) -> None:
+    def _ensure_free_space(self) -> None:
+        """Recreate the set if its volume group has less than 16 MiB free."""
         if self._free_bytes() < 16 << 20:
-            self.delete(anew=True)
+            self.delete(wipe=True)
 
     def extend(self) -> None:
-        self._with_room()
+        self._ensure_free_space()
         before = self._export.size()
-        self._type("extend", self._export.volume, MORE)
+        self._run_command("extend", self._export.volume, EXTENSION)
         until("the client sees the new size", lambda: self._export.size() > before)
 
     def volume(self) -> None:
-        """The client writes to it. From the second time on, it comes back with its data."""
-        self._with_room()
-        self._type("add-volume", f"{self._second}:{SECOND_SIZE}")
-        self._settled()
+        """Add a volume, let the client write to it, and remove it.
+
+        When it is added again, it must still have its data.
+        """
+        self._ensure_free_space()
+        self._run_command("add-volume", f"{self._second}:{SECOND_SIZE}")
+        self._wait_until_served()
         writes = Writes(self._machines, self._second)
         writes.begin(self._export.connect(self._second))
         until(f"the client has written to {self._second}", lambda: self._has_written(writes))
         writes.end()
         self._export.disconnect(self._second)
-        self._type("remove-volume", self._second)
-        self._settled()
+        self._run_command("remove-volume", self._second)
+        self._wait_until_served()
 
     def _has_written(self, writes: Writes) -> bool:
-        found = writes.verdict()
-        if not found.is_sound:
-            raise Trouble(f"{self._second}: {found}")
-        return found.writes > 0
+        verdict = writes.verdict()
+        if not verdict.is_sound:
+            raise Trouble(f"{self._second}: {verdict}")
+        return verdict.writes > 0
 
     def clients(self) -> None:
-        self._is_open = not self._is_open
-        everybody, one = ("--all", CLIENT) if isinstance(self._export, Volume) else ("10.77.4.0/24", "10.77.4.4")
-        self._type("clients", everybody if self._is_open else one)
+        """Switch between allowing all clients and allowing only the lab's client."""
+        self._allows_all_clients = not self._allows_all_clients
+        all_clients, one_client = (
+            ("--all", CLIENT) if isinstance(self._export, Volume) else ("10.77.4.0/24", "10.77.4.4")
+        )
+        self._run_command("clients", all_clients if self._allows_all_clients else one_client)
         self._machines.run(self._export.node, "crm_resource --wait")
-        self._settled()
+        self._wait_until_served()
 
     def password(self) -> None:
-        """Another one, or none any more."""
+        """Set a new CHAP password or remove it, and log the client in again one path at a time."""
         export = self._export
         assert isinstance(export, Volume)
         export.password = secrets.token_hex(7) if not export.password or secrets.randbelow(2) else ""
-        self._type("password", "web" if export.password else "--none", data=export.password.encode())
+        self._run_command("password", "web" if export.password else "--none", data=export.password.encode())
         self._machines.run(export.node, "crm_resource --wait")
-        for each in CONTROLLERS:
-            self._machines.run("client", export.records(export.volume, export.credentials, "--logout", node=each))
+        for controller in CONTROLLERS:
+            self._machines.run(
+                "client", export.iscsiadm_script(export.volume, export.credentials, "--logout", node=controller)
+            )
             export.connect(export.volume)
 
     def rename(self) -> None:
-        """md11 and md12 take turns."""
-        self._disks.mend()
-        self._takeovers.home()
+        """Rename the set. Its name alternates between a final 1 and 2, as in md11 and md12."""
+        self._disks.repair()
+        self._takeovers.bring_home()
         new = f"{self._export.name[:-1]}{'2' if self._export.name.endswith('1') else '1'}"
-        self._type("rename", new)
+        self._run_command("rename", new)
         self._export.name = new
-        self._settled()
+        self._wait_until_served()
 
-    def delete(self, *, anew: bool = False) -> None:
-        """Its client leaves meanwhile, and the others go on. It comes back with its data, unless it is made `anew`."""
+    def delete(self, *, wipe: bool = False) -> None:
+        """Delete the set and create it again. It must still have its data, unless `wipe` is set.
+
+        The client disconnects from this set meanwhile, and keeps writing to the others.
+        """
         export = self._export
-        self._disks.mend()
-        if not (found := export.verdict()).is_sound:
-            raise Trouble(f"before {export.name} was deleted: {found}")
+        self._disks.repair()
+        if not (verdict := export.verdict()).is_sound:
+            raise Trouble(f"before {export.name} was deleted: {verdict}")
         export.end()
-        self._type("delete")
-        if anew:
+        self._run_command("delete")
+        if wipe:
             export.wipe()
             export.disks = export.disks[:DISKS]
             export.make_array(is_zeros=True)
         export.create()
-        self._is_open = True
-        self._settled()
+        self._allows_all_clients = True
+        self._wait_until_served()
         export.begin()

@@ -1,4 +1,7 @@
-"""What the path over the other controller and the write cache cost: fio on the client, on each path in turn, in one run."""
+"""The case `costs`: measure the latency of the path through the partner controller, and of the write cache.
+
+fio runs on the client and uses each path in turn, all in one run.
+"""
 
 from __future__ import annotations
 
@@ -7,14 +10,14 @@ import os
 import statistics
 from collections.abc import Sequence
 
-from .cases import begin, volume
+from .cases import start_writing, volume
 from .exports import Volume
 from .mirrored import Mirrored
 from .rounds import Rounds
 
-TURNS = 5
-DELAYS_MS = (0, 5)  # the disks of the laboratory are in memory; one that turns takes about as long as the second
-# One request at a time, so that each one's time is that of its way. They go behind the blocks of the witness.
+RUNS = 5
+DELAYS_MS = (0, 5)  # the lab's disks are in memory; a spinning disk takes about 5 ms
+# fio sends one request at a time, so it measures the latency of the path. It works beyond the blocks of `witness`.
 LOADS = {
     "write 4 KiB": ("randwrite", "4k", 50),
     "read 4 KiB": ("randread", "4k", 50),
@@ -29,9 +32,9 @@ done
 
 
 def costs(rounds: Rounds, count: int, words: Sequence[str] = ()) -> None:
-    """Nothing else writes meanwhile."""
+    """Print a table of latencies for each disk delay. The client's other writes are stopped meanwhile."""
     plain, cached = volume(rounds), Mirrored(rounds.stack)
-    begin(rounds, plain, cached)
+    start_writing(rounds, plain, cached)
     cached.await_cache()
     paths = {
         "serving controller": (plain, "c1"),
@@ -43,32 +46,32 @@ def costs(rounds: Rounds, count: int, words: Sequence[str] = ()) -> None:
         export.writes.end()
     for delay_ms in DELAYS_MS:
         rounds.stack.machines.run("shelf", f"tc qdisc replace dev bus root netem delay {delay_ms}ms")
-        turns = [{name: _measured(rounds, *path) for name, path in paths.items()} for _ in range(TURNS)]
+        runs = [{name: _measure_latencies(rounds, *path) for name, path in paths.items()} for _ in range(RUNS)]
         rounds.say(
-            f"the disks answer {delay_ms} ms late; {os.cpu_count()} cores; median of a request, with its range over {TURNS} turns:"
+            f"disk delay {delay_ms} ms; {os.cpu_count()} cores; median latency, with its range over {RUNS} runs:"
         )
         print(f"| Path | {' | '.join(LOADS)} |")
         for name in paths:
-            times = [sorted(turn[name][place] for turn in turns) for place in range(len(LOADS))]
+            times = [sorted(run[name][column] for run in runs) for column in range(len(LOADS))]
             print(
-                f"| {name} | {' | '.join(f'{statistics.median(each):.1f} ms ({each[0]:.1f} to {each[-1]:.1f})' for each in times)} |"
+                f"| {name} | {' | '.join(f'{statistics.median(ms):.1f} ms ({ms[0]:.1f} to {ms[-1]:.1f})' for ms in times)} |"
             )
     rounds.stack.machines.run("shelf", "tc qdisc delete dev bus root")
     for export in (plain, cached):
         export.begin()
-    rounds.watch("after the measurement", cached.await_cache)
+    rounds.run_event("after the measurement", cached.await_cache)
 
 
-def _measured(rounds: Rounds, export: Volume, node: str) -> list[float]:
-    """The median of each load, in milliseconds."""
+def _measure_latencies(rounds: Rounds, export: Volume, node: str) -> list[float]:
+    """Return the median latency of each load on the path through `node`, in milliseconds."""
     jobs = [
         _JOB.format(number=number, kind=kind, size=size, count=count)
         for number, (kind, size, count) in enumerate(LOADS.values())
     ]
-    said = rounds.stack.machines.run(
+    output = rounds.stack.machines.run(
         "client", _DISK.format(volume=export.volume, node=node) + _FIO.format(jobs=" ".join(jobs))
     )
-    found = [
-        job["read" if job["read"]["total_ios"] else "write"] for job in json.loads(said[said.index("{") :])["jobs"]
+    results = [
+        job["read" if job["read"]["total_ios"] else "write"] for job in json.loads(output[output.index("{") :])["jobs"]
     ]
-    return [each["clat_ns"]["percentile"]["50.000000"] / 1e6 for each in found]
+    return [result["clat_ns"]["percentile"]["50.000000"] / 1e6 for result in results]

@@ -1,31 +1,34 @@
-"""A set as the client uses it: made as docs/storage.md says, connected, and written to. `Volume` is one by iSCSI; `files` has NFS."""
+"""RAID sets as the client uses them: created as docs/storage.md describes, connected, and written to.
+
+`Volume` is a set that is exported over iSCSI. The module `files` has the NFS variant.
+"""
 
 from __future__ import annotations
 
 import abc
 from collections.abc import Sequence
 
-from .machines import waiting
-from .stack import MORE_DISKS, OWN_DISKS, Stack, Told, until
+from .machines import shell_wait
+from .stack import MORE_DISKS, OWN_DISKS, SetStatus, Stack, until
 from .writes import Verdict, Writes
 
 SET = "md11"
 SHELF = [f"/dev/shelf/d{number}" for number in range(OWN_DISKS + MORE_DISKS)]
-SMALL = "--size=40M"  # of each disk: to rebuild a whole one would take these machines minutes
+SMALL = "--size=40M"  # per disk; these machines would need minutes to rebuild a whole disk
 
-# `create` prints what makes the RAID; the commands between that line and the next empty one are typed here. New disks are all zeros, which
-# is right for a RAID 5: nothing has to be rebuilt before the first takeover.
+# `create --dry-run` prints the commands that build the array, between "If the disks" and the next empty line. This
+# script runs them. New disks are all zeros, which is valid RAID 5 parity, so no resync precedes the first takeover.
 _ARRAY = """set -e
 quorate storage create {wanted} --dry-run | sed -n '/^If the disks/,/^$/s/^  //p' > /run/new-set
 sed -i 's/^mdadm --create .* --level=5/& {more}/' /run/new-set
 yes | bash -ex /run/new-set
 """
-_PATIENT = """set -e
+_LAB_TIMEOUTS = """set -e
 crm_resource --resource front-{name} --set-parameter client_silence --parameter-value 1500ms
 crm_resource --resource front-{name} --set-parameter hold_limit --parameter-value 60
 crm_resource --wait
 """
-# The multipath device of a volume that has both paths, as the kernel calls it.
+# A shell function that succeeds if the volume has both paths. It sets $device to the multipath device's kernel name.
 _DEVICE = """found() {{
     paths=0
     for session in /sys/class/iscsi_session/*; do
@@ -38,58 +41,68 @@ _DEVICE = """found() {{
 _RECORDS = "iscsiadm -m node | grep -- '-{volume}\\.{node}$' | while read -r portal target; do {commands}; done"
 
 
-def place_of(disk: str) -> str:
-    """The shelf's own name for a disk."""
+def shelf_device(disk: str) -> str:
+    """Return the device path that a disk has on the shelf itself."""
     number = SHELF.index(disk)
     return f"/dev/ubd{'bcdefghi'[number]}" if number < OWN_DISKS else f"/dev/loop{number - OWN_DISKS}"
 
 
 class Export(abc.ABC):
-    """`node`: where it was seen last. `is_whole`: no disk was taken from it. `volume`: no other set has one of this name. `second`:
-    the name of a volume that is added for a time."""
+    """A RAID set with one volume that the client writes to.
+
+    `volume` is a name that no other set uses, and `second` is the name of a volume that is added temporarily. `node` is
+    the controller where the set was last seen. `has_all_disks` is false after a disk was taken out, until the array is
+    repaired.
+    """
 
     kind: str
 
     def __init__(self, stack: Stack, name: str, disks: Sequence[str], volume: str, *, is_small: bool = True) -> None:
         self._stack, self._machines = stack, stack.machines
         self.name, self.disks, self.volume, self._is_small = name, list(disks), volume, is_small
-        self.node, self.is_whole, self.is_written = "c1", True, False
+        self.node, self.has_all_disks, self.is_written = "c1", True, False
         self.writes, self.second = Writes(stack.machines, volume), f"{volume}2"
 
     @property
-    def wanted(self) -> str:
-        """The words of `quorate storage create`."""
+    def create_arguments(self) -> str:
+        """The arguments for `quorate storage create`."""
         volume = f"{self.volume}:{'16M' if self._is_small else '512M'}"
         return f"{self.name} --disks {','.join(self.disks)} --volume {volume} --home c1 --port san1"
 
     @property
     @abc.abstractmethod
-    def served(self) -> str:
-        """What a shell finds on the controller that serves it."""
+    def served_condition(self) -> str:
+        """A shell condition that is true on the controller that serves the set."""
 
     @abc.abstractmethod
-    def is_served(self, told: Told, *, alone: bool) -> bool:
-        """By what `quorate storage status` says of it."""
+    def is_served(self, status: SetStatus, *, alone: bool) -> bool:
+        """Return whether the set's entry in `quorate storage status` shows it as served.
+
+        Unless `alone` is set, the partner controller must be available too.
+        """
 
     @abc.abstractmethod
     def connect(self, volume: str) -> str:
-        """The client begins to use a volume of the set. Gives the path to write to."""
+        """Connect the client to a volume of the set, and return the path to write to."""
 
     @abc.abstractmethod
     def disconnect(self, volume: str) -> None: ...
 
     @abc.abstractmethod
     def size(self) -> int:
-        """As the client sees it, after it has done what the page says."""
+        """Return the volume's size as the client sees it, after any rescan that docs/storage.md prescribes."""
 
     def make(self) -> None:
-        """Unless a laboratory that was kept has it, by whatever name."""
+        """Create the set, or adopt it if a kept lab already has it, even under another name.
+
+        Wait until it is served.
+        """
         sets = self._stack.sets().values()
-        found = [told for told in sets if self._is_it(told)]
-        if found:
-            self.name, self.disks = found[0]["set"], found[0]["disks"]
+        existing = [status for status in sets if self._matches(status)]
+        if existing:
+            self.name, self.disks = existing[0]["set"], existing[0]["disks"]
         else:
-            taken = {disk for told in sets for disk in told["disks"]}
+            taken = {disk for status in sets for disk in status["disks"]}
             self.disks = [disk for disk in dict.fromkeys((*self.disks, *SHELF)) if disk not in taken][: len(self.disks)]
             self.wipe()
             self.make_array(is_zeros=True)
@@ -97,20 +110,21 @@ class Export(abc.ABC):
         self._stack.exports.append(self)
         until(f"{self.name} is served", self._stack.is_back)
 
-    def _is_it(self, told: Told) -> bool:
-        """Whether a set of `quorate storage status` is this one. Earlier releases do not name the volumes with files."""
-        return told["set"] == self.name or self.volume in (*told["volumes"], *told.get("files", ()))
+    def _matches(self, status: SetStatus) -> bool:
+        """Return whether an entry of `quorate storage status` is this set. Earlier releases do not list NFS volumes."""
+        return status["set"] == self.name or self.volume in (*status["volumes"], *status.get("files", ()))
 
     def make_array(self, *, is_zeros: bool) -> None:
-        more = [*(["--assume-clean"] if is_zeros else []), *([SMALL] if self._is_small else [])]
-        self._machines.run("c1", _ARRAY.format(wanted=self.wanted, more=" ".join(more)))
-        for each in (self.volume, self.second):
-            Writes(self._machines, each).forget()
+        options = [*(["--assume-clean"] if is_zeros else []), *([SMALL] if self._is_small else [])]
+        self._machines.run("c1", _ARRAY.format(wanted=self.create_arguments, more=" ".join(options)))
+        for volume in (self.volume, self.second):
+            Writes(self._machines, volume).forget()
 
     def create(self) -> None:
-        self._machines.run("c1", f"quorate storage create {self.wanted} --yes")
+        self._machines.run("c1", f"quorate storage create {self.create_arguments} --yes")
 
     def begin(self) -> None:
+        """Connect the client and start its writes."""
         self.writes.begin(self.connect(self.volume))
         self.is_written = True
 
@@ -118,85 +132,95 @@ class Export(abc.ABC):
         return self.writes.verdict()
 
     def end(self) -> None:
+        """Stop the client's writes and disconnect it."""
         self.is_written = False
         self.writes.end()
         self.disconnect(self.volume)
 
     def erase(self) -> None:
-        """The set leaves, and its disks are as new."""
+        """Delete the set and wipe its disks."""
         self.end()
         self._stack.exports.remove(self)
         self._machines.run("c1", f"quorate storage delete {self.name} --yes")
         self.wipe()
 
     def wipe(self) -> None:
-        """The disks of a small set, where the shelf has them."""
-        places = " ".join(map(place_of, self.disks))
+        """Zero the part of each disk that a small set uses. This runs on the shelf."""
+        devices = " ".join(map(shelf_device, self.disks))
         zeros = "dd if=/dev/zero of=$disk bs=1M count=48 oflag=direct status=none"
-        self._machines.run("shelf", f"set -e; for disk in {places}; do {zeros}; done")
+        self._machines.run("shelf", f"set -e; for disk in {devices}; do {zeros}; done")
 
 
 class Volume(Export):
-    """`password`: of CHAP, for the user `web`. `has_default_times`: else they fit the laboratory's client."""
+    """A set that is exported over iSCSI.
+
+    `password` is the CHAP password of the user `web`. Unless `has_default_times` is set, the set's timeouts are
+    adjusted to the lab's client.
+    """
 
     kind = "iSCSI"
     password = ""
     has_default_times = False
 
     @property
-    def wanted(self) -> str:
-        return f"{super().wanted} --export iscsi"
+    def create_arguments(self) -> str:
+        return f"{super().create_arguments} --export iscsi"
 
     @property
-    def served(self) -> str:
-        return f'compgen -G "/sys/block/{self.name}/holders/*/holders/*" > /dev/null'  # the front on the volume
+    def served_condition(self) -> str:
+        return f'compgen -G "/sys/block/{self.name}/holders/*/holders/*" > /dev/null'  # the front device on the volume
 
-    def is_served(self, told: Told, *, alone: bool) -> bool:
-        working = [[path["best"] for path in paths if not path["worry"]] for paths in told["volumes"].values()]
+    def is_served(self, status: SetStatus, *, alone: bool) -> bool:
+        working = [[path["best"] for path in paths if not path["worry"]] for paths in status["volumes"].values()]
         return all(paths[:1] == [True] and (alone or len(paths) == 2) for paths in working)
 
     def create(self) -> None:
         super().create()
         self.password = ""
         if not self.has_default_times:
-            self._machines.run("c1", _PATIENT.format(name=self.name))
+            self._machines.run("c1", _LAB_TIMEOUTS.format(name=self.name))
 
-    def records(self, volume: str, *commands: str, node: str = "c.") -> str:
-        """For the client's shell: `iscsiadm -m node` with these words, for each target of the volume."""
-        all_of = "; ".join(f"iscsiadm -m node -T $target -p $portal {each}" for each in commands)
-        return _RECORDS.format(volume=volume, node=node, commands=all_of)
+    def iscsiadm_script(self, volume: str, *commands: str, node: str = "c.") -> str:
+        """Return a script for the client that runs `iscsiadm -m node` with each command on each target of the
+        volume.
+        """
+        script = "; ".join(f"iscsiadm -m node -T $target -p $portal {command}" for command in commands)
+        return _RECORDS.format(volume=volume, node=node, commands=script)
 
     @property
     def credentials(self) -> str:
-        words = (
+        """The iscsiadm arguments that store the current CHAP settings."""
+        settings = (
             {"authmethod": "CHAP", "username": "web", "password": self.password}
             if self.password
             else {"authmethod": "None"}
         )
-        return "-o update " + " ".join(f"-n node.session.auth.{name} -v {value}" for name, value in words.items())
+        return "-o update " + " ".join(f"-n node.session.auth.{name} -v {value}" for name, value in settings.items())
 
     def device(self, volume: str, seconds: int) -> str:
-        """The name of its multipath device, "" if it has not both paths in time."""
-        paths = f"{_DEVICE.format(volume=volume)} found || {waiting('found', seconds)} && found && cat /sys/block/$device/dm/name"
-        code, said = self._machines.ask("client", paths)
-        return "" if code else said.strip()
+        """Return the name of the volume's multipath device, or "" if it does not get both paths within `seconds`."""
+        paths = f"{_DEVICE.format(volume=volume)} found || {shell_wait('found', seconds)} && found && cat /sys/block/$device/dm/name"
+        code, output = self._machines.ask("client", paths)
+        return "" if code else output.strip()
 
     def connect(self, volume: str) -> str:
         def has_paths() -> bool:
-            find = "for each in 1 2; do iscsiadm -m discovery -t sendtargets -p 10.77.4.$each -o new; done"
-            self._machines.ask("client", f"{find}; {self.records(volume, self.credentials, '--login')}")
+            discover = "for each in 1 2; do iscsiadm -m discovery -t sendtargets -p 10.77.4.$each -o new; done"
+            self._machines.ask("client", f"{discover}; {self.iscsiadm_script(volume, self.credentials, '--login')}")
             return bool(self.device(volume, 15))
 
         if not self.device(volume, 0):
-            until(f"the client has two ways to {volume}", has_paths)
+            until(f"the client has two paths to {volume}", has_paths)
         return f"/dev/mapper/{self.device(volume, 60)}"
 
     def disconnect(self, volume: str) -> None:
         name = self.device(volume, 60)
-        until(f"the client lets {volume} go", lambda: self._machines.ask("client", f"multipath -f {name}")[0] == 0)
-        self._machines.run("client", self.records(volume, "--logout", "-o delete"))
+        until(f"the client releases {volume}", lambda: self._machines.ask("client", f"multipath -f {name}")[0] == 0)
+        self._machines.run("client", self.iscsiadm_script(volume, "--logout", "-o delete"))
 
     def size(self) -> int:
         name = self.device(self.volume, 60)
-        again = f"iscsiadm -m node --rescan; multipathd resize map {name}"
-        return int(self._machines.run("client", f"({again}) > /dev/null 2>&1; blockdev --getsize64 /dev/mapper/{name}"))
+        rescan = f"iscsiadm -m node --rescan; multipathd resize map {name}"
+        return int(
+            self._machines.run("client", f"({rescan}) > /dev/null 2>&1; blockdev --getsize64 /dev/mapper/{name}")
+        )

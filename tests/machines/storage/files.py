@@ -1,4 +1,4 @@
-"""A set whose volume is a file system by NFS. The client has a file of it open and locked all the time."""
+"""A set whose volume is a file system that is exported over NFS. The client always keeps one file open and locked."""
 
 from __future__ import annotations
 
@@ -7,13 +7,13 @@ from dataclasses import replace
 
 from .exports import SHELF, Export
 from .machines import CONTROLLERS
-from .stack import Stack, Told, on_both, until
+from .stack import SetStatus, Stack, on_both, until
 from .writes import Verdict
 
 ADDRESS = "10.77.4.100"
 _LOCKS = "grep -qs 'type: lock' /proc/fs/nfsd/clients/*/states"
-# One run of a stock agent takes these machines two seconds. At the usual intervals, the monitors would take half of a controller.
-_SELDOM = """set -e
+# A stock agent needs two seconds on these machines. At the usual intervals, monitors would use half a controller's CPU.
+_LONG_MONITOR_INTERVALS = """set -e
 crm configure show fs-{name}-{volume} export-{name}-{volume} 'VIP-*' > /run/seldom
 sed -E 's/interval=[12]0s/interval=120s/' /run/seldom | crm configure load update -
 crm_resource --wait
@@ -27,24 +27,27 @@ class Files(Export):
         super().__init__(stack, "md31", disks, "home")
 
     @property
-    def wanted(self) -> str:
-        return f"{super().wanted} --export nfs --address {ADDRESS}/24"
+    def create_arguments(self) -> str:
+        return f"{super().create_arguments} --export nfs --address {ADDRESS}/24"
 
     @property
-    def served(self) -> str:
+    def served_condition(self) -> str:
         return f"{{ read -rd '' known < /proc/net/fib_trie; [[ $known == *{ADDRESS}* ]]; }}"
 
-    def is_served(self, told: Told, *, alone: bool) -> bool:
-        """The first release says nothing of files. A controller is back when it tells of its port."""
-        if not alone and None in map(told["ports"].get("san1", {}).get, CONTROLLERS):
+    def is_served(self, status: SetStatus, *, alone: bool) -> bool:
+        """The first release does not report NFS volumes.
+
+        A controller counts as back once it reports its port's state.
+        """
+        if not alone and None in map(status["ports"].get("san1", {}).get, CONTROLLERS):
             return False
-        is_running = told["state"] in ("home", "away") and not told.get("unsure")
-        return is_running and not any(each["missing"] for each in told.get("files", {}).values())
+        is_running = status["state"] in ("home", "away") and not status.get("unsure")
+        return is_running and not any(volume["missing"] for volume in status.get("files", {}).values())
 
     def create(self) -> None:
-        on_both(lambda each: self._machines.run(each, "systemctl enable --now -q nfs-server; sync"))
+        on_both(lambda controller: self._machines.run(controller, "systemctl enable --now -q nfs-server; sync"))
         super().create()
-        self._machines.run("c1", _SELDOM.format(name=self.name, volume=self.volume))
+        self._machines.run("c1", _LONG_MONITOR_INTERVALS.format(name=self.name, volume=self.volume))
 
     def connect(self, volume: str) -> str:
         directory = self._stack.sets()[self.name]["files"][volume]["directory"]
@@ -55,7 +58,7 @@ class Files(Export):
     def begin(self) -> None:
         super().begin()
         record = "compgen -G '/srv/*/*/.nfs-clients' > /dev/null && grep -qs . /srv/*/*/.nfs-clients"
-        self._stack.wait(self.node, "the agent has written down who has something open", record)
+        self._stack.wait(self.node, "the agent has recorded the clients with open files", record)
 
     def disconnect(self, volume: str) -> None:
         self._machines.run("client", f"umount /mnt/{volume}")
@@ -64,11 +67,11 @@ class Files(Export):
         return int(self._machines.run("client", f"stat -f -c %b /mnt/{self.volume}"))
 
     def verdict(self) -> Verdict:
-        """A lock that no server knows counts as an error."""
-        found = super().verdict()
-        is_locked = any(self._machines.ask(each, _LOCKS)[0] == 0 for each in dict.fromkeys((self.node, *CONTROLLERS)))
+        """Return the client's verdict, with one more error if no NFS server holds its lock."""
+        verdict = super().verdict()
+        is_locked = any(self._machines.ask(node, _LOCKS)[0] == 0 for node in dict.fromkeys((self.node, *CONTROLLERS)))
         return (
-            found
+            verdict
             if is_locked
-            else replace(found, errors=found.errors + 1, more=f"{found.more} no server knows the lock")
+            else replace(verdict, errors=verdict.errors + 1, more=f"{verdict.more} no server holds the lock")
         )

@@ -15,11 +15,11 @@ LAB = (sys.executable, "-I", str(TOP / "tests/machines/vms/lab.py"))
 CONTROLLERS = ("c1", "c2")
 ALL = ("c1", "c2", "client", "shelf")
 COMMAND_SECONDS = 900.0
-STARTS = 4  # `lab up` waits for five minutes, and goes on where it was when it is called again
+START_ATTEMPTS = 4  # `lab.py up` waits for five minutes, and continues where it was when it is called again
 
 
 class Trouble(Exception):
-    """One sentence for people."""
+    """A failure of the lab or of a test. The message is one sentence for the user."""
 
 
 def other_than(controller: str) -> str:
@@ -28,12 +28,15 @@ def other_than(controller: str) -> str:
 
 
 def built() -> Path:
-    """Where the machines' root and kernel are; `lab` has the same default."""
+    """Return the directory with the machines' root file system and kernel. `lab.py` has the same default."""
     return Path(os.environ.get("STORAGE_LAB", "/var/tmp/storage-lab"))
 
 
 def needs(*, is_built: bool = True) -> str | None:
-    """What is missing for the machines here, as a sentence, or None. `is_built` False: whether they can be built."""
+    """Return a sentence that says what the machines lack on this host, or None.
+
+    With `is_built=False`, check only whether their image can be built.
+    """
     if os.geteuid() != 0:
         return "the storage laboratory needs root"
     if is_built and not (built() / "base.raw").exists():
@@ -42,75 +45,84 @@ def needs(*, is_built: bool = True) -> str | None:
 
 
 def say(text: str) -> None:
+    """Print a progress line with the time and the host's load."""
     print(f"{time.strftime('%H:%M:%S')} load {os.getloadavg()[0]:4.1f}  {text}", flush=True)
 
 
-def waiting(condition: str, seconds: int) -> str:
-    """For a shell in a machine: it fails if `condition` is not so in time. It starts no process, which costs much there."""
-    rest = "read -rt 0.3 -u 9"
-    return f"( exec 9<> <(:); SECONDS=0; until {condition}; do [ $SECONDS -lt {seconds} ] || exit 1; {rest}; done; exit 0 )"
+def shell_wait(condition: str, seconds: int) -> str:
+    """Return a shell command that waits for `condition`, and fails if it is not true within `seconds`.
+
+    The loop runs no external program, because starting one is expensive in these machines.
+    """
+    sleep = "read -rt 0.3 -u 9"
+    return f"( exec 9<> <(:); SECONDS=0; until {condition}; do [ $SECONDS -lt {seconds} ] || exit 1; {sleep}; done; exit 0 )"
 
 
 def make_ready() -> None:
-    """Builds it if that was not done yet. Raises Trouble."""
+    """Build the machines' image unless it exists. Raise `Trouble` if that is not possible."""
     if missing := needs(is_built=False):
         raise Trouble(missing)
     if needs():
-        say("the storage laboratory is built, which takes some minutes")
+        say("building the image of the storage lab, which takes a few minutes")
         build()
 
 
 def build() -> None:
-    """Raises Trouble."""
+    """Build the machines' image. Raise `Trouble` on failure."""
     if subprocess.run([BUILD], check=False).returncode:
         raise Trouble(f"{BUILD} failed: see above")
 
 
 class Machines:
-    """`name`: of this laboratory, where several run on one machine; "": $STORAGE_LAB_NAME."""
+    """The virtual machines of one lab. `name` tells several labs on a host apart; the default is $STORAGE_LAB_NAME."""
 
     def __init__(self, name: str = "") -> None:
         self._environment = {**os.environ, **({"STORAGE_LAB_NAME": name} if name else {})}
 
     def order(self, *words: str) -> None:
-        """`lab WORDS`. Raises Trouble.
+        """Run `lab.py` with these arguments. Raise `Trouble` on failure.
 
-        What is started stays on one processor: a machine's kernel and its programs take turns with every system call, and on a busy host
-        each turn would wait for another processor."""
-        own = os.sched_getaffinity(0)
-        chosen = {sorted(own)[ALL.index(words[1]) % len(own)]} if words[0] in ("up", "on") and len(words) > 1 else own
-        done = subprocess.run(
+        A machine that this starts is pinned to one CPU. Its kernel and its programs alternate at every system call, and
+        on a busy host each switch would otherwise wait for another CPU.
+        """
+        allowed_cpus = os.sched_getaffinity(0)
+        cpus = (
+            {sorted(allowed_cpus)[ALL.index(words[1]) % len(allowed_cpus)]}
+            if words[0] in ("up", "on") and len(words) > 1
+            else allowed_cpus
+        )
+        result = subprocess.run(
             [*LAB, *words],
             capture_output=True,
             text=True,
             check=False,
             env=self._environment,
-            preexec_fn=lambda: os.sched_setaffinity(0, chosen),
+            preexec_fn=lambda: os.sched_setaffinity(0, cpus),
         )
-        if done.returncode:
-            raise Trouble(f"`lab {' '.join(words)}` failed: {done.stderr.strip() or done.stdout.strip()}")
+        if result.returncode:
+            raise Trouble(f"`lab {' '.join(words)}` failed: {result.stderr.strip() or result.stdout.strip()}")
 
     def up(self) -> None:
-        """All machines, however long they take on a busy host. Raises Trouble."""
+        """Start all machines, with retries for a busy host. Raise `Trouble` on failure."""
         self._start("shelf")  # the controllers look for its disks when they start
         with ThreadPoolExecutor() as pool:
-            list(pool.map(self._start, [each for each in ALL if each != "shelf"]))
+            list(pool.map(self._start, [machine for machine in ALL if machine != "shelf"]))
 
     def _start(self, machine: str) -> None:
-        for last in range(STARTS - 1, -1, -1):
+        for retries_left in range(START_ATTEMPTS - 1, -1, -1):
             try:
                 self.order("up", machine)
                 return
             except Trouble:
-                if not last:
+                if not retries_left:
                     raise
 
     def ask(
         self, machine: str, script: str, *, data: bytes | None = None, seconds: float = COMMAND_SECONDS
     ) -> tuple[int, str]:
-        """Exit code and all that a shell script there says."""
+        """Run a shell script on a machine, and return its exit code and its combined output."""
         try:
-            done = subprocess.run(
+            result = subprocess.run(
                 [*LAB, "ssh", machine, script],
                 input=data or b"",
                 stdout=subprocess.PIPE,
@@ -120,12 +132,12 @@ class Machines:
                 env=self._environment,
             )
         except subprocess.TimeoutExpired:
-            raise Trouble(f"{machine} has not done in {seconds:.0f} s: {script.strip().splitlines()[0]}") from None
-        return done.returncode, done.stdout.decode(errors="replace")
+            raise Trouble(f"timed out after {seconds:.0f} s on {machine}: {script.strip().splitlines()[0]}") from None
+        return result.returncode, result.stdout.decode(errors="replace")
 
     def run(self, machine: str, script: str, *, data: bytes | None = None) -> str:
-        """Raises Trouble if the script fails."""
-        code, said = self.ask(machine, script, data=data)
+        """Run a shell script on a machine, and return its output. Raise `Trouble` if it fails."""
+        code, output = self.ask(machine, script, data=data)
         if code:
-            raise Trouble(f"{machine} answers {code} to `{script.strip()[:300]}`: {said.strip()[-2000:]}")
-        return said
+            raise Trouble(f"`{script.strip()[:300]}` exited with {code} on {machine}: {output.strip()[-2000:]}")
+        return output

@@ -1,4 +1,6 @@
-"""A second set, whose write cache the controllers mirror by DRBD (D5), and what happens when the mirror is lost before a controller is."""
+"""A second set whose write cache DRBD mirrors between the controllers (D5 in docs/scenarios.md), and the mirror's
+loss.
+"""
 
 from __future__ import annotations
 
@@ -9,8 +11,8 @@ from .exports import SHELF, Volume
 from .stack import Stack, on_both, until
 
 SET = "md21"
-FENCED_SECONDS = 20  # until the other one has noticed it, and tried to go on alone
-CABLE = "hb2"  # the mirror's; by the other one the controllers hear each other and pass on what clients send
+FENCED_SECONDS = 20  # time for the survivor to detect the loss and try to continue alone
+CABLE = "hb2"  # the mirror's link; heartbeats and forwarded client I/O still have hb1
 _MIRROR = f"""set -e
 cat > /etc/drbd.d/{SET}.res <<'R'
 resource {SET} {{
@@ -26,7 +28,7 @@ yes yes | drbdadm create-md {SET}
 drbdadm up {SET}
 systemctl enable -q drbd; sync
 """
-_IN_STEP = f"drbdadm wait-connect {SET} && drbdadm -- --clear-bitmap new-current-uuid {SET}"
+_SKIP_INITIAL_SYNC = f"drbdadm wait-connect {SET} && drbdadm -- --clear-bitmap new-current-uuid {SET}"
 
 
 class Mirrored(Volume):
@@ -36,16 +38,19 @@ class Mirrored(Volume):
         super().__init__(stack, SET, disks, "fast")
 
     @property
-    def wanted(self) -> str:
-        return f"{super().wanted} --journal /dev/drbd21"
+    def create_arguments(self) -> str:
+        return f"{super().create_arguments} --journal /dev/drbd21"
 
     def make_array(self, *, is_zeros: bool) -> None:
-        on_both(lambda each: self._machines.run(each, _MIRROR))
-        self._machines.run("c1", _IN_STEP)
+        on_both(lambda controller: self._machines.run(controller, _MIRROR))
+        self._machines.run("c1", _SKIP_INITIAL_SYNC)
         super().make_array(is_zeros=is_zeros)
 
-    def lost(self, victim: str) -> None:
-        """The mirror's cable is cut, and when the cluster has noticed it, the power of `victim`. The set is at home on c1."""
+    def lose_mirror_then_power(self, victim: str) -> None:
+        """Cut the mirror's cable, wait until the cluster has reacted, and then cut the power of `victim`.
+
+        The set must be on its home controller, c1.
+        """
         self._machines.order("cut", "c1", CABLE)
         self.await_cache("write-through")
         self._machines.order("off", victim)

@@ -1,4 +1,4 @@
-"""Events under a client's writes, one after the other, and what they come to."""
+"""Run events one after another while the client writes, and collect the results."""
 
 from __future__ import annotations
 
@@ -18,7 +18,10 @@ Event = Callable[[], object]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Round:
-    """What the client of one set has seen of an event. `about`: that set. `trouble`: what did not come to its end."""
+    """What the client of one set saw during one event.
+
+    `about` describes the set. `trouble` is the error message if the event did not complete.
+    """
 
     name: str
     verdict: Verdict
@@ -35,55 +38,62 @@ class Round:
 
 
 class Rounds:
-    """`found`: all so far."""
+    """Runs events, and collects their rounds in `found`."""
 
     def __init__(self, stack: Stack, say: Say) -> None:
         self.stack, self.say = stack, say
         self.found: list[Round] = []
         self._rights = Rights(stack.machines)
 
-    def watch(self, name: str, event: Event, stages: Mapping[Export, str] | None = None) -> None:
-        """`event` while the client writes to all sets. `stages`: how their disks are. Raises Trouble after the first round that is not
-        good: what came then would say little, and a laboratory that is kept shows why."""
+    def run_event(self, name: str, event: Event, stages: Mapping[Export, str] | None = None) -> None:
+        """Run `event` while the client writes, and record a round for each set. `stages` gives the state of their
+        disks.
+
+        Raise `Trouble` after the first failed round. Later rounds would mean little, and a kept lab then still shows
+        the cause.
+        """
         self._rights.begin()
         trouble = ""
         try:
             event()
-        except Trouble as told:
-            trouble = str(told)
+        except Trouble as error:
+            trouble = str(error)
             self.say(f"{name}: {trouble}")
         rivals = self._rights.count()
-        written = [each for each in self.stack.exports if each.is_written]
+        written = [export for export in self.stack.exports if export.is_written]
         with ThreadPoolExecutor() as pool:
-            verdicts = list(pool.map(lambda each: each.verdict(), written))
+            verdicts = list(pool.map(lambda export: export.verdict(), written))
         for export, verdict in zip(written, verdicts, strict=True):
             about = ", ".join(filter(None, (export.kind, (stages or {}).get(export))))
-            found = Round(name=name, about=about, verdict=replace(verdict, rivals=rivals), trouble=trouble)
-            self.found.append(found)
-            self.say(f"{found.title}: {found.verdict}")
-        if not all(each.is_good for each in self.found):
-            raise Trouble(f"the round `{name}` was not good")
+            result = Round(name=name, about=about, verdict=replace(verdict, rivals=rivals), trouble=trouble)
+            self.found.append(result)
+            self.say(f"{result.title}: {result.verdict}")
+        if not all(round_.is_good for round_ in self.found):
+            raise Trouble(f"the round `{name}` failed")
 
 
 def totals(rounds: Sequence[Round]) -> list[str]:
-    """A line for each kind of round."""
+    """Return one line for each kind of round."""
     lines = []
-    for name in dict.fromkeys(each.title for each in rounds):
-        own = [each for each in rounds if each.title == name]
-        good, pauses = sum(each.is_good for each in own), sorted(each.verdict.pause for each in own)
+    for name in dict.fromkeys(round_.title for round_ in rounds):
+        matching = [round_ for round_ in rounds if round_.title == name]
+        good, pauses = sum(round_.is_good for round_ in matching), sorted(round_.verdict.pause for round_ in matching)
         lines.append(
-            f"{name}: {good} of {len(own)} without a lost write or an error; pause {pauses[0]:.1f} to {pauses[-1]:.1f} s"
+            f"{name}: {good} of {len(matching)} without a lost write or an error; pause {pauses[0]:.1f} to {pauses[-1]:.1f} s"
         )
     return lines
 
 
 def summary(rounds: Sequence[Round]) -> str:
-    """The line that ends a demonstration."""
-    verdicts = [each.verdict for each in rounds]
+    """Return the last line of a run: the totals of all rounds, and the longest pauses."""
+    verdicts = [round_.verdict for round_ in rounds]
     longest = {
-        name: max((each.verdict.pause for each in rounds if each.name == name), default=0.0)
+        name: max((round_.verdict.pause for round_ in rounds if round_.name == name), default=0.0)
         for name in ("port", "give back", "power")
     }
     pauses = ", ".join(f"{name} {pause:.1f} s" for name, pause in longest.items())
-    lost, errors = sum(each.lost + each.torn for each in verdicts), sum(each.errors for each in verdicts)
-    return f"storage: {sum(each.writes for each in verdicts)} writes acknowledged, {lost} lost, {errors} errors; longest pause: {pauses}"
+    lost, errors = sum(verdict.lost + verdict.torn for verdict in verdicts), sum(verdict.errors for verdict in verdicts)
+    return (
+        f"storage: {sum(verdict.writes for verdict in verdicts)} writes acknowledged, {lost} lost, {errors} errors; "
+        f"longest pause: {pauses}"
+    )

@@ -1,4 +1,4 @@
-"""From bare machines to a cluster of two controllers, by the way that docs/storage.md describes, and what it says of its sets."""
+"""Set up a cluster of two storage controllers as docs/storage.md describes, and query the status of its sets."""
 
 from __future__ import annotations
 
@@ -11,15 +11,15 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from .install import archive, archive_of, install
-from .machines import CONTROLLERS, Machines, Trouble, waiting
+from .machines import CONTROLLERS, Machines, Trouble, shell_wait
 
 if TYPE_CHECKING:
     from .exports import Export
 
-PATIENCE_SECONDS = 900.0  # a machine here takes a hundred times as long to start a program as a controller does
+TIMEOUT_SECONDS = 900.0  # these machines start a program a hundred times more slowly than real controllers
 SERVICE = "/etc/systemd/system/quorate.service.d/laboratory.conf"
-MADE = "/etc/laboratory-made"
-OWN_DISKS, MORE_DISKS = 8, 4  # the shelf has the first ones; three sets and their new disks need more
+SETUP_MARKER = "/etc/laboratory-made"
+OWN_DISKS, MORE_DISKS = 8, 4  # the shelf boots with OWN_DISKS; three sets and their replacement disks need more
 
 _SHELF = f"""set -e
 modprobe loop
@@ -33,17 +33,17 @@ for number in $(seq {OWN_DISKS} {OWN_DISKS + MORE_DISKS - 1}); do
     cat ${{core%/*}}/d0/attrib/optimal_sectors > $core/attrib/optimal_sectors; ln -s $core $lun/d$number
 done
 """
-# md copies slowly, so that a rebuild lasts through some takeovers. `Disks.hurry` ends that for one array.
+# md is throttled, so that a rebuild lasts for several takeovers. `Disks.finish_sync` lifts the limit for one array.
 _CONTROLLER = f"""set -e
 mkdir -p $(dirname {SERVICE})
 cat > {SERVICE} <<'U'
 [Unit]
-# which logs in at the shelf
+# laboratory.service logs in to the shelf.
 After=laboratory.service
 [Service]
 ExecStartPre=+/bin/sh -c 'modprobe md_mod; echo 20 | tee /proc/sys/dev/raid/speed_limit_m?? > /dev/null'
 U
-# Else it logs in under each name that the controller has as an initiator, and each disk appears twice after a boot.
+# Otherwise it logs in under each of the controller's initiator names, and each disk appears twice after a boot.
 sed -i 's/-m discovery -t/-m discovery -I default -t/' /usr/local/sbin/laboratory-start
 iscsiadm -m session --rescan > /dev/null
 systemctl daemon-reload
@@ -51,11 +51,11 @@ systemctl enable -q quorate
 """
 _SETTINGS = """set -e
 quorate init --force --cluster storage --node c1=10.77.1.1,10.77.2.1 --node c2=10.77.1.2,10.77.2.2
-sed -i '1i manager_grace_ms = 40000' /etc/quorate/quorate.toml # a busy host may let a machine wait for long
+sed -i '1i manager_grace_ms = 40000' /etc/quorate/quorate.toml # a busy host may stall a machine for a long time
 printf '\\n[watchdog]\\ndevice = "/dev/watchdog1"\\ntimeout_ms = 60000\\n' >> /etc/quorate/quorate.toml
 quorate keygen --force
 """
-# A fenced controller stays off until the client is served again: here its start would take the processor away from the takeover.
+# A fenced controller stays off until the client is served again. Its boot would take CPU time from the takeover.
 _POWER = """crm configure <<'C'
 primitive power-1 stonith:fence_laboratory params port=c1 pcmk_host_list=c1
 primitive power-2 stonith:fence_laboratory params port=c2 pcmk_host_list=c2
@@ -63,8 +63,9 @@ property stonith-enabled=true stonith-action=off
 commit
 C
 """
-# The client notices a dead path after 1 + 1 + 1 seconds at most, and client_silence lies between 1 and 1 + 1. It waits for an answer for
-# 120 s instead of Linux's 30, and hold_limit is half of that: on a busy host a takeover of these machines takes as long.
+# The client detects a dead path within 1 + 1 + 1 seconds, and client_silence lies between 1 and 1 + 1 seconds.
+# Its SCSI timeout is 120 s instead of Linux's 30 s, and hold_limit is half of that, because a takeover of these
+# machines can take that long on a busy host.
 _CLIENT = """set -e
 sed -i 's/noop_out_interval = .*/noop_out_interval = 1/; s/noop_out_timeout = .*/noop_out_timeout = 1/' /etc/iscsi/iscsid.conf
 sed 's/fast_io_fail_tmo .*/fast_io_fail_tmo 1/' /laboratory/multipath.conf > /etc/multipath.conf
@@ -78,109 +79,123 @@ systemctl enable -q --now multipathd iscsid
 _PATHS = """shopt -s nullglob
 paths() { for state in /sys/class/iscsi_session/*/state; do read -r word < $state; [ "$word" = LOGGED_IN ] || return; done; }
 """
-# The server ends with quorate, so it is always of the installed release.
+# Query the status server, and start it first if needed. It stops with quorate, so it always runs the installed release.
 _STATUS = f"""exec 2> /dev/null; [ -e /run/quorate ] || exit
 if ! exec 3< /dev/tcp/127.0.0.1/7001; then
     cat > /run/status_server.py
     systemd-run -q --collect --unit status-server -p PartOf=quorate.service /opt/quorate/bin/python3 -I /run/status_server.py 7001
-    {waiting(": < /dev/tcp/127.0.0.1/7001", 30)} && exec 3< /dev/tcp/127.0.0.1/7001 || exit
+    {shell_wait(": < /dev/tcp/127.0.0.1/7001", 30)} && exec 3< /dev/tcp/127.0.0.1/7001 || exit
 fi
 read -rd '' -u 3 said; printf %s "$said"
 """
-Told = dict[str, Any]
+SetStatus = dict[str, Any]
 
 
-def until(what: str, is_so: Callable[[], bool], seconds: float = PATIENCE_SECONDS) -> float:
-    """How long it took. Raises Trouble."""
+def until(what: str, condition: Callable[[], bool], seconds: float = TIMEOUT_SECONDS) -> float:
+    """Poll `condition` until it is true, and return the seconds that this took. Raise `Trouble` on timeout."""
     began = time.clock_gettime(time.CLOCK_BOOTTIME)
-    while not is_so():
+    while not condition():
         if time.clock_gettime(time.CLOCK_BOOTTIME) - began > seconds:
-            raise Trouble(f"not in {seconds:.0f} s: {what}")
+            raise Trouble(f"timed out after {seconds:.0f} s waiting until {what}")
         time.sleep(1)
     return time.clock_gettime(time.CLOCK_BOOTTIME) - began
 
 
-def on_both(do: Callable[[str], object]) -> None:
+def on_both(action: Callable[[str], object]) -> None:
+    """Call `action` for both controllers in parallel."""
     with ThreadPoolExecutor() as pool:
-        list(pool.map(do, CONTROLLERS))
+        list(pool.map(action, CONTROLLERS))
 
 
 class Stack:
-    """`exports`: the sets to which the client writes."""
+    """The cluster on the two controllers. `exports` holds the sets that the client writes to."""
 
     def __init__(self, machines: Machines) -> None:
         self.machines = machines
         self.exports: list[Export] = []
         self._boots: dict[str, str] = {}
 
-    def says(self, machine: str, command: str, text: str) -> bool:
-        code, said = self.machines.ask(machine, command)
-        return code == 0 and text in said
+    def prints(self, machine: str, command: str, text: str) -> bool:
+        """Return whether the command succeeds and prints `text`."""
+        code, output = self.machines.ask(machine, command)
+        return code == 0 and text in output
 
     def wait(self, machine: str, what: str, condition: str) -> None:
-        """A shell waits there: a command of quorate would take the processor away from a takeover, and the client waits."""
-        until(what, lambda: self.machines.ask(machine, waiting(condition, 60))[0] == 0)
+        """Wait for a shell condition on a machine.
 
-    def sets(self, *asked: str) -> dict[str, Told]:
-        """What `quorate storage status` says, by set, on the first of these controllers that says anything."""
-        for each in asked or CONTROLLERS:
-            code, said = self.machines.ask(
-                each, _STATUS, data=Path(__file__).with_name("status_server.py").read_bytes()
+        Polling with a quorate command would take CPU time from a takeover, and so lengthen the client's pause.
+        """
+        until(what, lambda: self.machines.ask(machine, shell_wait(condition, 60))[0] == 0)
+
+    def sets(self, *controllers: str) -> dict[str, SetStatus]:
+        """Return `quorate storage status` by set, from the first of these controllers that answers (default: both)."""
+        for controller in controllers or CONTROLLERS:
+            code, output = self.machines.ask(
+                controller, _STATUS, data=Path(__file__).with_name("status_server.py").read_bytes()
             )
-            if code == 0 and said:
-                return {told["set"]: told for told in json.loads(said)["sets"]}
+            if code == 0 and output:
+                return {status["set"]: status for status in json.loads(output)["sets"]}
         return {}
 
     def serves(self, controller: str = "", *, alone: bool = False) -> bool:
-        """Whether clients reach all sets by this one first, or by any, and, unless `alone`, by the other one too."""
-        found = self.sets(*[controller] if controller else [])
+        """Return whether `controller`, or by default any controller, serves all sets, and update each set's `node`.
+
+        Unless `alone` is set, the sets must also be reachable through the partner.
+        """
+        statuses = self.sets(*[controller] if controller else [])
         for export in self.exports:
-            told = found.get(export.name)
-            if told is None or not export.is_served(told, alone=alone) or controller not in ("", told["node"]):
+            status = statuses.get(export.name)
+            if status is None or not export.is_served(status, alone=alone) or controller not in ("", status["node"]):
                 return False
-            export.node = told["node"]
+            export.node = status["node"]
         return True
 
     def is_back(self, controller: str = "") -> bool:
-        """Clients have both ways, after all that is off was switched on: somebody may have been fenced a moment ago."""
-        for each in CONTROLLERS:
-            self.machines.order("on", each)
+        """Return whether the client has both paths.
+
+        First power both controllers on, as one may just have been fenced.
+        """
+        for node in CONTROLLERS:
+            self.machines.order("on", node)
         return self.serves(controller)
 
     def await_paths(self) -> None:
-        """After a controller was off, until the client has logged in there again, for two minutes at most."""
-        for each in CONTROLLERS:
-            self.machines.order("on", each)
-        self.machines.ask("client", _PATHS + waiting("paths", 120))
+        """Power both controllers on, and wait up to two minutes until the client has logged in to both again."""
+        for controller in CONTROLLERS:
+            self.machines.order("on", controller)
+        self.machines.ask("client", _PATHS + shell_wait("paths", 120))
 
     def was_off(self, controller: str) -> bool:
-        """Since this was asked last."""
-        code, said = self.machines.ask(controller, "cat /proc/sys/kernel/random/boot_id")
+        """Return whether the controller is off or has rebooted since the last call."""
+        code, boot_id = self.machines.ask(controller, "cat /proc/sys/kernel/random/boot_id")
         before = self._boots.get(controller)
-        self._boots[controller] = said if code == 0 else ""
-        return code != 0 or before not in (None, said)
+        self._boots[controller] = boot_id if code == 0 else ""
+        return code != 0 or before not in (None, boot_id)
 
     def make(self, say: Callable[[str], None], release: str = "") -> None:
-        """`release`: a commit that is installed in place of this checkout. A laboratory that was kept is taken as it is."""
+        """Start the machines and set up the cluster. A lab that an earlier run kept is used as it is.
+
+        `release` is a commit to install instead of this checkout.
+        """
         self.machines.up()
         say("shelf, controllers and client are up")
-        if self.machines.ask("client", f"[ -e {MADE} ]")[0] == 0:
+        if self.machines.ask("client", f"[ -e {SETUP_MARKER} ]")[0] == 0:
             return
         data = archive_of(release) if release else archive()
         self.machines.run("shelf", _SHELF)
-        on_both(lambda each: install(self.machines, each, data))
-        on_both(lambda each: self.machines.run(each, _CONTROLLER))
+        on_both(lambda controller: install(self.machines, controller, data))
+        on_both(lambda controller: self.machines.run(controller, _CONTROLLER))
         self._make_cluster()
-        self.machines.run("client", f"{_CLIENT}touch {MADE}; sync")
+        self.machines.run("client", f"{_CLIENT}touch {SETUP_MARKER}; sync")
         say("both controllers are in the cluster")
 
     def _make_cluster(self) -> None:
         self.machines.run("c1", _SETTINGS)
-        if token_ms := os.environ.get("TOKEN_MS"):  # for a host that is so busy that machines stand still for a second
+        if token_ms := os.environ.get("TOKEN_MS"):  # for a host so busy that machines stall for a second
             self.machines.run("c1", f"sed -i '/^token_ms/d; 1i token_ms = {int(token_ms)}' /etc/quorate/quorate.toml")
         keys = self.machines.run("c1", "tar -C /etc -c quorate | base64")
         change = """sed -i 's/^node = .*/node = "c2"/' /etc/quorate/quorate.toml"""
         self.machines.run("c2", f"base64 -d | tar -C /etc -x && {change}", data=keys.encode())
-        on_both(lambda each: self.machines.run(each, "quorate check && sync && systemctl start quorate"))
-        until("both controllers are online", lambda: self.says("c1", "crm_mon -1", "Online: [ c1 c2 ]"))
+        on_both(lambda controller: self.machines.run(controller, "quorate check && sync && systemctl start quorate"))
+        until("both controllers are online", lambda: self.prints("c1", "crm_mon -1", "Online: [ c1 c2 ]"))
         self.machines.run("c1", _POWER)

@@ -1,6 +1,6 @@
-"""A program that answers as `quorate storage status --json` does, to each connection at a port of the loopback.
+"""Send the output of `quorate storage status --json` to each connection on a loopback port.
 
-It runs on a controller. A new Python takes these machines four seconds, and the rounds ask all the time.
+This runs on a controller. Starting Python takes four seconds on these machines, and the tests poll constantly.
 """
 
 from __future__ import annotations
@@ -14,18 +14,18 @@ from quorate.cli.storage import storage
 
 
 def answer() -> bytes:
-    """What the command prints; nothing if it fails."""
-    said = io.StringIO()
-    with contextlib.redirect_stdout(said), contextlib.suppress(SystemExit):
+    """Return the command's standard output, which is empty if it fails."""
+    output = io.StringIO()
+    with contextlib.redirect_stdout(output), contextlib.suppress(SystemExit):
         storage.main(["status", "--json"])
-    return said.getvalue().encode()
+    return output.getvalue().encode()
 
 
 def serve(port: int) -> None:
     with socket.create_server(("127.0.0.1", port)) as server:
         while True:
-            with server.accept()[0] as asker, contextlib.suppress(ConnectionError):
-                asker.sendall(answer())
+            with server.accept()[0] as connection, contextlib.suppress(ConnectionError):
+                connection.sendall(answer())
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
-"""What happens to the controllers while a client writes, each until the volume is served as it should be.
+"""Faults and planned moves of the controllers while a client writes. Each waits until the sets are served again.
 
-`c1` is the set's home, and has it when a takeover begins.
+c1 is the home controller of the sets, and serves them when a takeover begins.
 """
 
 from __future__ import annotations
@@ -15,15 +15,17 @@ from .machines import CONTROLLERS, Trouble, other_than
 from .stack import Stack, until
 
 ARRAY = f"/sys/block/{SET}"
-SERVED = f"{ARRAY}/holders/*/holders/*"  # the front on the volume
-# The steps of a set's way from c1 to c2: on which controller it is seen, and what a shell there finds then.
+SERVED = f"{ARRAY}/holders/*/holders/*"  # the front device on the volume
+# The steps of a move from c1 to c2, each with the controller where it shows and a shell condition that detects it.
 STEPS = {
     "held": ("c1", f'[ -e {ARRAY}/md ] && ! compgen -G "{SERVED}" > /dev/null'),
     "stopped": ("c1", f"[ ! -e {ARRAY}/md ]"),
     "assembled": ("c2", f"[ -e {ARRAY}/md ]"),
     "served": ("c2", f'compgen -G "{SERVED}" > /dev/null'),
 }
-SWITCH = "/dev/tcp/10.77.0.254/7000"  # bash speaks to the power switch itself, so that the cut comes at once
+FENCE_DEVICE = (
+    "/dev/tcp/10.77.0.254/7000"  # bash connects to the fence device directly, so that the power is cut at once
+)
 
 
 class Takeovers:
@@ -31,123 +33,136 @@ class Takeovers:
         self._stack, self._machines = stack, stack.machines
 
     @contextmanager
-    def unfenced(self, *controllers: str) -> Iterator[None]:
-        """These, or both, are healthy meanwhile. Raises Trouble."""
-        for each in controllers or CONTROLLERS:
-            self._stack.was_off(each)
+    def expect_no_fencing(self, *controllers: str) -> Iterator[None]:
+        """Raise `Trouble` if one of these controllers (default: both) is fenced during the block."""
+        for controller in controllers or CONTROLLERS:
+            self._stack.was_off(controller)
         yield
-        for each in controllers or CONTROLLERS:
-            if self._stack.was_off(each):
-                raise Trouble(f"{each} was fenced, and it was healthy")
+        for controller in controllers or CONTROLLERS:
+            if self._stack.was_off(controller):
+                raise Trouble(f"{controller} was fenced although it was healthy")
 
-    def port(self) -> None:
-        """D3: the home controller's port to the client loses its link."""
-        with self.unfenced():
+    def fail_port(self) -> None:
+        """Take down the home controller's client port, and restore it after the takeover (D3 in docs/scenarios.md)."""
+        with self.expect_no_fencing():
             self._machines.run("c1", "ip link set san1 down")
-            self.comes_to("c2")
+            self.wait_for_sets_on("c2")
             until("c2 serves after the port of c1 has failed", lambda: self._stack.is_back("c2"))
             self._machines.run("c1", "ip link set san1 up")
             self._stack.await_paths()
 
     def give_back(self) -> None:
-        """D4. The command refuses a set that lacks something: this is moved as the page says."""
-        with self.unfenced():
+        """Return all sets to c1 (D4 in docs/scenarios.md).
+
+        `give-back` refuses a degraded set, so such a set is moved as docs/storage.md describes.
+        """
+        with self.expect_no_fencing():
             for export in self._stack.exports:
-                if export.node != "c1" and not export.is_whole:
+                if export.node != "c1" and not export.has_all_disks:
                     self.move(export, "c1")
                 elif export.node != "c1":
-                    until(f"c1 can have {export.name} back", partial(self._is_given_back, export))
+                    until(f"{export.name} is given back to c1", partial(self._try_give_back, export))
             until("c1 serves again", lambda: self._stack.is_back("c1"))
 
-    def _is_given_back(self, export: Export) -> bool:
-        code, said = self._machines.ask("c2", f"quorate storage give-back {export.name}")
-        if code and "has failed on c1 before" in said:
-            raise Trouble(said.strip())
+    def _try_give_back(self, export: Export) -> bool:
+        """Try a giveback and return whether it worked. Raise `Trouble` if the set has failed on c1 before."""
+        code, output = self._machines.ask("c2", f"quorate storage give-back {export.name}")
+        if code and "has failed on c1 before" in output:
+            raise Trouble(output.strip())
         return not code
 
-    def move(self, export: Export, to: str) -> None:
-        self._machines.run(to, f"crm resource move {export.name} {to}")
-        self._stack.wait(to, f"{to} has {export.name}", export.served)
-        self._machines.run(to, f"crm resource clear {export.name}")
-        export.node = to
+    def move(self, export: Export, target: str) -> None:
+        self._machines.run(target, f"crm resource move {export.name} {target}")
+        self._stack.wait(target, f"{target} has {export.name}", export.served_condition)
+        self._machines.run(target, f"crm resource clear {export.name}")
+        export.node = target
 
-    def power(self, victim: str = "c1") -> None:
-        """D2: a controller's power is cut."""
+    def cut_power(self, victim: str = "c1") -> None:
+        """Cut the power of a controller, and wait until its partner serves alone (D2 in docs/scenarios.md)."""
         other = other_than(victim)
-        with self.unfenced(other):
+        with self.expect_no_fencing(other):
             self._machines.order("off", victim)
-            self.comes_to(other)
+            self.wait_for_sets_on(other)
             until(f"{other} serves after the power of {victim} was cut", lambda: self._stack.serves(other, alone=True))
 
     def standby(self) -> None:
-        """The controller of the first set goes into standby, and comes back."""
+        """Put the controller of the first set into standby, and bring it online again."""
         controller = self._stack.exports[0].node
-        with self.unfenced():
+        with self.expect_no_fencing():
             self._machines.run(controller, f"crm node standby {controller}; crm_resource --wait")
-            self.comes_to(other_than(controller))
+            self.wait_for_sets_on(other_than(controller))
             self._machines.run(controller, f"crm node online {controller}")
-            self.back()
+            self.wait_for_both()
 
-    def comes_to(self, controller: str) -> None:
+    def wait_for_sets_on(self, controller: str) -> None:
+        """Wait until all sets have arrived on this controller."""
         self._stack.wait(
-            controller, f"{controller} has the volumes", " && ".join(each.served for each in self._stack.exports)
+            controller,
+            f"{controller} has the volumes",
+            " && ".join(export.served_condition for export in self._stack.exports),
         )
 
-    def back(self) -> None:
+    def wait_for_both(self) -> None:
+        """Wait until both controllers are up and the client has both paths."""
         self._stack.await_paths()
-        until("the other controller is back and passes on", self._stack.is_back)
+        until("the other controller is back and forwards I/O", self._stack.is_back)
 
-    def home(self) -> None:
-        """Whatever has happened before."""
-        self.back()
-        if any(each.node != "c1" for each in self._stack.exports):
+    def bring_home(self) -> None:
+        """Bring both controllers up and all sets to c1, from any state."""
+        self.wait_for_both()
+        if any(export.node != "c1" for export in self._stack.exports):
             self.give_back()
 
-    def power_at(self, step: str, victim: str) -> None:
-        """The set moves from c1 to c2, and the power of `victim` is cut when it has come as far as `step`."""
-        watcher, sight = STEPS[step]
+    def cut_power_at(self, step: str, victim: str) -> None:
+        """Move the set from c1 to c2, and cut the power of `victim` when the move reaches `step`."""
+        watcher, condition = STEPS[step]
         self._stack.was_off(victim)
-        cut = f"until {sight}; do :; done; exec 3<>{SWITCH}; echo off {victim} >&3"
+        cut = f"until {condition}; do :; done; exec 3<>{FENCE_DEVICE}; echo off {victim} >&3"
         self._machines.run(watcher, f"nohup bash -c '{cut}' > /dev/null 2>&1 < /dev/null &")
         self._machines.run("c1", f"crm_resource --resource {SET} --move --node c2 --lifetime PT10M")
         until(f"{victim} is off", lambda: self._stack.was_off(victim))
         other = other_than(victim)
-        self.comes_to(other)
-        self.back()
+        self.wait_for_sets_on(other)
+        self.wait_for_both()
         self._machines.run("c2", f"crm_resource --resource {SET} --clear")
 
     def freeze(self, seconds: float) -> None:
-        """The home controller stands still, and wakes up again if nobody has fenced it meanwhile."""
+        """Freeze the home controller for `seconds`. It then resumes, unless it was fenced meanwhile."""
         self._machines.order("freeze", "c1")
         time.sleep(seconds)
         self._machines.order("thaw", "c1")
-        self.back()
+        self.wait_for_both()
 
-    def declared_dead(self) -> None:
-        """The home controller stands still, nobody can cut its power, and somebody says that it is off. Then it wakes up."""
-        self._machines.run("c2", "systemctl stop laboratory-power")  # c2's way to the power switch
+    def freeze_and_declare_dead(self) -> None:
+        """Freeze the home controller while fencing is unavailable, confirm manually that it is off, and let it
+        resume.
+        """
+        self._machines.run("c2", "systemctl stop laboratory-power")  # c2's connection to the fence device
         self._machines.order("freeze", "c1")
-        until("c2 has lost c1", lambda: self._stack.says("c2", "crm_mon -1", "UNCLEAN"))
+        until("c2 has lost c1", lambda: self._stack.prints("c2", "crm_mon -1", "UNCLEAN"))
         self._machines.run("c2", "stonith_admin --confirm c1")
         until("c2 serves after c1 was declared dead", lambda: self._stack.serves("c2", alone=True))
         self._machines.order("thaw", "c1")
         self._machines.run("c2", "systemctl start laboratory-power; crm_resource --cleanup")
-        self.back()
+        self.wait_for_both()
 
-    def heartbeat(self) -> None:
-        """The cable by which the controllers pass on what clients send; the other heartbeat cable stays."""
+    def cut_heartbeat(self) -> None:
+        """Cut the heartbeat cable that also carries forwarded client I/O, for 20 s. The other heartbeat cable stays."""
         self._machines.order("cut", "c1", "hb1")
         time.sleep(20)
         self._machines.order("join", "c1", "hb1")
-        self.back()
+        self.wait_for_both()
 
-    def both(self, first: str) -> None:
-        """Both lose their power, and one is started alone. It waits for the other one until a person says that this is off."""
+    def power_off_both(self, first: str) -> None:
+        """Cut the power of both controllers and start only `first`.
+
+        It must wait until its partner is confirmed as off.
+        """
         other = other_than(first)
-        for each in CONTROLLERS:
-            self._machines.order("off", each)
+        for controller in CONTROLLERS:
+            self._machines.order("off", controller)
         self._machines.order("on", first)
-        until(f"{first} waits for {other}", lambda: self._stack.says(first, "crm_mon -1", f"WAITING FOR {other}"))
+        until(f"{first} waits for {other}", lambda: self._stack.prints(first, "crm_mon -1", f"WAITING FOR {other}"))
         self._machines.run(first, f"stonith_admin --confirm {other}")
         until(f"{first} serves alone", lambda: self._stack.serves(first, alone=True))
-        self.back()
+        self.wait_for_both()

@@ -1,4 +1,4 @@
-"""What happens to storage in its years: changes among faults in a random order, and sets that the last release has made."""
+"""Cases for the long life of a set: random changes and faults, and an upgrade from the last release."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import time
 from collections.abc import Iterator, Sequence
 from functools import partial
 
-from .cases import begin, chosen, three, volume
+from .cases import basic_takeovers, select_events, start_writing, volume
 from .changes import Changes
 from .disks import Disks
 from .exports import Export
@@ -20,9 +20,9 @@ from .stack import Stack, until
 from .takeovers import Takeovers
 
 LAST_RELEASE = "6d994e32"
-MINUTES_FOR_A_COUNT = 3  # the usual 20 are an hour
+MINUTES_PER_COUNT = 3  # the default count of 20 gives an hour
 
-# docs/storage.md, "Files by NFS" and "When a disk is missing"
+# These two scripts follow "Files by NFS" and "When a disk is missing" in docs/storage.md.
 _CLIENTS = """set -e
 crm configure primitive clients-{name} ocf:quorate:NfsClients params directories=/srv/{name}/home server=storage \\
     op monitor interval=5s timeout=60s op start timeout=120s op stop timeout=120s
@@ -30,7 +30,7 @@ crm configure modgroup nas-{name} add clients-{name} before export-{name}-home
 crm_resource --wait
 chmod 777 /srv/{name}/home
 """
-_LOG = """mdadm --wait /dev/{name}
+_ADD_PARITY_LOG = """mdadm --wait /dev/{name}
 set -e
 crm resource stop {name}
 crm_resource --wait
@@ -52,75 +52,82 @@ def _changes(stack: Stack) -> list[tuple[str, Event]]:
 
 
 def _faults(stack: Stack, takeovers: Takeovers) -> Iterator[tuple[str, Event]]:
-    def power(victim: str) -> None:
-        takeovers.power(victim)
-        takeovers.back()
+    def cut_power(victim: str) -> None:
+        takeovers.cut_power(victim)
+        takeovers.wait_for_both()
 
-    def port() -> None:
-        takeovers.home()
-        takeovers.port()
+    def fail_port() -> None:
+        takeovers.bring_home()
+        takeovers.fail_port()
 
-    for each in CONTROLLERS:
-        yield f"power of {each}", partial(power, each)
-    yield "port", port
+    for controller in CONTROLLERS:
+        yield f"power of {controller}", partial(cut_power, controller)
+    yield "port", fail_port
     yield "standby", takeovers.standby
-    yield "give back", takeovers.home
+    yield "give back", takeovers.bring_home
     yield "frozen for 10 s", partial(takeovers.freeze, 10)
-    yield "heartbeat cable", takeovers.heartbeat
+    yield "heartbeat cable", takeovers.cut_heartbeat
     for export in stack.exports:
-        yield f"a disk fails, {export.kind} set", Changes(stack, export).lose
+        yield f"a disk fails, {export.kind} set", Changes(stack, export).fail_disk
 
 
-def _drawn(events: Sequence[tuple[str, Event]]) -> Iterator[tuple[str, Event]]:
-    """Without end. Each has its turn before one comes again."""
+def _shuffled_forever(events: Sequence[tuple[str, Event]]) -> Iterator[tuple[str, Event]]:
+    """Yield the events endlessly in random order. All occur once before any is repeated."""
     while True:
         yield from random.sample(events, len(events))
 
 
 def at_random(rounds: Rounds, count: int, words: Sequence[str] = ()) -> None:
-    """One or two changes, then a fault, and so on. $SEED repeats the order."""
+    """Alternate between one or two changes and a fault. Set $SEED to repeat an order."""
     seed = int(os.environ.get("SEED") or random.randrange(10_000))
     random.seed(seed)
-    takeovers = begin(rounds, volume(rounds), Files(rounds.stack))
-    changes, faults = _drawn(chosen(_changes(rounds.stack), words)), _drawn(list(_faults(rounds.stack, takeovers)))
-    rounds.say(f"for {count * MINUTES_FOR_A_COUNT} minutes, with SEED={seed}")
-    end = time.clock_gettime(time.CLOCK_BOOTTIME) + count * MINUTES_FOR_A_COUNT * 60
+    takeovers = start_writing(rounds, volume(rounds), Files(rounds.stack))
+    changes, faults = (
+        _shuffled_forever(select_events(_changes(rounds.stack), words)),
+        _shuffled_forever(list(_faults(rounds.stack, takeovers))),
+    )
+    rounds.say(f"for {count * MINUTES_PER_COUNT} minutes, with SEED={seed}")
+    end = time.clock_gettime(time.CLOCK_BOOTTIME) + count * MINUTES_PER_COUNT * 60
     while time.clock_gettime(time.CLOCK_BOOTTIME) < end:
         for events in [*[changes] * random.randint(1, 2), faults]:
-            rounds.watch(*next(events))
+            rounds.run_event(*next(events))
 
 
 def released(rounds: Rounds, count: int, words: Sequence[str] = ()) -> None:
-    """The last release makes the sets. The controllers get this one while the client writes, the sets move, and each change is made."""
+    """Create the sets with the last release, and upgrade the controllers to this checkout while the client writes.
+
+    Then run the takeovers and every change.
+    """
     stack, disk, files = rounds.stack, volume(rounds), Files(rounds.stack)
     files.make()
-    takeovers = begin(rounds, disk)
-    if not stack.says("c1", "crm configure show", "NfsClients"):
-        for each in reversed(CONTROLLERS):
-            rounds.watch(f"upgrade of {each}", partial(_upgrade, stack, takeovers, each))
-        rounds.watch("give back", takeovers.home)
+    takeovers = start_writing(rounds, disk)
+    if not stack.prints("c1", "crm configure show", "NfsClients"):
+        for controller in reversed(CONTROLLERS):
+            rounds.run_event(f"upgrade of {controller}", partial(_upgrade, stack, takeovers, controller))
+        rounds.run_event("give back", takeovers.bring_home)
         stack.machines.run("c1", _CLIENTS.format(name=files.name))
     files.begin()
-    events = [*three(takeovers), ("standby", takeovers.standby), ("give back", takeovers.home)]
-    events += [(f"parity log, {each.kind} set", partial(_add_log, stack, each)) for each in stack.exports]
-    for name, event in chosen([*events, *_changes(stack)], words):
-        rounds.watch(name, event)
+    events = [*basic_takeovers(takeovers), ("standby", takeovers.standby), ("give back", takeovers.bring_home)]
+    events += [(f"parity log, {export.kind} set", partial(_add_parity_log, stack, export)) for export in stack.exports]
+    for name, event in select_events([*events, *_changes(stack)], words):
+        rounds.run_event(name, event)
 
 
 def _upgrade(stack: Stack, takeovers: Takeovers, controller: str) -> None:
-    """As docs/storage.md says in "Update a controller"."""
-    with takeovers.unfenced():
+    """Upgrade a controller as "Update a controller" in docs/storage.md describes."""
+    with takeovers.expect_no_fencing():
         for export in stack.exports:
             if export.node == controller:
                 takeovers.move(export, other_than(controller))
         stack.machines.run(controller, "systemctl stop quorate")
         install(stack.machines, controller, archive())
         stack.machines.run(controller, "systemctl start quorate")
-        takeovers.back()
+        takeovers.wait_for_both()
 
 
-def _add_log(stack: Stack, export: Export) -> None:
-    Disks(stack, export).hurry()
-    stack.machines.run(export.node, _LOG.format(name=export.name, disks=" ".join(export.disks)))
+def _add_parity_log(stack: Stack, export: Export) -> None:
+    """Add md's partial parity log to a set that was created without one."""
+    Disks(stack, export).finish_sync()
+    stack.machines.run(export.node, _ADD_PARITY_LOG.format(name=export.name, disks=" ".join(export.disks)))
     until(f"{export.name} runs again", stack.is_back)
     stack.machines.run(export.node, f"grep -qx ppl /sys/block/{export.name}/md/consistency_policy")

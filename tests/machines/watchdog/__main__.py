@@ -20,22 +20,23 @@ from .cluster import SETUPS, STUCK, WatchdogCluster
 from .witness import Witness
 
 LIMITS_S = {"three": 12.0, "lock": 12.0, "disk": 20.0}
-REST_S = {
-    "three": 2.0,
-    "lock": 10.0,
-    "disk": 10.0,
-}  # an arbiter's last lease expires, and a held grant follows the service
+# The wait before a fault, in which an arbiter's last lease expires and a held grant follows the service.
+REST_S = {"three": 2.0, "lock": 10.0, "disk": 10.0}
 
 
 def cut(cluster: WatchdogCluster, witness: Witness, fault: str) -> tuple[float, float, str]:
-    """Inject one fault. Return the outage, how long before the new writer the old one ended, and what ended it."""
+    """Inject one fault.
+
+    Return the outage, the time from the old writer's last write to the new writer's first, and what stopped the old
+    one.
+    """
     machines = cluster.machines
     until("one node serves", lambda: bool(witness.active_node()), 120)
     old = witness.active_node()
     new = other_than(old)
     machines.run(old, f": > {STUCK}")
     time.sleep(REST_S[cluster.setup])
-    with cluster.favouring([node for node in cluster.nodes if node != old]):
+    with cluster.prioritized([node for node in cluster.nodes if node != old]):
         if fault == "power":
             machines.order("off", old)
         else:
@@ -44,7 +45,7 @@ def cut(cluster: WatchdogCluster, witness: Witness, fault: str) -> tuple[float, 
         until(f"{new} serves", lambda: witness.writes[new][-1:] > [began] and witness.answers[-1:] > [began + 2], 120)
     started = next(at for at in witness.writes[new] if at > began)
     answered = next(at for at in witness.answers if at > began + 2)
-    time.sleep(1)  # an old writer that still runs shows itself
+    time.sleep(1)  # time to detect an old writer that is still running
     ended_by = next(
         (cause for at, cause in witness.resets[old] if began < at < started), "power" if fault == "power" else "nothing"
     )
@@ -53,13 +54,13 @@ def cut(cluster: WatchdogCluster, witness: Witness, fault: str) -> tuple[float, 
 
 def repair(cluster: WatchdogCluster, node: str) -> None:
     cluster.machines.order("off", node)
-    cluster.set_cables(node, are_joined=True)  # a machine that the watchdog is just rebooting may outlive the order
+    cluster.set_cables(node, are_joined=True)  # a machine that its watchdog is rebooting may survive the "off"
     cluster.machines.order("up", node)
-    until("all nodes are online", lambda: cluster.is_whole(node), 300)
+    until("all nodes are online", lambda: cluster.are_all_online(node), 300)
 
 
 def run_cuts(cluster: WatchdogCluster, witness: Witness, rounds: int) -> list[str]:
-    """Return what went wrong in so many rounds of each fault."""
+    """Inject each fault `rounds` times, and return the problems."""
     outages: dict[str, list[float]] = {"power": [], "cables": []}
     problems = []
     for number in range(2 * rounds):
@@ -79,7 +80,7 @@ def run_cuts(cluster: WatchdogCluster, witness: Witness, rounds: int) -> list[st
 
 
 def run_busy(witnesses: dict[str, Witness], minutes: float) -> list[str]:
-    """Return the resets that happen while one endless loop for each core runs on the host."""
+    """Run a busy loop on each core of the host, and return a problem for each node that is reset meanwhile."""
     began = time.time()
     say(f"all cores are busy for {minutes:g} minutes")
     loops = [subprocess.Popen(["sh", "-c", "while :; do :; done"]) for _ in os.sched_getaffinity(0)]
@@ -119,8 +120,8 @@ def main() -> int:
             results = pool.map(lambda cluster: run_cuts(cluster, witnesses[cluster.setup], arguments.rounds), clusters)
             problems = [problem for result in results for problem in result]
         problems += run_busy(witnesses, arguments.busy_minutes) if arguments.busy_minutes else []
-    except Trouble as trouble:
-        problems = [str(trouble)]
+    except Trouble as error:
+        problems = [str(error)]
     finally:
         for witness in witnesses.values():
             witness.close()

@@ -1,7 +1,7 @@
 """A new cluster without a fence device on the virtual machines, set up as docs/split-brain.md describes.
 
-The service is a virtual IP and a process that writes to its machine's console, which the host reads whatever cable is cut. Its stop hangs
-while the file `STUCK` exists, so that only a reset ends it.
+The service is a virtual IP and a process that writes to its machine's console, which the host can read even when all
+cables are cut. Its stop action hangs while the file `STUCK` exists, so that only a reset stops it.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from tests.machines.storage.install import archive, install
-from tests.machines.storage.machines import CONTROLLERS, Machines, Trouble, waiting
+from tests.machines.storage.machines import CONTROLLERS, Machines, Trouble, shell_wait
 from tests.machines.storage.stack import until
 
 ADDRESS, HOST = "10.77.0.100", "10.77.0.254"
@@ -27,7 +27,7 @@ CABLES = ("adm", "hb1", "hb2", "bus", "san1")
 SETUPS = ("three", "lock", "disk")
 _SETTINGS = "/etc/quorate/quorate.toml"
 _ARBITER = os.path.join(os.path.dirname(sys.executable), "quorate-arbiter")
-_TURN = "/run/lock/quorate-soak-watchdog"
+_PRIORITY_LOCK = "/run/lock/quorate-soak-watchdog"
 _PAIR = "--node c1=10.77.1.1,10.77.2.1 --node c2=10.77.1.2,10.77.2.2"
 _THREE = "--node c1=10.77.0.1,10.77.4.1 --node c2=10.77.0.2,10.77.4.2 --node client=10.77.0.4,10.77.4.4"
 _ARBITERS = {
@@ -81,8 +81,8 @@ class WatchdogCluster:
         machines = self.machines
         for machine in ("shelf", *self.nodes) if self.setup == "disk" else self.nodes:
             machines.order("up", machine)
-        # A bridge otherwise has the address of one of its ports, which then still delivers to the host when its cable is cut.
-        subprocess.run(self.beside("ip", "link", "set", "adm", "address", "52:54:00:00:00:fe"), check=True)
+        # A bridge otherwise uses the MAC address of a port, which would still reach the host after its cable is cut.
+        subprocess.run(self.in_namespace("ip", "link", "set", "adm", "address", "52:54:00:00:00:fe"), check=True)
         if bare := [node for node in self.nodes if machines.ask(node, "test -e /usr/sbin/quorate")[0]]:
             data = archive()
             with ThreadPoolExecutor() as pool:
@@ -91,7 +91,7 @@ class WatchdogCluster:
             self._set_up()
         elif self.setup == "lock":
             self._start_lock_service()
-        until("all nodes are online", self.is_whole, 300)
+        until("all nodes are online", self.are_all_online, 300)
 
     def _set_up(self) -> None:
         machines = self.machines
@@ -105,7 +105,7 @@ class WatchdogCluster:
             machines.run("c1", "quorate disk init")
         for node in self.nodes:
             machines.run(node, _UNIT)
-        until("all nodes are online", self.is_whole)
+        until("all nodes are online", self.are_all_online)
         machines.run(
             "c1", _CONFIGURATION.format(more="location not-here writer -inf: client\n" if self.setup == "three" else "")
         )
@@ -118,17 +118,19 @@ class WatchdogCluster:
         if not keeps_machines:
             self.machines.order("down")
 
-    def is_whole(self, node: str = "c1") -> bool:
+    def are_all_online(self, node: str = "c1") -> bool:
         code, status = self.machines.ask(
-            node, waiting("[ -e /run/quorate/feeder.terms ]", 300) + " && sleep 2 && crm_mon -1"
+            node, shell_wait("[ -e /run/quorate/feeder.terms ]", 300) + " && sleep 2 && crm_mon -1"
         )
         return code == 0 and f"Online: [ {' '.join(self.nodes)} ]" in status
 
     @contextlib.contextmanager
-    def favouring(self, nodes: list[str]) -> Iterator[None]:
-        """Let these machines run before all else on the host, as if each had a processor of its own. One cluster does so at a time."""
-        with open(_TURN, "w") as turn:
-            fcntl.flock(turn, fcntl.LOCK_EX)
+    def prioritized(self, nodes: list[str]) -> Iterator[None]:
+        """Give these machines real-time priority on the host, as if each had its own CPU. Only one cluster may at a
+        time.
+        """
+        with open(_PRIORITY_LOCK, "w") as lock_file:
+            fcntl.flock(lock_file, fcntl.LOCK_EX)
             self._schedule(nodes, os.SCHED_RR, 1)
             try:
                 yield
@@ -138,7 +140,7 @@ class WatchdogCluster:
     def _schedule(self, nodes: list[str], policy: int, priority: int) -> None:
         marks = {f"umid={self.name}-{node}".encode() for node in nodes}
         for process in Path("/proc").glob("[0-9]*"):
-            with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # it has ended
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # the process has exited
                 if marks & set((process / "cmdline").read_bytes().split(b"\0")):
                     for thread in (process / "task").iterdir():
                         os.sched_setscheduler(int(thread.name), policy, os.sched_param(priority))
@@ -148,12 +150,12 @@ class WatchdogCluster:
         commands = "".join(
             f"link set {node}-{cable} {f'master {cable}' if are_joined else 'nomaster'}\n" for cable in CABLES
         )
-        subprocess.run(self.beside("ip", "-batch", "-"), input=commands, text=True, check=True)
+        subprocess.run(self.in_namespace("ip", "-batch", "-"), input=commands, text=True, check=True)
 
     def console(self, node: str) -> Path:
         return self._directory / f"{node}.console"
 
-    def beside(self, *command: str) -> list[str]:
+    def in_namespace(self, *command: str) -> list[str]:
         """Return the command line that runs a program of the host on the machines' first network."""
         return ["ip", "netns", "exec", self.name, *command]
 
@@ -170,19 +172,18 @@ class WatchdogCluster:
         """Set the lock service up on the host, and return the files that its clients need."""
         config, locks = self._directory / "arbiter.toml", self._directory / "locks"
         command = [_ARBITER, "init", str(config), "--state-dir", str(locks), "--client", "both", "--name", HOST]
-        made = subprocess.run(command, capture_output=True, text=True, check=False)
-        if made.returncode:
-            raise Trouble(f"quorate-arbiter init failed: {made.stderr}")
-        text = re.sub(
-            r"(?m)^ttl_max_ms = .*", "ttl_max_ms = 8000", config.read_text()
-        )  # it grants nothing for so long after a restart
+        result = subprocess.run(command, capture_output=True, text=True, check=False)
+        if result.returncode:
+            raise Trouble(f"quorate-arbiter init failed: {result.stderr}")
+        # After a restart, the lock service grants nothing for ttl_max_ms.
+        text = re.sub(r"(?m)^ttl_max_ms = .*", "ttl_max_ms = 8000", config.read_text())
         config.write_text(re.sub(r"(?m)^# owners = .*", 'owners = ["c1", "c2"]', text))
         self._start_lock_service()
         return {
-            "/etc/quorate/lock-token": made.stdout,
+            "/etc/quorate/lock-token": result.stdout,
             "/etc/quorate/lock.crt": (self._directory / "arbiter.crt").read_text(),
         }
 
     def _start_lock_service(self) -> None:
-        command = self.beside(_ARBITER, "run", "--config", str(self._directory / "arbiter.toml"))
+        command = self.in_namespace(_ARBITER, "run", "--config", str(self._directory / "arbiter.toml"))
         self._lock_service = subprocess.Popen(command, stderr=subprocess.DEVNULL)

@@ -1,4 +1,4 @@
-"""What the host sees of the machines: who writes to its console, who boots or is reset, and when the virtual IP answers."""
+"""Observe the machines from the host: console writes of the service, boots, resets, and replies of the virtual IP."""
 
 from __future__ import annotations
 
@@ -13,23 +13,23 @@ _POLL_S = 0.02
 
 
 class Witness:
-    """Collects times in seconds of `time.time()`, until `close`."""
+    """Records the `time.time()` of each observation, until `close` is called."""
 
     def __init__(self, cluster: WatchdogCluster) -> None:
         self.writes: dict[str, list[float]] = {node: [] for node in cluster.nodes}
         self.boots: dict[str, list[float]] = {node: [] for node in cluster.nodes}
-        self.resets: dict[str, list[tuple[float, str]]] = {node: [] for node in cluster.nodes}  # and who did it
+        self.resets: dict[str, list[tuple[float, str]]] = {node: [] for node in cluster.nodes}  # time and cause
         self.answers: list[float] = []
         self._cluster = cluster
-        self._is_over = False
+        self._is_closed = False
         self._ping = subprocess.Popen(
-            cluster.beside("ping", "-nD", "-i", "0.1", ADDRESS), stdout=subprocess.PIPE, text=True
+            cluster.in_namespace("ping", "-nD", "-i", "0.1", ADDRESS), stdout=subprocess.PIPE, text=True
         )
         for work in (self._read_consoles, self._read_answers):
             threading.Thread(target=work, daemon=True).start()
 
     def close(self) -> None:
-        self._is_over = True
+        self._is_closed = True
         self._ping.terminate()
         self._ping.wait()
 
@@ -46,17 +46,17 @@ class Witness:
 
     def _read_consoles(self) -> None:
         offsets = {node: self._cluster.console(node).stat().st_size for node in self._cluster.nodes}
-        while not self._is_over:
+        while not self._is_closed:
             for node, offset in offsets.items():
                 with self._cluster.console(node).open("rb") as console:
                     console.seek(offset)
                     data = console.read()
                 data = data[: data.rfind(b"\n") + 1]
                 offsets[node] += len(data)
-                self._note(node, data.decode(errors="replace"))
+                self._record(node, data.decode(errors="replace"))
             time.sleep(_POLL_S)
 
-    def _note(self, node: str, text: str) -> None:
+    def _record(self, node: str, text: str) -> None:
         now = time.time()
         if MARK in text:
             self.writes[node].append(now)

@@ -1,6 +1,7 @@
-"""Process 1 of a machine: mounts, loads the policy that the package has installed, and goes through `steps`.
+"""The init process of a machine. It mounts the file systems, loads the package's policy, and runs `steps`.
 
-There is no systemd: each process costs much in User-Mode Linux. Under SELinux this process becomes initrc_t, as a service would.
+There is no systemd, because processes are expensive in User-Mode Linux. Under SELinux, this process changes to
+initrc_t, as a service would.
 """
 
 from __future__ import annotations
@@ -16,14 +17,14 @@ import sys
 import traceback
 from pathlib import Path
 
-SHARED = Path("/mnt")  # from the host; under SELinux it can only be read
+SHARED = Path("/mnt")  # shared by the host; read-only under SELinux
 NODE = os.environ["node"]
 
 
-def mount(kind: str, place: str, options: str = "") -> None:
+def mount(kind: str, path: str, options: str = "") -> None:
     libc = ctypes.CDLL(None, use_errno=True)
-    if libc.mount(kind.encode(), place.encode(), kind.encode(), 0, options.encode()):
-        raise OSError(ctypes.get_errno(), "cannot be mounted", place)
+    if libc.mount(kind.encode(), path.encode(), kind.encode(), 0, options.encode()):
+        raise OSError(ctypes.get_errno(), "cannot be mounted", path)
 
 
 def load_selinux() -> None:
@@ -31,20 +32,20 @@ def load_selinux() -> None:
     with open("/sys/fs/selinux/load", "wb", buffering=0) as load:
         load.write(Path(max(glob.glob("/etc/selinux/default/policy/policy.*"))).read_bytes())
     Path("/proc/self/attr/current").write_text("system_u:system_r:initrc_t:s0")
-    for place, kind in {"/run": "var_run_t", "/dev/null": "null_device_t", "/dev/urandom": "urandom_device_t"}.items():
-        os.setxattr(place, "security.selinux", f"system_u:object_r:{kind}:s0".encode())
+    for path, kind in {"/run": "var_run_t", "/dev/null": "null_device_t", "/dev/urandom": "urandom_device_t"}.items():
+        os.setxattr(path, "security.selinux", f"system_u:object_r:{kind}:s0".encode())
     Path("/sys/fs/selinux/enforce").write_text("1")
 
 
 def boot() -> None:
     os.environ.update(PATH="/usr/sbin:/usr/bin", LANG="C.UTF-8")
-    for kind, place in {"proc": "/proc", "sysfs": "/sys", "securityfs": "/sys/kernel/security"}.items():
-        mount(kind, place)
+    for kind, path in {"proc": "/proc", "sysfs": "/sys", "securityfs": "/sys/kernel/security"}.items():
+        mount(kind, path)
     mount("tmpfs", "/run", "mode=755")
-    Path("/proc/sys/kernel/printk_ratelimit").write_text("0")  # no denial is left out
+    Path("/proc/sys/kernel/printk_ratelimit").write_text("0")  # so that every denial is logged
     socket.sethostname(NODE)
-    cards = f"link set lo up\naddress add 10.77.0.{NODE[1]}/24 dev vec0\nlink set vec0 up\n"
-    subprocess.run(["ip", "-batch", "-"], input=cards, text=True, check=True)
+    ip_commands = f"link set lo up\naddress add 10.77.0.{NODE[1]}/24 dev vec0\nlink set vec0 up\n"
+    subprocess.run(["ip", "-batch", "-"], input=ip_commands, text=True, check=True)
     if NODE == "n1":
         load_selinux()
     else:
@@ -62,7 +63,7 @@ def main() -> None:
         traceback.print_exc()
         result = "failed"
     print(f"@ {NODE}: has {result}", flush=True)
-    signal.pause()  # the kernel would end with this process, and the other node needs this one
+    signal.pause()  # the kernel panics if init exits, and the other node still needs this one
 
 
 if __name__ == "__main__":

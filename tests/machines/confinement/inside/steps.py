@@ -1,4 +1,4 @@
-"""In a machine: a node, a lock service and a witness from the installed package, and what must be so under the policy."""
+"""The checks inside a machine: run a node, a lock service and a witness from the installed package under the policy."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from quorate.model.words import in_words
 from quorate.tools.confinement import problems
 
 SHARED, ETC, NODE = Path("/mnt"), Path("/etc/quorate"), os.environ["node"]
-PATIENCE_SECONDS = 1800
+TIMEOUT_SECONDS = 1800
 TOKEN = "qa_" + "t" * 43
 KEY, ELSEWHERE = ETC / "authkey", Path("/srv/authkey")
 NODE_FILE = f"""\
@@ -55,7 +55,7 @@ nodes = [{{name = "n1", token_sha256 = "{HASH}"}},
          {{name = "n2", token_sha256 = "{2:064}", power = [{{agent = "fence_label", timeout_ms = 600000}}]}}]
 """
 )
-# Both agents only write down as what they run.
+# Both agents only record the security label under which they run.
 FENCE_AGENT = '#!/bin/sh\nread -r label </proc/self/attr/current; echo "$label" >/run/fence-label\n'
 AGENT = """#!/bin/sh
 case $1 in
@@ -76,25 +76,28 @@ FORBIDDEN: dict[str, Callable[[], object]] = {
     "list /var/lib/quorate/cib": lambda: os.listdir("/var/lib/quorate/cib"),
     "run /bin/sh": lambda: subprocess.run(["/bin/sh", "-c", ":"], check=True),
 }
-started: dict[str, int] = {}
+pids: dict[str, int] = {}
 
 
 def say(text: str) -> None:
     print(f"@ {NODE}: {text}", flush=True)
 
 
-def until(what: str, is_so: Callable[[], object]) -> None:
-    end = time.time() + PATIENCE_SECONDS
-    while not is_so():
-        if time.time() > end:
+def until(what: str, condition: Callable[[], object]) -> None:
+    deadline = time.time() + TIMEOUT_SECONDS
+    while not condition():
+        if time.time() > deadline:
             raise TimeoutError(what)
         time.sleep(10)
     say(what)
 
 
-def fork(name: str, act: Callable[[], object]) -> int:
-    """In place of a program, which would load all modules again. What it says is in /var/log/NAME.out."""
-    if (process := os.fork()) == 0:
+def fork(name: str, action: Callable[[], object]) -> int:
+    """Run `action` in a child process and return its PID. Its output goes to /var/log/NAME.out.
+
+    This replaces starting a program, which would import all modules again.
+    """
+    if (pid := os.fork()) == 0:
         code = 1
         try:
             os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
@@ -102,69 +105,72 @@ def fork(name: str, act: Callable[[], object]) -> int:
             os.dup2(output, 1)
             os.dup2(output, 2)
             realtime.name_process(name, "run")
-            code = int(bool(act()))
-        except SystemExit as end:
-            code = int(bool(end.code))
+            code = int(bool(action()))
+        except SystemExit as system_exit:
+            code = int(bool(system_exit.code))
         except Exception as error:
             print(repr(error))
         finally:
             sys.stdout.flush()
             os._exit(code)
-    return process
+    return pid
 
 
-def done(name: str, act: Callable[[], object]) -> tuple[bool, str]:
-    return os.waitpid(fork(name, act), 0)[1] == 0, Path(f"/var/log/{name}.out").read_text().strip()
+def run_in_child(name: str, action: Callable[[], object]) -> tuple[bool, str]:
+    """Run `action` in a child process and wait for it. Return whether it succeeded, and its output."""
+    return os.waitpid(fork(name, action), 0)[1] == 0, Path(f"/var/log/{name}.out").read_text().strip()
 
 
-def command(*words: str) -> tuple[bool, str]:
-    return done("command", lambda: quorate.cli.main.main(words))
+def run_quorate(*words: str) -> tuple[bool, str]:
+    return run_in_child("command", lambda: quorate.cli.main.main(words))
 
 
-def ask(url: str, body: str | None = None, token: str = TOKEN) -> str:
-    """The answer, or why there is none."""
-    scheme, _, place, path = url.split("/", 3)
+def http_request(url: str, body: str | None = None, token: str = TOKEN) -> str:
+    """Send an HTTP request, and return the response body or the error."""
+    scheme, _, host, path = url.split("/", 3)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE  # of this machine's own servers
-    made = (
-        http.client.HTTPSConnection(place, context=context, timeout=300)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE  # the servers are on this machine
+    connection = (
+        http.client.HTTPSConnection(host, context=context, timeout=300)
         if scheme == "https:"
-        else http.client.HTTPConnection(place)
+        else http.client.HTTPConnection(host)
     )
     try:
-        with contextlib.closing(made):
+        with contextlib.closing(connection):
             headers = {"Content-Type": "application/json", **({"Authorization": f"Bearer {token}"} if token else {})}
-            made.request("GET" if body is None else "POST", f"/{path}", body, headers)
-            return made.getresponse().read().decode()
+            connection.request("GET" if body is None else "POST", f"/{path}", body, headers)
+            return connection.getresponse().read().decode()
     except (OSError, http.client.HTTPException) as error:
         return repr(error)
 
 
-def answers(what: str, text: str, url: str, body: str | None = None, token: str = TOKEN) -> None:
+def wait_for_response(what: str, text: str, url: str, body: str | None = None, token: str = TOKEN) -> None:
+    """Repeat a request until its response contains `text`."""
+
     def is_right() -> bool:
-        if text not in (answer := ask(url, body, token)):
+        if text not in (answer := http_request(url, body, token)):
             print(f"{url}: {answer[:200]}", flush=True)
         return text in answer
 
     until(what, is_right)
 
 
-def denied() -> list[problems.Denial]:
-    """As the doctor reads them, from the kernel's log."""
+def read_denials() -> list[problems.Denial]:
+    """Return the denials in the kernel log, parsed as `quorate doctor` does."""
     return list(
         problems.parse_denials(subprocess.check_output(["dmesg", "--syslog"], text=True, errors="replace").splitlines())
     )
 
 
-def running() -> list[problems.ConfinedProcess]:
+def running_processes() -> list[problems.ConfinedProcess]:
     return problems.running_processes(problems.active_security_module())
 
 
 def set_up() -> None:
-    """No port is the default one. A trial may take long here."""
+    """Write the configuration, with no default ports. Extend the confinement trial's timeout for this slow machine."""
     source = Path(confinement.__file__)
-    source.write_text(re.sub(r"\nTRIAL_SECONDS = .*", f"\nTRIAL_SECONDS = {PATIENCE_SECONDS}", source.read_text()))
-    confinement.TRIAL_SECONDS = PATIENCE_SECONDS
+    source.write_text(re.sub(r"\nTRIAL_SECONDS = .*", f"\nTRIAL_SECONDS = {TIMEOUT_SECONDS}", source.read_text()))
+    confinement.TRIAL_SECONDS = TIMEOUT_SECONDS
     files = {
         ETC / "quorate.toml": NODE_FILE,
         ETC / "arbiter.toml": ARBITER_FILE,
@@ -182,38 +188,41 @@ def set_up() -> None:
 
 
 def start() -> None:
-    started["node"] = fork("quorate", lambda: quorate.cli.main.main(["run"]))
-    started["arbiter"] = fork("quorate-arbiter", lambda: quorate.cli.quorate_arbiter.main(["run"]))
-    started["witness"] = fork("quorate-witness", lambda: quorate.cli.quorate_witness.main(["run"]))
+    pids["node"] = fork("quorate", lambda: quorate.cli.main.main(["run"]))
+    pids["arbiter"] = fork("quorate-arbiter", lambda: quorate.cli.quorate_arbiter.main(["run"]))
+    pids["witness"] = fork("quorate-witness", lambda: quorate.cli.quorate_witness.main(["run"]))
 
 
-def third_parties() -> None:
-    answers(
+def check_arbiter_and_witness() -> None:
+    wait_for_response(
         "the lock service answers",
         "owner",
         "https://localhost:6480/v1/locks/trial",
         '{"operation": "acquire", "ttl_ms": 2000}',
     )
     power = "https://localhost:6482/v1/clusters/pair/power"
-    answers("the witness runs its fence agent", '"on"', power, '{"action": "status", "target": "n2"}')
+    wait_for_response("the witness runs its fence agent", '"on"', power, '{"action": "status", "target": "n2"}')
     say(f"the fence agent has run as {(label := Path('/run/fence-label').read_text().strip())}")
     assert "quorate" not in label
 
 
-def all_confined() -> None:
+def check_all_confined() -> None:
     until(
-        "all have entered, or given a reason",
-        lambda: sum(bool(each.is_confined or each.unconfined_reason) for each in running()) == len(CONFINED_ROLES),
+        "each process is confined or reports why not",
+        lambda: (
+            sum(bool(process.is_confined or process.unconfined_reason) for process in running_processes())
+            == len(CONFINED_ROLES)
+        ),
     )
-    for each in running():
-        say(f"  {each.role}: {each.label} {each.unconfined_reason or ''}")
-    assert all(each.is_confined and each.is_enforced for each in running())
+    for process in running_processes():
+        say(f"  {process.role}: {process.label} {process.unconfined_reason or ''}")
+    assert all(process.is_confined and process.is_enforced for process in running_processes())
 
 
-def cluster() -> None:
+def check_resource_agent() -> None:
     if NODE == "n1":
         change = ["cibadmin", "--modify", "--allow-create", "--scope", "configuration", "--xml-text", CONFIGURATION]
-        until("the cluster takes a configuration", lambda: subprocess.run(change, check=False).returncode == 0)
+        until("the cluster accepts a configuration", lambda: subprocess.run(change, check=False).returncode == 0)
     until(
         "the cluster has started a resource here",
         lambda: Path("/run/agent-label").exists() and Path("/run/agent-label").read_text(),
@@ -222,103 +231,114 @@ def cluster() -> None:
     assert "quorate" not in label
 
 
-def servers() -> None:
-    answers("the receiver of answers refuses an old link", "Cluster guarded", "http://localhost:8480/answer?t=old")
-    answers(
-        "the store takes a value",
+def check_servers() -> None:
+    wait_for_response(
+        "the listener for alert answers refuses an old link", "Cluster guarded", "http://localhost:8480/answer?t=old"
+    )
+    wait_for_response(
+        "the store accepts a value",
         "revision",
         "http://127.0.0.1:2379/v3/kv/put",
         '{"key": "L3NlcnZpY2UvYQ==", "value": "Yg=="}',
     )
 
 
-def console() -> None:
-    answers("the metrics are served", "ha_cluster", "http://localhost:9664/metrics")
-    answers("the console serves its style sheet", "color", "https://localhost:8443/static/page.css", None, "")
+def check_console() -> None:
+    wait_for_response("the metrics are served", "ha_cluster", "http://localhost:9664/metrics")
+    wait_for_response("the console serves its style sheet", "color", "https://localhost:8443/static/page.css", None, "")
 
 
-def api() -> None:
+def check_api() -> None:
     until(
-        "a token is made",
-        lambda: command("token", "create", f"t{time.time():.0f}", "--user", "root", "--scope", "configure")[0],
+        "a token is created",
+        lambda: run_quorate("token", "create", f"t{time.time():.0f}", "--user", "root", "--scope", "configure")[0],
     )
-    token, at = re.findall(r"qc_\S+", Path("/var/log/command.out").read_text())[0], "https://localhost:8443/api/v1"
-    answers("the API shows the nodes", '"n2"', f"{at}/status", None, token)
-    answers("the API works out an action", "etag", f"{at}/nodes/n2/standby?dry_run=true", "{}", token)
+    token, base_url = (
+        re.findall(r"qc_\S+", Path("/var/log/command.out").read_text())[0],
+        "https://localhost:8443/api/v1",
+    )
+    wait_for_response("the API shows the nodes", '"n2"', f"{base_url}/status", None, token)
+    wait_for_response("the API plans an action", "etag", f"{base_url}/nodes/n2/standby?dry_run=true", "{}", token)
 
 
-def rotation() -> None:
+def check_log_rotation() -> None:
     os.rename("/var/log/quorate.log", "/var/log/quorate.log.1")
-    os.kill(started["node"], signal.SIGHUP)
+    os.kill(pids["node"], signal.SIGHUP)
     until("the log is rotated", Path("/var/log/quorate.log").exists)
 
 
-def no_denial() -> None:
-    assert not (found := denied()), found
-    say("nothing was denied in ordinary work")
+def check_no_denials() -> None:
+    assert not (denials := read_denials()), denials
+    say("nothing was denied in normal operation")
 
 
-def forbidden() -> None:
-    def allowed(role: str) -> list[str]:
+def check_forbidden_actions() -> None:
+    """Check that each confined role is denied the forbidden actions, which an unconfined process may perform."""
+
+    def try_forbidden_actions(role: str) -> list[str]:
         assert not role or not confinement.enter(role, ())
-        found = []
-        for name, act in FORBIDDEN.items():
+        permitted = []
+        for name, action in FORBIDDEN.items():
             with contextlib.suppress(PermissionError):
-                act()
-                found.append(name)
-        print(found)
-        return found
+                action()
+                permitted.append(name)
+        print(permitted)
+        return permitted
 
     Path("/var/lib/quorate/cib").mkdir(parents=True, exist_ok=True)
-    assert allowed("") == list(FORBIDDEN)
+    assert try_forbidden_actions("") == list(FORBIDDEN)
     for role in CONFINED_ROLES:
-        assert (found := done(TRIAL_NAME, partial(allowed, role))) == (True, "[]"), found
+        assert (result := run_in_child(TRIAL_NAME, partial(try_forbidden_actions, role))) == (True, "[]"), result
         say(f"{role} is denied: {', '.join(FORBIDDEN)}")
 
 
-def other_place() -> None:
-    """The running engine is denied a key that was moved, and goes on. The next engine stays outside, and says why."""
-    (engine,) = (each.pid for each in running() if each.role == "engine")
+def check_moved_key() -> None:
+    """Move the key to a path that the policy does not cover.
+
+    The running engine must be denied the key and keep running. The next engine must run unconfined and report why.
+    """
+    (engine,) = (process.pid for process in running_processes() if process.role == "engine")
     shutil.copy(KEY, ELSEWHERE)
     KEY.unlink()
     KEY.symlink_to(ELSEWHERE)
     os.kill(engine, signal.SIGHUP)
-    until("the engine is denied its key in /srv", denied)
-    tell(denied())
-    assert any(each.pid == engine for each in running())
+    until("the engine is denied its key in /srv", read_denials)
+    report_findings(read_denials())
+    assert any(process.pid == engine for process in running_processes())
     os.kill(engine, signal.SIGKILL)
     until(
         "the next engine runs unconfined",
-        lambda: any(each.role == "engine" and each.unconfined_reason for each in running()),
+        lambda: any(process.role == "engine" and process.unconfined_reason for process in running_processes()),
     )
-    assert str(ELSEWHERE) in tell([])
+    assert str(ELSEWHERE) in report_findings([])
 
 
-def tell(found: list[problems.Denial]) -> str:
-    judged = problems.check_processes(problems.active_security_module(), running(), found)
-    said = " | ".join(" | ".join((in_words(each.said), *each.lines)) for each in judged)
-    say(f"doctor: {said}")
-    return said
+def report_findings(denials: list[problems.Denial]) -> str:
+    """Print and return what `quorate doctor` would report for these denials and the running processes."""
+    findings = problems.check_processes(problems.active_security_module(), running_processes(), denials)
+    report = " | ".join(" | ".join((in_words(finding.said), *finding.lines)) for finding in findings)
+    say(f"doctor: {report}")
+    return report
 
 
 def main() -> None:
     say(f"Linux {os.uname().release} with {problems.active_security_module()}")
     steps = (
         set_up,
-        forbidden,
+        check_forbidden_actions,
         start,
-        third_parties,
-        servers,
-        cluster,
-        no_denial,
-        console,
-        all_confined,
-        rotation,
-        api,
-        no_denial,
+        check_arbiter_and_witness,
+        check_servers,
+        check_resource_agent,
+        check_no_denials,
+        check_console,
+        check_all_confined,
+        check_log_rotation,
+        check_api,
+        check_no_denials,
     )
     for step in steps:
         step()
     say("has done its work")
     until("both have done their work", (SHARED / "worked").exists)
-    other_place()
+    check_moved_key()

@@ -1,1 +1,1 @@
-"""`make soak-update`: `quorate update` on three machines with systemd, with a package source of the laboratory's own."""
+"""Test `quorate update` on three machines with systemd and a local package repository: `make soak-update`."""

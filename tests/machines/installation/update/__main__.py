@@ -1,4 +1,4 @@
-"""`python -m tests.machines.installation.update [ROUND...]`: the rounds, one after the other, and a line for each."""
+"""Run the rounds in order and print their results: `python -m tests.machines.installation.update [ROUND...]`."""
 
 from __future__ import annotations
 
@@ -15,30 +15,30 @@ from .site import Site
 
 
 def run(names: list[str]) -> list[str]:
-    found = []
-    with tempfile.TemporaryDirectory(dir="/var/tmp") as folder:  # their disks
-        site = Site(f"update-{os.getpid()}", Path(folder))
+    lines = []
+    with tempfile.TemporaryDirectory(dir="/var/tmp") as directory:  # holds the machines' disks
+        site = Site(f"update-{os.getpid()}", Path(directory))
         try:
             site.start()
             for name in names:
                 for line in ROUNDS[name](site):
                     say(line)
-                    found.append(line)
+                    lines.append(line)
         finally:
             site.machines.order("down")
-    return found
+    return lines
 
 
 def main() -> int:
     names = sys.argv[1:] or list(ROUNDS)
     if unknown := [name for name in names if name not in ROUNDS]:
-        print(f"update: there is no round {unknown[0]}; there are {', '.join(ROUNDS)}", file=sys.stderr)
+        print(f"update: unknown round {unknown[0]}; choose from {', '.join(ROUNDS)}", file=sys.stderr)
         return 64
     try:
         make_ready()
         print("\n".join(run(names)))
-    except (Trouble, subprocess.SubprocessError) as trouble:
-        print(f"update: {trouble}", file=sys.stderr)
+    except (Trouble, subprocess.SubprocessError) as error:
+        print(f"update: {error}", file=sys.stderr)
         return 1
     return 0
 

@@ -1,4 +1,4 @@
-"""A client of the service, in the laboratory's own network: it connects every 20 ms."""
+"""A client that connects to the service every 20 ms from the lab's network namespace."""
 
 from __future__ import annotations
 
@@ -12,21 +12,25 @@ PAUSE_SECONDS, CONNECT_SECONDS, ANSWER_SECONDS = 0.02, 0.2, 5.0
 
 
 class Customer:
-    """`outages`: seconds between two answers with a failed request between them, so that a pause of the client itself does not count."""
+    """Polls the service in a thread until `end` is called.
+
+    `outages` holds the seconds between two replies that had a failed request between them, so a stall of the client
+    itself does not count.
+    """
 
     def __init__(self, network: str, address: str, port: int) -> None:
         self.outages: list[float] = []
         self.answers = 0
         self.is_served = False
-        self._is_over = False
-        self._thread = threading.Thread(target=self._ask, args=(network, (address, port)), daemon=True)
+        self._is_stopped = False
+        self._thread = threading.Thread(target=self._poll, args=(network, (address, port)), daemon=True)
         self._thread.start()
 
-    def _ask(self, network: str, place: tuple[str, int]) -> None:
-        setns(f"/run/netns/{network}")  # of this thread alone
+    def _poll(self, network: str, endpoint: tuple[str, int]) -> None:
+        setns(f"/run/netns/{network}")  # affects only this thread
         last = boottime_ns()
-        while not self._is_over:
-            was_served, self.is_served = self.is_served, _is_answered(place)
+        while not self._is_stopped:
+            was_served, self.is_served = self.is_served, _is_answered(endpoint)
             if self.is_served:
                 now = boottime_ns()
                 self.outages += [(now - last) / 1e9] if self.answers and not was_served else []
@@ -34,13 +38,13 @@ class Customer:
             time.sleep(PAUSE_SECONDS)
 
     def end(self) -> None:
-        self._is_over = True
+        self._is_stopped = True
         self._thread.join()
 
 
-def _is_answered(place: tuple[str, int]) -> bool:
+def _is_answered(endpoint: tuple[str, int]) -> bool:
     try:
-        with socket.create_connection(place, CONNECT_SECONDS) as connection:
+        with socket.create_connection(endpoint, CONNECT_SECONDS) as connection:
             connection.settimeout(ANSWER_SECONDS)
             return bool(connection.recv(100))
     except OSError:

@@ -1,4 +1,4 @@
-"""Three machines with the package of `make deb`, which serve `shop` at a floating address; and perhaps a remote node."""
+"""Three machines with the package of `make deb` that serve `shop` at a virtual IP, and an optional remote node."""
 
 from __future__ import annotations
 
@@ -20,8 +20,8 @@ from .source import Source
 
 MEMBERS = ("c1", "c2", "c3")
 REMOTE = "client"
-TOKEN_MS = 8000  # the machines share the processors with everything else on the host
-_ONLY_OURS = f"""\
+TOKEN_MS = 8000  # the machines share the CPUs with everything else on the host
+_USE_LOCAL_REPOSITORY = f"""\
 rm -f /etc/apt/sources.list /etc/apt/sources.list.d/* /etc/apt/apt.conf.d/*prox*
 echo 'deb [trusted=yes] file:{PACKAGES}/source ./' >/etc/apt/sources.list
 systemctl mask --quiet apt-daily.timer apt-daily-upgrade.timer
@@ -38,14 +38,14 @@ group shop address server
 
 
 class Site:
-    """Every method raises Trouble."""
+    """The cluster under test. Its methods raise `Trouble` on failure."""
 
-    def __init__(self, name: str, folder: Path) -> None:
-        """`folder`: for their disks."""
-        self._folder = folder
-        (folder / "packages").mkdir()
-        self.source = Source(folder / "packages/source")
-        self.machines = Containers(name, folder / "packages", folder)
+    def __init__(self, name: str, directory: Path) -> None:
+        """The machines' disks and the package repository are kept in `directory`."""
+        self._directory = directory
+        (directory / "packages").mkdir()
+        self.source = Source(directory / "packages/source")
+        self.machines = Containers(name, directory / "packages", directory)
         self.type = Pair(self.machines, say).type
 
     def start(self) -> None:
@@ -61,29 +61,29 @@ class Site:
             )
         )
         self.on_all(lambda name: "systemctl enable --now quorate")
-        until("all are online", self.is_whole)
+        until("all are online", self.are_all_online)
         self.type("c1", f"crm -F configure load update - <<'E'\n{_RESOURCES}E")
         self.settle()
         say(f"the cluster serves shop on {self.owners()[0]}")
 
     def _install(self) -> None:
-        """On one machine, whose disk is then copied."""
+        """Install quorate and shop on one machine, and copy its disk to the others."""
         if (package := built()) is None:
             raise Trouble("there is no package in dist/: run `make deb`")
-        shutil.copy(package, self._folder / "packages")
+        shutil.copy(package, self._directory / "packages")
         self.source.publish()
         self._boot("c1")
         self.type(
             "c1",
-            f"set -e\n{_ONLY_OURS}systemctl mask --quiet {_UNUSED}\ndpkg -i {PACKAGES}/{package.name} {PACKAGES}/source/*.deb",
+            f"set -e\n{_USE_LOCAL_REPOSITORY}systemctl mask --quiet {_UNUSED}\ndpkg -i {PACKAGES}/{package.name} {PACKAGES}/source/*.deb",
         )
         self.type("c1", ": >/etc/machine-id.new; sync -f /etc")
         self.machines.order("off", "c1")
-        upper = self._folder / "c1/upper"
+        upper = self._directory / "c1/upper"
         (upper / "etc/machine-id.new").replace(upper / "etc/machine-id")
         for name in (*MEMBERS[1:], REMOTE):
-            (self._folder / name).mkdir()
-            subprocess.run(["cp", "-a", upper, self._folder / name], check=True)
+            (self._directory / name).mkdir()
+            subprocess.run(["cp", "-a", upper, self._directory / name], check=True)
         say("quorate and shop are installed")
 
     def _boot(self, *names: str) -> None:
@@ -91,7 +91,7 @@ class Site:
         for name in names:
             until(
                 f"{name} has booted",
-                lambda name=name: self.said(name, "systemctl is-system-running") in ("running", "degraded"),  # type: ignore[misc]
+                lambda name=name: self.output_of(name, "systemctl is-system-running") in ("running", "degraded"),  # type: ignore[misc]
             )
 
     def add_remote(self) -> None:
@@ -103,32 +103,38 @@ class Site:
         self.type(
             "c1", f"crm configure primitive {REMOTE} ocf:pacemaker:remote params server=10.77.0.{NUMBERS[REMOTE]}"
         )
-        until("the remote node is online", lambda: f"RemoteOnline: [ {REMOTE} ]" in self.said("c1", "crm_mon -1"))
+        until("the remote node is online", lambda: f"RemoteOnline: [ {REMOTE} ]" in self.output_of("c1", "crm_mon -1"))
         self.settle()
 
-    def said(self, machine: str, command: str) -> str:
-        """Whatever its exit code is."""
+    def output_of(self, machine: str, command: str) -> str:
+        """Run a command and return its output, whatever its exit code."""
         return self.machines.ask(machine, command, seconds=600)[1].strip()
 
     def on_all(self, command: Callable[[str], str], names: Sequence[str] = MEMBERS) -> dict[str, str]:
+        """Run `command(name)` on these machines in parallel, and return the output of each."""
         with ThreadPoolExecutor() as pool:
             return dict(zip(names, pool.map(lambda name: self.type(name, command(name)).strip(), names), strict=True))
 
     def versions(self, names: Sequence[str] = MEMBERS) -> dict[str, str]:
-        """With what dpkg says of one that is not complete."""
-        told = self.on_all(lambda name: "dpkg-query -W -f '${Version} ${db:Status-Abbrev}' shop", names)
-        return {name: each.removesuffix(" ii") for name, each in told.items()}
+        """Return each node's version of shop, followed by dpkg's status if it is not fully installed."""
+        outputs = self.on_all(lambda name: "dpkg-query -W -f '${Version} ${db:Status-Abbrev}' shop", names)
+        return {name: output.removesuffix(" ii") for name, output in outputs.items()}
 
-    def boots(self) -> dict[str, str]:
+    def boot_ids(self) -> dict[str, str]:
         return self.on_all(lambda name: "cat /proc/sys/kernel/random/boot_id")
 
     def owners(self) -> list[str]:
+        """Return the machines that have the virtual IP."""
         return [
-            name for name in (*MEMBERS, REMOTE) if ADDRESS in self.said(name, f"ip -brief address show to {ADDRESS}")
+            name
+            for name in (*MEMBERS, REMOTE)
+            if ADDRESS in self.output_of(name, f"ip -brief address show to {ADDRESS}")
         ]
 
-    def last_words(self, machine: str) -> tuple[str, str]:
-        """The DC, and the step of the update, as the log there has them. A command would take longer than some steps do."""
+    def read_dc_and_step(self, machine: str) -> tuple[str, str]:
+        """Return the DC and the update's step from the machine's log. A status command would take longer than some
+        steps.
+        """
         lines = self.type(machine, "journalctl -b -o cat -u quorate | grep -E ' (dc|update-[a-z]+):'").splitlines()
         leaders = [
             name for line in lines if " dc:" in line for name in re.findall(r"\bc\d\b", line.partition(" dc:")[2])
@@ -137,33 +143,35 @@ class Site:
             raise Trouble("there is no DC")
         return leaders[-1], next((line.rpartition("runs: ")[2] for line in reversed(lines) if " update-" in line), "")
 
-    def is_whole(self) -> bool:
-        return f"Online: [ {' '.join(MEMBERS)} ]" in self.said("c1", "crm_mon -1")
+    def are_all_online(self) -> bool:
+        return f"Online: [ {' '.join(MEMBERS)} ]" in self.output_of("c1", "crm_mon -1")
 
     def settle(self) -> None:
-        until("all are online", self.is_whole)
+        until("all are online", self.are_all_online)
         self.type("c1", "crm_resource --wait")
         if len(self.owners()) != 1:
             raise Trouble(f"the address is on {self.owners()}")
 
-    def ended(self, asked: str) -> dict[str, Any]:
-        """The run when it is over, held or stopped, as `quorate update status --json` has it."""
-        found: dict[str, Any] = {}
+    def wait_for_run(self, machine: str) -> dict[str, Any]:
+        """Wait until the run is done, held, stopped or abandoned. Return it as `quorate update status --json` reports
+        it.
+        """
+        run: dict[str, Any] = {}
 
         def has_ended() -> bool:
-            """The machine may reboot meanwhile."""
-            _, said = self.machines.ask(
-                asked, "quorate update status --wait >/dev/null; quorate update status --json", seconds=3600
+            """Update `run` and return whether it has ended. The machine may reboot while it is being asked."""
+            _, output = self.machines.ask(
+                machine, "quorate update status --wait >/dev/null; quorate update status --json", seconds=3600
             )
-            told = json.loads(said) if said.startswith("{") and said.rstrip().endswith("}") else None
-            found.update(told["run"] or told["earlier"][-1] if told else {})
-            return found.get("step") in ("done", "held", "stopped", "abandoned")
+            status = json.loads(output) if output.startswith("{") and output.rstrip().endswith("}") else None
+            run.update(status["run"] or status["earlier"][-1] if status else {})
+            return run.get("step") in ("done", "held", "stopped", "abandoned")
 
         until("the run ends", has_ended)
-        return found
+        return run
 
     def await_line(self, machine: str, text: str) -> None:
-        """Until the log of quorate there has it, from now on."""
+        """Wait until a new line in quorate's log on the machine matches `text`."""
         self.type(
             machine, f"grep -q -m1 -E '{text}' <(journalctl -f -n0 -o cat -u quorate -u quorate-updater 2>/dev/null)"
         )

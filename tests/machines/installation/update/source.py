@@ -1,4 +1,4 @@
-"""A package source with one package, `shop`: a server that answers with its version."""
+"""An apt repository with a single package, `shop`: a server that replies with its version."""
 
 from __future__ import annotations
 
@@ -26,15 +26,18 @@ SETTINGS = "/etc/shop.conf"
 
 
 class Source:
-    """`folder`: as the machines see it, it is a line `deb [trusted=yes] file:FOLDER ./`."""
+    """The repository in `directory`. The machines use it with the line `deb [trusted=yes] file:DIRECTORY ./`."""
 
-    def __init__(self, folder: Path) -> None:
-        self._folder = folder
-        folder.mkdir()
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
+        directory.mkdir()
         self.version = 0
 
     def publish(self, script: str = "", *, is_broken: bool = False) -> str:
-        """The next version, in place of the last one. `script`: what it does when it is installed."""
+        """Publish the next version in place of the previous one, and return its number.
+
+        `script` runs in its postinst.
+        """
         self.version += 1
         version = str(self.version)
         control = _CONTROL.format(version=version)
@@ -48,19 +51,19 @@ class Source:
                 first="import no_such_library" if is_broken else "", port=PORT, version=version
             ),
         }
-        package = self._folder / f"shop_{version}_all.deb"
-        with tempfile.TemporaryDirectory() as place:
+        package = self._directory / f"shop_{version}_all.deb"
+        with tempfile.TemporaryDirectory() as scratch:
             for name, text in files.items():
-                path = Path(place, "root", name)
+                path = Path(scratch, "root", name)
                 path.parent.mkdir(parents=True, exist_ok=True)
                 path.write_text(text)
                 path.chmod(0o755 if text.startswith("#!") else 0o644)
             subprocess.run(
-                ["dpkg-deb", "--root-owner-group", "--build", f"{place}/root", package],
+                ["dpkg-deb", "--root-owner-group", "--build", f"{scratch}/root", package],
                 check=True,
                 stdout=subprocess.DEVNULL,
             )
         data = package.read_bytes()
-        listed = f"{control}Filename: ./{package.name}\nSize: {len(data)}\nSHA256: {hashlib.sha256(data).hexdigest()}\n"
-        (self._folder / "Packages").write_text(listed)
+        index = f"{control}Filename: ./{package.name}\nSize: {len(data)}\nSHA256: {hashlib.sha256(data).hexdigest()}\n"
+        (self._directory / "Packages").write_text(index)
         return version

@@ -1,7 +1,7 @@
 """Run the `quorate` command with a mutant of the simulator: `mutated.py MUTANT ARGUMENT...`.
 
-The manager is a fork of `quorate run`, so it inherits the patched functions and the product needs no hook. The engine, the disk process and
-the watchdog feeder are programs of their own, and run unchanged.
+The manager is a fork of `quorate run`, so it inherits the patched functions and the product needs no hook. The engine,
+the disk process and the watchdog feeder are programs of their own, and run unchanged.
 """
 
 from __future__ import annotations

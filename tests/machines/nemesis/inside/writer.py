@@ -1,7 +1,8 @@
 """The service that must never run twice: `writer.py FILE ADDRESS PID_FILE`.
 
-It appends the line `NODE STARTED_NS NOW_NS` (BOOTTIME) to the shared file every 50 ms, answers HTTP requests with the node's name, and
-announces the virtual IP by gratuitous ARP. It knows nothing of the cluster, and writes until it is killed.
+It appends the line `NODE STARTED_NS NOW_NS` (BOOTTIME) to the shared file every 50 ms, answers HTTP requests with the
+node's name, and announces the virtual IP by gratuitous ARP. It knows nothing of the cluster, and writes until it is
+killed.
 """
 
 from __future__ import annotations

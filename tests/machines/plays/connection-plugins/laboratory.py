@@ -1,15 +1,15 @@
-"""Ansible's way into a node of a laboratory, in place of ssh."""
+"""An Ansible connection plugin that enters a lab node's namespaces instead of using ssh."""
 
 from __future__ import annotations
 
 DOCUMENTATION = r"""
 name: laboratory
 short_description: Run tasks in a node of a laboratory
-description: Each command is started behind the words that enter the node's namespaces.
+description: Each command is prefixed with a command that enters the node's namespaces.
 author: The quorate project
 options:
   enter:
-    description: These words.
+    description: The command prefix, as a list of arguments.
     type: list
     elements: str
     required: true
@@ -38,16 +38,16 @@ class Connection(ConnectionBase):
 
     def exec_command(self, cmd: str, in_data: bytes | None = None, sudoable: bool = True) -> tuple[int, bytes, bytes]:
         super().exec_command(cmd, in_data=in_data, sudoable=sudoable)
-        done = self._run(["sh", "-c", cmd], in_data or b"")
-        return done.returncode, done.stdout, done.stderr
+        result = self._run(["sh", "-c", cmd], in_data or b"")
+        return result.returncode, result.stdout, result.stderr
 
     def put_file(self, in_path: str, out_path: str) -> None:
         super().put_file(in_path, out_path)
-        self._checked(["dd", f"of={out_path}"], Path(in_path).read_bytes())
+        self._run_checked(["dd", f"of={out_path}"], Path(in_path).read_bytes())
 
     def fetch_file(self, in_path: str, out_path: str) -> None:
         super().fetch_file(in_path, out_path)
-        Path(out_path).write_bytes(self._checked(["dd", f"if={in_path}"], b""))
+        Path(out_path).write_bytes(self._run_checked(["dd", f"if={in_path}"], b""))
 
     def close(self) -> None:
         self._connected = False
@@ -55,8 +55,8 @@ class Connection(ConnectionBase):
     def _run(self, argv: list[str], data: bytes) -> subprocess.CompletedProcess[bytes]:
         return subprocess.run([*self.get_option("enter"), *argv], input=data, capture_output=True, check=False)
 
-    def _checked(self, argv: list[str], data: bytes) -> bytes:
-        done = self._run(argv, data)
-        if done.returncode:
-            raise AnsibleError(done.stderr.decode(errors="replace"))
-        return done.stdout
+    def _run_checked(self, argv: list[str], data: bytes) -> bytes:
+        result = self._run(argv, data)
+        if result.returncode:
+            raise AnsibleError(result.stderr.decode(errors="replace"))
+        return result.stdout
