@@ -22,11 +22,8 @@ from .late_imports_helpers import LAST, NEWER, OF_THE_COURIER, OLD, RELEASED, TO
 LATE = {
     "quorate.host.alerts.receiver": "run",  # when the answer receiver restarts
     "quorate.host.remote.calls": "Calls",  # when the first remote node is configured
-    **{
-        f"quorate.host.arbiters.{kind}": "Driver"
-        for kind in ("command", "disk", "lock", "reference", "witness")
-        # When an arbiter is added.
-    },
+    # When an arbiter is added.
+    **{f"quorate.host.arbiters.{kind}": "Driver" for kind in ("command", "disk", "lock", "reference", "witness")},
 }
 STARTED = (  # these are started by module name in a new process, so they can move if quorate._former_names lists them
     "quorate.command",

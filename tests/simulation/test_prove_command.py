@@ -123,10 +123,9 @@ def test_date_rules_are_evaluated_for_today(operation: str, word: str, tmp_path:
             "belongs to another cluster: it has the nodes web1, web2",
         ),
         (
-            SOUND.serialize().replace(b'uname="db', b'uname="\xc2\x9b2J'),
+            SOUND.serialize().replace(b'uname="db', b'uname="\xc2\x9b2J'),  # this would clear the screen
             (),
             "it has the nodes \\x9b2J1",
-            # This would clear the screen.
         ),
         (SOUND, ("--show", "c99"), "there is no fault 'c99' here"),
         (SOUND, ("--against", "/nowhere"), "/nowhere: No such file or directory"),
