@@ -1,11 +1,14 @@
-"""What the alert agents of this directory share: the event as its words, and how an agent ends.
+"""Shared code of the alert agents: reading the event and the parameters, formatting the event, and exiting.
 
-An agent is called once for each event and recipient, with everything in its environment (CRM_alert_*, as Pacemaker has
-it); the attributes of the alert are variables of their own names. Under quorate there are QUORATE_alert_* and, where an
-answer is asked for, QUORATE_answer_* as well. Nothing here needs them: the agents run under Pacemaker too.
+An agent is called once for each event and recipient. As under Pacemaker, the event is in the environment (CRM_alert_*),
+and each attribute of the alert is a variable of the same name. quorate also sets QUORATE_alert_*, and QUORATE_answer_*
+if the alert asks for an answer. These are optional, so the agents run under Pacemaker too.
 
-Exit codes: 0 done, or nothing to do; 64 it is configured wrongly; 69 refused for good; 75 not now (quorate calls again,
-Pacemaker does not).
+Exit codes:
+- 0: success, or nothing to do
+- 64: configuration error
+- 69: permanent failure
+- 75: temporary failure (quorate retries, Pacemaker does not)
 """
 
 import os
@@ -15,42 +18,61 @@ import time
 
 UTF16_MARKS = (b"\xff\xfe", b"\xfe\xff")
 OK, USAGE, REFUSED, TRY_AGAIN = 0, 64, 69, 75
-_ENDS = ("up", "answers", "settled", "gained", "room", "decided", "decided-now", "decided-no", "ended", "waiting-ended")
+_RECOVERY_TASKS = (
+    "up",
+    "answers",
+    "settled",
+    "gained",
+    "room",
+    "decided",
+    "decided-now",
+    "decided-no",
+    "ended",
+    "waiting-ended",
+)
 
 
-def end(code, message=""):
-    """Say why on standard error, in one line, and exit."""
+def exit_with(code, message=""):
+    """Print the message on standard error as one line, and exit."""
     if message:
         print(" ".join(str(message).split()), file=sys.stderr)
     sys.exit(code)
 
 
-def begin(usage):
-    """The words of the event. Ends by itself when this is no call for an event, or has no recipient."""
+def read_event(usage):
+    """Return the event: the CRM_alert_* variables without their prefix.
+
+    Exit instead if there are arguments (after printing `usage`), if there is no event, or if the event is a cancelled
+    operation.
+    """
     if len(sys.argv) > 1:
         print(usage.strip())
         sys.exit(OK if sys.argv[1] in ("--help", "-h", "help") else USAGE)
     if not os.environ.get("CRM_alert_kind"):
-        end(USAGE, "there is no CRM_alert_kind: this is an alert agent, to be run by the cluster")
+        exit_with(USAGE, "there is no CRM_alert_kind: this is an alert agent, to be run by the cluster")
     if os.environ["CRM_alert_kind"] == "resource" and os.environ.get("CRM_alert_desc") == "Cancelled":
-        end(OK)  # a monitor that is not needed any more
+        exit_with(OK)  # a recurring monitor was cancelled
     return {name[len("CRM_alert_") :]: value for name, value in os.environ.items() if name.startswith("CRM_alert_")}
 
 
-def give_up_in_time():
-    """End with TRY_AGAIN before quorate ends this agent, which would be the end of this alert. A thread does it: no signal
-    gets through to a program that waits for a silent name server. Call what this returns once the other side has taken the alert: it
-    must not get it again."""
+def start_deadline_timer():
+    """Start a timer that exits with TRY_AGAIN before quorate kills this agent, which would lose the alert.
+
+    The timer is a thread, because no signal handler runs while the program waits for an unresponsive name server.
+
+    Return a function that cancels the timer. Call it once the receiver has accepted the alert, so that the alert is not
+    delivered twice.
+    """
     timeout_ms = os.environ.get("QUORATE_alert_timeout_ms", "")
     if not timeout_ms:
-        return lambda: None  # under Pacemaker nobody calls again
+        return lambda: None  # Pacemaker never retries
 
-    def late():
+    def on_timeout():
         print(f"not done within {seconds:g} s: a name server or the other side is silent", file=sys.stderr, flush=True)
         os._exit(TRY_AGAIN)
 
     seconds = 0.8 * int(timeout_ms) / 1000
-    timer = threading.Timer(seconds, late)
+    timer = threading.Timer(seconds, on_timeout)
     timer.daemon = True
     timer.start()
     return timer.cancel
@@ -61,33 +83,35 @@ def parameter(name, default=""):
 
 
 def seconds(name, default):
-    """A parameter that is a number of seconds."""
+    """Return a parameter as a number of seconds, or exit if it is invalid."""
     text = parameter(name, str(default)).strip().lower()
     text = text[:-1] if text.endswith("s") else text
     try:
-        found = float(text)
+        value = float(text)
     except ValueError:
-        end(USAGE, f"{name}={parameter(name)!r} is not a number of seconds")
-    if not 0 < found <= 600:
-        end(USAGE, f"{name}={parameter(name)!r} must be between 0 and 600 seconds")
-    return found
+        exit_with(USAGE, f"{name}={parameter(name)!r} is not a number of seconds")
+    if not 0 < value <= 600:
+        exit_with(USAGE, f"{name}={parameter(name)!r} must be between 0 and 600 seconds")
+    return value
 
 
 def secret(name):
-    """What stands in the file that the parameter names, without what an editor leaves before and behind it; empty without the
-    parameter."""
+    """Return the content of the file that a parameter names, or "" if the parameter is not set.
+
+    Byte order marks and line ends, which editors add, are stripped from both ends.
+    """
     path = parameter(name)
     if not path:
         return ""
     try:
         with open(path, "rb") as file:
             data = file.read(65536)
-        found = data.decode("utf-16" if data[:2] in UTF16_MARKS else "utf-8").strip("\ufeff\r\n")
+        content = data.decode("utf-16" if data[:2] in UTF16_MARKS else "utf-8").strip("\ufeff\r\n")
     except (OSError, UnicodeDecodeError) as error:
-        end(USAGE, f"{name}={path}: {error}; it must be readable for the user of alert agents")
-    if not found:
-        end(USAGE, f"{name}={path}: the file is empty")
-    return found
+        exit_with(USAGE, f"{name}={path}: {error}; it must be readable for the user of alert agents")
+    if not content:
+        exit_with(USAGE, f"{name}={path}: the file is empty")
+    return content
 
 
 def cluster():
@@ -95,22 +119,22 @@ def cluster():
 
 
 def is_bad(event):
-    """Whether this is trouble rather than an end of trouble."""
+    """Return whether the event reports a problem, as opposed to a recovery or a routine event."""
     kind = event.get("kind", "")
     if kind in ("fencing", "resource"):
         return event.get("rc", "0") != event.get("target_rc", "0")
     if kind == "node":
         return event.get("desc", "") == "lost"
-    return kind not in ("attribute", "test") and event.get("task", "") not in _ENDS
+    return kind not in ("attribute", "test") and event.get("task", "") not in _RECOVERY_TASKS
 
 
 def one_line(text):
-    """Text of others: a line of its own could ask the reader for something, or name a link."""
+    """Reduce untrusted text to one printable line. A line of its own could pose as an instruction or a link."""
     return " ".join("".join(c if c.isprintable() else " " for c in text).split())
 
 
 def summary(event):
-    """The event in one line."""
+    """Return a one-line description of the event."""
     return one_line(_summary(event))
 
 
@@ -134,15 +158,15 @@ def _summary(event):
 
 
 def text(event):
-    """The event in full, with the answers that may be given."""
+    """Return the full description of the event, including how to answer if the alert asks a question."""
     lines = [summary(event), ""]
-    now, no = os.environ.get("QUORATE_answer_now_token", ""), os.environ.get("QUORATE_answer_no_token", "")
-    if now and no:
+    now_token, no_token = os.environ.get("QUORATE_answer_now_token", ""), os.environ.get("QUORATE_answer_no_token", "")
+    if now_token and no_token:
         until = os.environ.get("QUORATE_answer_until", "")
-        by = time.strftime(" until %Y-%m-%d %H:%M:%S %Z", time.localtime(int(until))) if until.isdigit() else ""
-        lines += [f"You are asked, and one answer is acted upon, once{by}.", ""]
-        for word, meaning, token in (("now", "Fail over now", now), ("no", "Do not fail over", no)):
-            link = os.environ.get(f"QUORATE_answer_{word}", "")
+        deadline = time.strftime(" until %Y-%m-%d %H:%M:%S %Z", time.localtime(int(until))) if until.isdigit() else ""
+        lines += [f"You are asked, and one answer is acted upon, once{deadline}.", ""]
+        for answer, meaning, token in (("now", "Fail over now", now_token), ("no", "Do not fail over", no_token)):
+            link = os.environ.get(f"QUORATE_answer_{answer}", "")
             lines += [f"{meaning}:", *([f"    {link}"] if link else []), f"    quorate answer {token}", ""]
     if os.environ.get("QUORATE_alert_console"):
         lines += ["The incident, for 24 hours:", f"    {os.environ['QUORATE_alert_console']}", ""]
@@ -156,9 +180,9 @@ def text(event):
 
 
 def identity(event):
-    """The same for the same event, so that who gets it twice may know."""
-    here = os.environ.get("QUORATE_alert_reporter", "") or os.uname().nodename
+    """Return an ID that is the same for each delivery of an event, so that a receiver can detect duplicates."""
+    reporter = os.environ.get("QUORATE_alert_reporter", "") or os.uname().nodename
     return (
         os.environ.get("QUORATE_alert_id", "")
-        or f"{here}:{event.get('timestamp_epoch', '')}:{event.get('node_sequence', '')}"
+        or f"{reporter}:{event.get('timestamp_epoch', '')}:{event.get('node_sequence', '')}"
     )

@@ -1,27 +1,28 @@
-"""What the fence agents of this directory share: their command line, standard input, metadata and exit codes.
+"""Shared code of the fence agents: command line, standard input, metadata and exit codes.
 
-They are called as those of fence-agents are: with options (`-o off -n 3`, `--action=off --plug 3`), or without any and then with
-`name=value` lines on standard input, as a cluster does it. An agent says in a table which options and actions it has; from
-this table come parser, `--help` and metadata.
+The agents are called like those of the fence-agents package: either with options (`-o off -n 3`, `--action=off --plug
+3`), or, as a cluster does it, with no arguments and `name=value` lines on standard input. Each agent declares its
+options and actions in a table, from which the parser, `--help` and the metadata are generated.
 
-Power is touched only when the whole call is understood. An unknown option, a word too many, two different actions: nothing is done.
-On standard input a cluster hands on whatever its configuration has, so a name that is unknown there is told and passed over, but then
-the action must be among the rest. Without an action it is `reboot`, as with fence-agents.
+An agent switches power only if it understands the whole call. It does nothing after an unknown option, an extra
+argument or two different actions. Standard input is treated more leniently, because a cluster passes on whatever its
+configuration contains: an unknown name is reported and ignored, provided that the action is given explicitly. The
+default action is `reboot`, as in fence-agents.
 
-Exit codes: 0 done; 1 failed; of `status` 0 on, 2 off, 1 unknown.
+The exit code is 0 for success and 1 for failure. For `status` it is 0 for on, 2 for off and 1 for unknown.
 """
 
 import os
 import sys
 import time
 
-VERSION = "0.1.0"  # of quorate
+VERSION = "0.1.0"  # quorate's version
 ON, OFF, FAILED = 0, 2, 1
 POWER = ("on", "off", "reboot")
-_DONE = {"on": "Powered ON", "off": "Powered OFF", "reboot": "Rebooted"}
+_SUCCESS_TEXTS = {"on": "Powered ON", "off": "Powered OFF", "reboot": "Rebooted"}
 _TRUE, _FALSE = ("1", "yes", "on", "true"), ("0", "no", "off", "false", "")
-_CLUSTERS_OWN = ("nodename", "nodeid", "crm_feature_set")  # what a cluster says to each agent
-_OF_ALL_AGENTS = (  # times that fence-agents has everywhere, for agents that have no use for them
+_CLUSTER_PARAMETERS = ("nodename", "nodeid", "crm_feature_set")  # the cluster passes these to every agent
+_STANDARD_OPTIONS = (  # standard options of fence-agents; ignored where they are not declared
     "power_timeout",
     "shell_timeout",
     "login_timeout",
@@ -33,16 +34,21 @@ _OF_ALL_AGENTS = (  # times that fence-agents has everywhere, for agents that ha
 
 
 class Failure(Exception):
-    """One sentence for the user; none when the user has been told."""
+    """The action failed. The message is one sentence for the user, or empty if the error was already printed."""
 
 
-class Misuse(Failure):
-    """The call is not understood."""
+class UsageError(Failure):
+    """The command line or the standard input is invalid."""
 
 
 class Option:
-    """`name`: as in the cluster's configuration. `long`: its name on the command line where fence-agents has another one; both can be
-    used in both places, with - or _. `kind`: string, integer, second, boolean, select (one of `choices`)."""
+    """One option of a fence agent.
+
+    - `name` is its name in the cluster configuration.
+    - `long` is its name on the command line, if fence-agents uses a different one there. Both names are accepted in
+      both places, spelled with - or _.
+    - `kind` is string, integer, second, boolean or select (one of `choices`).
+    """
 
     def __init__(self, name, text, kind="string", default="", required=False, short="", long="", value="", choices=()):
         self.name, self.text, self.kind, self.default, self.required = name, text, kind, default, required
@@ -58,21 +64,21 @@ class Option:
         return f"-{self.short}, {long}" if self.short else long
 
     def check(self, text):
-        """Raises Misuse for a value that is none of its kind."""
+        """Raise UsageError if the value is not valid for this kind of option."""
         if self.kind in ("integer", "second") and text:
             try:
-                good = float(text) >= 0 and (self.kind == "second" or float(text).is_integer())
+                is_valid = float(text) >= 0 and (self.kind == "second" or float(text).is_integer())
             except (ValueError, OverflowError):
-                good = False
-            if not good:
-                raise Misuse(f"{self.name}={text} is no number{' of seconds' if self.kind == 'second' else ''}")
+                is_valid = False
+            if not is_valid:
+                raise UsageError(f"{self.name}={text} is no number{' of seconds' if self.kind == 'second' else ''}")
         if self.choices and text not in self.choices:
-            raise Misuse(f"{self.name}={text}: it is one of {', '.join(self.choices)}")
+            raise UsageError(f"{self.name}={text}: it is one of {', '.join(self.choices)}")
         if self.is_flag and text.lower() not in _TRUE + _FALSE:
-            raise Misuse(f"{self.name}={text}: it is true or false")
+            raise UsageError(f"{self.name}={text}: it is true or false")
 
 
-def _common(actions):
+def _common_options(actions):
     return (
         Option("action", f"What to do: {', '.join(actions)}", default="reboot", required=True, short="o"),
         Option(
@@ -81,7 +87,7 @@ def _common(actions):
     )
 
 
-_GENERAL = (
+_GENERAL_OPTIONS = (
     Option("delay", "Wait so long before power is cut", "second", "0", value="seconds"),
     Option("separator", "What stands between the columns of a list", default=",", short="C", value="char"),
     Option("quiet", "Say nothing on standard error", "boolean", short="q"),
@@ -94,91 +100,103 @@ _GENERAL = (
 
 
 class Agent:
-    """`options`: the agent's own, beside those of all agents; the device's address is -a and --ip too.
-    `actions`: what it can do, beside metadata and validate-all. `plugs_are_nodes`: without a plug the node's name counts."""
+    """A fence agent: it parses the call, runs the action and prints the result.
+
+    - `options` are added to the options that all agents have. By convention the device's address is also -a and --ip.
+    - `actions` are the supported actions, apart from metadata and validate-all.
+    - `plugs_are_nodes` makes the node name the default for the plug.
+    """
 
     def __init__(self, name, short, long, options, actions, plugs_are_nodes=False):
         self.name, self.short, self.long = name, short, long
         self.actions = (*actions, "metadata", "validate-all")
         self._plugs_are_nodes = plugs_are_nodes
         own = {option.name for option in options}
-        self.options = (*_common(self.actions), *options, *(each for each in _GENERAL if each.name not in own))
+        self.options = (
+            *_common_options(self.actions),
+            *options,
+            *(option for option in _GENERAL_OPTIONS if option.name not in own),
+        )
         self._by_name = {name: option for option in self.options for name in (option.name, option.long)}
         self._by_short = {option.short: option for option in self.options if option.short}
 
-    def from_words(self, words):
-        """Options of a command line. Raises Misuse for whatever is not clear."""
-        found, words = {}, list(words)
-        while words:
-            word = words.pop(0)
-            if word == "--" and not words:
+    def parse_arguments(self, args):
+        """Parse the command line into a dict of option values. Raise UsageError if it is invalid or ambiguous."""
+        values, args = {}, list(args)
+        while args:
+            arg = args.pop(0)
+            if arg == "--" and not args:
                 break
-            if word.startswith("--") and len(word) > 2:
-                self._long(word, words, found)
-            elif word.startswith("-") and not word.startswith("--") and len(word) > 1:
-                self._short(word, words, found)
+            if arg.startswith("--") and len(arg) > 2:
+                self._parse_long_option(arg, args, values)
+            elif arg.startswith("-") and not arg.startswith("--") and len(arg) > 1:
+                self._parse_short_option(arg, args, values)
             else:
-                raise Misuse(f"{word!r} is no option; options begin with -, as in --action=status")
-        return found
+                raise UsageError(f"{arg!r} is no option; options begin with -, as in --action=status")
+        return values
 
-    def _long(self, word, words, found):
-        name, equals, value = word[2:].partition("=")
-        option = self._named(name)
+    def _parse_long_option(self, arg, args, values):
+        name, equals, value = arg[2:].partition("=")
+        option = self._find_option(name)
         if option is None:
             if not equals:
-                self._value(word, words)
-            self.say(f"--{name} has no effect on {self.name}")
+                self._pop_value(arg, args)
+            self.warn(f"--{name} has no effect on {self.name}")
         elif equals:
-            self._take(option, value, found)
+            self._set_option(option, value, values)
         else:
-            self._take(option, "1" if option.is_flag else self._value(word, words), found)
+            self._set_option(option, "1" if option.is_flag else self._pop_value(arg, args), values)
 
-    def _short(self, word, words, found):
-        letters = word[1:]
+    def _parse_short_option(self, arg, args, values):
+        letters = arg[1:]
         while letters:
             option, letters = self._by_short.get(letters[0]), letters[1:]
             if option is None:
-                raise Misuse(f"there is no option -{word[len(word) - len(letters) - 1]}")
+                raise UsageError(f"there is no option -{arg[len(arg) - len(letters) - 1]}")
             if option.is_flag:
-                self._take(option, "1", found)
+                self._set_option(option, "1", values)
             else:
-                self._take(option, letters or self._value(f"-{option.short}", words), found)
+                self._set_option(option, letters or self._pop_value(f"-{option.short}", args), values)
                 break
 
-    def _named(self, given):
-        """The option of that long name, or of which it is the beginning; None for one that only other agents use."""
-        name = given.replace("-", "_")
+    def _find_option(self, spelling):
+        """Return the option with this long name or unique prefix, or None for a standard option that is ignored."""
+        name = spelling.replace("-", "_")
         if name in self._by_name:
             return self._by_name[name]
-        if name in _OF_ALL_AGENTS:
+        if name in _STANDARD_OPTIONS:
             return None
-        known = [each for each in (*self._by_name, *_OF_ALL_AGENTS) if name and each.startswith(name)]
-        options = {self._by_name.get(each) for each in known}
+        candidates = [
+            candidate for candidate in (*self._by_name, *_STANDARD_OPTIONS) if name and candidate.startswith(name)
+        ]
+        options = {self._by_name.get(candidate) for candidate in candidates}
         if not options:
-            raise Misuse(f"there is no option --{given}")
+            raise UsageError(f"there is no option --{spelling}")
         if len(options) > 1:
-            raise Misuse(f"--{given} may be {' or '.join('--' + each.replace('_', '-') for each in known)}")
+            raise UsageError(
+                f"--{spelling} may be {' or '.join('--' + candidate.replace('_', '-') for candidate in candidates)}"
+            )
         return options.pop()
 
     @staticmethod
-    def _value(word, words):
-        if not words:
-            raise Misuse(f"{word} needs a value")
-        return words.pop(0)
+    def _pop_value(arg, args):
+        if not args:
+            raise UsageError(f"{arg} needs a value")
+        return args.pop(0)
 
     @staticmethod
-    def _take(option, value, found):
-        if option.name == "action" and found.get("action", value) != value:
-            raise Misuse(f"two actions are given, {found['action']} and {value}")
-        if option.name == "port" and found.get("port", value) != value:
-            raise Misuse(f"two plugs are given, {found['port']} and {value}")
+    def _set_option(option, value, values):
+        if option.name == "action" and values.get("action", value) != value:
+            raise UsageError(f"two actions are given, {values['action']} and {value}")
+        if option.name == "port" and values.get("port", value) != value:
+            raise UsageError(f"two plugs are given, {values['port']} and {value}")
         if option.name == "verbose":
-            found["verbose_level"] = str(int(found.get("verbose_level") or 0) + 1)
-        found[option.name] = value
+            values["verbose_level"] = str(int(values.get("verbose_level") or 0) + 1)
+        values[option.name] = value
 
-    def from_lines(self, lines):
-        """Options of standard input; of two lines with the same name the later counts."""
-        found, unknown = {}, []
+    def parse_lines(self, lines):
+        """Parse `name=value` lines into a dict of option values. If a name is repeated, the last line wins."""
+        values, unknown = {}, []
         for line in lines:
             line = line.strip()
             if not line or line.startswith("#"):
@@ -187,117 +205,120 @@ class Agent:
             name, value = name.strip().replace("-", "_"), value.strip()
             if len(value) > 1 and value[0] == value[-1] == '"':
                 value = value[1:-1]
-            if name == "option":  # as the oldest agents were told their action
+            if name == "option":  # the legacy name of `action`
                 name = "action"
-            if name in _CLUSTERS_OWN and name not in self._by_name:
-                found[name] = value
+            if name in _CLUSTER_PARAMETERS and name not in self._by_name:
+                values[name] = value
             elif name in self._by_name and equals:
-                found[self._by_name[name].name] = value
-            elif name not in _OF_ALL_AGENTS:
+                values[self._by_name[name].name] = value
+            elif name not in _STANDARD_OPTIONS:
                 unknown.append(name if equals else line)
-        if unknown and "action" not in found:
-            raise Misuse(f"no action is given, and {unknown[0]!r} is not understood")
+        if unknown and "action" not in values:
+            raise UsageError(f"no action is given, and {unknown[0]!r} is not understood")
         if unknown:
-            self.say(f"passed over, since it is no option: {', '.join(unknown)}")
-        return found
+            self.warn(f"passed over, since it is no option: {', '.join(unknown)}")
+        return values
 
     def run(self, act):
-        """Read the call, do it by `act(action, given)`, and exit. `given` has a text for each option. `act` returns None, or the
-        state for `status` (ON, OFF), or for `list` tuples of columns; it raises Failure."""
+        """Parse the call, execute it with `act(action, params)`, and exit.
+
+        `params` has a string for every option. `act` returns ON or OFF for `status`, a tuple of columns per row for
+        `list`, and otherwise None. It raises Failure if the action fails.
+        """
         self._quiet, self._level, self._file = False, 0, None
         try:
             code = self._run(act)
             sys.stdout.flush()
-        except Misuse as failure:
-            code = self._failed(f"{failure}. Nothing was done; see {self.name} --help")
+        except UsageError as failure:
+            code = self._report_failure(f"{failure}. Nothing was done; see {self.name} --help")
         except Failure as failure:
-            code = self._failed(str(failure))
+            code = self._report_failure(str(failure))
         except BrokenPipeError:
             os.dup2(os.open(os.devnull, os.O_WRONLY), 1)
             code = FAILED
         sys.exit(code)
 
-    def _failed(self, text):
+    def _report_failure(self, text):
         if text:
-            self.say(text)
+            self.warn(text)
         return FAILED
 
     def _run(self, act):
-        words = sys.argv[1:]
-        if words:
-            self._quiet = any(word in ("-q", "--quiet") for word in words)
-            said = self.from_words(words)
+        args = sys.argv[1:]
+        if args:
+            self._quiet = any(arg in ("-q", "--quiet") for arg in args)
+            parsed = self.parse_arguments(args)
         else:
             if sys.stdin.isatty():
                 print("Options are read as name=value lines from standard input; --help lists them.", file=sys.stderr)
-            said = self.from_lines(sys.stdin)
-        given = {option.name: said.get(option.name) or option.default for option in self.options}
+            parsed = self.parse_lines(sys.stdin)
+        params = {option.name: parsed.get(option.name) or option.default for option in self.options}
         if self._plugs_are_nodes:
-            given["port"] = given["port"] or said.get("nodename", "")
+            params["port"] = params["port"] or parsed.get("nodename", "")
         for name in ("help", "version"):
-            if given[name].lower() in _TRUE:
+            if params[name].lower() in _TRUE:
                 sys.stdout.write(self.help() if name == "help" else f"{VERSION}\n")
                 return 0
-        action = said.get("action", "reboot").strip().lower()
+        action = parsed.get("action", "reboot").strip().lower()
         action = {"meta-data": "metadata", "manpage": "metadata"}.get(action, action)
         if action == "metadata":
             sys.stdout.write(self.metadata())
             return 0
         if action not in self.actions:
-            raise Misuse(f"unsupported action {action or '(none)'}; there are {', '.join(self.actions)}")
-        self._listen(given)
+            raise UsageError(f"unsupported action {action or '(none)'}; there are {', '.join(self.actions)}")
+        self._configure_logging(params)
         for option in self.options:
-            option.check(given[option.name])
-        return self._act(act, action, given)
+            option.check(params[option.name])
+        return self._act(act, action, params)
 
-    def _listen(self, given):
-        self._quiet = given["quiet"].lower() in _TRUE
-        verbose = given["verbose"].lower() in _TRUE
-        self._level = int(given["verbose_level"]) if given["verbose_level"].isdecimal() else int(verbose)
-        if given["debug"]:
+    def _configure_logging(self, params):
+        self._quiet = params["quiet"].lower() in _TRUE
+        verbose = params["verbose"].lower() in _TRUE
+        self._level = int(params["verbose_level"]) if params["verbose_level"].isdecimal() else int(verbose)
+        if params["debug"]:
             try:
                 self._file = open(
-                    given["debug"], "a", encoding="utf-8", opener=lambda path, flags: os.open(path, flags, 0o640)
+                    params["debug"], "a", encoding="utf-8", opener=lambda path, flags: os.open(path, flags, 0o640)
                 )
             except OSError as error:
-                raise Failure(f"debug={given['debug']} cannot be written: {error.strerror}") from None
+                raise Failure(f"debug={params['debug']} cannot be written: {error.strerror}") from None
 
-    def _act(self, act, action, given):
+    def _act(self, act, action, params):
         for option in self.options:
             needed = option.required and (option.name != "port" or action in (*POWER, "status"))
-            if needed and not given[option.name]:
+            if needed and not params[option.name]:
                 raise Failure(f"{option.name}= is missing: {option.text}")
-        self.note(f"{action} {given['port']}".strip())
-        if action in ("off", "reboot") and float(given["delay"]) > 0:
-            self.note(f"waiting {given['delay']} s")
-            time.sleep(float(given["delay"]))
-        answer = act(action, given)
+        self.log_verbose(f"{action} {params['port']}".strip())
+        if action in ("off", "reboot") and float(params["delay"]) > 0:
+            self.log_verbose(f"waiting {params['delay']} s")
+            time.sleep(float(params["delay"]))
+        answer = act(action, params)
         if action == "status":
             print(f"Status: {'ON' if answer == ON else 'OFF'}")
             return answer
         if action.startswith("list"):
             for columns in answer:
-                print(given["separator"].join(columns))
+                print(params["separator"].join(columns))
         elif action in POWER:
-            print(f"Success: {_DONE[action]}")
+            print(f"Success: {_SUCCESS_TEXTS[action]}")
         return 0
 
     _quiet, _level, _file = False, 0, None
 
-    def say(self, text):
-        """For the user, in one line."""
+    def warn(self, text):
+        """Print a one-line message for the user unless --quiet is set, and write it to the debug file."""
         text = " ".join(str(text).split())
         if not self._quiet:
             print(f"{self.name}: {text}", file=sys.stderr)
-        self._record(text)
+        self._write_debug_file(text)
 
-    def note(self, text):
-        """For who asked to be told more."""
+    def log_verbose(self, text):
+        """Print a message if --verbose is set, and write it to the debug file."""
         if self._level:
             print(f"{self.name}: {text}", file=sys.stderr)
-        self._record(text)
+        self._write_debug_file(text)
 
-    def _record(self, text):
+    def _write_debug_file(self, text):
         if self._file:
             print(time.strftime("%Y-%m-%d %H:%M:%S"), text, file=self._file, flush=True)
 
@@ -316,7 +337,7 @@ class Agent:
         return "\n".join(lines) + "\n"
 
     def metadata(self):
-        """Valid by the schema of fence-agents (metadata.rng)."""
+        """Return the metadata XML, which follows the schema of fence-agents (metadata.rng)."""
         lines = [
             '<?xml version="1.0" ?>',
             f'<resource-agent name="{self.name}" shortdesc="{_escaped(self.short)}">',
@@ -326,7 +347,7 @@ class Agent:
         ]
         for option in self.options:
             default = f' default="{_escaped(option.default)}"' if option.default else ""
-            choices = "".join(f'<option value="{_escaped(each)}"/>' for each in option.choices)
+            choices = "".join(f'<option value="{_escaped(choice)}"/>' for choice in option.choices)
             lines += [
                 f'    <parameter name="{option.name}" unique="0" required="{int(option.required)}">',
                 f'      <getopt mixed="{_escaped(option.usage)}"/>',

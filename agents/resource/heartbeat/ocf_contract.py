@@ -1,6 +1,6 @@
-"""What an agent is given and what it answers: parameters, exit codes, reasons, commands.
+"""Helpers for an OCF agent: parameters, exit codes, exit reasons and running commands.
 
-Source: the OCF resource agent API 1.1; the environments that Pacemaker 2.1.5 gives to agents.
+Sources: the OCF resource agent API 1.1, and the environment that Pacemaker 2.1.5 passes to agents.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ TIMEOUT_MS_DEFAULT = 60_000
 
 
 class Failure(Exception):
-    """`code`: OCF exit code; the text is the exit reason."""
+    """An action failed. `code` is the OCF exit code, and the message is the exit reason."""
 
     def __init__(self, code: int, reason: str) -> None:
         super().__init__(reason)
@@ -30,55 +30,58 @@ def meta(name: str, default: str = "") -> str:
 
 
 def resource_name() -> str:
-    """ "" for an agent that somebody has called by hand."""
+    """Return the resource ID without a clone suffix, or "" if the agent was run by hand."""
     return os.environ.get("OCF_RESOURCE_INSTANCE", "").partition(":")[0]
 
 
-def tell(text: str) -> None:
-    """For the log."""
+def log(text: str) -> None:
+    """Write a line to standard error, which the cluster logs."""
     sys.stderr.write(text + "\n")
 
 
-def tell_reason(text: str) -> None:
-    tell(f"{os.environ.get('OCF_EXIT_REASON_PREFIX', 'ocf-exit-reason:')}{text}")
+def set_exit_reason(text: str) -> None:
+    log(f"{os.environ.get('OCF_EXIT_REASON_PREFIX', 'ocf-exit-reason:')}{text}")
 
 
 def patience_seconds() -> float:
-    """For one step: a third of the action's time, so that some is left to undo what was done."""
+    """Return the timeout of one step: a third of the action's timeout, which leaves time to roll back."""
     text = meta("timeout")
     return (int(text) if text.isdecimal() else TIMEOUT_MS_DEFAULT) / 3000
 
 
 def clock() -> float:
-    """Seconds since the machine has booted."""
+    """Return the seconds since boot."""
     return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
 def has_command(name: str) -> bool:
-    return any(os.access(os.path.join(place, name), os.X_OK) for place in os.environ.get("PATH", "").split(":"))
+    return any(os.access(os.path.join(directory, name), os.X_OK) for directory in os.environ.get("PATH", "").split(":"))
 
 
 def run(*argv: str, data: str = "") -> str:
-    """Its output; `data` is its input. Raises Failure with what the command says last."""
-    import subprocess  # most monitors start no command, and have ended before this would be loaded
+    """Run a command with `data` as its input and return its output. Raises Failure with its last error lines."""
+    import subprocess  # imported late: most monitors run no command, and finish faster than this import
 
     seconds = patience_seconds()
     try:
-        done = subprocess.run(
+        result = subprocess.run(
             argv, input=data, capture_output=True, text=True, errors="replace", timeout=seconds, check=False
         )
     except FileNotFoundError:
         raise Failure(INSTALLED, f"{argv[0]} is not installed: install the package that holds it") from None
     except subprocess.TimeoutExpired:
         raise Failure(GENERIC, f"`{' '.join(argv)}` gave no answer in {seconds:.0f} s") from None
-    if done.returncode:
-        said = [line.strip() for line in done.stderr.splitlines() if line.strip()]
-        raise Failure(GENERIC, f"{argv[0]} failed: {'; '.join(said[-3:]) or f'exit code {done.returncode}'}")
-    return done.stdout
+    if result.returncode:
+        error_lines = [line.strip() for line in result.stderr.splitlines() if line.strip()]
+        raise Failure(GENERIC, f"{argv[0]} failed: {'; '.join(error_lines[-3:]) or f'exit code {result.returncode}'}")
+    return result.stdout
 
 
 class Marker:
-    """A file that says, until the next boot, that a resource was started here. `names`: of the disks that it has taken."""
+    """A state file that lasts until the next boot, such as the one that records that a resource was started here.
+
+    `names` are the words in the file, for example the disks that the resource has reserved.
+    """
 
     def __init__(self, name: str) -> None:
         self._path = os.path.join(os.environ.get("HA_RSCTMP") or "/run/resource-agents", name)

@@ -1,7 +1,7 @@
-"""One RAID set on this controller: the right to write, the array, its volume group, and the way back.
+"""Start, stop and monitor one RAID set on this controller: its reservations, its md array and its volume group.
 
-`start` looks at everything first and changes nothing while something is wrong. Then it takes step by step, and gives back what it took
-if one fails. `stop` passes over what is done already, so a stop that was cut off is simply repeated.
+`start` checks everything first, and changes nothing if a check fails. It then proceeds step by step, and rolls back if
+a step fails. `stop` skips the steps that are already done, so an interrupted stop can simply be repeated.
 """
 
 from __future__ import annotations
@@ -19,16 +19,16 @@ from block_devices import (
     Superblock,
     can_run,
     device,
+    drbd_name,
+    drbd_status,
     group_on,
     kernel_name,
-    mirror,
-    mirror_name,
     sectors,
     superblock,
     user_of,
     volume_name,
 )
-from controllers import Rights
+from controllers import ReservationKeys
 from ocf_contract import (
     CONFIGURED,
     DEGRADED,
@@ -40,130 +40,149 @@ from ocf_contract import (
     Marker,
     clock,
     has_command,
+    log,
     patience_seconds,
     resource_name,
     run,
-    tell,
-    tell_reason,
+    set_exit_reason,
 )
-from scsi_reservations import Disk, DiskError, Refused, Silent, Unfit
+from scsi_reservations import Disk, DiskError, ReservationConflict, Silent, Unfit
 
-SIZES_APART = 0.01  # disks of one size differ by less; mdadm warns from there on, too
+SIZE_TOLERANCE = 0.01  # disks of the same nominal size differ by less; mdadm warns at the same limit
 PAUSE_SECONDS = 0.3
-LATE_SECONDS = 5  # for a disk that the array had last
+LATE_SECONDS = 5  # how long a start waits for a missing member disk
 NOBODY = "-"
-ROUND_SECONDS = 300  # the end of a rebuild is told as exactly as this
-SETTLED_SECONDS = 5  # after a start: clients go on first
+ROUND_SECONDS = 300  # the precision of the reported end of a rebuild
+SETTLED_SECONDS = 5  # after a start, the system ID is changed only this much later, so that clients resume first
 SCRIPT_LINE_CHARS_MAX = 253  # LVM refuses a script with a longer line
 
 
 class RaidSet:
-    """`old_name`: what it was called before, "" if it was never renamed. `disks`: kernel name -> the name that the user knows, of those
-    that are here; `absent`: the others. `repeated`: two names of one."""
+    """The resource for one RAID set.
+
+    - `old_name` is its previous name, or "" if it was never renamed.
+    - `disks` maps the kernel name of each disk that is present to the path that the user knows.
+    - `absent` are the configured paths that are not present.
+    - `repeated` names two configured paths that are the same disk, or is "".
+    """
 
     def __init__(self, name: str, paths: list[str], journal: str, old_name: str = "") -> None:
         self.name, self.path, self.journal, self.old_name = name, device(name), journal, old_name
         self._marker = Marker(f"makeRAID-{name}")
-        self._former = Marker(
+        self._former_owner = Marker(
             f"makeRAID-{name}-former"
-        )  # whose system ID the volume group has until a monitor changes it
-        self._alone = Marker(f"makeRAID-{name}-alone")  # the other controller's copy of the journal is known as old
-        self._followed = Marker(f"makeRAID-{name}-disks")  # when disks= was to be written anew
-        self._rebuilt = Marker(f"makeRAID-{name}-rebuilt")  # when a rebuild ends, as it was told
+        )  # the system ID that the volume group keeps until a monitor changes it
+        self._peer_journal_stale = Marker(
+            f"makeRAID-{name}-alone"
+        )  # exists once the peer's copy of the journal is marked as stale
+        self._last_disks_update = Marker(f"makeRAID-{name}-disks")  # the time of the last attempt to update disks=
+        self._reported_rebuild_end = Marker(f"makeRAID-{name}-rebuilt")  # the end of the rebuild, as last reported
         self.disks: dict[str, str] = {}
         self.absent: list[str] = []
         self.repeated = ""
         for path in paths:
-            found = kernel_name(path)
-            if not found:
+            disk = kernel_name(path)
+            if not disk:
                 self.absent.append(path)
-            elif self.disks.setdefault(found, path) != path or paths.count(path) > 1:
-                self.repeated = f"{self.disks[found]} and {path}"
+            elif self.disks.setdefault(disk, path) != path or paths.count(path) > 1:
+                self.repeated = f"{self.disks[disk]} and {path}"
 
     def _array(self) -> Array | None:
-        """None: there is none, or another one that only has the same name."""
+        """Return the array, or None if it does not exist or is an unrelated array with the same name."""
         array = Array(self.name)
         return array if array.exists and (self._marker.exists or self.disks.keys() & array.members.keys()) else None
 
     def _all_disks(self, array: Array | None) -> dict[str, str]:
-        """With those that were added to the array and not to the configuration, and those that have left that since the start."""
+        """Return the configured disks, any other members of the array, and any others reserved at the start."""
         members = array.members if array else {}
-        taken = {name: path for path in self._marker.names if (name := kernel_name(path))}
-        return {name: device(name) for name, state in members.items() if "journal" not in state} | taken | self.disks
+        reserved = {name: path for path in self._marker.names if (name := kernel_name(path))}
+        return {name: device(name) for name, state in members.items() if "journal" not in state} | reserved | self.disks
 
     def start(self) -> int:
         if self._array() is not None:
             try:
-                if self.monitor(only_look=True) in (SUCCESS, DEGRADED):
+                if self.monitor(is_probe=True) in (SUCCESS, DEGRADED):
                     return SUCCESS
             except Failure as failure:
-                tell(f"{self.name} is assembled, but not as it should be, and is started anew: {failure}")
-        rights = Rights()
+                log(f"{self.name} is assembled, but not as it should be, and is started anew: {failure}")
+        reservation_keys = ReservationKeys()
         self._check_name()
-        found, is_whole, others = members.examine(self.name, self.disks, self.absent, rights, self.old_name)
-        if not is_whole and self._has_come():
-            found, is_whole, others = members.examine(self.name, self.disks, self.absent, rights, self.old_name)
-        self._check_journal(found)
+        blocks, is_complete, offline_keys = members.examine(
+            self.name, self.disks, self.absent, reservation_keys, self.old_name
+        )
+        if not is_complete and self._wait_for_absent_disks():
+            blocks, is_complete, offline_keys = members.examine(
+                self.name, self.disks, self.absent, reservation_keys, self.old_name
+            )
+        self._check_journal(blocks)
         self._disassemble()
-        self._alone.remove()
+        self._peer_journal_stale.remove()
         self._marker.write(list(self.disks.values()))
-        undo: list[Callable[[], None]] = [self._give_up]
+        undo: list[Callable[[], None]] = [self._release_reservations]
         try:
             for path in self.disks.values():
                 with Disk(path) as disk:
-                    disk.claim(rights.own, others)
+                    disk.claim(reservation_keys.own, offline_keys)
             undo.append(self._demote)
             self._promote()
             undo.append(self._disassemble)
-            self._assemble(found, is_whole)
+            self._assemble(blocks, is_complete)
             self._activate()
         except (Failure, DiskError) as failure:
-            raise Failure(getattr(failure, "code", GENERIC), f"{failure}{_undone(undo)}") from None
+            raise Failure(getattr(failure, "code", GENERIC), f"{failure}{_roll_back(undo)}") from None
         return SUCCESS
 
     def _check_name(self) -> None:
         if self._array() is None and Array(self.name).exists:
             raise Failure(GENERIC, f"{self.path} is an array of other disks here")
 
-    def _check_journal(self, found: dict[str, Superblock]) -> None:
-        """An old copy is refused before DRBD is promoted: after that the two copies would no longer fit together. Raises Failure."""
-        if not self.journal or (mirror(self.journal) or {}).get("ds") == "UpToDate/UpToDate":
+    def _check_journal(self, blocks: dict[str, Superblock]) -> None:
+        """Raise Failure if the local copy of the journal is stale.
+
+        This must happen before DRBD is promoted, because the two copies would diverge after that.
+        """
+        if not self.journal or (drbd_status(self.journal) or {}).get("ds") == "UpToDate/UpToDate":
             return
-        lower = run("drbdadm", "sh-ll-dev", mirror_name(self.journal)).strip()
+        lower = run("drbdadm", "sh-ll-dev", drbd_name(self.journal)).strip()
         try:
             block = superblock(lower, os.path.basename(os.path.realpath(lower)))
         except OSError:
-            return  # DRBD will say what is wrong with it
-        latest = max(found.values(), key=lambda each: each.events)
+            return  # DRBD will report the problem
+        latest = max(blocks.values(), key=lambda member: member.events)
         if block is not None and block.uuid == latest.uuid and block.events + 1 < latest.events:
-            told = f"this controller has a stale journal device: its copy is older than {self.name}"
-            raise Failure(GENERIC, f"{told}. Start the other controller, which has the newest one")
+            problem = f"this controller has a stale journal device: its copy is older than {self.name}"
+            raise Failure(GENERIC, f"{problem}. Start the other controller, which has the newest one")
 
-    def _has_come(self) -> bool:
-        """After a boot, disks come one after the other. An array that starts without one has to be rebuilt, so it is waited for."""
-        end = clock() + LATE_SECONDS
-        while clock() < end and not all(kernel_name(path) for path in self.absent):
+    def _wait_for_absent_disks(self) -> bool:
+        """Wait briefly for absent disks, and return whether any of them appeared.
+
+        After a boot, disks appear one by one, and an array that starts without one of them has to be rebuilt.
+        """
+        deadline = clock() + LATE_SECONDS
+        while clock() < deadline and not all(kernel_name(path) for path in self.absent):
             time.sleep(PAUSE_SECONDS)
-        come = {name: path for path in self.absent if (name := kernel_name(path))}
-        self.disks |= come
-        self.absent = [path for path in self.absent if path not in come.values()]
-        return bool(come)
+        appeared = {name: path for path in self.absent if (name := kernel_name(path))}
+        self.disks |= appeared
+        self.absent = [path for path in self.absent if path not in appeared.values()]
+        return bool(appeared)
 
-    def _assemble(self, found: dict[str, Superblock], is_whole: bool) -> None:
-        disks, versions = [device(name) for name in found], {block.version for block in found.values()}
-        is_named = all(block.is_of(self.name) for block in found.values())
+    def _assemble(self, blocks: dict[str, Superblock], is_complete: bool) -> None:
+        disks, versions = [device(name) for name in blocks], {block.version for block in blocks.values()}
+        is_named = all(block.is_of(self.name) for block in blocks.values())
         is_plain = (
-            is_named and not self.journal and len(versions) == 1 and all(block.is_plain for block in found.values())
+            is_named and not self.journal and len(versions) == 1 and all(block.is_plain for block in blocks.values())
         )
         if not is_plain or not short_ways.assemble(self.name, versions.pop(), disks):
-            self._assemble_by_command(disks, [] if is_whole else ["--run"], [] if is_named else self._naming())
+            self._assemble_by_command(
+                disks, [] if is_complete else ["--run"], [] if is_named else self._rename_options()
+            )
         try:
-            Array(self.name).end_waiting()
+            Array(self.name).leave_read_auto()
         except OSError as error:
-            tell(f"{self.name} waits for its first write: {error.strerror}")
+            log(f"{self.name} waits for its first write: {error.strerror}")
 
-    def _naming(self) -> list[str]:
-        tell(f"the array {self.old_name} is called {self.name} from now on")
+    def _rename_options(self) -> list[str]:
+        log(f"the array {self.old_name} is called {self.name} from now on")
         return ["--update=name", f"--name={self.name}", "--homehost=any"]
 
     def _assemble_by_command(self, disks: list[str], run_anyway: list[str], naming: list[str]) -> None:
@@ -172,12 +191,15 @@ class RaidSet:
             run("mdadm", "--assemble", *run_anyway, *naming, self.path, *disks, *journal)
         except Failure as failure:
             if "while not clean" in str(failure):
-                raise Failure(GENERIC, self._way_out(disks)) from None
-            # its advice is for people who have no second controller that may have the data
+                raise Failure(GENERIC, self._format_recovery_advice(disks)) from None
+            # mdadm's advice assumes that there is no second controller, which may have the data.
             raise Failure(failure.code, str(failure).replace("consider --force", "--force would lose data")) from None
 
-    def _way_out(self, disks: list[str]) -> str:
-        """Of an array that the kernel does not start: it would take old parity for the data of the missing disk."""
+    def _format_recovery_advice(self, disks: list[str]) -> str:
+        """Return recovery advice for a dirty, degraded array.
+
+        The kernel refuses to start such an array, because it would reconstruct the missing disk from stale parity.
+        """
         force = f"mdadm --assemble --run --force {self.path} {' '.join(disks)} && mdadm --stop {self.path}"
         return (
             f"{self.name} lacks a disk, and lost its controller while clients were writing. Some of the blocks that they wrote last, or of "
@@ -186,35 +208,35 @@ class RaidSet:
         )
 
     def _promote(self) -> None:
-        """The other side may count as connected for a moment after its controller has died."""
-        if not self.journal or (mirror(self.journal) or {}).get("ro", "").startswith("Primary"):
+        """Promote the DRBD journal, with retries: DRBD may consider a dead peer connected for a moment."""
+        if not self.journal or (drbd_status(self.journal) or {}).get("ro", "").startswith("Primary"):
             return
-        end = clock() + patience_seconds()
+        deadline = clock() + patience_seconds()
         while True:
             try:
-                run("drbdadm", "primary", mirror_name(self.journal))
+                run("drbdadm", "primary", drbd_name(self.journal))
                 return
             except Failure as failure:
-                if failure.code == INSTALLED or clock() > end:
+                if failure.code == INSTALLED or clock() > deadline:
                     raise
                 time.sleep(PAUSE_SECONDS)
 
     def _activate(self) -> None:
-        """Clients wait for the volumes, and not for the group's system ID."""
+        """Activate the volumes. On the fast path a later monitor changes the system ID, so clients need not wait."""
         group, own = self._group(), system_id()
         if self.old_name and group.name == f"v{self.old_name}":
             short_ways.free_name(f"v{self.name}")  # earlier releases left it behind
             run(*self._lvm("vgrename", group.name, f"v{self.name}", former="" if group.owner == own else group.owner))
             group = self._group()
-        self._former.remove()
+        self._former_owner.remove()
         volumes = short_ways.plain_volumes(group.text)
         if volumes is None or not short_ways.activate(volumes, self.path):
             self._activate_by_command(group, own)
         elif group.owner != own:
-            self._former.write([group.owner or NOBODY, str(int(clock()))])
+            self._former_owner.write([group.owner or NOBODY, str(int(clock()))])
 
     def _activate_by_command(self, group: Group, own: str) -> None:
-        """One process for both commands, of which the second needs the first."""
+        """Activate the volumes with LVM. If the system ID must change first, run both commands in one process."""
         activate = self._vgchange(group.name, "--activate", "y", "--noudevsync")
         if group.owner == own:
             run(*activate)
@@ -236,105 +258,114 @@ class RaidSet:
             raise Failure(GENERIC, f"there is no volume group on {self.path}: create it with vgcreate")
         return group
 
-    def _vgchange(self, group: str, *words: str, former: str = "") -> list[str]:
-        return self._lvm("vgchange", *words, group, former=former)
+    def _vgchange(self, group: str, *args: str, former: str = "") -> list[str]:
+        return self._lvm("vgchange", *args, group, former=former)
 
-    def _lvm(self, command: str, *words: str, former: str = "") -> list[str]:
-        """`former`: whose group it was. LVM looks at this device only, and does not wait for udev, which may have much else to do in a
-        takeover."""
+    def _lvm(self, command: str, *args: str, former: str = "") -> list[str]:
+        """Return an LVM command line. `former` is the system ID of the group's previous owner.
+
+        LVM scans only this device, and does not wait for udev, which may be busy during a takeover.
+        """
         others = f' local {{ extra_system_ids=["{former}"] }}' if former else ""
         settings = f"activation {{ udev_rules=0 monitoring=0 }}{others}"
-        return [command, "--quiet", "--devices", self.path, "--config", settings, *words]
+        return [command, "--quiet", "--devices", self.path, "--config", settings, *args]
 
     def stop(self) -> int:
         disks = self._all_disks(self._array())
         self._disassemble()
-        for marker in (self._former, self._alone, self._followed):
+        for marker in (self._former_owner, self._peer_journal_stale, self._last_disks_update):
             marker.remove()
         self._demote()
-        self._give_up(disks)
+        self._release_reservations(disks)
         return SUCCESS
 
     def _disassemble(self) -> None:
         array = self._array()
         if array is None:
             return
-        if array.volumes and not short_ways.deactivate([volume_name(each) for each in array.volumes]):
+        if array.volumes and not short_ways.deactivate([volume_name(volume) for volume in array.volumes]):
             try:
                 group = self._group()
-                former = group.owner if self._is_being_taken(group, only_look=True) else ""
+                former = group.owner if self._is_changing_owner(group, is_probe=True) else ""
                 run(*self._vgchange(group.name, "--activate", "n", "--noudevsync", former=former))
             except Failure:
                 if not array.is_broken:
                     raise
-                # LVM cannot read it any more: this controller was frozen, and its disks are another's by now
-                run("dmsetup", "remove", "--noudevsync", *[volume_name(each) for each in array.volumes])
+                # LVM can no longer read the group: this controller was frozen, and the other one has taken its disks.
+                run("dmsetup", "remove", "--noudevsync", *[volume_name(volume) for volume in array.volumes])
         if not short_ways.stop(self.name):
             run("mdadm", "--stop", self.path)
 
     def _demote(self) -> None:
         if self.journal and os.path.exists(self.journal):
-            told = mirror(self.journal)
-            if told is None or told.get("ro", "").startswith("Primary"):
-                run("drbdadm", "secondary", mirror_name(self.journal))
+            status = drbd_status(self.journal)
+            if status is None or status.get("ro", "").startswith("Primary"):
+                run("drbdadm", "secondary", drbd_name(self.journal))
 
-    def _give_up(self, disks: dict[str, str] | None = None) -> None:
-        """A broken disk cannot be given up, and need not be. If none can be of those that this controller had, its own cable is cut:
-        then the other one may take them only after this one has been fenced."""
-        silent, given = "", False
+    def _release_reservations(self, disks: dict[str, str] | None = None) -> None:
+        """Release the reservations. A failed disk cannot be released, and need not be.
+
+        If none of the disks responds, this controller has lost its own cable. Raise Failure then, because the other
+        controller may take the disks only after this one has been fenced.
+        """
+        first_error, has_released = "", False
         for name, path in (self.disks if disks is None else disks).items():
             if user_of(path, name):
-                continue  # it was replaced, and is in another set by now
+                continue  # the disk was replaced and now belongs to another set
             try:
                 with Disk(path) as disk:
-                    disk.give_up(Rights().own)
-                given = True
+                    disk.give_up(ReservationKeys().own)
+                has_released = True
             except Silent as error:
-                silent = silent or str(error)
-                tell(str(error))
+                first_error = first_error or str(error)
+                log(str(error))
             except Unfit:
                 continue  # it was never reserved
-            except Refused as error:
+            except ReservationConflict as error:
                 raise Failure(GENERIC, f"the reservation cannot be given up: {error}") from None
-        if silent and not given and self._marker.exists:
-            raise Failure(GENERIC, f"no reservation of {self.name} can be given up: {silent}")
+        if first_error and not has_released and self._marker.exists:
+            raise Failure(GENERIC, f"no reservation of {self.name} can be given up: {first_error}")
         self._marker.remove()
 
-    def monitor(self, only_look: bool = False) -> int:
-        """`only_look`: a probe, which changes nothing."""
+    def monitor(self, is_probe: bool = False) -> int:
+        """Return the OCF status of the set. A probe (`is_probe`) does not change the set."""
         array = self._array()
         if array is None:
-            if only_look:
-                self._prepare()
+            if is_probe:
+                self._preload_raid_module()
             return NOT_RUNNING
         try:
-            self._check_rights(array, only_look)
+            self._check_reservations(array, is_probe)
         except Failure:
-            if only_look and not array.volumes:
-                return NOT_RUNNING  # udev has assembled it at boot: without a right to write, and nothing uses it
+            if is_probe and not array.volumes:
+                return NOT_RUNNING  # udev assembled it at boot; it is neither reserved nor in use
             raise
         if array.state == "inactive":
             raise Failure(GENERIC, f"{self.name} is assembled in part only")
         if array.is_broken:
             raise Failure(GENERIC, f"{self.name} has lost more disks than it can do without")
         group = self._group()
-        if group.owner != system_id() and not self._is_being_taken(group, only_look):
+        if group.owner != system_id() and not self._is_changing_owner(group, is_probe):
             raise Failure(
                 GENERIC, f"the volume group {group.name} belongs to {group.owner or 'nobody'}, not to {system_id()}"
             )
         if group.has_volumes and not array.volumes:
             raise Failure(GENERIC, f"the volumes of {group.name} are not active")
-        if not only_look:
+        if not is_probe:
             members.record_copying(array)
-            members.follow(array, self.disks, self.absent, self._marker.names, self._followed)
-        worries = [*self._missing(array), *self._copying(array), *([] if only_look else self._choose_mode(array))]
-        if worries:
-            tell_reason(f"{self.name} runs, but {'; '.join(worries)}")
+            members.update_configured_disks(array, self.disks, self.absent, self._marker.names, self._last_disks_update)
+        problems = [
+            *self._describe_missing_disks(array),
+            *self._describe_copying(array),
+            *([] if is_probe else self._set_journal_mode(array)),
+        ]
+        if problems:
+            set_exit_reason(f"{self.name} runs, but {'; '.join(problems)}")
             return DEGRADED
         return SUCCESS
 
-    def _prepare(self) -> None:
-        """A takeover does not wait for the kernel to load what this RAID level needs."""
+    def _preload_raid_module(self) -> None:
+        """Load the kernel module for this RAID level now, so that a takeover does not have to wait for it."""
         for name, path in self.disks.items():
             try:
                 block = superblock(path, name)
@@ -344,90 +375,106 @@ class RaidSet:
                 try:
                     run("modprobe", f"md-level-{block.level}")
                 except Failure as failure:
-                    tell(str(failure))
+                    log(str(failure))
             return
 
-    def _is_being_taken(self, group: Group, only_look: bool) -> bool:
-        """After a takeover the volume group still has the other controller's system ID for some seconds."""
-        former, since = self._former.names or ("", "0")
+    def _is_changing_owner(self, group: Group, is_probe: bool) -> bool:
+        """Return whether the group still has its previous owner's system ID, as it does just after a takeover.
+
+        Once that time is over, a recurring monitor changes the system ID here.
+        """
+        former, since = self._former_owner.names or ("", "0")
         if (group.owner or NOBODY) != former:
             return False
-        if not only_look and clock() - int(since) > SETTLED_SECONDS:
+        if not is_probe and clock() - int(since) > SETTLED_SECONDS:
             try:
                 run(*self._vgchange(group.name, "--yes", "--systemid", system_id(), former=group.owner))
-                self._former.remove()
-            except Failure as failure:  # LVM may be slow on a busy controller: no reason to move a set that works
-                tell(f"{group.name} keeps the system ID of {group.owner or 'nobody'} until the next monitor: {failure}")
+                self._former_owner.remove()
+            except Failure as failure:  # LVM may be slow on a busy controller, which is no reason to move a working set
+                log(f"{group.name} keeps the system ID of {group.owner or 'nobody'} until the next monitor: {failure}")
         return True
 
-    def _check_rights(self, array: Array, only_look: bool) -> None:
-        """Raises Failure once the right to write is another's. A disk that came back without a reservation is reserved again while others
-        are still ours: who takes a set takes all of its disks. One that the array runs without may have the reservation of a controller
-        that is gone, which did not answer when the set was taken, or be in a set of the other controller by now."""
-        rights = Rights()
-        own, free, is_ours, trouble = rights.own, dict[str, set[int]](), False, ""
+    def _check_reservations(self, array: Array, is_probe: bool) -> None:
+        """Raise Failure if this controller has lost its reservations, and reserve disks that lack one.
+
+        A disk that came back unreserved is safe to reserve while other disks are still ours, because a takeover takes
+        all disks of a set. A disk that is not in the running array may have another holder for two reasons. It may have
+        been unresponsive during the takeover and still have a dead controller's reservation, which is preempted. Or it
+        may now belong to a set of the other controller, and is left alone.
+        """
+        reservation_keys = ReservationKeys()
+        own, unreserved, is_ours, disk_error = reservation_keys.own, dict[str, set[int]](), False, ""
         for name, path in self._all_disks(array).items():
             try:
                 with Disk(path) as disk:
                     holder = disk.holder()
             except DiskError as error:
-                trouble = f": {error}"
+                disk_error = f": {error}"
                 continue
             if holder not in (None, own) and name in array.members:
-                told = f"{path} is reserved by another (key {holder:#x})"
-                raise Failure(GENERIC, f"this controller may not write to {self.name} any more: {told}")
+                detail = f"{path} is reserved by another (key {holder:#x})"
+                raise Failure(GENERIC, f"this controller may not write to {self.name} any more: {detail}")
             is_ours = is_ours or holder == own
             if holder != own:
-                free[path] = {holder} - {None}
+                unreserved[path] = {holder} - {None}
         if not is_ours:
-            raise Failure(GENERIC, f"this controller has no reservation of {self.name} any more{trouble}")
-        for path, holders in {} if only_look else free.items():
-            if all(rights.is_known(key) and not rights.member(key) for key in holders):
+            raise Failure(GENERIC, f"this controller has no reservation of {self.name} any more{disk_error}")
+        for path, holders in {} if is_probe else unreserved.items():
+            if all(reservation_keys.is_known(key) and not reservation_keys.member(key) for key in holders):
                 with Disk(path) as disk:
                     disk.claim(own, holders)
 
-    def _missing(self, array: Array) -> list[str]:
+    def _describe_missing_disks(self, array: Array) -> list[str]:
         if not array.missing:
             return []
-        risks = [] if array.bears_a_loss else ["bear the loss of another disk"]
-        risks += [] if array.bears_a_crash else ["be taken over from a controller that dies while clients write"]
+        risks = [] if array.tolerates_disk_loss else ["bear the loss of another disk"]
+        risks += [] if array.tolerates_crash else ["be taken over from a controller that dies while clients write"]
         risk = f"; until then it cannot {' or '.join(risks)}" if risks else ""
         if array.is_rebuilding:
-            return [f"a disk is being rebuilt{self._end_of_rebuild(array)}{risk}"]
+            return [f"a disk is being rebuilt{self._format_rebuild_end(array)}{risk}"]
         lost = [path for name, path in self.disks.items() if "in_sync" not in array.members.get(name, [])]
         names = ", ".join([*self.absent, *lost]) or "see mdadm --detail"
         return [f"{array.missing} of {array.size} disks are missing: {names}{risk and f'; replace them soon{risk}'}"]
 
-    def _copying(self, array: Array) -> list[str]:
-        """What md does for long although no disk is missing."""
+    def _describe_copying(self, array: Array) -> list[str]:
+        """Describe a reshape or a disk replacement: long operations that run although no disk is missing."""
         if array.is_growing:
             risk = (
-                "" if array.bears_a_crash else "; meanwhile it cannot bear the loss of both a disk and its controller"
+                "" if array.tolerates_crash else "; meanwhile it cannot bear the loss of both a disk and its controller"
             )
             return [
-                f"it grows{self._end_of_rebuild(array)}{risk}; if no command waits for the end, type: quorate storage grow {self.name}"
+                f"it grows{self._format_rebuild_end(array)}{risk}; "
+                f"if no command waits for the end, type: quorate storage grow {self.name}"
             ]
         old = [self.disks.get(name) or device(name) for name in array.copied]
-        return [f"{', '.join(old)} is being copied{self._end_of_rebuild(array)}: leave it in its place"] if old else []
+        return (
+            [f"{', '.join(old)} is being copied{self._format_rebuild_end(array)}: leave it in its place"] if old else []
+        )
 
-    def _end_of_rebuild(self, array: Array) -> str:
-        """A time that was told stays while it is about right: each other one is news for the whole cluster."""
+    def _format_rebuild_end(self, array: Array) -> str:
+        """Return " until about TIME" for the running rebuild, or "" if the time is unknown.
+
+        The reported time is kept while it is roughly right, because each change is sent to the whole cluster.
+        """
         left, now = array.rebuild_seconds, time.time()
         if left is None or not self._marker.exists:
             return ""
-        told = int(next(iter(self._rebuilt.names), "0"))
-        if told < now or abs(now + left - told) > max(ROUND_SECONDS, left // 5):
-            told = (int(now + left) // ROUND_SECONDS + 1) * ROUND_SECONDS
-            self._rebuilt.write([str(told)])
-        return time.strftime(" until about %Y-%m-%d %H:%M", time.localtime(told))
+        reported_end = int(next(iter(self._reported_rebuild_end.names), "0"))
+        if reported_end < now or abs(now + left - reported_end) > max(ROUND_SECONDS, left // 5):
+            reported_end = (int(now + left) // ROUND_SECONDS + 1) * ROUND_SECONDS
+            self._reported_rebuild_end.write([str(reported_end)])
+        return time.strftime(" until about %Y-%m-%d %H:%M", time.localtime(reported_end))
 
-    def _choose_mode(self, array: Array) -> list[str]:
-        """The journal may answer (write-back) only while two controllers have it. md begins each time with write-through, and does not
-        answer from the journal of a degraded array."""
+    def _set_journal_mode(self, array: Array) -> list[str]:
+        """Set the journal mode, and return any problems with it.
+
+        Write-back is safe only while both controllers have an up-to-date copy of the journal. md always starts in
+        write-through mode, and does not use write-back on a degraded array.
+        """
         if not self.journal:
             return []
-        told = mirror(self.journal)
-        state = run("drbdadm", "dstate", mirror_name(self.journal)).strip() if told is None else told.get("ds", "")
+        status = drbd_status(self.journal)
+        state = run("drbdadm", "dstate", drbd_name(self.journal)).strip() if status is None else status.get("ds", "")
         is_mirrored = state == "UpToDate/UpToDate"
         try:
             array.set_write_back(is_mirrored and not array.missing)
@@ -438,13 +485,13 @@ class RaidSet:
                 ) from None
             return [f"its write cache cannot be switched on: {error.strerror}"]
         if is_mirrored:
-            self._alone.remove()
-        elif not self._alone.exists:
+            self._peer_journal_stale.remove()
+        elif not self._peer_journal_stale.exists:
             try:
                 array.count_up()
-                self._alone.write([])
+                self._peer_journal_stale.write([])
             except (OSError, StopIteration) as error:  # the next monitor tries again
-                tell(f"the other controller's copy of the journal is not marked as old: {error}")
+                log(f"the other controller's copy of the journal is not marked as old: {error}")
         return (
             []
             if is_mirrored
@@ -452,7 +499,7 @@ class RaidSet:
         )
 
     def validate(self) -> int:
-        """What a start needs on this controller; the disks may be empty still."""
+        """Check that this controller has what a start needs. The disks may still be blank."""
         for command in ("mdadm", "vgchange", *(["drbdadm"] if self.journal else [])):
             if not has_command(command):
                 raise Failure(INSTALLED, f"{command} is not installed: install the package that holds it")
@@ -461,14 +508,15 @@ class RaidSet:
                 INSTALLED,
                 f"there is no disk {self.absent[0]} here: both controllers must see every disk of {self.name}",
             )
-        rights = Rights()
+        reservation_keys = ReservationKeys()
         blocks = [
-            members.examine_disk(self.name, name, path, rights, self.old_name)[0] for name, path in self.disks.items()
+            members.examine_disk(self.name, name, path, reservation_keys, self.old_name)[0]
+            for name, path in self.disks.items()
         ]
         sizes = {name: sectors(name) for name in self.disks}
         needed = max(
             (block.start + block.size for block in blocks if block),
-            default=int(max(sizes.values()) * (1 - SIZES_APART)),
+            default=int(max(sizes.values()) * (1 - SIZE_TOLERANCE)),
         )
         for name, size in sizes.items():
             if size < needed:
@@ -476,17 +524,20 @@ class RaidSet:
                     CONFIGURED,
                     f"{self.disks[name]} has {size >> 11} MiB, and {self.name} needs {needed >> 11} MiB on each disk",
                 )
-        found = run("lvm", "systemid").partition(":")[2].strip()
-        if found != system_id():
+        lvm_system_id = run("lvm", "systemid").partition(":")[2].strip()
+        if lvm_system_id != system_id():
             advice = 'write global { system_id_source = "uname" } into /etc/lvm/lvmlocal.conf'
             raise Failure(
-                INSTALLED, f"LVM's system ID is {found or 'not set'} here, and must be {system_id()}: {advice}"
+                INSTALLED, f"LVM's system ID is {lvm_system_id or 'not set'} here, and must be {system_id()}: {advice}"
             )
         return SUCCESS
 
 
-def _undone(steps: list[Callable[[], None]]) -> str:
-    """The last one first. What cannot be undone is added to the reason, and left to the stop that follows."""
+def _roll_back(steps: list[Callable[[], None]]) -> str:
+    """Run the undo steps in reverse order. Return text to append to the exit reason if one fails, otherwise "".
+
+    Whatever is not undone is left to the stop that follows.
+    """
     for step in reversed(steps):
         try:
             step()
@@ -496,6 +547,6 @@ def _undone(steps: list[Callable[[], None]]) -> str:
 
 
 def system_id() -> str:
-    """As LVM makes it of the machine's name (system_id_source = "uname")."""
-    name = "".join(each for each in os.uname().nodename if each.isascii() and (each.isalnum() or each in "._-+"))
+    """Return the system ID that LVM derives from the host name (system_id_source = "uname")."""
+    name = "".join(char for char in os.uname().nodename if char.isascii() and (char.isalnum() or char in "._-+"))
     return name.lstrip("._-+")[:128]

@@ -1,10 +1,12 @@
-"""OCF agent ocf:quorate:VolumeFront: a volume that two controllers export under one identity, each with its own path for the clients.
+"""OCF agent ocf:quorate:VolumeFront: a volume that two controllers export under one identity, each as one client path.
 
-A promotable clone. The promoted instance serves the volume itself; the other one passes on what clients send to it. When the volume's
-RAID set goes to the other controller, requests wait for these seconds and are carried out there.
+The resource is a promotable clone. The promoted instance serves the volume, and the other one forwards client requests
+to it. While the volume's RAID set moves to the other controller, requests are queued for those seconds and then
+executed there.
 
-The agent passes its action to the keeper, the process behind `quorate fronts`, and waits for the answer. It starts the keeper where
-there is none. Needs dmsetup, iscsiadm and the kernel's iSCSI target (LIO).
+The agent sends its action to the keeper, the process that `quorate fronts` starts, and waits for the reply. It starts
+the keeper if none is running. "Front" is the name of such an export in files and commands. The agent needs dmsetup,
+iscsiadm and the kernel's iSCSI target (LIO).
 """
 
 import ipaddress
@@ -19,7 +21,7 @@ import time
 
 SUCCESS, GENERIC, ARGS, UNIMPLEMENTED, PERM, INSTALLED, CONFIGURED, NOT_RUNNING = 0, 1, 2, 3, 4, 5, 6, 7
 PROMOTED, DEGRADED, DEGRADED_PROMOTED = 8, 190, 191
-UNKNOWN = -1  # the keeper does not have this front
+UNKNOWN = -1  # the keeper does not know this export
 CLIENT_PORT, INNER_PORT = 3260, 3261
 TARGET = "iqn.2003-01.org.linux-iscsi"
 TARGET_CHARS_MAX = 223
@@ -27,8 +29,8 @@ ANSWER_BYTES_MAX = 65_536
 SECRET_CHARS_MIN, SECRET_CHARS_MAX = (
     12,
     255,
-)  # fewer than 12 are too few for CHAP (RFC 7143), more do not fit into the kernel
-HIDDEN = "lrm://"  # what the CIB has in place of a password that cibsecret keeps
+)  # CHAP needs at least 12 characters (RFC 7143), and the kernel stores at most 255
+SECRET_PLACEHOLDER = "lrm://"  # the CIB's placeholder for a password that is stored with cibsecret
 CLIENTS_MAX = 256
 PROGRAMS = ("dmsetup", "iscsiadm", "modprobe", "quorate")
 
@@ -140,7 +142,7 @@ replacement_timeout together.</longdesc>
 
 
 class Failure(Exception):
-    """`code`: OCF exit code; the text is the exit reason."""
+    """An action failed. `code` is the OCF exit code, and the message is the exit reason."""
 
     def __init__(self, code, reason):
         super().__init__(reason)
@@ -155,96 +157,108 @@ def meta(name, default=""):
     return parameter("CRM_meta_" + name, default)
 
 
-def named(name, pattern, what, default=""):
+def checked_parameter(name, pattern, expected, default=""):
+    """Return a parameter that must match `pattern`. `expected` describes the valid values in the error message."""
     value = parameter(name, default)
     if not value:
-        raise Failure(CONFIGURED, f"the parameter {name} is missing: {what}")
+        raise Failure(CONFIGURED, f"the parameter {name} is missing: {expected}")
     if not re.fullmatch(pattern, value):
-        raise Failure(CONFIGURED, f"{name}={value!r}: {what}")
+        raise Failure(CONFIGURED, f"{name}={value!r}: {expected}")
     return value
 
 
 def milliseconds(name, default, low, high):
-    """Of 6, 6s or 1500ms. `low`, `high`: in seconds."""
-    given = parameter(name, str(default))
-    value, factor = (given[:-2], 1) if given.endswith("ms") else (given.removesuffix("s"), 1000)
+    """Return a duration parameter such as 6, 6s or 1500ms in milliseconds. `default`, `low` and `high` are seconds."""
+    text = parameter(name, str(default))
+    value, factor = (text[:-2], 1) if text.endswith("ms") else (text.removesuffix("s"), 1000)
     if not value.isascii() or not value.isdigit() or not low * 1000 <= int(value) * factor <= high * 1000:
-        raise Failure(CONFIGURED, f"{name}={given!r}: a number of seconds from {low} to {high}")
+        raise Failure(CONFIGURED, f"{name}={text!r}: a number of seconds from {low} to {high}")
     return int(value) * factor
 
 
 def portal(text, port, name):
-    """ADDRESS:PORT, as the kernel wants it. A port may be given."""
-    address, colon, given = text, "", ""
+    """Normalise ADDRESS or ADDRESS:PORT to the ADDRESS:PORT form that the kernel expects. `port` is the default."""
+    address, colon, port_text = text, "", ""
     if text.count(":") == 1 or "]:" in text:
-        address, colon, given = text.rpartition(":")
+        address, colon, port_text = text.rpartition(":")
     try:
-        found = ipaddress.ip_address(address.strip("[]"))
+        ip = ipaddress.ip_address(address.strip("[]"))
     except ValueError:
         raise Failure(CONFIGURED, f"{name}={parameter(name)!r}: {text!r} is no IP address") from None
-    if colon and not (given.isascii() and given.isdigit() and 1 <= int(given) <= 65535):
-        raise Failure(CONFIGURED, f"{name}={parameter(name)!r}: {given!r} is no port")
-    return f"{f'[{found}]' if found.version == 6 else found}:{int(given) if colon else port}"
+    if colon and not (port_text.isascii() and port_text.isdigit() and 1 <= int(port_text) <= 65535):
+        raise Failure(CONFIGURED, f"{name}={parameter(name)!r}: {port_text!r} is no port")
+    return f"{f'[{ip}]' if ip.version == 6 else ip}:{int(port_text) if colon else port}"
 
 
 def addresses(name, port):
-    """Node -> its portals, of c1:ADDRESS,ADDRESS;c2:ADDRESS."""
-    found = {}
+    """Parse a parameter of the form c1:ADDRESS,ADDRESS;c2:ADDRESS into the portals of each node."""
+    portals = {}
     for part in parameter(name).replace(";", " ").split():
         node, colon, texts = part.partition(":")
-        if not colon or not node or node in found:
+        if not colon or not node or node in portals:
             raise Failure(CONFIGURED, f"{name}={parameter(name)!r}: give each node once, as c1:10.0.0.1;c2:10.0.0.2")
-        found[node] = [portal(text, port, name) for text in texts.split(",")]
-    return found
+        portals[node] = [portal(text, port, name) for text in texts.split(",")]
+    return portals
 
 
 def volume(stopping=False):
-    """All that the keeper has to know. Raises Failure(CONFIGURED). `stopping`: two names are enough, because a front keeps what it was
-    started with, and a mistake in the rest must not keep it from being stopped."""
+    """Return the description of the volume for the keeper. Raises Failure(CONFIGURED).
+
+    When `stopping`, the names of the set and the volume are enough. An export keeps the settings that it was started
+    with, and an error in the other parameters must not prevent its stop.
+    """
     names = {
-        "set": named("set", r"[A-Za-z][A-Za-z0-9_]{0,31}", "a letter, then letters, digits and _"),
-        "volume": named("volume", r"[A-Za-z][A-Za-z0-9_-]{0,31}", "a letter, then letters, digits, _ and -"),
+        "set": checked_parameter("set", r"[A-Za-z][A-Za-z0-9_]{0,31}", "a letter, then letters, digits and _"),
+        "volume": checked_parameter(
+            "volume", r"[A-Za-z][A-Za-z0-9_-]{0,31}", "a letter, then letters, digits, _ and -"
+        ),
     }
     try:
-        return names | others(names["set"])
+        return names | export_settings(names["set"])
     except Failure:
         if stopping:
             return names
         raise
 
 
-def others(raid):
-    found = {
-        "group": named("group", r"[A-Za-z0-9+_.][A-Za-z0-9+_.-]{0,63}", "the name of a volume group", f"v{raid}"),
-        "serial": named("serial", r"[0-9A-Fa-f]{8,32}", "8 to 32 hexadecimal digits"),
-        "target": named("target", r"iqn\.\d{4}-\d\d\.[a-z0-9.:-]+", "a name such as iqn.2026-01.com.example", TARGET),
+def export_settings(raid):
+    settings = {
+        "group": checked_parameter(
+            "group", r"[A-Za-z0-9+_.][A-Za-z0-9+_.-]{0,63}", "the name of a volume group", f"v{raid}"
+        ),
+        "serial": checked_parameter("serial", r"[0-9A-Fa-f]{8,32}", "8 to 32 hexadecimal digits"),
+        "target": checked_parameter(
+            "target", r"iqn\.\d{4}-\d\d\.[a-z0-9.:-]+", "a name such as iqn.2026-01.com.example", TARGET
+        ),
         "portals": addresses("portals", CLIENT_PORT),
         "hold_limit_ms": milliseconds("hold_limit", 20, 5, 300),
         "client_silence_ms": milliseconds("client_silence", 6, 1, 60),
     }
-    if parameter("known_as"):  # the keeper of an earlier release does not know it
-        found["known_as"] = named("known_as", r"[A-Za-z][A-Za-z0-9_-]{0,64}", "a letter, then letters, digits, _ and -")
-    if named("strict_names", r"(?i:true|yes|on|1|false|no|off|0)", "true or false", "false").lower() in (
+    if parameter("known_as"):  # sent only if set, because a keeper of an earlier release does not know it
+        settings["known_as"] = checked_parameter(
+            "known_as", r"[A-Za-z][A-Za-z0-9_-]{0,64}", "a letter, then letters, digits, _ and -"
+        )
+    if checked_parameter("strict_names", r"(?i:true|yes|on|1|false|no|off|0)", "true or false", "false").lower() in (
         "true",
         "yes",
         "on",
         "1",
     ):
-        found["strict_names"] = True
+        settings["strict_names"] = True
     inner = addresses("inner", INNER_PORT)
-    if any(len(each) != 1 for each in inner.values()) or len(inner) == 1:
+    if any(len(entry) != 1 for entry in inner.values()) or len(inner) == 1:
         raise Failure(CONFIGURED, f"inner={parameter('inner')!r}: one address for each of the controllers")
-    found["inner"] = {node: each[0] for node, each in inner.items()}
-    outer = {each for portals in found["portals"].values() for each in portals}
-    if twice := outer & set(found["inner"].values()):
+    settings["inner"] = {node: entry[0] for node, entry in inner.items()}
+    outer = {entry for portals in settings["portals"].values() for entry in portals}
+    if shared := outer & set(settings["inner"].values()):
         raise Failure(
-            CONFIGURED, f"{min(twice)} is in portals and in inner: clients and controllers need different ones"
+            CONFIGURED, f"{min(shared)} is in portals and in inner: clients and controllers need different ones"
         )
-    return found
+    return settings
 
 
 def access():
-    """Who may log in. Raises Failure(CONFIGURED)."""
+    """Return who may log in: the client names and the CHAP credentials. Raises Failure(CONFIGURED)."""
     clients, user, password = parameter("clients").replace(",", " ").split(), parameter("user"), parameter("password")
     for client in clients:
         if not re.fullmatch(r"(iqn|eui|naa)\.[a-z0-9.:-]{1,219}", client.lower()):
@@ -258,12 +272,16 @@ def access():
         raise Failure(CONFIGURED, "user and password belong together: give both, or none")
     if user and not re.fullmatch(r"[!-~]{1,255}", user) or user == "NULL":
         raise Failure(CONFIGURED, f"user={user!r}: letters, digits and signs without blanks, 255 at most")
-    is_elsewhere = password == HIDDEN and sys.argv[1:2] == [
+    is_placeholder = password == SECRET_PLACEHOLDER and sys.argv[1:2] == [
         "validate-all"
-    ]  # a check of the configuration does not see it
-    if password and not is_elsewhere and not re.fullmatch(rf"[!-~]{{{SECRET_CHARS_MIN},{SECRET_CHARS_MAX}}}", password):
-        told = f"letters, digits and signs without blanks, {SECRET_CHARS_MIN} to {SECRET_CHARS_MAX}"
-        raise Failure(CONFIGURED, f"the password for CHAP must have {told}")
+    ]  # validate-all sees only the placeholder, not the password
+    if (
+        password
+        and not is_placeholder
+        and not re.fullmatch(rf"[!-~]{{{SECRET_CHARS_MIN},{SECRET_CHARS_MAX}}}", password)
+    ):
+        requirement = f"letters, digits and signs without blanks, {SECRET_CHARS_MIN} to {SECRET_CHARS_MAX}"
+        raise Failure(CONFIGURED, f"the password for CHAP must have {requirement}")
     return {"clients": sorted({client.lower() for client in clients}), "user": user, "password": password}
 
 
@@ -271,21 +289,21 @@ def node_name():
     if name := meta("on_node"):
         return name
     try:
-        done = subprocess.run(["crm_node", "-n"], capture_output=True, text=True, timeout=10, check=False)
+        result = subprocess.run(["crm_node", "-n"], capture_output=True, text=True, timeout=10, check=False)
     except (OSError, subprocess.TimeoutExpired):
         return os.uname().nodename
-    return done.stdout.strip() or os.uname().nodename
+    return result.stdout.strip() or os.uname().nodename
 
 
 def socket_path():
     return os.path.join(os.environ.get("QUORATE_RUN") or "/run/quorate", "fronts", "socket")
 
 
-def is_there(found):
-    """Whether the kernel has this front."""
-    name = f"front-{found['set']}-{found['volume']}"
+def export_exists(export):
+    """Return whether the export's device-mapper device exists."""
+    name = f"front-{export['set']}-{export['volume']}"
     try:
-        blocks = [each for each in os.listdir("/sys/block") if each.startswith("dm-")]
+        blocks = [entry for entry in os.listdir("/sys/block") if entry.startswith("dm-")]
     except OSError:
         return False
     for block in blocks:
@@ -294,12 +312,12 @@ def is_there(found):
                 if file.read().strip() == name:
                     return True
         except OSError:
-            pass  # it has just gone
+            pass  # the device was just removed
     return False
 
 
 def connect(deadline):
-    """To the keeper; it is started where there is none."""
+    """Connect to the keeper, and start it if it is not running."""
     while True:
         connection = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         try:
@@ -316,43 +334,49 @@ def connect(deadline):
 
 
 def start_keeper():
-    """With an environment of its own: it outlives this action, and whoever looks for what an action has left must not find it."""
+    """Start the keeper with a clean environment.
+
+    It outlives this action, and must not be mistaken for a process that the action left behind.
+    """
     program = shutil.which("quorate")
     if program is None:
         raise Failure(INSTALLED, "the command `quorate` is not in PATH")
-    kept = ("PATH", "QUORATE_CONFIG", "QUORATE_RUN", "LANG")
-    environment = {name: os.environ[name] for name in kept if name in os.environ}
-    done = subprocess.run(
+    inherited = ("PATH", "QUORATE_CONFIG", "QUORATE_RUN", "LANG")
+    environment = {name: os.environ[name] for name in inherited if name in os.environ}
+    result = subprocess.run(
         [program, "fronts"], stdin=subprocess.DEVNULL, capture_output=True, text=True, env=environment, check=False
     )
-    if done.returncode:
-        raise Failure(GENERIC, f"`quorate fronts` failed: {' '.join(done.stderr.split()) or done.returncode}")
+    if result.returncode:
+        raise Failure(GENERIC, f"`quorate fronts` failed: {' '.join(result.stderr.split()) or result.returncode}")
 
 
-def ask(action, found):
-    """The keeper's answer: code and reason. An action that is killed goes on there, and the next one finds how far it came."""
-    allowed = meta("timeout", "60000")
-    deadline = time.clock_gettime(time.CLOCK_BOOTTIME) + (int(allowed) / 1000 if allowed.isdigit() else 60)
+def ask_keeper(action, export):
+    """Send an action to the keeper and return the exit code and the exit reason.
+
+    If this agent is killed, the keeper continues the action, and the next action sees how far it got.
+    """
+    timeout_ms = meta("timeout", "60000")
+    deadline = time.clock_gettime(time.CLOCK_BOOTTIME) + (int(timeout_ms) / 1000 if timeout_ms.isdigit() else 60)
     notices = {name: value for name, value in os.environ.items() if name.startswith("OCF_RESKEY_CRM_meta_notify_")}
-    request = {"action": action, "node": node_name(), "volume": found, "environment": notices}
+    request = {"action": action, "node": node_name(), "volume": export, "environment": notices}
     if action in ("start", "monitor"):
         request["access"] = access()
     with connect(deadline) as connection:
         connection.sendall(json.dumps(request).encode() + b"\n")
         with connection.makefile("rb") as file:
             answer = file.readline(ANSWER_BYTES_MAX)
-    code, reason = read(answer)
+    code, reason = parse_reply(answer)
     if any(request.get("access", {}).values()) and code in (SUCCESS, PROMOTED) and not json.loads(answer).get("admits"):
-        told = (
+        warning = (
             "everybody may use the volume here, because its keeper is of an earlier release; "
             "move all sets away, and put this node into standby for a moment"
         )
-        return {SUCCESS: DEGRADED, PROMOTED: DEGRADED_PROMOTED}[code], told
+        return {SUCCESS: DEGRADED, PROMOTED: DEGRADED_PROMOTED}[code], warning
     return code, reason
 
 
-def read(answer):
-    """Code and reason."""
+def parse_reply(answer):
+    """Parse the keeper's reply into the exit code and the exit reason."""
     try:
         reply = json.loads(answer)
         return reply["code"], reply["reason"]
@@ -360,16 +384,16 @@ def read(answer):
         raise Failure(GENERIC, "the keeper of the fronts ended before it had answered") from None
 
 
-def validate(found):
+def validate(export):
     for program in PROGRAMS:
         if shutil.which(program) is None:
             raise Failure(INSTALLED, f"{program} is not installed")
     return SUCCESS
 
 
-def act(action, found):
+def act(action, export):
     if action == "start":
-        validate(found)
+        validate(export)
         if not meta("promoted_max") and not meta("master_max"):
             raise Failure(
                 CONFIGURED,
@@ -380,27 +404,30 @@ def act(action, found):
                 CONFIGURED,
                 "the clone needs the meta attribute notify=true: the controllers hold and go on by notifications",
             )
-    elif not os.path.exists(socket_path()) and not is_there(found):
+    elif not os.path.exists(socket_path()) and not export_exists(export):
         return {"monitor": NOT_RUNNING, "stop": SUCCESS, "notify": SUCCESS}.get(action, NOT_RUNNING)
     if action == "reload-agent":
-        code, reason = ask("monitor", found)
-        return told(SUCCESS if code in RUNS else code, reason)
-    return told(*ask(action, found))
+        code, reason = ask_keeper("monitor", export)
+        return check_result(SUCCESS if code in RUNNING_CODES else code, reason)
+    return check_result(*ask_keeper(action, export))
 
 
-def told(code, reason):
+def check_result(code, reason):
     if code and reason:
         raise Failure(code, reason)
     return code
 
 
-RUNS = (SUCCESS, PROMOTED, DEGRADED, DEGRADED_PROMOTED)
+RUNNING_CODES = (SUCCESS, PROMOTED, DEGRADED, DEGRADED_PROMOTED)
 ACTIONS = ("start", "stop", "promote", "demote", "notify", "monitor", "status", "reload-agent", "validate-all")
 
 
 def main(answer=None):
-    """`answer`: what the keeper has said to this action already. It is not asked again: a front that was refused its promotion,
-    because this node stood still, would get it the second time."""
+    """Run the action. `answer` is the keeper's reply if the fast path has already sent this action.
+
+    The action is then not sent again: a promotion that was refused because this node was frozen would succeed the
+    second time.
+    """
     action = sys.argv[1] if len(sys.argv) > 1 else os.environ.get("__OCF_ACTION", "")
     if action in ("meta-data", "metadata"):
         sys.stdout.write(METADATA)
@@ -410,15 +437,15 @@ def main(answer=None):
         return UNIMPLEMENTED
     os.environ["PATH"] = os.environ.get("PATH", "") + ":/usr/sbin:/sbin:/usr/bin:/bin"
     try:
-        if answer is not None and (answer or action != "monitor"):  # to look again does no harm
-            code, reason = read(answer)
+        if answer is not None and (answer or action != "monitor"):  # repeating a monitor is harmless
+            code, reason = parse_reply(answer)
             if code != UNKNOWN:
-                return told(code, reason)
-        found = volume(stopping=action == "stop")
+                return check_result(code, reason)
+        export = volume(stopping=action == "stop")
         if action == "validate-all":
             access()
-            return validate(found)
-        return act("monitor" if action == "status" else action, found)
+            return validate(export)
+        return act("monitor" if action == "status" else action, export)
     except Failure as failure:
         sys.stderr.write(f"{os.environ.get('OCF_EXIT_REASON_PREFIX', 'ocf-exit-reason:')}{failure}\n")
         return failure.code
