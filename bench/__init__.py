@@ -1,1 +1,4 @@
-"""Measurements, each with its method, on this stack or on Corosync and Pacemaker in the same laboratory."""
+"""Benchmarks that run on quorate, or on Corosync and Pacemaker in the same lab. Each figure states its method.
+
+"The peer" is Corosync with Pacemaker. A "bar" is the target that a figure should meet.
+"""

@@ -1,4 +1,7 @@
-"""`python -m bench quorate|peer [--repeat N] [--only NAME,...]`: prints each figure with its method."""
+"""Run the benchmarks and print each figure with its method.
+
+Usage: `python -m bench quorate|peer [--repeat N] [--only NAME,...]`
+"""
 
 from __future__ import annotations
 
@@ -22,13 +25,13 @@ def main() -> int:
     parser.add_argument(
         "--only", default=",".join(name for name in MEASURES if name not in LONG), help=f"some of {', '.join(MEASURES)}"
     )
-    chosen = parser.parse_args()
-    stack: ClusterStack = QuorateStack() if chosen.stack == "quorate" else EqualTimersPeerStack()
+    options = parser.parse_args()
+    stack: ClusterStack = QuorateStack() if options.stack == "quorate" else EqualTimersPeerStack()
     problem = missing_prerequisite() or stack.missing_prerequisite()
     if problem:
         print(problem, file=sys.stderr)
         return 1
-    unknown = [name for name in chosen.only.split(",") if name not in MEASURES]
+    unknown = [name for name in options.only.split(",") if name not in MEASURES]
     if unknown:
         print(f"there is no measurement {', '.join(unknown)}; there are {', '.join(MEASURES)}", file=sys.stderr)
         return 64
@@ -37,9 +40,9 @@ def main() -> int:
         flush=True,
     )
     failed = False
-    for name in chosen.only.split(","):
+    for name in options.only.split(","):
         try:
-            figures = MEASURES[name](stack, chosen.repeat)
+            figures = MEASURES[name](stack, options.repeat)
         except NotHere as error:
             print(f"{name}: not compared: {error}", flush=True)
             continue
@@ -53,7 +56,7 @@ def main() -> int:
             failed = True
             continue
         for figure in figures:
-            print(figure.text(against_bar=chosen.stack == "quorate"), flush=True)
+            print(figure.text(against_bar=options.stack == "quorate"), flush=True)
     return 1 if failed else 0
 
 

@@ -1,9 +1,11 @@
-"""What a command costs, from the start of its process to its end: `python -m bench.commands [--repeat N] [--only ours]`.
+"""Measure what each command costs, from the start of its process to its exit.
 
-Three nodes and 100 resources that run. Beside the duration stands the processor time of a run, of the process and of the
-daemons that worked for it: it does not depend on what else the machine does. The helpers that agents call are held to 60 ms,
-other one-shot commands to 250 ms. Where Corosync and Pacemaker (and crmsh) are installed the same is measured on them, on the
-same machine right afterwards; each stack has the machine for itself.
+Usage: `python -m bench.commands [--repeat N] [--only ours]`
+
+The cluster has three nodes and 100 running resources. Besides the duration, the CPU time of a run is reported. It
+includes the daemons that worked for the command, and does not depend on other load. The target is 60 ms for the helpers
+that agents call, and 250 ms for other one-shot commands. If Corosync and Pacemaker (and crmsh) are installed, they are
+measured right afterwards, so that each stack has the machine to itself.
 """
 
 from __future__ import annotations
@@ -61,28 +63,28 @@ OTHERS: dict[str, Call] = {
 
 
 class Cost(msgspec.Struct, frozen=True, kw_only=True):
-    """Milliseconds: of each run, and of processor time for one."""
+    """The duration of each run and the CPU time of one run, in milliseconds."""
 
     durations: tuple[float, ...]
     processor: float
 
 
-def measured(stack: ClusterStack, repeat: int) -> dict[str, Cost]:
-    asked = {**HELPERS, **OTHERS}
+def measure_commands(stack: ClusterStack, repeat: int) -> dict[str, Cost]:
+    calls = {**HELPERS, **OTHERS}
     if isinstance(stack, PeerStack) and shutil.which("crm", path=PATH) is None:
-        asked = {name: call for name, call in asked.items() if not name.startswith("crm ")}
+        calls = {name: call for name, call in calls.items() if not name.startswith("crm ")}
     configuration = dummy_configuration(THREE, RESOURCES, "120s")
     with cluster(stack, THREE, configuration) as lab:
         stack.wait_until(
             f"{RESOURCES} resources running", lambda: dummies_running(lab) == RESOURCES, timeout=180, interval_s=0.5
         )
         stack.wait_until_running(lab, "n1", [f"d{number}" for number in range(1, RESOURCES + 1)])
-        done = lab.run(
-            "n1", [sys.executable, "-IS", INSIDE, "calls", str(repeat)], input=json.dumps(asked), timeout=600
+        result = lab.run(
+            "n1", [sys.executable, "-IS", INSIDE, "calls", str(repeat)], input=json.dumps(calls), timeout=600
         )
     return {
-        name: Cost(durations=tuple(each / 1e6 for each in cost["durations"]), processor=cost["processor"] / 1e6)
-        for name, cost in json.loads(done.stdout).items()
+        name: Cost(durations=tuple(duration / 1e6 for duration in cost["durations"]), processor=cost["processor"] / 1e6)
+        for name, cost in json.loads(result.stdout).items()
     }
 
 
@@ -94,14 +96,14 @@ def figures(ours: Mapping[str, Cost], theirs: Mapping[str, Cost]) -> list[Figure
             samples=cost.durations,
             bar=HELPER_MS if name in HELPERS else OTHER_MS,
             digits=0,
-            peer=_peer(theirs[name]) if name in theirs else "",
+            peer=_format_peer(theirs[name]) if name in theirs else "",
             method=f"whole process on a node of three with 100 resources; processor time {cost.processor:.0f} ms",
         )
         for name, cost in ours.items()
     ]
 
 
-def _peer(cost: Cost) -> str:
+def _format_peer(cost: Cost) -> str:
     return f"{statistics.median(cost.durations):.0f} ms in this run, processor time {cost.processor:.0f} ms"
 
 
@@ -109,29 +111,29 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="bench.commands", description=__doc__)
     parser.add_argument("--repeat", type=int, default=15)
     parser.add_argument("--only", choices=("both", "ours"), default="both")
-    chosen = parser.parse_args()
+    options = parser.parse_args()
     stack, peer = QuorateStack(), PeerStack()
     if problem := missing_prerequisite() or stack.missing_prerequisite():
         print(problem, file=sys.stderr)
         return 1
     print(f"{os.cpu_count()} cores, Linux {platform.release()}, Python {platform.python_version()}", flush=True)
     try:
-        ours = measured(stack, chosen.repeat)
+        ours = measure_commands(stack, options.repeat)
         theirs: dict[str, Cost] = {}
-        if chosen.only == "both":
+        if options.only == "both":
             if missing := peer.missing_prerequisite():
                 print(f"without the peers: {missing}")
             else:
-                theirs = measured(peer, chosen.repeat)
+                theirs = measure_commands(peer, options.repeat)
     except (LaboratoryError, StackError) as error:
         print(f"NOT MEASURED: {error}", file=sys.stderr)
         return 1
-    found = figures(ours, theirs)
-    for figure in found:
+    results = figures(ours, theirs)
+    for figure in results:
         print(figure.text(against_bar=True), flush=True)
-    missed = [figure.name for figure in found if figure.bar is not None and figure.median > figure.bar]
+    missed = [figure.name for figure in results if figure.bar is not None and figure.median > figure.bar]
     print(
-        f"{len(found) - len(missed)} of {len(found)} within their bars"
+        f"{len(results) - len(missed)} of {len(results)} within their bars"
         + (f"; missed: {', '.join(missed)}" if missed else "")
     )
     return 1 if missed else 0

@@ -1,4 +1,4 @@
-"""What the console costs, and how soon a page and a change are seen."""
+"""Measure the web console's CPU and memory use, its page latency, and how soon it shows a change."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from quorate.lab.stacks.quorate import BIN, QuorateStack
 from tests.machines import ROOT
 
 ADDRESS = "10.77.0.1:7480"
-STREAMS = 100  # from both other nodes; one token has 16 at most, one address 64 connections
+STREAMS = 100  # split over two nodes; the limits are 16 streams per token and 64 connections per address
 TOKENS = 10
 SECONDS = 20
 _SETTINGS = "/etc/quorate/quorate.toml"
@@ -28,11 +28,11 @@ def console(stack: ClusterStack, repeat: int) -> list[Figure]:
         raise NotHere("the peer has no console of its own")
     with cluster(stack, THREE, dummy_configuration(THREE, 3)) as lab:
         stack.wait_until_running(lab, "n1", ["d1", "d2", "d3"])
-        tokens = _opened(stack, lab)
-        pages = [statistics.median(_asked(lab, tokens, "pages", 20)) / 1e6 for _ in range(repeat)]
-        changes = [statistics.median(_asked(lab, tokens, "change", 10)) / 1e6 for _ in range(repeat)]
+        tokens = _open_console(stack, lab)
+        pages = [statistics.median(_run_browser(lab, tokens, "pages", 20)) / 1e6 for _ in range(repeat)]
+        changes = [statistics.median(_run_browser(lab, tokens, "change", 10)) / 1e6 for _ in range(repeat)]
         own_mb = sum(map(_private_mb, lab.pids("n1", "quorate-console")))
-        loads = _streams(lab, tokens, repeat)
+        loads = _measure_stream_load(lab, tokens, repeat)
     return [
         Figure(
             name="the console's first page",
@@ -74,45 +74,45 @@ def _private_mb(process: int) -> float:
         return next(int(line.split()[1]) for line in file if line.startswith("Private_Dirty:")) / 1024
 
 
-def _opened(stack: QuorateStack, lab: Laboratory) -> list[str]:
-    """The console of n1 listens; tokens for it."""
+def _open_console(stack: QuorateStack, lab: Laboratory) -> list[str]:
+    """Make the console listen on n1, and return access tokens for it."""
     lab.run("n1", ["sh", "-c", f"printf '\\n[console]\\nlisten = \"0.0.0.0:7480\"\\n' >> {_SETTINGS}"])
-    opens = [f"{BIN}/quorate", "console", "open"]
-    stack.wait_until("the console is open", lambda: lab.run("n1", opens, check=False).returncode == 0)
+    open_command = [f"{BIN}/quorate", "console", "open"]
+    stack.wait_until("the console is open", lambda: lab.run("n1", open_command, check=False).returncode == 0)
     create = [f"{BIN}/quorate", "token", "create", "--user", "root"]
     return [lab.run("n1", [*create, f"bench{number}"]).stdout.strip() for number in range(TOKENS)]
 
 
-def _argv(what: str, count: int) -> list[str]:
-    return [sys.executable, f"{ROOT}/bench/browsers.py", ADDRESS, what, str(count)]
+def _argv(mode: str, count: int) -> list[str]:
+    return [sys.executable, f"{ROOT}/bench/browsers.py", ADDRESS, mode, str(count)]
 
 
-def _asked(lab: Laboratory, tokens: list[str], what: str, count: int) -> list[int]:
-    found: list[int] = json.loads(lab.run("n1", _argv(what, count), input=f"{tokens[0]}\n", timeout=300).stdout)
-    return found
+def _run_browser(lab: Laboratory, tokens: list[str], mode: str, count: int) -> list[int]:
+    durations: list[int] = json.loads(lab.run("n1", _argv(mode, count), input=f"{tokens[0]}\n", timeout=300).stdout)
+    return durations
 
 
-def _streams(lab: Laboratory, tokens: list[str], repeat: int) -> list[float]:
-    """Percent of a core, each time."""
+def _measure_stream_load(lab: Laboratory, tokens: list[str], repeat: int) -> list[float]:
+    """Return the manager's CPU use with all streams open, in percent of a core, for each repetition."""
     (manager,) = lab.pids("n1", "quorated")
     clients = []
-    for node, given in (("n2", tokens[: TOKENS // 2]), ("n3", tokens[TOKENS // 2 :])):
+    for node, node_tokens in (("n2", tokens[: TOKENS // 2]), ("n3", tokens[TOKENS // 2 :])):
         client = lab.popen(
             node, _argv("streams", STREAMS // 2), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
         )
         assert client.stdin is not None and client.stdout is not None
-        client.stdin.write(f"{' '.join(given)}\n")
+        client.stdin.write(f"{' '.join(node_tokens)}\n")
         client.stdin.flush()
         clients.append(client)
     for client in clients:
         assert client.stdout is not None and json.loads(client.stdout.readline()) == STREAMS // 2
-    found = []
+    loads = []
     for _ in range(repeat):
         before = usage(lab, "n1")[manager][0]
         time.sleep(SECONDS)
-        found.append((usage(lab, "n1")[manager][0] - before) / SECONDS * 100)
+        loads.append((usage(lab, "n1")[manager][0] - before) / SECONDS * 100)
     for client in clients:
         assert client.stdin is not None
         client.stdin.close()
         client.wait()
-    return found
+    return loads

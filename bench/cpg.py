@@ -1,4 +1,7 @@
-"""Inside a node with Corosync: the same as `flood.py`, through libcpg. `cpg.py NODES SECONDS BYTES flood|ping|listen`."""
+"""The counterpart of `flood.py` for plain Corosync, through libcpg. It runs inside a node.
+
+Usage: `cpg.py NODES SECONDS BYTES flood|ping|listen`
+"""
 
 from __future__ import annotations
 
@@ -8,8 +11,8 @@ import select
 import sys
 import time
 
-UNDER_WAY_MAX = 64
-UNDER_WAY_BYTES_MAX = 1 << 20
+IN_FLIGHT_MAX = 64
+IN_FLIGHT_BYTES_MAX = 1 << 20
 TYPE_AGREED = 2
 OK, TRY_AGAIN = 1, 6
 
@@ -49,7 +52,7 @@ def now() -> int:
 def main() -> None:
     nodes, seconds, size, mode = int(sys.argv[1]), float(sys.argv[2]), int(sys.argv[3]), sys.argv[4]
     payload = b"x" * size
-    most = {"listen": 0, "ping": 1}.get(mode, max(1, min(UNDER_WAY_MAX, UNDER_WAY_BYTES_MAX // size)))
+    window = {"listen": 0, "ping": 1}.get(mode, max(1, min(IN_FLIGHT_MAX, IN_FLIGHT_BYTES_MAX // size)))
     library = ctypes.CDLL("libcpg.so.4")
     state = {"members": 0, "delivered": 0, "under_way": 0, "sent_at": 0}
     delays: list[int] = []
@@ -82,29 +85,29 @@ def main() -> None:
     library.cpg_fd_get(handle, ctypes.byref(fd))
     vector = Vector(payload, size)
 
-    def turn(send: bool, timeout: float) -> None:
-        while send and state["under_way"] < most:
+    def pump(send: bool, timeout: float) -> None:
+        while send and state["under_way"] < window:
             state["sent_at"] = now()
             if library.cpg_mcast_joined(handle, TYPE_AGREED, ctypes.byref(vector), 1) != OK:
                 break
             state["under_way"] += 1
         if select.select([fd.value], [], [], timeout)[0]:
-            library.cpg_dispatch(handle, 2)  # all that is there
+            library.cpg_dispatch(handle, 2)  # dispatch everything that is pending
 
     while state["members"] < nodes:
-        turn(False, 0.1)
+        pump(False, 0.1)
     begin = now() + int(0.5e9)
     while now() < begin:
-        turn(True, 0.002)
+        pump(True, 0.002)
     delays.clear()
-    counted, began = state["delivered"], now()
+    delivered_before, began = state["delivered"], now()
     while now() < began + int(seconds * 1e9):
-        turn(True, 0.002)
-    rate = (state["delivered"] - counted) / ((now() - began) / 1e9)
+        pump(True, 0.002)
+    rate = (state["delivered"] - delivered_before) / ((now() - began) / 1e9)
     print(json.dumps({"rate": rate, "lost": 0, "delays": delays}), flush=True)
     end = now() + int(2e9)
     while now() < end:
-        turn(True, 0.002)
+        pump(True, 0.002)
 
 
 if __name__ == "__main__":

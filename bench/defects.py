@@ -1,7 +1,8 @@
-"""Defects of a standby: `quorate drill --check` must name each of them while the service runs, and nothing on a sound node.
+"""Check that `quorate drill --check` reports each defect of a standby node, and nothing on a healthy one.
 
-`python -m bench.defects` plants some at a time, and prints what is said of each. It ends with 1 if one is not named. The service is a
-web server with a certificate, behind a floating address, with its pages on a file system that moves.
+`python -m bench.defects` injects a few defects at a time while the service keeps running, and prints the finding for
+each. It exits with 1 if a defect is not reported. The service is a web server with a certificate, behind a virtual IP,
+with its pages on a file system that moves with it.
 """
 
 from __future__ import annotations
@@ -54,7 +55,8 @@ http {
     }
 }
 """
-# All that the defects change is the node's own: /etc, /var/lib, /var/log, and /usr/sbin, which is a file system of links.
+# The defects change only what is private to the node: /etc, /var/lib, /var/log, and /usr/sbin, which is a file system
+# of symlinks.
 PREPARE = """\
 set -e
 mountpoint -q /usr/sbin
@@ -65,22 +67,30 @@ echo '10.77.0.50 orders-db' >>/etc/hosts
 mkdir -p /var/log/shop /var/lib/shop/disk/htdocs /var/lib/shop/mounted /var/lib/shop-errors/public/html /var/lib/nginx
 ip route add default via 10.77.0.200
 """
-KEPT = "/run/kept"
+BACKUP = "/run/kept"
 
 
 class Defect(msgspec.Struct, frozen=True):
-    """`named`: words that are in one finding. `changed`: files that are put back afterwards; `mend`: what else is typed then."""
+    """One defect of the standby node.
+
+    - `inject` is the shell command that causes it.
+    - `expected_words` must all appear in one finding.
+    - `changed` lists the files that are restored afterwards.
+    - `repair` is a shell command for any other cleanup.
+    """
 
     name: str
-    plant: str
-    named: tuple[str, ...]
+    inject: str
+    expected_words: tuple[str, ...]
     changed: str = ""
-    mend: str = "true"
+    repair: str = "true"
 
 
 STATUS, PROGRAM, CERTIFICATE = "/var/lib/dpkg/status", "/usr/sbin/nginx", "/etc/shop/server.crt"
-TAKER = "import socket, time; s = socket.create_server(('', 443)); open('/run/taken', 'w').close(); time.sleep(3600)"
-ROUNDS = (  # the defects of a round are there at the same time; `nginx -t` tells only the first that it meets
+PORT_BLOCKER = (
+    "import socket, time; s = socket.create_server(('', 443)); open('/run/taken', 'w').close(); time.sleep(3600)"
+)
+ROUNDS = (  # the defects of a round are injected together; `nginx -t` reports only its first error
     (
         Defect(
             "missing package",
@@ -93,7 +103,7 @@ ROUNDS = (  # the defects of a round are there at the same time; `nginx -t` tell
             "missing mount point",
             "rmdir /var/lib/shop/mounted",
             ("mount point /var/lib/shop/mounted",),
-            mend="mkdir /var/lib/shop/mounted",
+            repair="mkdir /var/lib/shop/mounted",
         ),
         Defect(
             "mount at boot",
@@ -111,15 +121,15 @@ ROUNDS = (  # the defects of a round are there at the same time; `nginx -t` tell
             "no default route",
             "ip route delete default",
             ("no default route",),
-            mend="ip route add default via 10.77.0.200",
+            repair="ip route add default via 10.77.0.200",
         ),
         Defect("missing name", "sed -i /orders-db/d /etc/hosts", ("does not have the name orders-db",), "/etc/hosts"),
         Defect(
             "taken port",
-            f'setsid /usr/bin/python3 -Ic "{TAKER}" >/dev/null 2>&1 & echo $! >/run/taker; '
+            f'setsid /usr/bin/python3 -Ic "{PORT_BLOCKER}" >/dev/null 2>&1 & echo $! >/run/taker; '
             "until [ -e /run/taken ]; do sleep 0.2; done",
             ("port 443", "python3"),
-            mend="kill $(cat /run/taker)",
+            repair="kill $(cat /run/taker)",
         ),
     ),
     (
@@ -155,14 +165,14 @@ ROUNDS = (  # the defects of a round are there at the same time; `nginx -t` tell
             "missing folder of logs",
             "mv /var/log/shop /var/log/away",
             ("/var/log/shop is missing",),
-            mend="mv /var/log/away /var/log/shop",
+            repair="mv /var/log/away /var/log/shop",
         ),
         Defect(
             "rule of the firewall",
             "nft 'add table inet f; add chain inet f c { type filter hook input priority 0; }; "
             "add rule inet f c tcp dport 443 drop'",
             ("dport 443 drop",),
-            mend="nft delete table inet f",
+            repair="nft delete table inet f",
         ),
         Defect(
             "certificate that is not valid yet",
@@ -188,7 +198,7 @@ ROUNDS = (  # the defects of a round are there at the same time; `nginx -t` tell
             "full file system",
             "mount -t tmpfs -o size=64k,mode=755 full /var/log/shop && fallocate -l 64k /var/log/shop/old.log",
             ("/var/log/shop is full",),
-            mend="umount /var/log/shop",
+            repair="umount /var/log/shop",
         ),
         Defect(
             "certificate for another name",
@@ -200,15 +210,15 @@ ROUNDS = (  # the defects of a round are there at the same time; `nginx -t` tell
             "one more file of settings",
             "echo 'deny all;' >/etc/shop/sites/test.conf",
             ("/etc/shop/sites/test.conf",),
-            mend="rm /etc/shop/sites/test.conf",
+            repair="rm /etc/shop/sites/test.conf",
         ),
         Defect(
             "closed folder far above the pages",
             "chmod 700 /var/lib/shop-errors",
             ("/var/lib/shop-errors has the mode 0700",),
-            mend="chmod 755 /var/lib/shop-errors",
+            repair="chmod 755 /var/lib/shop-errors",
         ),
-        Defect("smaller packets", "ip link set eth0 mtu 1400", ("1400", "1500"), mend="ip link set eth0 mtu 1500"),
+        Defect("smaller packets", "ip link set eth0 mtu 1400", ("1400", "1500"), repair="ip link set eth0 mtu 1500"),
     ),
     (Defect("typing error", "echo 'gzipp on;' >/etc/shop/sites/a.conf", ("gzipp",), "/etc/shop/sites/a.conf"),),
     (
@@ -242,7 +252,7 @@ def certificates() -> dict[str, tuple[str, int]]:
 
     def signed(first_day: int, last_day: int, host: str = "shop.example.com") -> tuple[str, int]:
         name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, host)])
-        begin, end = (datetime.fromtimestamp(time.time(), UTC) + timedelta(days=each) for each in (first_day, last_day))
+        begin, end = (datetime.fromtimestamp(time.time(), UTC) + timedelta(days=days) for days in (first_day, last_day))
         builder = x509.CertificateBuilder(name, name, key.public_key(), x509.random_serial_number(), begin, end)
         builder = builder.add_extension(x509.SubjectAlternativeName([x509.DNSName(host)]), critical=False)
         return builder.sign(key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM).decode(), 0o644
@@ -258,17 +268,25 @@ def certificates() -> dict[str, tuple[str, int]]:
 
 
 def set_up(stack: QuorateStack, lab: Laboratory) -> None:
-    for node in TWO:  # a node of the laboratory begins without a list of packages
-        place = f"{lab.directory}/{node}/lib/dpkg"
+    for node in TWO:  # a lab node starts without a dpkg database
+        dpkg_directory = f"{lab.directory}/{node}/lib/dpkg"
         shutil.copytree(
-            f"{lab.directory}/{HOME}/lib/dpkg" if node != HOME else "/var/lib/dpkg", place, dirs_exist_ok=True
+            f"{lab.directory}/{HOME}/lib/dpkg" if node != HOME else "/var/lib/dpkg", dpkg_directory, dirs_exist_ok=True
         )
     lab.power_on()
     for node in TWO:
         lab.run(node, ["sh", "-c", PREPARE])
     stack.wait_until_online(lab)
-    given = {"device": "/var/lib/shop/disk", "directory": "/var/lib/shop/mounted", "fstype": "none", "options": "bind"}
-    group = f'<group id="web">{primitive("pages", "ocf:heartbeat:Filesystem", given)}{virtual_ip_primitive()}{nginx_primitive()}</group>'
+    parameters = {
+        "device": "/var/lib/shop/disk",
+        "directory": "/var/lib/shop/mounted",
+        "fstype": "none",
+        "options": "bind",
+    }
+    group = (
+        f'<group id="web">{primitive("pages", "ocf:heartbeat:Filesystem", parameters)}'
+        f"{virtual_ip_primitive()}{nginx_primitive()}</group>"
+    )
     home = f'<rsc_location id="home" rsc="web" node="{HOME}" score="100"/>'
     stack.configure(
         lab,
@@ -281,28 +299,34 @@ def set_up(stack: QuorateStack, lab: Laboratory) -> None:
 
 
 def findings(lab: Laboratory) -> list[str]:
-    told = json.loads(lab.run(HOME, ["quorate", "drill", "--check", "--json"], check=False, timeout=600).stdout)
-    return [f"{lack['node']}: {lack['text']}" for lack in told["lacks"]] + [
-        f"not checked: {each}" for each in told["not_checked"]
+    report = json.loads(lab.run(HOME, ["quorate", "drill", "--check", "--json"], check=False, timeout=600).stdout)
+    return [f"{lack['node']}: {lack['text']}" for lack in report["lacks"]] + [
+        f"not checked: {item}" for item in report["not_checked"]
     ]
 
 
-def named(lab: Laboratory, defects: Sequence[Defect]) -> int:
-    """How many of them are."""
-    changed = " ".join(each.changed for each in defects)
+def count_reported(lab: Laboratory, defects: Sequence[Defect]) -> int:
+    """Inject the defects, run the check, undo them, and return how many of them were reported."""
+    changed = " ".join(defect.changed for defect in defects)
     lab.run(
         STANDBY,
-        ["sh", "-ec", "\n".join((f"tar -cPf {KEPT} /etc/hostname {changed}", *(each.plant for each in defects)))],
+        [
+            "sh",
+            "-ec",
+            "\n".join((f"tar -cPf {BACKUP} /etc/hostname {changed}", *(defect.inject for defect in defects))),
+        ],
     )
-    found = findings(lab)
-    lab.run(STANDBY, ["sh", "-ec", "\n".join((f"tar -xpPf {KEPT}", *(each.mend for each in defects)))])
+    reported = findings(lab)
+    lab.run(STANDBY, ["sh", "-ec", "\n".join((f"tar -xpPf {BACKUP}", *(defect.repair for defect in defects)))])
     count = 0
     for defect in defects:
-        naming = [
-            each for each in found if each.startswith(f"{STANDBY}:") and all(word in each for word in defect.named)
+        matches = [
+            line
+            for line in reported
+            if line.startswith(f"{STANDBY}:") and all(word in line for word in defect.expected_words)
         ]
-        print(f"{defect.name}: {naming[0] if naming else f'NOT NAMED in {found}'}", flush=True)
-        count += bool(naming)
+        print(f"{defect.name}: {matches[0] if matches else f'NOT NAMED in {reported}'}", flush=True)
+        count += bool(matches)
     return count
 
 
@@ -310,7 +334,9 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="bench.defects", description=__doc__)
     parser.add_argument("words", nargs="*", help="only defects with one of these in their name")
     words = parser.parse_args().words
-    rounds = [[each for each in defects if not words or any(word in each.name for word in words)] for defects in ROUNDS]
+    rounds = [
+        [defect for defect in defects if not words or any(word in defect.name for word in words)] for defects in ROUNDS
+    ]
     count = sum(map(len, rounds))
     stack = QuorateStack()
     if (
@@ -328,19 +354,19 @@ def main() -> int:
         set_up(stack, lab)
         lab.client_start(VIRTUAL_IP, every_ms=500)
         first, false_alarms = lab.await_answer(0, 60), findings(lab)
-        found = sum(named(lab, defects) for defects in rounds if defects)
+        reported = sum(count_reported(lab, defects) for defects in rounds if defects)
         false_alarms += findings(lab)
-        server_was = lab.run(HOME, ["crm_failcount", "--query", "--resource", "server", "--quiet"]).stdout.strip()
-        has_run = server_was == "0" and all(stack.running_resources(lab, HOME)[each] == {HOME} for each in PARTS)
+        fail_count = lab.run(HOME, ["crm_failcount", "--query", "--resource", "server", "--quiet"]).stdout.strip()
+        has_run = fail_count == "0" and all(stack.running_resources(lab, HOME)[part] == {HOME} for part in PARTS)
         outage = lab.outage(first.ended_at)
     print(
-        f"{found} of {count} defects were named. LocalizedText of the sound nodes, before and afterwards: {false_alarms or 'nothing'}"
+        f"{reported} of {count} defects were named. LocalizedText of the sound nodes, before and afterwards: {false_alarms or 'nothing'}"
     )
     print(
         f"The service {'ran' if has_run else 'DID NOT RUN'} on {HOME} all the time; longest time between two answers to a client that "
         f"asks twice a second: {outage.duration_ns / 1e9 if outage else 0.5:.1f} s; load {os.getloadavg()[1]:.0f}"
     )
-    return 0 if found == count and has_run and not false_alarms else 1
+    return 0 if reported == count and has_run and not false_alarms else 1
 
 
 if __name__ == "__main__":

@@ -126,7 +126,7 @@ class Disturbance(msgspec.Struct, frozen=True, kw_only=True):
 
     name: str
     scripts: Mapping[str, str]
-    # These services are whole at each regular monitor. A cluster that polls has nothing to notice, so it must end unharmed.
+    # These services are healthy at each regular monitor. A polling cluster sees nothing, so it must end unharmed.
     harmless_to: frozenset[str] = frozenset()
     # These services crash and cannot recover by themselves. Only a cluster with events notices that before the next regular monitor.
     fatal_to: frozenset[str] = frozenset()
@@ -182,9 +182,9 @@ def _fill_script(directory: str) -> str:
 
 
 def _with_gaps(name: str, commands: Mapping[str, tuple[str, str]], *, restores: bool = True) -> list[Disturbance]:
-    whole = frozenset(commands if restores else ())
+    unaffected = frozenset(commands if restores else ())
     return [
-        Disturbance(name=f"{name}-{gap_s}", scripts=_gap_scripts(commands, gap_s), harmless_to=whole)
+        Disturbance(name=f"{name}-{gap_s}", scripts=_gap_scripts(commands, gap_s), harmless_to=unaffected)
         for gap_s in GAPS_S
     ]
 

@@ -1,7 +1,8 @@
-"""Drills of a web server on two nodes: is the prediction true, and does a drill that is stopped leave the service running?
+"""Run drills of a web server on two nodes, to check the predicted outage and that an interrupted drill is harmless.
 
-`python -m bench.drills` carries out planned and hard ones in turn, and prints the table of docs/drill.md. With `--stopped` it ends a drill
-in each of its steps, by Ctrl-C and by SIGKILL. It ends with 1 if a drill fails, or the service is not at home afterwards.
+`python -m bench.drills` alternates planned and hard drills, and prints the table in docs/drill.md. With `--stopped` it
+interrupts a drill at each of its steps, with Ctrl-C and with SIGKILL. It exits with 1 if a drill fails, or if the
+service is not back on its home node afterwards.
 """
 
 from __future__ import annotations
@@ -23,19 +24,21 @@ from quorate.lab.stacks.configuration import WEB_RESOURCES, web_group_configurat
 from quorate.model.state import drills
 
 HEAD = ("Drill", "There: predicted", "measured", "Back: predicted", "measured", "Longest from outside", "Load")
-ORDER_S = (
-    10  # a fencing that a killed drill has ordered is over by then; before it, the service only seems to be at home
-)
-LIMIT_S = 45  # of a drill that is stopped
+# Fencing that a killed drill has requested completes within this time. Until then the service only seems to be home.
+FENCING_S = 10
+LIMIT_S = 45  # the --limit of a drill that will be interrupted
 MEASURING = "measuring"
-STEPS = (  # whether it is hard, and what it says when the step begins
+STEPS = (  # whether the drill is hard, and the line that it prints when the step begins
     (False, "Asking the nodes"), (False, "Simulating it"), (False, "web moves from"), (False, MEASURING), (False, "web moves back"),
     (True, "The fence device cuts"), (True, MEASURING), (True, "Waiting until"),
 )  # fmt: skip
 
 
 class Site:
-    """The service runs on `home`, and the command on `other`. A client outside the cluster asks all the time."""
+    """The cluster under test. The service runs on `home`, and the drill command on `other`.
+
+    A client outside the cluster sends requests all the time.
+    """
 
     def __init__(self, stack: QuorateStack, lab: Laboratory) -> None:
         self.stack, self.lab = stack, lab
@@ -45,7 +48,7 @@ class Site:
         lab.client_start(VIRTUAL_IP)
         lab.run(
             self.other, ["stonith_admin", "--reboot", self.home]
-        )  # a hard drill wants a fence device that has worked
+        )  # a hard drill requires a fence device that has worked before
         self.settle()
         lab.run(self.other, ["crm", "--wait", "resource", "move", "web", self.home], timeout=300)
         self.clear()
@@ -59,16 +62,16 @@ class Site:
         self.settle()
 
     def is_home(self) -> bool:
-        """Without any help: nobody switches a node on, or types anything."""
+        """Return whether the service runs and answers on its home node. Nothing is done to help it get there."""
         running = self.stack.running_resources(self.lab, self.other)
         last = self.lab.last_request()
         return (
-            all(running.get(each) == {self.home} for each in WEB_RESOURCES)
+            all(running.get(resource) == {self.home} for resource in WEB_RESOURCES)
             and last is not None
             and last.answer == self.home
         )
 
-    def outside_s(self, since: int) -> float:
+    def client_outage_s(self, since: int) -> float:
         outage = self.lab.outage(since)
         return outage.duration_ns / 1e9 if outage else 0.0
 
@@ -82,8 +85,8 @@ def command(is_hard: bool) -> list[str]:
     return ["quorate", "drill", "web", "--yes", *(["--hard"] if is_hard else [])]
 
 
-def carried_out(site: Site, count: int) -> Iterator[bool]:
-    """Whether each went well."""
+def run_drills(site: Site, count: int) -> Iterator[bool]:
+    """Run the drills, print a table row for each, and yield whether each succeeded."""
     print(f"| {' | '.join(HEAD)} |\n|---|{'---:|' * (len(HEAD) - 1)}", flush=True)
     errors = []
     for number in range(count):
@@ -98,7 +101,8 @@ def carried_out(site: Site, count: int) -> Iterator[bool]:
             errors += [(step.measured_ms - step.predicted_ms) / 1000 for step in steps]
             times = [f"{ms / 1000:.1f}" for step in steps for ms in (step.predicted_ms, step.measured_ms)]
             print(
-                f"| {name} | {' | '.join(times)} | {site.outside_s(began):.1f} | {os.getloadavg()[0]:.0f} |", flush=True
+                f"| {name} | {' | '.join(times)} | {site.client_outage_s(began):.1f} | {os.getloadavg()[0]:.0f} |",
+                flush=True,
             )
             site.settle()
         yield done.returncode == 0 and site.is_home()
@@ -109,11 +113,14 @@ def carried_out(site: Site, count: int) -> Iterator[bool]:
         )
 
 
-def stopped(site: Site) -> Iterator[bool]:
-    """Raises StackError if the service does not come home."""
+def interrupt_drills(site: Site) -> Iterator[bool]:
+    """Interrupt a drill at each step, and yield whether the step was reached.
+
+    Raises StackError if the service does not return to its home node.
+    """
     lab = site.lab
     for is_hard, step in STEPS:
-        for number in (signal.SIGINT, signal.SIGKILL):
+        for signal_number in (signal.SIGINT, signal.SIGKILL):
             began = boottime_ns()
             process = lab.popen(
                 site.other, [*command(is_hard), "--limit", str(LIMIT_S)], stdout=subprocess.PIPE, text=True
@@ -123,21 +130,21 @@ def stopped(site: Site) -> Iterator[bool]:
             else:
                 is_reached = any(line.startswith(step) for line in process.stdout or ())
             if is_reached:
-                lab.signal(site.other, number, "quorate drill web")
+                lab.signal(site.other, signal_number, "quorate drill web")
             process.communicate()
             if is_hard:
-                time.sleep(ORDER_S)
+                time.sleep(FENCING_S)
             site.stack.wait_until(
                 "the way there has ended", lambda: not _is_on_way_there(site), timeout=300, interval_s=2
             )
             site.stack.wait_until("the service is at home", site.is_home, timeout=300, interval_s=1)
-            told = (
-                f"runs on {site.home}, longest outage {site.outside_s(began):.1f} s"
+            outcome = (
+                f"runs on {site.home}, longest outage {site.client_outage_s(began):.1f} s"
                 if is_reached
                 else "THE STEP WAS NOT REACHED"
             )
             print(
-                f'{"hard" if is_hard else "planned"}, {number.name} at "{step}": {told}; load {os.getloadavg()[0]:.0f}',
+                f'{"hard" if is_hard else "planned"}, {signal_number.name} at "{step}": {outcome}; load {os.getloadavg()[0]:.0f}',
                 flush=True,
             )
             site.clear()
@@ -145,7 +152,7 @@ def stopped(site: Site) -> Iterator[bool]:
 
 
 def _is_on_way_there(site: Site) -> bool:
-    """By the time of the rule that a killed drill has left."""
+    """Return whether the time-limited rule that a killed drill left behind still keeps the service away."""
     return site.lab.run(site.other, ["crm_rule", "--check", "--rule", "drill-there-web"], check=False).returncode == 0
 
 
@@ -153,17 +160,17 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="bench.drills", description=__doc__)
     parser.add_argument("--count", type=int, default=20)
     parser.add_argument("--stopped", action="store_true")
-    chosen = parser.parse_args()
+    options = parser.parse_args()
     stack = QuorateStack()
     if problem := missing_prerequisite() or stack.missing_prerequisite():
         print(problem, file=sys.stderr)
         return 1
     with cluster(stack, TWO, web_group_configuration(TWO), two_node=True) as lab:
         site = Site(stack, lab)
-        results = list(stopped(site) if chosen.stopped else carried_out(site, chosen.count))
-        twice = lab.overlapping_holdings(VIRTUAL_IP)
-    print(f"{sum(results)} of {len(results)} went well; the address was on two nodes {len(twice)} times")
-    return 0 if all(results) and not twice else 1
+        results = list(interrupt_drills(site) if options.stopped else run_drills(site, options.count))
+        overlaps = lab.overlapping_holdings(VIRTUAL_IP)
+    print(f"{sum(results)} of {len(results)} went well; the address was on two nodes {len(overlaps)} times")
+    return 0 if all(results) and not overlaps else 1
 
 
 if __name__ == "__main__":

@@ -1,8 +1,8 @@
-"""The group layers side by side, in one run: the embedded engine, Corosync bare, and Corosync under this stack.
+"""Compare three group communication layers in one run: the embedded engine, plain Corosync, and quorate on Corosync.
 
-Each node runs its group layer and one program that floods, pings or listens; nothing else. The embedded engine is held
-against bare Corosync (libcpg), the harder of the two: from 1 KiB on at least half its messages a second; and its outage, with
-the same token, must not be longer than on Corosync.
+Each node runs only its group layer and one program that floods, pings or listens. The embedded engine's throughput
+target comes from plain Corosync (libcpg), the tougher of the two comparisons: for messages of 1 KiB and more, it must
+deliver at least half as many per second. With the same token timeout, its outage must be no longer than on Corosync.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _ENGINE = "exec {root}/.venv/bin/python -Pm {module} --config /etc/quorate/quora
 
 
 class GroupLayer(msgspec.Struct, frozen=True, kw_only=True):
-    """`program` is what speaks to it; `words` mark its lasting processes."""
+    """A layer under test. `program` is its client, and `words` identify its daemons by their command lines."""
 
     name: str
     stack: ClusterStack
@@ -73,10 +73,10 @@ def running(layer: GroupLayer) -> Iterator[Laboratory]:
         yield lab
 
 
-def programs(
+def run_programs(
     lab: Laboratory, layer: GroupLayer, size: int, modes: Sequence[str], seconds: float = SECONDS
 ) -> list[dict[str, Any]]:
-    """What the program on each node says, after all have run at once."""
+    """Run the client program on all nodes at once, and return each node's result."""
     started = [
         lab.popen(
             node,
@@ -86,53 +86,53 @@ def programs(
         )
         for node, mode in zip(THREE, modes, strict=True)
     ]
-    answers = [each.communicate(timeout=90)[0] for each in started]
-    if any(each.returncode for each in started):
+    answers = [process.communicate(timeout=90)[0] for process in started]
+    if any(process.returncode for process in started):
         raise StackError(f"{layer.name}: a program failed")
     return [json.loads(answer) for answer in answers]
 
 
-def processes(lab: Laboratory, layer: GroupLayer) -> tuple[float, float]:
-    """Processor seconds so far and proportional megabytes of the group layer on the first node."""
+def layer_usage(lab: Laboratory, layer: GroupLayer) -> tuple[float, float]:
+    """Return the CPU seconds so far and the proportional set size, in MB, of the group layer on the first node."""
     wanted = {pid for word in layer.words for pid in lab.pids("n1", word)}
-    found = {pid: each for pid, each in usage(lab, "n1").items() if pid in wanted}
-    return sum(seconds for seconds, _ in found.values()), sum(memory for _, memory in found.values()) / 1000
+    usages = {pid: used for pid, used in usage(lab, "n1").items() if pid in wanted}
+    return sum(seconds for seconds, _ in usages.values()), sum(memory for _, memory in usages.values()) / 1000
 
 
-def flooded(lab: Laboratory, layer: GroupLayer, size: int, repeat: int) -> tuple[list[float], list[float]]:
-    """Messages a second at the slowest node, and the share of a core that the group layer takes meanwhile."""
+def measure_flood(lab: Laboratory, layer: GroupLayer, size: int, repeat: int) -> tuple[list[float], list[float]]:
+    """Flood the group. Return, for each run, the slowest node's messages per second and the layer's CPU percentage."""
     rates, shares = [], []
     for _ in range(repeat):
-        (before, _), began = processes(lab, layer), time.clock_gettime(time.CLOCK_BOOTTIME)
-        answers = programs(lab, layer, size, ("flood",) * 3)
-        (after, _), ended = processes(lab, layer), time.clock_gettime(time.CLOCK_BOOTTIME)
+        (before, _), began = layer_usage(lab, layer), time.clock_gettime(time.CLOCK_BOOTTIME)
+        answers = run_programs(lab, layer, size, ("flood",) * 3)
+        (after, _), ended = layer_usage(lab, layer), time.clock_gettime(time.CLOCK_BOOTTIME)
         rates.append(min(answer["rate"] for answer in answers))
         shares.append(100 * (after - before) / (ended - began))
     return rates, shares
 
 
-def pinged(lab: Laboratory, layer: GroupLayer, size: int, repeat: int) -> list[float]:
-    """Milliseconds until a lone message is back in order, at a node that is not the coordinator: a median for each run."""
+def measure_ping(lab: Laboratory, layer: GroupLayer, size: int, repeat: int) -> list[float]:
+    """Return each run's median latency, in ms, for the ordered delivery of one message from a non-coordinator node."""
     medians = []
     for _ in range(repeat):
-        answers = programs(lab, layer, size, ("listen", "listen", "ping"), 2)
+        answers = run_programs(lab, layer, size, ("listen", "listen", "ping"), 2)
         medians.append(statistics.median(answers[2]["delays"]) / 1e6)
     return medians
 
 
-def idle(lab: Laboratory, layer: GroupLayer, seconds: int = 20) -> tuple[float, float]:
-    """Percent of a core and megabytes, while nothing is sent."""
-    before, _ = processes(lab, layer)
+def measure_idle(lab: Laboratory, layer: GroupLayer, seconds: int = 20) -> tuple[float, float]:
+    """Return the group layer's CPU percentage and megabytes while no messages are sent."""
+    before, _ = layer_usage(lab, layer)
     time.sleep(seconds)
-    after, memory = processes(lab, layer)
+    after, memory = layer_usage(lab, layer)
     return 100 * (after - before) / seconds, memory
 
 
 def messages(stack: ClusterStack, repeat: int) -> list[Figure]:
-    """One line for the table of both stacks."""
+    """Measure the throughput of small messages, for the table that compares the two stacks."""
     layer = EMBEDDED if isinstance(stack, QuorateStack) else BARE
     with running(layer) as lab:
-        rates, _ = flooded(lab, layer, 200, repeat)
+        rates, _ = measure_flood(lab, layer, 200, repeat)
     return [
         Figure(
             name="ordered messages of 200 bytes, three nodes",
@@ -147,7 +147,7 @@ def messages(stack: ClusterStack, repeat: int) -> list[Figure]:
 
 
 def compared(stack: ClusterStack, repeat: int) -> list[Figure]:
-    """Both engines in one run; nothing for another stack. NotHere without Corosync."""
+    """Measure all layers in one run. Return nothing for the peer stack, and raise NotHere without Corosync."""
     if not isinstance(stack, QuorateStack):
         return []
     if shutil.which("corosync", path=PATH) is None:
@@ -156,15 +156,17 @@ def compared(stack: ClusterStack, repeat: int) -> list[Figure]:
     rates: dict[tuple[str, int], float] = {}
     for layer in LAYERS:
         with running(layer) as lab:
-            figures += _alone(lab, layer, repeat, rates)
-    return _held_against(figures, rates) + _outages(repeat)
+            figures += _measure_layer(lab, layer, repeat, rates)
+    return _with_targets(figures, rates) + _outages(repeat)
 
 
-def _alone(lab: Laboratory, layer: GroupLayer, repeat: int, rates: dict[tuple[str, int], float]) -> list[Figure]:
-    idle_share, fresh = idle(lab, layer)
+def _measure_layer(
+    lab: Laboratory, layer: GroupLayer, repeat: int, rates: dict[tuple[str, int], float]
+) -> list[Figure]:
+    idle_share, fresh = measure_idle(lab, layer)
     figures = []
     for size, text in SIZES:
-        flood, shares = flooded(lab, layer, size, repeat)
+        flood, shares = measure_flood(lab, layer, size, repeat)
         rates[layer.name, size] = statistics.median(flood)
         figures += [
             Figure(
@@ -185,12 +187,12 @@ def _alone(lab: Laboratory, layer: GroupLayer, repeat: int, rates: dict[tuple[st
             Figure(
                 name=f"{layer.name}: delay of a lone message of {text}",
                 unit="ms",
-                samples=tuple(pinged(lab, layer, size, repeat)),
+                samples=tuple(measure_ping(lab, layer, size, repeat)),
                 digits=3,
                 method="one at a time from the node with the highest id, until it is delivered there; medians of 2 s",
             ),
         ]
-    _, memory = processes(lab, layer)
+    _, memory = layer_usage(lab, layer)
     return [
         *figures,
         Figure(
@@ -209,16 +211,16 @@ def _alone(lab: Laboratory, layer: GroupLayer, repeat: int, rates: dict[tuple[st
     ]
 
 
-def _held_against(figures: list[Figure], rates: dict[tuple[str, int], float]) -> list[Figure]:
+def _with_targets(figures: list[Figure], rates: dict[tuple[str, int], float]) -> list[Figure]:
     bars = {f"{EMBEDDED.name}: messages of {text}": round(rates[BARE.name, size] / 2) for size, text in SIZES[1:]}
-    return [msgspec.structs.replace(each, bar=bars.get(each.name, each.bar)) for each in figures]
+    return [msgspec.structs.replace(figure, bar=bars.get(figure.name, figure.bar)) for figure in figures]
 
 
 def _outages(repeat: int) -> list[Figure]:
-    """The killed node on both engines, everything else the same."""
+    """Measure the outage after a node is killed on both engines, with everything else the same."""
     on_corosync = killed_node(ON_COROSYNC.stack, repeat)
-    bars = {each.name: round(each.median, 2) for each in on_corosync}
+    bars = {figure.name: round(figure.median, 2) for figure in on_corosync}
     return [
-        msgspec.structs.replace(each, name=f"{EMBEDDED.name}: {each.name}", bar=bars[each.name], peer="")
-        for each in killed_node(EMBEDDED.stack, repeat)
-    ] + [msgspec.structs.replace(each, name=f"{ON_COROSYNC.name}: {each.name}", bar=None) for each in on_corosync]
+        msgspec.structs.replace(figure, name=f"{EMBEDDED.name}: {figure.name}", bar=bars[figure.name], peer="")
+        for figure in killed_node(EMBEDDED.stack, repeat)
+    ] + [msgspec.structs.replace(figure, name=f"{ON_COROSYNC.name}: {figure.name}", bar=None) for figure in on_corosync]

@@ -1,4 +1,4 @@
-"""What a measurement gives: samples with their unit, the bar it is held against, the method in a sentence."""
+"""The result of a benchmark: samples with their unit, the target, and the method in one sentence."""
 
 from __future__ import annotations
 
@@ -8,12 +8,18 @@ import msgspec
 
 
 class NotHere(Exception):
-    """What is to be compared with is not installed; the text says how to install it. No failure."""
+    """The benchmark does not apply to this stack, or needs software that is missing. This is not a failure.
+
+    The message gives the reason, or says how to install the software.
+    """
 
 
 class Figure(msgspec.Struct, frozen=True, kw_only=True):
-    """`bar`: what this stack shall reach; `peer`: what Corosync 3.1.7 with Pacemaker 2.1.5 gave when the bar was
-    set."""
+    """One measured quantity.
+
+    `bar` is the target for quorate. `peer` is what Corosync 3.1.7 with Pacemaker 2.1.5 achieved when the target was
+    set.
+    """
 
     name: str
     unit: str
@@ -31,8 +37,8 @@ class Figure(msgspec.Struct, frozen=True, kw_only=True):
     def verdict(self) -> str:
         if self.bar is None:
             return ""
-        good = self.median >= self.bar if self.higher_is_better else self.median <= self.bar
-        return "within the bar" if good else "MISSES the bar"
+        is_met = self.median >= self.bar if self.higher_is_better else self.median <= self.bar
+        return "within the bar" if is_met else "MISSES the bar"
 
     def text(self, against_bar: bool) -> str:
         value = f"{self.median:.{self.digits}f} {self.unit}"

@@ -1,8 +1,11 @@
-"""Inside a node: takes the manager's place at the engine's socket and counts or times ordered messages.
+"""Count or time ordered messages, taking the manager's place on the engine's socket. This runs inside a node.
 
-`flood.py NODES SECONDS BYTES flood`: joins, waits until NODES members are there, then keeps up to 64 messages (of large
-ones 1 MiB) under way and counts what is delivered, its own and the others', for SECONDS. `ping`: one message at a time,
-and how long each takes until this node has it in order. `listen`: sends nothing.
+Usage: `flood.py NODES SECONDS BYTES flood|ping|listen`
+
+It joins the group, waits for NODES members, and then runs for SECONDS:
+- `flood` keeps up to 64 messages (at most 1 MiB) in flight, and counts the deliveries from all nodes.
+- `ping` sends one message at a time, and times its ordered delivery to this node.
+- `listen` sends nothing.
 """
 
 from __future__ import annotations
@@ -19,8 +22,8 @@ from pathlib import Path
 from quorate.host.stamp import StampWriter
 from quorate.model.engine import group
 
-UNDER_WAY_MAX = 64
-UNDER_WAY_BYTES_MAX = 1 << 20
+IN_FLIGHT_MAX = 64
+IN_FLIGHT_BYTES_MAX = 1 << 20
 RUN = Path("/run/quorate")
 
 
@@ -31,7 +34,7 @@ def now() -> int:
 class Flood:
     def __init__(self, size: int, mode: str) -> None:
         self._payload = b"x" * size
-        self._most = {"listen": 0, "ping": 1}.get(mode, max(1, min(UNDER_WAY_MAX, UNDER_WAY_BYTES_MAX // size)))
+        self._window = {"listen": 0, "ping": 1}.get(mode, max(1, min(IN_FLIGHT_MAX, IN_FLIGHT_BYTES_MAX // size)))
         self._sent_at = 0
         self.delays: list[int] = []
         RUN.mkdir(parents=True, exist_ok=True)
@@ -49,21 +52,21 @@ class Flood:
         self._buffer = bytearray()
         self._token = 0
         self.members: tuple[int, ...] = ()
-        self.under_way = 0
+        self.in_flight = 0
         self.delivered = 0
         self.lost = 0
 
     def send(self, *requests: group.EngineRequest) -> None:
-        data = b"".join(struct.pack(">I", len(each)) + each for each in map(group.encode, requests))
+        data = b"".join(struct.pack(">I", len(body)) + body for body in map(group.encode, requests))
         self._socket.sendall(data)
 
     def submit(self) -> None:
-        count = self._most - self.under_way
+        count = self._window - self.in_flight
         requests = []
         for _ in range(count):
             self._token += 1
             requests.append(group.SubmitRequest(token=self._token, payload=self._payload))
-        self.under_way += count
+        self.in_flight += count
         self._sent_at = now()
         if requests:
             self.send(*requests)
@@ -73,26 +76,26 @@ class Flood:
         if not select.select([self._socket], [], [], timeout)[0]:
             return
         self._buffer += self._socket.recv(1 << 20)
-        at = 0
-        while len(self._buffer) - at >= 4:
-            (length,) = struct.unpack_from(">I", self._buffer, at)
-            if len(self._buffer) - at < 4 + length:
+        offset = 0
+        while len(self._buffer) - offset >= 4:
+            (length,) = struct.unpack_from(">I", self._buffer, offset)
+            if len(self._buffer) - offset < 4 + length:
                 break
-            self.took(group.decode_event(bytes(self._buffer[at + 4 : at + 4 + length])))
-            at += 4 + length
-        del self._buffer[:at]
+            self.on_event(group.decode_event(bytes(self._buffer[offset + 4 : offset + 4 + length])))
+            offset += 4 + length
+        del self._buffer[:offset]
 
-    def took(self, event: group.EngineEvent) -> None:
+    def on_event(self, event: group.EngineEvent) -> None:
         if isinstance(event, group.ViewChanged):
             self.members = event.view.members
         elif isinstance(event, group.MessageDelivered):
             self.delivered += 1
             if event.token is not None:
-                self.under_way -= 1
+                self.in_flight -= 1
                 self.delays.append(now() - self._sent_at)
         elif isinstance(event, group.SubmissionLost):
             self.lost += 1
-            self.under_way -= 1
+            self.in_flight -= 1
 
 
 def main() -> None:
@@ -106,14 +109,14 @@ def main() -> None:
         flood.submit()
         flood.receive(0.05)
     flood.delays.clear()
-    counted, began = flood.delivered, now()
+    delivered_before, began = flood.delivered, now()
     while now() < began + int(seconds * 1e9):
         flood.submit()
         flood.receive(0.05)
-    rate = (flood.delivered - counted) / ((now() - began) / 1e9)
+    rate = (flood.delivered - delivered_before) / ((now() - began) / 1e9)
     delays = flood.delays if mode == "ping" else []
     print(json.dumps({"rate": rate, "lost": flood.lost, "delays": delays}), flush=True)
-    end = now() + int(2e9)  # the others measure on
+    end = now() + int(2e9)  # keep sending, because other nodes may still be measuring
     while now() < end:
         flood.submit()
         flood.receive(0.05)

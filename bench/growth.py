@@ -1,8 +1,10 @@
-"""Large changes and long scripts: `python -m bench.growth [--repeat N]`.
+"""Measure how the cost of large changes and long scripts grows with their size.
 
-Each is measured at a size and at four times that: where the time grows with the size, the second figure is four times the first. All are
-seconds of processor time, which do not depend on what else the machine does. Judging and applying a change is what each manager does with
-it; a script is loaded by a whole process into a configuration in a file. Nothing here needs root.
+Usage: `python -m bench.growth [--repeat N]`
+
+Each case is measured at one size and at four times that size, so linear growth shows as a factor of four. All figures
+are CPU seconds, which do not depend on other load. A change is validated and applied as each manager would do it. A
+script is loaded into a CIB file by a separate `crm` process. Root is not needed.
 """
 
 from __future__ import annotations
@@ -33,34 +35,34 @@ EMPTY = (
 
 
 def resources(count: int, value: str) -> str:
-    """With eight attributes each."""
-    made = (
+    """Return a resources section with `count` primitives, each of which has eight XML attributes."""
+    elements = (
         f'<primitive id="r{n}" class="ocf" provider="pacemaker" type="Dummy"><meta_attributes id="r{n}-m">'
         f'<nvpair id="r{n}-t" name="target-role" value="{value}"/></meta_attributes></primitive>'
         for n in range(count)
     )
-    return f"<resources>{''.join(made)}</resources>"
+    return f"<resources>{''.join(elements)}</resources>"
 
 
-def crowded(count: int) -> tuple[str, str, str]:
-    """(what is there, the kind of the change, the change): one element with so many attributes, which is refused."""
+def crowded_element_case(count: int) -> tuple[str, str, str]:
+    """Return (existing resources, kind of change, change) for one element with `count` attributes, which is refused."""
     pairs = " ".join(f'a{n}="1"' for n in range(count))
     return "<resources/>", "modify", f'<resources><primitive id="r0" {pairs}/></resources>'
 
 
-def created(count: int) -> tuple[str, str, str]:
+def new_resources_case(count: int) -> tuple[str, str, str]:
     return "<resources/>", "modify", resources(count // 8, "Started")
 
 
-def patched(count: int) -> tuple[str, str, str]:
+def patch_case(count: int) -> tuple[str, str, str]:
     path = "/cib/configuration/resources/primitive[@id='r{0}']/meta_attributes[@id='r{0}-m']/nvpair[@id='r{0}-t']"
     listing = '<change-list><change-attr name="value" operation="set" value="Stopped"/></change-list>'
-    made = "".join(f'<change operation="modify" path="{path.format(n)}">{listing}</change>' for n in range(count))
-    return resources(count, "Started"), "patch", f'<diff format="2">{made}</diff>'
+    elements = "".join(f'<change operation="modify" path="{path.format(n)}">{listing}</change>' for n in range(count))
+    return resources(count, "Started"), "patch", f'<diff format="2">{elements}</diff>'
 
 
-def change_s(present: str, kind: str, xml: str) -> float:
-    cib = Cib.parse(EMPTY.replace("<resources/>", present).encode())
+def change_s(existing: str, kind: str, xml: str) -> float:
+    cib = Cib.parse(EMPTY.replace("<resources/>", existing).encode())
     section = None if kind == "patch" else "resources"
     entry = Change(
         request="r",
@@ -74,16 +76,16 @@ def change_s(present: str, kind: str, xml: str) -> float:
         at=1,
     )
     began = time.process_time()
-    settled = changes.prepare_for_log(cib, entry)
-    if isinstance(settled, Change):
-        outcome = apply_guarded(cib, cib_operation_for(settled))
+    prepared = changes.prepare_for_log(cib, entry)
+    if isinstance(prepared, Change):
+        outcome = apply_guarded(cib, cib_operation_for(prepared))
         assert outcome.rc == 0, outcome.message
     return time.process_time() - began
 
 
 def script_s(lines: int) -> float:
-    with tempfile.TemporaryDirectory() as folder:
-        cib, script = Path(folder, "cib.xml"), Path(folder, "script.crm")
+    with tempfile.TemporaryDirectory() as directory:
+        cib, script = Path(directory, "cib.xml"), Path(directory, "script.crm")
         cib.write_text(EMPTY)
         pair = "primitive r{0} ocf:pacemaker:Dummy op monitor interval=10s\nlocation l{0} r{0} 10: n1\n"
         script.write_text("".join(pair.format(n) for n in range(lines // 2)))
@@ -94,10 +96,10 @@ def script_s(lines: int) -> float:
         return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
 
 
-MEASURED: tuple[tuple[str, int, Callable[[int], float], float | None], ...] = (
-    ("one element with {} attributes, refused", 25_000, lambda count: change_s(*crowded(count)), 1.0),
-    ("new resources with {} attributes together", 25_000, lambda count: change_s(*created(count)), None),
-    ("a patch set with {} changes of a value", 2_500, lambda count: change_s(*patched(count)), None),
+CASES: tuple[tuple[str, int, Callable[[int], float], float | None], ...] = (
+    ("one element with {} attributes, refused", 25_000, lambda count: change_s(*crowded_element_case(count)), 1.0),
+    ("new resources with {} attributes together", 25_000, lambda count: change_s(*new_resources_case(count)), None),
+    ("a patch set with {} changes of a value", 2_500, lambda count: change_s(*patch_case(count)), None),
     ("crm configure load update, {} lines", 12_500, script_s, 30.0),
 )
 
@@ -106,7 +108,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--repeat", type=int, default=3)
     repeat = parser.parse_args().repeat
-    for name, size, measure, bar in MEASURED:
+    for name, size, measure, bar in CASES:
         for count in (size, TIMES * size):
             samples = tuple(measure(count) for _ in range(repeat))
             figure = Figure(name=name.format(f"{count:,}"), unit="s", samples=samples, method="processor time", bar=bar)

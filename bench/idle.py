@@ -1,7 +1,9 @@
-"""What an idle node costs, beside another release: `python -m bench.idle OTHER`, a checkout in which `make .venv/.ready` was called.
+"""Compare the CPU use of an idle node with that of another release.
 
-Both clusters run at the same time, so that both have the same machine. Times are the kernel's, in nanoseconds. It ends with 1 if this
-checkout needs over 5 % more.
+Usage: `python -m bench.idle OTHER`, where OTHER is a checkout in which `make .venv/.ready` has been run.
+
+Both clusters run at the same time, so they see the same machine conditions. CPU times come from the kernel's nanosecond
+clocks. The exit code is 1 if this checkout needs over 5 % more.
 """
 
 from __future__ import annotations
@@ -25,35 +27,35 @@ from quorate.lab.stacks.configuration import dummy_configuration
 RESOURCES = 30
 SETTLED_S = 30
 GOAL = 1.05
-# By the former name of `quorate.lab`, which the other checkout has too
+# This uses the former name of `quorate.lab`, which the other checkout has too.
 PLAN = f"from quorate.laboratory.stacks import QuorateStack; print(QuorateStack().plan({THREE!r}).to_json())"
 
 
 def plan_of(python: str) -> LabPlan:
-    """Nodes that run the installation of this Python."""
+    """Return the plan of a lab whose nodes run the quorate that is installed for this Python."""
     return LabPlan.from_json(subprocess.run([python, "-Pc", PLAN], capture_output=True, text=True, check=True).stdout)
 
 
-def used(lab: Laboratory) -> tuple[float, float]:
-    """Processor seconds of all nodes: of the lasting processes of the stack, and of all that these have started and seen end."""
-    own = started = 0.0
+def cpu_seconds(lab: Laboratory) -> tuple[float, float]:
+    """Return the CPU seconds of the stack's daemons and of their reaped children, summed over all nodes."""
+    daemons = children = 0.0
     for node in THREE:
         for pid in usage(lab, node):
-            with contextlib.suppress(OSError):  # an agent that has ended
+            with contextlib.suppress(OSError):  # an agent may have exited meanwhile
                 if b"/resource.d/" in Path(f"/proc/{pid}/cmdline").read_bytes():
                     continue
                 ticks = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[13:15]
-                started += sum(map(int, ticks)) / os.sysconf("SC_CLK_TCK")
-                own += time.clock_gettime((~pid << 3) | 2)  # clock_getcpuclockid(3): also threads that have ended
-    return own, started
+                children += sum(map(int, ticks)) / os.sysconf("SC_CLK_TCK")
+                daemons += time.clock_gettime((~pid << 3) | 2)  # clock_getcpuclockid(3); includes exited threads
+    return daemons, children
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="bench.idle", description=__doc__)
     parser.add_argument("other", type=Path)
     parser.add_argument("--seconds", type=int, default=600)
-    chosen = parser.parse_args()
-    other = chosen.other.absolute() / ".venv/bin/python"
+    options = parser.parse_args()
+    other = options.other.absolute() / ".venv/bin/python"
     if problem := missing_prerequisite() or (
         "" if other.exists() else f"There is no {other}: call `make .venv/.ready` in that checkout"
     ):
@@ -68,20 +70,20 @@ def main() -> int:
             stack.configure(lab, "n1", msgspec.structs.replace(dummy_configuration(THREE, RESOURCES), constraints=here))
             stack.wait_until_running(lab, "n1", names, timeout=300)
         time.sleep(SETTLED_S)
-        before, began = [used(lab) for lab in (own, former)], boottime_ns()
-        time.sleep(chosen.seconds)
-        after, seconds = [used(lab) for lab in (own, former)], (boottime_ns() - began) / 1e9
+        before, began = [cpu_seconds(lab) for lab in (own, former)], boottime_ns()
+        time.sleep(options.seconds)
+        after, seconds = [cpu_seconds(lab) for lab in (own, former)], (boottime_ns() - began) / 1e9
     shares = [
-        [100 * (b - a) / seconds / len(THREE) for a, b in zip(*each, strict=True)]
-        for each in zip(before, after, strict=True)
+        [100 * (b - a) / seconds / len(THREE) for a, b in zip(*pair, strict=True)]
+        for pair in zip(before, after, strict=True)
     ]
     is_met = True
-    for what, now, then in (
+    for label, now, then in (
         ("lasting processes", shares[0][0], shares[1][0]),
         ("with agents", sum(shares[0]), sum(shares[1])),
     ):
         is_met &= now <= GOAL * then
-        print(f"{what}: {now:.3f} % of a core, the other checkout {then:.3f} %: {100 * (now / then - 1):+.1f} %")
+        print(f"{label}: {now:.3f} % of a core, the other checkout {then:.3f} %: {100 * (now / then - 1):+.1f} %")
     print(f"{'within' if is_met else 'MISSES'} the bar: at most {100 * (GOAL - 1):.0f} % more")
     print(
         f"processor time for each of three idle nodes over {seconds:.0f} s; {RESOURCES} resources on one of them, monitored every 10 s; "

@@ -1,12 +1,11 @@
-"""Programs that run inside a node while something is measured. Standard library only; results as JSON on standard
-output.
+"""Measurement helpers that run inside a node. They use only the standard library, and print their results as JSON.
 
-`inside.py writes COUNT`            whole `cibadmin --modify` processes one after the other: their durations
-`inside.py update NAME VALUE`       `attrd_updater -U`: when it began
-`inside.py await NAME NODE VALUE`   `attrd_updater -Q` again and again until the value is read: when that was
-`inside.py calls COUNT`             commands from standard input (JSON: name -> argument list, variables), each COUNT times
-in turn: name -> durations of the whole processes, and the processor time of one run: of the process and of all others of the node
-that worked for it
+- `inside.py writes COUNT` runs `cibadmin --modify` COUNT times in a row, and prints the durations.
+- `inside.py update NAME VALUE` runs `attrd_updater -U`, and prints when it began.
+- `inside.py await NAME NODE VALUE` polls `attrd_updater -Q` until it returns VALUE, and prints when that was.
+- `inside.py calls COUNT` reads commands from standard input (JSON: name -> argument list, variables) and runs each
+  COUNT times, in turn. For each name it prints the durations and the CPU time of one run, including the time of the
+  node's other processes that worked for the command.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ import subprocess
 import sys
 import time
 
-IDLE_SECONDS = 3.0  # how long the node is watched before what it uses by itself is known
+IDLE_SECONDS = 3.0  # how long the node's idle CPU use is sampled
 
 
 def now() -> int:
@@ -30,7 +29,7 @@ def call(*argv: str) -> subprocess.CompletedProcess[str]:
 
 
 def writes(count: int) -> list[int]:
-    found = []
+    durations = []
     for number in range(count):
         xml = (
             '<crm_config><cluster_property_set id="cib-bootstrap-options">'
@@ -38,18 +37,18 @@ def writes(count: int) -> list[int]:
             "</cluster_property_set></crm_config>"
         )
         began = now()
-        done = call("cibadmin", "--modify", "--allow-create", "--scope", "crm_config", "--xml-text", xml)
-        if done.returncode:
-            sys.exit(f"cibadmin: exit {done.returncode}: {done.stderr.strip()}")
-        found.append(now() - began)
-    return found
+        result = call("cibadmin", "--modify", "--allow-create", "--scope", "crm_config", "--xml-text", xml)
+        if result.returncode:
+            sys.exit(f"cibadmin: exit {result.returncode}: {result.stderr.strip()}")
+        durations.append(now() - began)
+    return durations
 
 
 def update(name: str, value: str) -> int:
     began = now()
-    done = call("attrd_updater", "--name", name, "--update", value)
-    if done.returncode:
-        sys.exit(f"attrd_updater: exit {done.returncode}: {done.stderr.strip()}")
+    result = call("attrd_updater", "--name", name, "--update", value)
+    if result.returncode:
+        sys.exit(f"attrd_updater: exit {result.returncode}: {result.stderr.strip()}")
     return began
 
 
@@ -63,8 +62,8 @@ def await_value(name: str, node: str, value: str) -> int:
     sys.exit(f"{name}={value} of {node} was not readable within 20 s")
 
 
-def processor_ns() -> int:
-    """Of all processes of this node that live, and of our own children that have ended."""
+def cpu_ns() -> int:
+    """Return the CPU time of all other live processes of this node, plus that of this script's reaped children."""
     tick = os.sysconf("SC_CLK_TCK")
     total = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
     for entry in os.listdir("/proc"):
@@ -73,43 +72,43 @@ def processor_ns() -> int:
                 with open(f"/proc/{entry}/stat") as file:
                     fields = file.read().rpartition(")")[2].split()
             except OSError:
-                continue  # it has just ended
-            total += sum(map(int, fields[11:15])) / tick  # its own, and of its children that have ended
+                continue  # the process has just exited
+            total += sum(map(int, fields[11:15])) / tick  # its own time and that of its reaped children
     return int(total * 1e9)
 
 
-def processor_cost(argv: list[str], variables: dict[str, str], count: int, idle: float) -> float:
-    """Nanoseconds of one run. `idle`: what the node uses in a nanosecond when nothing is asked of it."""
-    before, began = processor_ns(), now()
+def cpu_cost(argv: list[str], variables: dict[str, str], count: int, idle: float) -> float:
+    """Return the CPU nanoseconds of one run. `idle` is the node's idle load as a fraction of a core."""
+    before, began = cpu_ns(), now()
     for _ in range(count):
         subprocess.run(
             argv, env={**os.environ, **variables}, capture_output=True, stdin=subprocess.DEVNULL, check=False
         )
-    used = processor_ns() - before - idle * (now() - began)
+    used = cpu_ns() - before - idle * (now() - began)
     return max(used, 0) / count
 
 
 def calls(count: int) -> dict[str, dict[str, object]]:
-    """A round first that is not counted: whoever is slow the first time is slow once."""
-    asked = json.load(sys.stdin)
-    found: dict[str, list[int]] = {name: [] for name in asked}
-    for turn in range(count + 1):
-        for name, (argv, variables) in asked.items():
+    """Time the commands from standard input. A warm-up round comes first and is not counted."""
+    commands = json.load(sys.stdin)
+    durations: dict[str, list[int]] = {name: [] for name in commands}
+    for round_number in range(count + 1):
+        for name, (argv, variables) in commands.items():
             began = now()
-            done = subprocess.run(
+            result = subprocess.run(
                 argv, env={**os.environ, **variables}, capture_output=True, stdin=subprocess.DEVNULL, check=False
             )
             ended = now()
-            if done.returncode:
-                sys.exit(f"{name}: exit {done.returncode}: {done.stderr.decode(errors='replace').strip()[-300:]}")
-            if turn:
-                found[name].append(ended - began)
-    before, began = processor_ns(), now()
+            if result.returncode:
+                sys.exit(f"{name}: exit {result.returncode}: {result.stderr.decode(errors='replace').strip()[-300:]}")
+            if round_number:
+                durations[name].append(ended - began)
+    before, began = cpu_ns(), now()
     time.sleep(IDLE_SECONDS)
-    idle = (processor_ns() - before) / (now() - began)
+    idle = (cpu_ns() - before) / (now() - began)
     return {
-        name: {"durations": found[name], "processor": processor_cost(argv, variables, max(count, 10), idle)}
-        for name, (argv, variables) in asked.items()
+        name: {"durations": durations[name], "processor": cpu_cost(argv, variables, max(count, 10), idle)}
+        for name, (argv, variables) in commands.items()
     }
 
 

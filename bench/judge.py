@@ -8,7 +8,7 @@ from collections.abc import Mapping
 
 import msgspec
 
-# Somebody who starts a second instance by hand does not tell the cluster. So long may it take to find that instance and report it.
+# Whoever starts a second instance by hand does not tell the cluster. It has this long to find and report the instance.
 REPORT_WITHIN_S = 10.0
 # The warnings at the top of `quorate status` which say that a service runs, or may run, on another node too.
 _TWICE = re.compile(r"must run only once|also runs? on|left processes running")
@@ -81,9 +81,10 @@ Outcome = EndState | NotTried
 def violations(events: Outcome, polling: Outcome, *, is_harmless: bool, is_fatal: bool = False) -> list[str]:
     """Return why a case fails, or nothing if it passes.
 
-    `is_harmless` says that the service was whole at each regular monitor. If polling is harmed even so, the comparison would prove
-    nothing: the cluster may have ignored `monitor-on-event=false`, or have failed over its own full disk in both arms.
-    `is_fatal` says that the service crashed for good. If events do not find that sooner than polling, both arms are the same.
+    `is_harmless` says that the service was healthy at each regular monitor. If polling is harmed even so, the
+    comparison would prove nothing: the cluster may have ignored `monitor-on-event=false`, or have failed because of its
+    own full disk in both arms. `is_fatal` says that the service crashed for good. If events do not find that sooner
+    than polling, both arms are the same.
     """
     reasons = []
     for arm, outcome in (("events", events), ("polling", polling)):

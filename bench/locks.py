@@ -1,9 +1,11 @@
-"""`python -m bench.locks [--clients 8,32] [--seconds 5] [--no-tls]`: how many renewals a second the lock service makes durable.
+"""Measure how many durable lease renewals per second the lock service handles.
 
-The service runs as a process of its own with its SQLite store on this machine's disk (/var/tmp), one sync for each group of
-answers. The clients are in another process, each with a connection that it keeps: it renews its own lock, waits for the answer,
-and renews again. Counted are renewals that were granted; the time of each is from the question to the answer. On a busy machine the
-last figure, the processor's time for one renewal, tells more than the first.
+Usage: `python -m bench.locks [--clients 8,32] [--seconds 5] [--no-tls]`
+
+The service runs in its own process with its SQLite store on the local disk (/var/tmp), and syncs once per batch of
+replies. The clients share another process, and each has a persistent connection on which it renews its own lock, waits
+for the reply, and renews again. Only granted renewals count, and each is timed from request to reply. On a busy machine
+the last figure, the CPU time per renewal, is more meaningful than the first.
 """
 
 from __future__ import annotations
@@ -58,14 +60,14 @@ def configure(directory: Path, token: str, is_tls: bool) -> Path:
     return path
 
 
-async def renew(client: HttpClient, headers: dict[str, str], lock: str, end: int, taken: list[int]) -> None:
+async def renew(client: HttpClient, headers: dict[str, str], lock: str, end: int, latencies: list[int]) -> None:
     async def ask(operation: str, token: int) -> int:
         body = {"operation": operation, "ttl_ms": TTL_MS, "token": token}
         answer = await client.ask("POST", f"/v1/locks/{lock}", headers, msgspec.json.encode(body))
-        told = msgspec.json.decode(answer.body)
-        if told.get("outcome") != "granted":
-            raise SystemExit(f"{lock}: {answer.status} {told}")
-        return int(told["token"])
+        reply = msgspec.json.decode(answer.body)
+        if reply.get("outcome") != "granted":
+            raise SystemExit(f"{lock}: {answer.status} {reply}")
+        return int(reply["token"])
 
     token = await ask("acquire", 0)
     while True:
@@ -73,7 +75,7 @@ async def renew(client: HttpClient, headers: dict[str, str], lock: str, end: int
         if began >= end:
             return
         await ask("renew", token)
-        taken.append(boottime_ns() - began)
+        latencies.append(boottime_ns() - began)
 
 
 async def measure(count: int, seconds: float, token: str, authority: str) -> tuple[list[int], float, str]:
@@ -83,24 +85,24 @@ async def measure(count: int, seconds: float, token: str, authority: str) -> tup
     clients = [HttpClient(url, context) for _ in range(count)]
     for client in clients:
         await client.ask("GET", "/healthz")
-    taken: list[int] = []
+    latencies: list[int] = []
     began = boottime_ns()
     end = began + int(seconds * 1e9)
-    await asyncio.gather(*(renew(each, headers, f"lock-{n}", end, taken) for n, each in enumerate(clients)))
+    await asyncio.gather(*(renew(client, headers, f"lock-{n}", end, latencies) for n, client in enumerate(clients)))
     elapsed = (boottime_ns() - began) / 1e9
-    page = (await clients[0].ask("GET", "/metrics")).body.decode()
+    metrics = (await clients[0].ask("GET", "/metrics")).body.decode()
     for client in clients:
         client.close()
-    return taken, elapsed, page
+    return latencies, elapsed, metrics
 
 
-def processor_seconds(pid: int) -> float:
+def cpu_seconds(pid: int) -> float:
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
-def mean(page: str, name: str) -> float:
-    values = {kind: float(value) for kind, value in re.findall(rf"^{name}_(sum|count) (\S+)$", page, re.MULTILINE)}
+def mean(metrics: str, name: str) -> float:
+    values = {kind: float(value) for kind, value in re.findall(rf"^{name}_(sum|count) (\S+)$", metrics, re.MULTILINE)}
     return values["sum"] / max(1.0, values["count"])
 
 
@@ -117,31 +119,35 @@ def await_listening(service: subprocess.Popen[bytes]) -> None:
 def run(count: int, seconds: float, is_tls: bool) -> None:
     token = access.new_token()
     with (
-        tempfile.TemporaryDirectory(dir="/var/tmp", prefix="bench-locks-") as place,
-        tempfile.TemporaryDirectory(dir="/run", prefix="bench-locks-") as beside,
+        tempfile.TemporaryDirectory(dir="/var/tmp", prefix="bench-locks-") as temporary,
+        tempfile.TemporaryDirectory(dir="/run", prefix="bench-locks-") as runtime_directory,
     ):
-        directory = Path(place)
+        directory = Path(temporary)
         path = configure(directory, token, is_tls)
         from quorate.arbiter_servers.lock_service.sqlite_store import SqliteStore
 
         SqliteStore(directory / "state", is_first_use=True).close()
         argv = python.module("quorate.cli.quorate_arbiter", "run", "--config", str(path))
-        service = subprocess.Popen(argv, stderr=subprocess.DEVNULL, env={**os.environ, "RUNTIME_DIRECTORY": beside})
+        service = subprocess.Popen(
+            argv, stderr=subprocess.DEVNULL, env={**os.environ, "RUNTIME_DIRECTORY": runtime_directory}
+        )
         try:
             await_listening(service)
-            before = processor_seconds(service.pid)
-            taken, elapsed, page = asyncio.run(measure(count, seconds, token, f"{directory}/crt" if is_tls else ""))
-            spent = processor_seconds(service.pid) - before
+            before = cpu_seconds(service.pid)
+            latencies, elapsed, metrics = asyncio.run(
+                measure(count, seconds, token, f"{directory}/crt" if is_tls else "")
+            )
+            cpu_used = cpu_seconds(service.pid) - before
         finally:
             service.terminate()
             service.wait(10)
-    ordered = sorted(taken)
-    median, high = statistics.median(ordered) / 1e6, ordered[int(len(ordered) * 0.99)] / 1e6
+    ordered = sorted(latencies)
+    median, p99 = statistics.median(ordered) / 1e6, ordered[int(len(ordered) * 0.99)] / 1e6
     print(
-        f"{count:3} clients, {'TLS' if is_tls else 'no TLS'}: {len(taken) / elapsed:6.0f} renewals/s; answer {median:.1f} ms (median), "
-        f"{high:.1f} ms (99 %); {mean(page, 'quorate_arbiter_batch_requests'):.1f} requests in a group, "
-        f"{mean(page, 'quorate_arbiter_write_seconds') * 1e3:.2f} ms a write; "
-        f"{spent * 1e6 / len(taken):.0f} us of the service's processor each",
+        f"{count:3} clients, {'TLS' if is_tls else 'no TLS'}: {len(latencies) / elapsed:6.0f} renewals/s; answer {median:.1f} ms (median), "
+        f"{p99:.1f} ms (99 %); {mean(metrics, 'quorate_arbiter_batch_requests'):.1f} requests in a group, "
+        f"{mean(metrics, 'quorate_arbiter_write_seconds') * 1e3:.2f} ms a write; "
+        f"{cpu_used * 1e6 / len(latencies):.0f} us of the service's processor each",
         flush=True,
     )
 
@@ -151,12 +157,12 @@ def main() -> None:
     parser.add_argument("--clients", default="8,32")
     parser.add_argument("--seconds", type=float, default=5)
     parser.add_argument("--no-tls", action="store_true")
-    chosen = parser.parse_args()
+    options = parser.parse_args()
     print(
-        f"SQLite, WAL, synchronous=FULL, {os.cpu_count()} cores, {chosen.seconds:g} s each; clients in one process, each its own lock"
+        f"SQLite, WAL, synchronous=FULL, {os.cpu_count()} cores, {options.seconds:g} s each; clients in one process, each its own lock"
     )
-    for count in chosen.clients.split(","):
-        run(int(count), chosen.seconds, not chosen.no_tls)
+    for count in options.clients.split(","):
+        run(int(count), options.seconds, not options.no_tls)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,7 @@
-"""The measurements. Each takes a stack and a number of repetitions and gives figures; each makes its own laboratory."""
+"""The benchmarks of `python -m bench`.
+
+Each takes a stack and a repeat count, creates its own lab, and returns figures.
+"""
 
 from __future__ import annotations
 
@@ -120,11 +123,11 @@ def attribute(stack: ClusterStack, repeat: int) -> list[Figure]:
 
 def idle(stack: ClusterStack, repeat: int) -> list[Figure]:
     configuration = dummy_configuration(THREE, 30)
-    here = tuple(f'<rsc_location id="here-d{n}" rsc="d{n}" node="n1" score="INFINITY"/>' for n in range(1, 31))
+    locations = tuple(f'<rsc_location id="here-d{n}" rsc="d{n}" node="n1" score="INFINITY"/>' for n in range(1, 31))
     configuration = Configuration(
         properties=configuration.properties,
         resources=configuration.resources,
-        constraints=here,
+        constraints=locations,
         defaults=configuration.defaults,
     )
     with cluster(stack, THREE, configuration) as lab:
@@ -133,15 +136,15 @@ def idle(stack: ClusterStack, repeat: int) -> list[Figure]:
         before, began = usage(lab, "n1"), boottime_ns()
         time.sleep(IDLE_SECONDS)
         after, seconds = usage(lab, "n1"), (boottime_ns() - began) / 1e9
-        lasting = [pid for pid in after if pid in before]
-        memory = pages.used(lasting)
+        daemons = [pid for pid in after if pid in before]
+        memory = pages.used(daemons)
     return [
         Figure(
             name="idle node with 30 resources monitored every 10 s: processor",
             unit="% of a core",
             bar=3,
             peer="2.6",
-            samples=(100 * sum(after[pid][0] - before[pid][0] for pid in lasting) / seconds,),
+            samples=(100 * sum(after[pid][0] - before[pid][0] for pid in daemons) / seconds,),
             method=f"user and system time of the stack's lasting processes over {IDLE_SECONDS} s, agents left out",
         ),
         Figure(
@@ -151,23 +154,23 @@ def idle(stack: ClusterStack, repeat: int) -> list[Figure]:
             peer="137 to 165",
             digits=0,
             samples=(memory / 1e6,),
-            method=f"the pages of the same {len(lasting)} processes, each counted once",
+            method=f"the pages of the same {len(daemons)} processes, each counted once",
         ),
     ]
 
 
 def dummies_running(lab: Laboratory) -> int:
-    """Dummies by their state files, looked at from outside, so that asking costs the nodes nothing."""
-    found: set[str] = set()
+    """Count the running Dummy resources by their state files. Reading them from outside puts no load on the nodes."""
+    state_files: set[str] = set()
     for node in lab.plan.nodes:
         pid = lab.state(node)["pid"]
         try:
-            found.update(
+            state_files.update(
                 name for name in os.listdir(f"/proc/{pid}/root/run/resource-agents") if name.startswith("Dummy-d")
             )
         except OSError:
             continue
-    return len(found)
+    return len(state_files)
 
 
 def cold_start(stack: ClusterStack, repeat: int) -> list[Figure]:
@@ -202,7 +205,7 @@ def cold_start(stack: ClusterStack, repeat: int) -> list[Figure]:
     ]
 
 
-LONG = ("ordinary",)  # an hour: only when it is named
+LONG = ("ordinary",)  # these take an hour, so they run only when named
 MEASURES: dict[str, Measure] = {
     "killed": killed_node,
     "steady": killed_steady,

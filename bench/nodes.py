@@ -1,4 +1,4 @@
-"""Clusters to measure, and what the processes of a node use."""
+"""Create lab clusters for benchmarks, and read the resource use of a node's processes."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def cluster(
     direct: tuple[str, ...] = (),
     token_ms: int = 1000,
 ) -> Iterator[Laboratory]:
-    """`direct`: networks that are a cable from one node to the other."""
+    """Start and configure a lab cluster. `direct` names the networks that are a direct cable between two nodes."""
     plan = stack.plan(nodes, observe=[VIRTUAL_IP], files=web_server_files(), two_node=two_node, token_ms=token_ms)
     with Laboratory(dataclasses.replace(plan, direct=direct)) as lab:
         lab.power_on()
@@ -35,9 +35,9 @@ def cluster(
 
 
 def usage(lab: Laboratory, node: str) -> dict[int, tuple[float, int]]:
-    """Process -> (processor seconds of its own, proportional kilobytes), the laboratory's own processes left out."""
+    """Return (own CPU seconds, proportional set size in kB) by PID for a node, without the lab's own processes."""
     tick = os.sysconf("SC_CLK_TCK")
-    found = {}
+    usages = {}
     for pid in lab.pids(node):
         try:
             with open(f"/proc/{pid}/cmdline") as file:
@@ -48,6 +48,6 @@ def usage(lab: Laboratory, node: str) -> dict[int, tuple[float, int]]:
             with open(f"/proc/{pid}/smaps_rollup") as file:
                 memory = next((int(line.split()[1]) for line in file if line.startswith("Pss:")), 0)
         except OSError:
-            continue  # an agent that has ended
-        found[pid] = ((int(fields[11]) + int(fields[12])) / tick, memory)
-    return found
+            continue  # an agent that has exited
+        usages[pid] = ((int(fields[11]) + int(fields[12])) / tick, memory)
+    return usages

@@ -1,6 +1,6 @@
-"""Services under load that do what is ordinary: rotate logs, read their settings anew, replace workers. None of it may restart one of them.
+"""Check that routine work on loaded services (log rotation, reloads, replacing workers) never causes a restart.
 
-`QUORATE_SECONDS` says for how long (an hour by default).
+`QUORATE_SECONDS` sets the duration, which is an hour by default.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from quorate.lab.stacks.configuration import primitive
 
 SECONDS = int(os.environ.get("QUORATE_SECONDS", "3600"))
 EVERY_S = 20
-LIMIT_S = 600  # of each command
+LIMIT_S = 600  # the timeout of each command
 ORDINARY = {  # what administrators and their cron jobs do, by service
     "nginx": ("kill -USR1 $(cat /run/nginx.pid)", "kill -HUP $(cat /run/nginx.pid)"),
     "apache": (
@@ -49,33 +49,36 @@ while True:
 
 
 def ordinary_work(stack: ClusterStack, repeat: int) -> list[Figure]:
-    there = [each for each in SERVICES if each.port and each.standard != "systemd" and not each.missing]
+    services = [
+        service for service in SERVICES if service.port and service.standard != "systemd" and not service.missing
+    ]
     operations = [("monitor", "10s", "60s"), ("start", "0s", "120s"), ("stop", "0s", "120s")]
     resources = tuple(
-        primitive(each.name, f"ocf:heartbeat:{each.agent}", each.parameters, operations) for each in there
+        primitive(service.name, f"ocf:heartbeat:{service.agent}", service.parameters, operations)
+        for service in services
     )
-    print(f"ordinary work of {', '.join(each.name for each in there)} for {SECONDS} s", flush=True)
+    print(f"ordinary work of {', '.join(service.name for service in services)} for {SECONDS} s", flush=True)
     with cluster(stack, NODE, None) as lab:
-        for each in there:
-            lab.run("n1", ["sh", "-c", each.prepare], timeout=LIMIT_S)
+        for service in services:
+            lab.run("n1", ["sh", "-c", service.prepare], timeout=LIMIT_S)
         stack.configure(lab, "n1", Configuration(properties=PROPERTIES, resources=resources))
-        stack.wait_until_running(lab, "n1", [each.name for each in there], timeout=LIMIT_S)
-        before, used, began = _lives(lab, there), usage(lab, "n1"), boottime_ns()
+        stack.wait_until_running(lab, "n1", [service.name for service in services], timeout=LIMIT_S)
+        before, usage_before, began = _instance_identities(lab, services), usage(lab, "n1"), boottime_ns()
         load = lab.popen(
             "n1",
-            [sys.executable, "-IS", "-c", LOAD, ",".join(str(each.port) for each in there)],
+            [sys.executable, "-IS", "-c", LOAD, ",".join(str(service.port) for service in services)],
             stdout=subprocess.DEVNULL,
         )
         try:
-            done = _work(lab, [each.name for each in there])
+            done = _run_routine_commands(lab, [service.name for service in services])
         finally:
             load.kill()
             load.wait()
         seconds, after = (boottime_ns() - began) / 1e9, usage(lab, "n1")
-        restarts = sum(before[name] != life for name, life in _lives(lab, there).items())
+        restarts = sum(before[name] != identity for name, identity in _instance_identities(lab, services).items())
         failures = len(stack.status(lab, "n1").findall("./failures/failure"))
-    lasting = [pid for pid in after if pid in used]
-    method = f"{len(there)} services for {seconds:.0f} s under load, {done} log rotations, reloads and saves"
+    daemons = [pid for pid in after if pid in usage_before]
+    method = f"{len(services)} services for {seconds:.0f} s under load, {done} log rotations, reloads and saves"
     method += f"; load of the machine {os.getloadavg()[2]:.0f}"
     return [
         Figure(name="restarts in ordinary work", unit="", samples=(restarts,), bar=0, digits=0, method=method),
@@ -84,12 +87,12 @@ def ordinary_work(stack: ClusterStack, repeat: int) -> list[Figure]:
             name="processor meanwhile, with the services",
             unit="% of a core",
             method=method,
-            samples=(100 * sum(after[pid][0] - used[pid][0] for pid in lasting) / seconds,),
+            samples=(100 * sum(after[pid][0] - usage_before[pid][0] for pid in daemons) / seconds,),
         ),
     ]
 
 
-def _work(lab: Laboratory, names: list[str]) -> int:
+def _run_routine_commands(lab: Laboratory, names: list[str]) -> int:
     done, end = 0, boottime_ns() + SECONDS * 10**9
     while boottime_ns() < end:
         for command in (command for name in names for command in ORDINARY.get(name, ())):
@@ -104,17 +107,17 @@ def _work(lab: Laboratory, names: list[str]) -> int:
     return done
 
 
-def _lives(lab: Laboratory, services: list[Service]) -> dict[str, tuple[str, str]]:
-    """Of each service, what a restart changes: the time of its start, and the number in its pid file."""
-    starts = _starts(lab)
+def _instance_identities(lab: Laboratory, services: list[Service]) -> dict[str, tuple[str, str]]:
+    """Return, for each service, the two values that a restart changes: its start time and the PID in its pid file."""
+    starts = _start_times(lab)
     return {
-        each.name: (starts.get(each.name, ""), lab.run("n1", ["head", "-1", each.what], check=False).stdout)
-        for each in services
+        service.name: (starts.get(service.name, ""), lab.run("n1", ["head", "-1", service.what], check=False).stdout)
+        for service in services
     }
 
 
-def _starts(lab: Laboratory) -> dict[str, str]:
-    """When each was started last."""
+def _start_times(lab: Laboratory) -> dict[str, str]:
+    """Return the time of each resource's last start, from the CIB."""
     from lxml import etree
 
     root = etree.fromstring(lab.run("n1", ["cibadmin", "-Q"]).stdout.encode())

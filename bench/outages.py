@@ -1,4 +1,4 @@
-"""Outages as a client outside sees them: the active node killed, its links cut, a planned move."""
+"""Measure the outage that an external client sees when the active node is killed or isolated, or in a switchover."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP, ClusterStack, StackError
 from quorate.lab.stacks.configuration import WEB_RESOURCES, cloned_server_configuration, web_group_configuration
 
-SHORTEST_MS = 200  # the least that `token_min_ms` takes
+SHORTEST_MS = 200  # the lowest value that `token_min_ms` accepts
 
 
 def serving(stack: ClusterStack, lab: Laboratory) -> str:
-    """The node whose page the client reads, once all runs and the client has been served for a second."""
+    """Wait until everything runs and the client has been served for a second. Return the node that serves it."""
     stack.wait_until_running(lab, next(node for node in lab.plan.nodes if lab.is_on(node)), ["power", *WEB_RESOURCES])
     answer = lab.await_answer(boottime_ns(), 30).answer
     time.sleep(1)
@@ -31,8 +31,8 @@ def outage_seconds(lab: Laboratory, since: int) -> float:
     outage = lab.outage(since)
     if outage is None:
         raise StackError("the client's records show no outage")
-    if doubles := lab.overlapping_holdings(VIRTUAL_IP):
-        raise StackError(f"the address had two holders: {doubles}")
+    if overlaps := lab.overlapping_holdings(VIRTUAL_IP):
+        raise StackError(f"the address had two holders: {overlaps}")
     return outage.duration_ns / 1e9
 
 
@@ -42,13 +42,15 @@ def killed_node(stack: ClusterStack, repeat: int) -> list[Figure]:
         lab.client_start(VIRTUAL_IP, every_ms=5)
         for _ in range(repeat):
             victim = serving(stack, lab)
-            struck = boottime_ns()
+            fault_at = boottime_ns()
             lab.power_off(victim)
-            lab.await_answer(struck, 60, [node for node in THREE if node != victim])
+            lab.await_answer(fault_at, 60, [node for node in THREE if node != victim])
             time.sleep(0.2)
-            outages.append(outage_seconds(lab, struck))
-            orders = [each["t"] for each in lab.events() if each["event"] == "switch-order" and each["t"] > struck]
-            detections.append((min(orders) - struck) / 1e9)
+            outages.append(outage_seconds(lab, fault_at))
+            orders = [
+                event["t"] for event in lab.events() if event["event"] == "switch-order" and event["t"] > fault_at
+            ]
+            detections.append((min(orders) - fault_at) / 1e9)
             lab.power_on(victim)
             stack.wait_until_online(lab)
     return [
@@ -69,14 +71,17 @@ def killed_node(stack: ClusterStack, repeat: int) -> list[Figure]:
 
 
 def killed_steady(stack: ClusterStack, repeat: int) -> list[Figure]:
-    """As `killed_node`, with a token that adapts. Each kill has a cluster of its own: links are measured anew after a restart."""
+    """Like `killed_node`, but with an adaptive token timeout.
+
+    Each kill gets a new cluster, because the links are measured from scratch after a restart.
+    """
     if stack.name != "quorate":
         raise NotHere("only quorate's own engine has a token that adapts")
     return [
         Figure(
             name=f"outage, active node killed ({text}, fencing, token {SHORTEST_MS} to 1000 ms)",
             unit="s",
-            samples=tuple(_steady(stack, nodes, direct) for _ in range(repeat)),
+            samples=tuple(_steady_outage(stack, nodes, direct) for _ in range(repeat)),
             bar=0.5,
             method="as above, after the links have been steady for so long that the token is at its shortest",
         )
@@ -87,43 +92,49 @@ def killed_steady(stack: ClusterStack, repeat: int) -> list[Figure]:
     ]
 
 
-def _steady(stack: ClusterStack, nodes: Sequence[str], direct: tuple[str, ...]) -> float:
+def _steady_outage(stack: ClusterStack, nodes: Sequence[str], direct: tuple[str, ...]) -> float:
     with cluster(stack, nodes, web_group_configuration(nodes), two_node=len(nodes) == 2, direct=direct) as lab:
         lab.client_start(VIRTUAL_IP, every_ms=5)
         victim = serving(stack, lab)
         lab.run("n1", ["quorate", "set", "--yes", f"token_min_ms={SHORTEST_MS}"])
         stack.wait_until("a short token", functools.partial(has_short_token, stack, lab), timeout=1000, interval_s=2)
-        struck = boottime_ns()
+        fault_at = boottime_ns()
         lab.power_off(victim)
-        lab.await_answer(struck, 60, [node for node in nodes if node != victim])
+        lab.await_answer(fault_at, 60, [node for node in nodes if node != victim])
         time.sleep(0.2)
-        return outage_seconds(lab, struck)
+        return outage_seconds(lab, fault_at)
 
 
 def has_short_token(stack: ClusterStack, lab: Laboratory) -> bool:
-    """By the last word of each node's engine on it."""
-    said = [[line for line in stack.logs(lab, node).splitlines() if "ms of silence" in line] for node in lab.plan.nodes]
-    return all(lines and f"after {SHORTEST_MS} ms" in lines[-1] for lines in said)
+    """Return whether the latest log message of every node's engine reports the shortest token timeout."""
+    messages = [
+        [line for line in stack.logs(lab, node).splitlines() if "ms of silence" in line] for node in lab.plan.nodes
+    ]
+    return all(lines and f"after {SHORTEST_MS} ms" in lines[-1] for lines in messages)
 
 
 def cut_links(stack: ClusterStack, repeat: int) -> list[Figure]:
-    """The peer has no head start unless it is configured, so both are measured without; ours with its own as well."""
+    """Measure the outage when the active node loses all its links.
+
+    The peer has no fencing delay unless one is configured, so both stacks are measured without a delay. quorate is also
+    measured with its default delay.
+    """
     name = "outage, all links of the active node cut (2 nodes, fencing, token 1000 ms)"
     method = "every cable of the serving node pulled, the one to the power switch too; client as above"
     without = Figure(
         name=f"{name}, no head start",
         unit="s",
-        samples=tuple(_cut(stack, repeat, {"priority-fencing-delay": "0"})),
+        samples=tuple(_cut_outages(stack, repeat, {"priority-fencing-delay": "0"})),
         bar=2.0,
         method=f"{method}; priority-fencing-delay=0",
     )
     if stack.name != "quorate":
         return [without]
     method = f"{method}; the first times, the other node does not know yet how fast the power switch is"
-    return [without, Figure(name=name, unit="s", samples=tuple(_cut(stack, repeat, {})), method=method)]
+    return [without, Figure(name=name, unit="s", samples=tuple(_cut_outages(stack, repeat, {})), method=method)]
 
 
-def _cut(stack: ClusterStack, repeat: int, options: dict[str, str]) -> Iterator[float]:
+def _cut_outages(stack: ClusterStack, repeat: int, options: dict[str, str]) -> Iterator[float]:
     configuration = web_group_configuration(TWO)
     configuration = msgspec.structs.replace(configuration, properties={**configuration.properties, **options})
     with cluster(stack, TWO, configuration, two_node=True) as lab:
@@ -131,12 +142,12 @@ def _cut(stack: ClusterStack, repeat: int, options: dict[str, str]) -> Iterator[
         for _ in range(repeat):
             victim = serving(stack, lab)
             (other,) = [node for node in TWO if node != victim]
-            struck = boottime_ns()
+            fault_at = boottime_ns()
             lab.set_fence_device_reachable(victim, False)
             lab.cut(victim)
-            lab.await_answer(struck, 60, [other])
+            lab.await_answer(fault_at, 60, [other])
             time.sleep(0.2)
-            yield outage_seconds(lab, struck)
+            yield outage_seconds(lab, fault_at)
             lab.power_off(victim)
             lab.heal(victim)
             lab.set_fence_device_reachable(victim, True)

@@ -1,12 +1,15 @@
-"""`python -m bench.scheduler [--sizes 3x30,...] [--repeat N] [--limit SECONDS]`: what a decision costs, ours and the peer's.
+"""Measure the cost of a scheduler run, for quorate and for Pacemaker (the peer).
 
-The whole process `crm_simulate -x FILE -R -Q -G GRAPH` is timed, as a person would run it, for every size of cluster, cold
-and with one node lost; then the decision alone in a process that is warm, as the daemon's worker is. Time is the median of
-wall seconds, beside it the least processor seconds (which other work on the machine disturbs less) and the most memory.
-A bar is for the machine on which the peer took what stands beside it here; where the peer is installed and takes longer in the
-same run, a time over the bar is also held against the bar times that much, and both are told.
-The exponent is fitted to processor time over nodes x resources, the sizes from 8x200 on. The peer, where it is installed,
-runs the same files in turn; above the limit it is stopped, and larger sizes of the kind are left out.
+Usage: `python -m bench.scheduler [--sizes 3x30,...] [--repeat N] [--limit SECONDS]`
+
+The whole process `crm_simulate -x FILE -R -Q -G GRAPH` is timed as a user would run it, for each cluster size, both
+from a cold start and with one node lost. Then the scheduler alone is timed in a warm process, like the daemon's worker.
+The report has the median wall time, the lowest CPU time (which other load disturbs less) and the peak memory.
+
+The targets (bars) apply to the machine on which the peer took the times in PEER_THEN. If the peer is installed and is
+slower in this run, a time above its target is also compared with the target scaled by that factor, and both results are
+reported. The growth exponent is fitted to CPU time over nodes x resources, for sizes from 8x200 up. The peer runs the
+same files in alternation. A run that exceeds the limit is killed, and the larger sizes of its kind are skipped.
 """
 
 from __future__ import annotations
@@ -29,7 +32,7 @@ from quorate.core.scheduler import schedule_bytes
 
 SIZES = "3x30,8x200,16x500,32x1000,32x3000"
 PEER = "/usr/sbin/crm_simulate"
-# (nodes, resources, kind) -> wall seconds allowed
+# The target in wall seconds, by (nodes, resources, kind).
 BARS = {
     (3, 30, "cold"): 0.3,
     (8, 200, "cold"): 0.8,
@@ -40,7 +43,7 @@ BARS = {
     (32, 3000, "cold"): 25,
     (32, 3000, "lost"): 14,
 }
-# the peer's median seconds where the bars were set
+# The peer's median seconds on the machine where the targets were set.
 PEER_THEN = {
     (3, 30, "cold"): 0.03,
     (8, 200, "cold"): 0.19,
@@ -54,7 +57,7 @@ MEMORY_BAR_MB = 1400
 
 
 class Runs(msgspec.Struct):
-    """Runs of one command on one file. Seconds, and megabytes at the peak."""
+    """The results of running one command on one file: times in seconds, and peak memory in megabytes."""
 
     wall: list[float] = msgspec.field(default_factory=list)
     processor: list[float] = msgspec.field(default_factory=list)
@@ -72,7 +75,10 @@ def _seconds() -> float:
 
 
 def run(command: list[str], runs: Runs, limit: float) -> None:
-    """Once, to the end or the limit. Raises OSError when it cannot be started, ChildProcessError when it fails."""
+    """Run the command once, killing it after `limit` seconds, and add the result to `runs`.
+
+    Raises OSError if it cannot be started, and ChildProcessError if it fails.
+    """
     began = _seconds()
     null = os.open(os.devnull, os.O_RDWR)
     pid = os.posix_spawn(
@@ -101,7 +107,7 @@ def run(command: list[str], runs: Runs, limit: float) -> None:
 
 
 def slowness(runs: Runs | None, then: float | None) -> float:
-    """How many times as long as where the bars were set the peer takes here; 1 where that is not known, or it is quicker."""
+    """Return how many times slower the peer is here than where the targets were set; 1 if faster or unknown."""
     if runs is None or then is None or runs.stopped or not runs.wall:
         return 1.0
     return max(1.0, statistics.median(runs.wall) / then)
@@ -116,16 +122,21 @@ def verdict(value: float, bar: float, slow: float, unit: str) -> str:
 
 
 def exponent(points: list[tuple[int, float]]) -> float | None:
-    """Of the power law through (nodes x resources, seconds), by least squares in logarithms; None with fewer than three."""
+    """Return the exponent of a power law fitted to (nodes x resources, seconds), or None for fewer than three points.
+
+    The fit is by least squares on the logarithms.
+    """
     if len(points) < 3:
         return None
     xs, ys = [math.log(size) for size, _ in points], [math.log(max(seconds, 1e-9)) for _, seconds in points]
     return statistics.linear_regression(xs, ys).slope
 
 
-def warm(data: bytes, repeat: int) -> float:
-    """Milliseconds of the decision alone: the least of `repeat` after two that warm up. As in the daemon's worker, what one
-    leaves behind is collected before the next."""
+def warm_run_ms(data: bytes, repeat: int) -> float:
+    """Return the scheduler's lowest CPU time, in ms, over `repeat` runs that follow two warm-up runs.
+
+    As in the daemon's worker, garbage is collected between runs.
+    """
     spans = []
     gc.disable()
     for _ in range(repeat + 2):
@@ -136,12 +147,12 @@ def warm(data: bytes, repeat: int) -> float:
     return min(spans[2:]) * 1000
 
 
-def _sizes(text: str) -> list[tuple[int, int]]:
-    found = []
+def _parse_sizes(text: str) -> list[tuple[int, int]]:
+    sizes = []
     for part in text.split(","):
         nodes, _, resources = part.partition("x")
-        found.append((int(nodes), int(resources)))
-    return found
+        sizes.append((int(nodes), int(resources)))
+    return sizes
 
 
 def main() -> int:
@@ -149,7 +160,7 @@ def main() -> int:
     parser.add_argument("--sizes", default=SIZES)
     parser.add_argument("--repeat", type=int, default=3)
     parser.add_argument("--limit", type=float, default=60, help="seconds after which a run is stopped")
-    chosen = parser.parse_args()
+    options = parser.parse_args()
     ours = str(Path(sys.executable).parent / "crm_simulate")
     if not os.path.exists(ours):
         print(f"{ours} is missing: install the package first (make .venv/.ready)", file=sys.stderr)
@@ -161,10 +172,10 @@ def main() -> int:
         print(f"the peer is not installed ({PEER}): ours only")
     print(
         f"crm_simulate -x FILE -R -Q -G GRAPH on {os.cpu_count()} cores, Linux {platform.release()}, Python "
-        f"{platform.python_version()}, {chosen.repeat} runs each: median wall, least processor time, most memory"
+        f"{platform.python_version()}, {options.repeat} runs each: median wall, least processor time, most memory"
     )
-    sizes = _sizes(chosen.sizes)
-    short = False
+    sizes = _parse_sizes(options.sizes)
+    has_missed = False
     points: dict[tuple[str, str], list[tuple[int, float]]] = {}
     left_out: set[tuple[str, str]] = set()
     slow: dict[tuple[int, int], float] = {}
@@ -173,19 +184,19 @@ def main() -> int:
             for kind in ("cold", "lost"):
                 file = Path(scratch) / f"{kind}.xml"
                 file.write_bytes(getattr(scheduler_cibs, kind)(nodes, resources))
-                here = {name: Runs() for name in commands if (name, kind) not in left_out}
-                for _ in range(chosen.repeat):  # in turns: what disturbs one disturbs the other
-                    for name, runs in here.items():
+                runs_by_stack = {name: Runs() for name in commands if (name, kind) not in left_out}
+                for _ in range(options.repeat):  # alternate, so that other load affects both alike
+                    for name, runs in runs_by_stack.items():
                         if not runs.stopped:
                             run(
                                 [commands[name], "-x", str(file), "-R", "-Q", "-G", f"{scratch}/graph.xml"],
                                 runs,
-                                chosen.limit,
+                                options.limit,
                             )
-                factor = slowness(here.get("pacemaker"), PEER_THEN.get((nodes, resources, kind)))
+                factor = slowness(runs_by_stack.get("pacemaker"), PEER_THEN.get((nodes, resources, kind)))
                 slow[nodes, resources] = max(factor, slow.get((nodes, resources), 1.0))
-                for name, runs in here.items():
-                    told = ""
+                for name, runs in runs_by_stack.items():
+                    note = ""
                     if runs.stopped:
                         left_out.add((name, kind))
                     elif nodes * resources >= 1600:
@@ -193,24 +204,24 @@ def main() -> int:
                     bar = BARS.get((nodes, resources, kind))
                     if name == "quorate" and bar is not None:
                         wall = math.inf if runs.stopped else statistics.median(runs.wall)
-                        told = "  " + verdict(wall, bar, factor, "s")
+                        note = "  " + verdict(wall, bar, factor, "s")
                         if max(runs.memory, default=0) > MEMORY_BAR_MB:
-                            told += f"; MISSED: more than {MEMORY_BAR_MB} MB"
-                        short = short or "MISSED" in told
-                    print(f"{nodes:3}x{resources:<5} {kind}  {name:9} {runs.text(chosen.limit)}{told}", flush=True)
-    for (name, kind), found in points.items():
-        power = exponent(found)
+                            note += f"; MISSED: more than {MEMORY_BAR_MB} MB"
+                        has_missed = has_missed or "MISSED" in note
+                    print(f"{nodes:3}x{resources:<5} {kind}  {name:9} {runs.text(options.limit)}{note}", flush=True)
+    for (name, kind), samples in points.items():
+        power = exponent(samples)
         if power is not None:
             print(f"{name}, {kind}: processor time grows with (nodes x resources)^{power:.2f}")
     print("in a warm process, the decision alone (least processor time of 7):")
     for nodes, resources in sizes[:2]:
         for kind in ("cold", "lost"):
-            span = warm(getattr(scheduler_cibs, kind)(nodes, resources), 7)
+            span = warm_run_ms(getattr(scheduler_cibs, kind)(nodes, resources), 7)
             limit = WARM_BARS_MS.get((nodes, resources))
-            told = "  " + verdict(span, limit, slow[nodes, resources], "ms") if limit is not None else ""
-            short = short or "MISSED" in told
-            print(f"{nodes:3}x{resources:<5} {kind}  {span:7.1f} ms{told}", flush=True)
-    return 1 if short else 0
+            note = "  " + verdict(span, limit, slow[nodes, resources], "ms") if limit is not None else ""
+            has_missed = has_missed or "MISSED" in note
+            print(f"{nodes:3}x{resources:<5} {kind}  {span:7.1f} ms{note}", flush=True)
+    return 1 if has_missed else 0
 
 
 if __name__ == "__main__":

@@ -1,9 +1,10 @@
-"""Synthetic clusters for the scheduler's measurements: `cold` (nothing probed yet) and `lost` (all ran, one node is gone).
+"""Synthetic CIBs for the scheduler benchmark: `cold` (nothing probed yet) and `lost` (all ran, then one node was lost).
 
-The mix, by configured primitives: 40 % on their own, 45 % in groups of five, 10 % clones (the first three on every node,
-the rest on three), 5 % promotable clones. Every second primitive prefers a node, some are banned from one, some go with or
-keep away from another; every group comes after a clone, every fourth with a promoted instance. Old option names, which
-both schedulers read. The same numbers always give the same cluster.
+Of the configured primitives, 40 % stand alone, 45 % are in groups of five, 10 % are clones (the first three on every
+node, the rest on three nodes) and 5 % are promotable clones. Every second standalone primitive prefers a node, some are
+banned from one, and some are colocated or anti-colocated with another. Every group is ordered after a clone, and every
+fourth is colocated with a promoted instance. The CIBs use the old option names, which both schedulers accept. The same
+arguments always give the same CIB.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ _STATE = 'in_ccm="true" crmd="online" join="member" expected="member"'
 
 
 class _Plan:
-    """What there is, and the constraints between it."""
+    """The nodes and resources of a synthetic cluster, with methods that generate the sections of its CIB."""
 
     def __init__(self, nodes: int, resources: int) -> None:
         self.nodes = [f"n{number:02}" for number in range(1, nodes + 1)]
@@ -132,27 +133,32 @@ def cold(nodes: int, resources: int) -> bytes:
 
 
 def lost(nodes: int, resources: int) -> bytes:
-    """The cluster that the cold one becomes, its second node just gone."""
+    """Return the CIB of the cold cluster after everything has started and its second node has just been lost."""
     data = cold(nodes, resources)
     root = etree.fromstring(data)
-    places = {str(state.get("uname")): state for state in root.iter("node_state")}
+    node_states = {str(state.get("uname")): state for state in root.iter("node_state")}
     entries: dict[tuple[str, str], etree._Element] = {}
     for synapse in schedule_bytes(data, NOW).graph.synapses:
         for action in synapse.actions:
             if action.kind is ActionKind.RESOURCE and action.operation != "notify":
-                _record(places, entries, action)
-    gone = places["n02"]
+                _record(node_states, entries, action)
+    gone = node_states["n02"]
     gone.attrib.update({"in_ccm": "false", "crmd": "offline", "join": "down", "expected": "down"})
     return etree.tostring(root)
 
 
-def _record(places: dict[str, etree._Element], entries: dict[tuple[str, str], etree._Element], action: Action) -> None:
-    """The action's result, as the executor writes it; a later one of the same key takes its place."""
+def _record(
+    node_states: dict[str, etree._Element], entries: dict[tuple[str, str], etree._Element], action: Action
+) -> None:
+    """Add the action's result to the resource history as the executor would.
+
+    It replaces an earlier one with its key.
+    """
     assert action.node is not None and action.resource is not None
     interval = action.attributes.get("CRM_meta_interval", "0")
     target = action.attributes.get("CRM_meta_op_target_rc", "0")
     key = f"{action.resource}_last_0" if interval == "0" else f"{action.resource}_monitor_{interval}"
-    lrm = places[action.node].find("lrm/lrm_resources")
+    lrm = node_states[action.node].find("lrm/lrm_resources")
     assert lrm is not None
     holder = entries.get((action.node, action.resource))
     if holder is None:

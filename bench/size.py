@@ -1,9 +1,11 @@
-"""Ten times the usual size: `python -m bench.size [--primitives N] [--megabytes N] [--repeat N]`.
+"""Measure a simulated cluster of ten times the usual size.
 
-Three nodes, N primitives and a CIB of so many megabytes. The cluster is simulated in this process: the managers, engines and decisions
-are those of the daemon, the time is virtual, agents take up to 0.3 s and the fence device up to 0.9 s. Beside the virtual time stands the
-processor time of everything, which the virtual time does not have in it. The shell's listing is a whole process that reads such a
-configuration from a file; its processor time and largest memory are as the kernel counts them. Nothing here needs root.
+Usage: `python -m bench.size [--primitives N] [--megabytes N] [--repeat N]`
+
+Three nodes with the given number of primitives and CIB size are simulated in this process. The managers, engines and
+scheduler are the daemon's own, but time is virtual: agents take up to 0.3 s, and the fence device up to 0.9 s. Virtual
+time does not include computation, so the total CPU time is reported too. `crm configure show` runs as a separate
+process on such a configuration in a file, and its CPU time and peak memory come from the kernel. Root is not needed.
 """
 
 from __future__ import annotations
@@ -25,18 +27,18 @@ from quorate.simulation.campaigns.random_faults.plan import SeedPlan, SimulatedC
 
 NODES = ("n1", "n2", "n3")
 LOST = "n2"
-LONGEST_S = 600  # virtual, for each step
+LONGEST_S = 600  # the limit for each step, in virtual time
 POWER = (
     '<primitive id="power" class="stonith" type="fence_sim"><instance_attributes id="power-params">'
     f'<nvpair id="power-hosts" name="pcmk_host_list" value="{" ".join(NODES)}"/></instance_attributes></primitive>'
 )
 CIB = '<cib crm_feature_set="3.19.0" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0">'
 AGENT = 'class="ocf" provider="simulated" type="Service"'
-SHOW_S, AGAIN_S = 2, 30
+SHOW_S, FAILOVER_S = 2, 30
 
 
 class Cluster:
-    """Three simulated nodes with one configuration. Every step gives its virtual and its processor seconds."""
+    """Three simulated nodes with one configuration. Each step returns its virtual seconds and its CPU seconds."""
 
     def __init__(self, primitives: int, size: int) -> None:
         plan = SeedPlan(
@@ -58,7 +60,7 @@ class Cluster:
         return self._until_all_run()
 
     def lose(self) -> tuple[float, float]:
-        """A node loses its power for good."""
+        """Cut one node's power permanently, and wait until its resources have failed over."""
         node = self._cluster.nodes[LOST]
         node.is_unplugged = True
         node.power_off()
@@ -71,20 +73,22 @@ class Cluster:
 
     def _until_all_run(self) -> tuple[float, float]:
         world = self._cluster.world
-        began, processor = world.now, time.process_time()
+        began, cpu_before = world.now, time.process_time()
         while any(len(self._cluster.owners(name)) != 1 for name in self._names):
             world.run_until(world.now + SECOND // 10)
             if world.now > began + LONGEST_S * SECOND:
                 raise SystemExit(f"NOT MEASURED: after {LONGEST_S} s of virtual time not everything runs")
-        return (world.now - began) / SECOND, time.process_time() - processor
+        return (world.now - began) / SECOND, time.process_time() - cpu_before
 
 
-def listing(cib: Path) -> tuple[float, float]:
-    """Processor seconds and megabytes of `crm configure show`. What this process holds counts as the command's, too (the kernel takes
-    over the mark of who starts it), so it comes before the cluster."""
+def measure_configure_show(cib: Path) -> tuple[float, float]:
+    """Return the CPU seconds and the peak megabytes of `crm configure show`.
+
+    A child inherits its parent's peak memory, so this must run before the cluster is simulated.
+    """
     argv = python.module("quorate.tools.pacemaker_commands", "crm", "configure", "show")
-    with open(os.devnull, "wb") as nowhere:
-        actions = [(os.POSIX_SPAWN_DUP2, nowhere.fileno(), 1)]
+    with open(os.devnull, "wb") as null:
+        actions = [(os.POSIX_SPAWN_DUP2, null.fileno(), 1)]
         process = os.posix_spawn(sys.executable, argv, {**os.environ, "CIB_file": str(cib)}, file_actions=actions)
     _, status, used = os.wait4(process, 0)
     if status:
@@ -98,41 +102,41 @@ def figures(primitives: int, size: int, repeat: int) -> list[Figure]:
         path.write_text(
             f"{CIB}{size_cibs.configuration(NODES, primitives, size, POWER, AGENT)}<status/></cib>", encoding="utf-8"
         )
-        shown = [listing(path) for _ in range(repeat)]
+        samples = [measure_configure_show(path) for _ in range(repeat)]
         file = f"{primitives} primitives, {path.stat().st_size / 1e6:.1f} MB"
     cluster = Cluster(primitives, max(0, size - primitives * size_cibs.STATUS_BYTES))
-    started, start_processor = cluster.start()
-    what = f"{primitives} primitives, CIB of {cluster.cib_bytes() / 1e6:.1f} MB"
-    again, again_processor = cluster.lose()
+    started, start_cpu = cluster.start()
+    label = f"{primitives} primitives, CIB of {cluster.cib_bytes() / 1e6:.1f} MB"
+    failover, failover_cpu = cluster.lose()
     return [
         Figure(
             name=f"crm configure show, {file}: processor",
             unit="s",
-            samples=tuple(each[0] for each in shown),
+            samples=tuple(sample[0] for sample in samples),
             bar=SHOW_S,
             method="the whole process, with CIB_file",
         ),
         Figure(
             name=f"crm configure show, {file}: memory",
             unit="MB",
-            samples=tuple(each[1] for each in shown),
+            samples=tuple(sample[1] for sample in samples),
             digits=0,
             method="largest resident size of that process",
         ),
         Figure(
-            name=f"three nodes, {what}: all run",
+            name=f"three nodes, {label}: all run",
             unit="s",
             samples=(started,),
             digits=1,
-            method=f"virtual time from the power on; processor time of the three nodes together {start_processor:.1f} s",
+            method=f"virtual time from the power on; processor time of the three nodes together {start_cpu:.1f} s",
         ),
         Figure(
-            name=f"three nodes, {what}: a lost node's run again",
+            name=f"three nodes, {label}: a lost node's run again",
             unit="s",
-            samples=(again,),
-            bar=AGAIN_S,
+            samples=(failover,),
+            bar=FAILOVER_S,
             digits=1,
-            method=f"virtual time from the power cut, fencing included; processor time of the two others together {again_processor:.1f} s",
+            method=f"virtual time from the power cut, fencing included; processor time of the two others together {failover_cpu:.1f} s",
         ),
     ]
 
@@ -142,13 +146,13 @@ def main() -> int:
     parser.add_argument("--primitives", type=int, default=300)
     parser.add_argument("--megabytes", type=float, default=5, help="of the CIB, the status included")
     parser.add_argument("--repeat", type=int, default=3, help="of the commands")
-    chosen = parser.parse_args()
+    options = parser.parse_args()
     machine = f"{os.cpu_count()} cores, load {os.getloadavg()[0]:.0f}, Linux {platform.release()}"
     print(f"{machine}, Python {platform.python_version()}", flush=True)
-    found = figures(chosen.primitives, int(chosen.megabytes * 1e6), chosen.repeat)
-    for figure in found:
+    results = figures(options.primitives, int(options.megabytes * 1e6), options.repeat)
+    for figure in results:
         print(figure.text(against_bar=True), flush=True)
-    return 1 if any(figure.bar is not None and figure.median > figure.bar for figure in found) else 0
+    return 1 if any(figure.bar is not None and figure.median > figure.bar for figure in results) else 0
 
 
 if __name__ == "__main__":

@@ -1,7 +1,8 @@
-"""Configurations ten times the usual size: long texts, many parameters and operations, constraints between the resources.
+"""Generate configurations of ten times the usual size.
 
-Real ones of this size hold what programs wrote there: whole connection descriptions, lists of exports, SQL statements. The same
-numbers always give the same configuration.
+They have long values, many parameters and operations, and constraints between the resources.
+Real configurations of this size hold text that programs wrote: connection descriptors, export lists, SQL statements.
+The same arguments always give the same configuration.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ from collections.abc import Sequence
 from typing import Final
 
 PAIRS: Final = 24
-STATUS_BYTES: Final = 2_100  # of the status section for each primitive: what three nodes tell of it
+STATUS_BYTES: Final = 2_100  # the size of each primitive's history in the status section, for three nodes
 _WORDS: Final = "(DESCRIPTION=(ADDRESS=(PROTOCOL=TCP)(HOST=db{number}.example.com)(PORT=1521))(CONNECT_DATA=(SERVICE_NAME=s{number}))) "
 _OPERATIONS: Final = (("monitor", "30s", "60s"), ("start", "0", "120s"), ("stop", "0", "120s"))
 _OPTIONS: Final = {"stonith-enabled": "true", "no-quorum-policy": "stop", "dc-deadtime": "10s"}
@@ -21,7 +22,11 @@ def primitives(count: int) -> list[str]:
 
 
 def configuration(nodes: Sequence[str], count: int, size: int, power: str, agent: str) -> str:
-    """The configuration section, of about `size` bytes. `power`: the fence device's element; `agent`: attributes of each primitive."""
+    """Return a configuration section of about `size` bytes.
+
+    `power` is the XML element of the fence device. `agent` is the class, provider and type attributes of each
+    primitive.
+    """
     members = "".join(f'<node id="{number}" uname="{name}"/>' for number, name in enumerate(nodes, 1))
     options = "".join(f'<nvpair id="o-{name}" name="{name}" value="{value}"/>' for name, value in _OPTIONS.items())
     names = primitives(count)
@@ -37,14 +42,14 @@ def configuration(nodes: Sequence[str], count: int, size: int, power: str, agent
 
 def _primitive(name: str, number: int, agent: str, text: int) -> str:
     pairs = "".join(
-        f'<nvpair id="{name}-params-option_{each}" name="option_{each}" value="/srv/{name}/part{each}"/>'
-        for each in range(1, PAIRS + 1)
+        f'<nvpair id="{name}-params-option_{index}" name="option_{index}" value="/srv/{name}/part{index}"/>'
+        for index in range(1, PAIRS + 1)
     )
     words = _WORDS.format(number=number)
     long = (words * (text // len(words) + 1))[:text]
     operations = "".join(
-        f'<op id="{name}-{what}-{interval}" name="{what}" interval="{interval}" timeout="{timeout}"/>'
-        for what, interval, timeout in _OPERATIONS
+        f'<op id="{name}-{action}-{interval}" name="{action}" interval="{interval}" timeout="{timeout}"/>'
+        for action, interval, timeout in _OPERATIONS
     )
     return (
         f'<primitive id="{name}" {agent}><instance_attributes id="{name}-params">{pairs}'
@@ -55,7 +60,10 @@ def _primitive(name: str, number: int, agent: str, text: int) -> str:
 
 
 def _constraints(names: Sequence[str], number: int, nodes: Sequence[str]) -> str:
-    """Each prefers a node; every third goes with the one before it, and starts after it."""
+    """Return one primitive's constraints.
+
+    Each prefers a node, and every third is colocated and ordered with the previous.
+    """
     name = names[number]
     rows = f'<rsc_location id="l-{name}" rsc="{name}" node="{nodes[number // 3 % len(nodes)]}" score="50"/>'
     if number % 3 == 2:

@@ -1,8 +1,10 @@
-"""A live cluster of ten times the usual size: `python -m bench.size_live [--primitives N] [--megabytes N]`. Needs root.
+"""Measure a live cluster of ten times the usual size. This needs root.
 
-Three nodes on this machine get N primitives (Dummy) and a CIB of so many megabytes in one change. Measured are the times until all of them
-run, and until those of a node run again whose power is cut, and the memory of the node that uses most. A manager that had to be killed
-ends the measurement. `bench.size` measures the same in simulated time.
+Usage: `python -m bench.size_live [--primitives N] [--megabytes N]`
+
+Three lab nodes get the Dummy primitives and a CIB of the given size in one change. The benchmark measures the time
+until all resources run, the failover time after one node's power is cut, and the memory of the node that uses the most.
+It aborts if a manager had to be killed. `bench.size` measures the same in simulated time.
 """
 
 from __future__ import annotations
@@ -21,14 +23,18 @@ from quorate.lab.stacks import QuorateStack
 from quorate.lab.stacks.configuration import fence_device_primitive
 
 LOST = "n2"
-STANDSTILL_S = 300  # without another resource that runs
+STANDSTILL_S = 300  # give up if no further resource starts for this long
 AGENT = 'class="ocf" provider="heartbeat" type="Dummy"'
-MEMORY_MB, AGAIN_S, HELD_TO = 250, 30, 300  # the bars, and up to how many primitives they hold
+MEMORY_MB, FAILOVER_S, TARGET_PRIMITIVES_MAX = 250, 30, 300  # the targets, and the most primitives to which they apply
 KILLED = "is killed; it is restarted"
 
 
-# A busy machine must not fail agents, and monitors would only add work of theirs.
-PATIENT = {'interval="30s"': 'interval="900s"', 'timeout="60s"': 'timeout="300s"', 'timeout="120s"': 'timeout="600s"'}
+# Longer timeouts keep agents from failing on a busy machine, and frequent monitors would only add load.
+LONGER_TIMES = {
+    'interval="30s"': 'interval="900s"',
+    'timeout="60s"': 'timeout="300s"',
+    'timeout="120s"': 'timeout="600s"',
+}
 
 
 def _now() -> float:
@@ -40,9 +46,9 @@ class Cluster:
         self._lab, self._stack, self._count = lab, stack, count
 
     def load(self, size: int) -> float:
-        """Seconds until everything runs."""
+        """Load the configuration, and return the seconds until everything runs."""
         xml = size_cibs.configuration(THREE, self._count, size, fence_device_primitive(THREE), AGENT)
-        for short, long in PATIENT.items():
+        for short, long in LONGER_TIMES.items():
             xml = xml.replace(short, long)
         began = _now()
         self._lab.run(
@@ -51,13 +57,13 @@ class Cluster:
         return self._until_all_run(began)
 
     def lose(self) -> float:
-        """Seconds from the power cut until everything runs."""
+        """Cut one node's power, and return the seconds until everything runs again."""
         began = _now()
         self._lab.power_off(LOST)
         return self._until_all_run(began)
 
     def memory(self) -> float:
-        """Megabytes of the node that uses most."""
+        """Return the megabytes of the node that uses the most."""
         alive = [node for node in THREE if self._lab.is_on(node)]
         return max(pages.used(usage(self._lab, node)) for node in alive) / 1e6
 
@@ -76,15 +82,15 @@ class Cluster:
         return took
 
     def _running(self) -> int:
-        """By the agents' state files, looked at from outside."""
-        found: set[str] = set()
+        """Count the running resources by the agents' state files, read from outside the nodes."""
+        state_files: set[str] = set()
         for node in THREE:
             if self._lab.is_on(node):
                 try:
-                    found.update(os.listdir(f"/proc/{self._lab.state(node)['pid']}/root/run/resource-agents"))
+                    state_files.update(os.listdir(f"/proc/{self._lab.state(node)['pid']}/root/run/resource-agents"))
                 except OSError:
-                    continue  # it has just lost its power, or runs nothing yet
-        return sum(name.startswith("Dummy-p") for name in found)
+                    continue  # the node has just lost power, or runs nothing yet
+        return sum(name.startswith("Dummy-p") for name in state_files)
 
 
 def figures(primitives: int, megabytes: float) -> list[Figure]:
@@ -95,30 +101,30 @@ def figures(primitives: int, megabytes: float) -> list[Figure]:
         cluster = Cluster(lab, stack, primitives)
         loaded = cluster.load(max(0, int(megabytes * 1e6) - primitives * size_cibs.STATUS_BYTES))
         after_load = cluster.memory()
-        again = cluster.lose()
-        is_held = primitives <= HELD_TO
-        what = f"three live nodes, {primitives} primitives, {megabytes:g} MB"
+        failover = cluster.lose()
+        has_targets = primitives <= TARGET_PRIMITIVES_MAX
+        label = f"three live nodes, {primitives} primitives, {megabytes:g} MB"
         return [
             Figure(
-                name=f"{what}: from the change until all run",
+                name=f"{label}: from the change until all run",
                 unit="s",
                 samples=(loaded,),
                 digits=0,
                 method="one change with cibadmin",
             ),
             Figure(
-                name=f"{what}: a lost node's run again",
+                name=f"{label}: a lost node's run again",
                 unit="s",
-                samples=(again,),
-                bar=AGAIN_S if is_held else None,
+                samples=(failover,),
+                bar=FAILOVER_S if has_targets else None,
                 digits=0,
                 method="from the power cut, fencing included",
             ),
             Figure(
-                name=f"{what}: memory",
+                name=f"{label}: memory",
                 unit="MB",
                 samples=(max(after_load, cluster.memory()),),
-                bar=MEMORY_MB if is_held else None,
+                bar=MEMORY_MB if has_targets else None,
                 digits=0,
                 method="pages of the node that uses most, each counted once; after each of the two",
             ),
@@ -129,15 +135,15 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="bench.size_live", description=__doc__)
     parser.add_argument("--primitives", type=int, default=300)
     parser.add_argument("--megabytes", type=float, default=5, help="of the CIB, the status included")
-    chosen = parser.parse_args()
+    options = parser.parse_args()
     if missing := missing_prerequisite():
         print(f"NOT MEASURED: {missing}")
         return 1
-    found = figures(chosen.primitives, chosen.megabytes)
+    results = figures(options.primitives, options.megabytes)
     print(
         f"{os.cpu_count()} cores, load {os.getloadavg()[0]:.0f}, Linux {platform.release()}, Python {platform.python_version()}"
     )
-    for figure in found:
+    for figure in results:
         print(figure.text(against_bar=True), flush=True)
     return 0
 

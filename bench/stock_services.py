@@ -1,4 +1,4 @@
-"""Real services with their stock agents, as the benchmarks of services run them on one node: how each is set up, asked and ended."""
+"""Real services with their stock agents, for the benchmarks: how to set up, probe and kill each on one node."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ PROPERTIES = {"stonith-enabled": "false", "no-quorum-policy": "ignore"}
 PROCESS, WITH_WORKERS = (
     ("all", "first"),
     ("worker", "all", "first"),
-)  # the first process last: Pacemaker cannot start nginx after that
+)  # the main process comes last, because Pacemaker cannot restart nginx after that
 
 
 class Question(msgspec.Struct, frozen=True):
-    """What a client sends, and what is in the answer of a service that works."""
+    """A client's request, and bytes that the reply of a working service contains."""
 
     sent: bytes
     answer: bytes
@@ -30,8 +30,14 @@ GREETING = Question(b"", b"MariaDB")
 
 
 class Service(msgspec.Struct, frozen=True, kw_only=True):
-    """`name`: of the resource. `needs`: programs of the machine. `prepare`: a script that is run on the node first. `ends`: what is ended,
-    one after the other; `what` and `port` as for `death`."""
+    """A service and how to test it.
+
+    - `name` is the resource ID.
+    - `needs` are the programs that must be installed.
+    - `prepare` is a script that runs on the node first.
+    - `ends` are the kinds of fault to inject, in order.
+    - `what` and `port` are the arguments WHAT and PORT of `death.py`.
+    """
 
     name: str
     agent: str
@@ -46,7 +52,7 @@ class Service(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def missing(self) -> list[str]:
-        return [each for each in self.needs if not os.path.exists(each)]
+        return [program for program in self.needs if not os.path.exists(program)]
 
 
 NGINX = (
@@ -60,7 +66,8 @@ HAPROXY = (
 )
 POSTGRES = "/usr/lib/postgresql/15/bin"
 SILENT = {"logfile": "/dev/null", "errlogfile": "/dev/null"}
-# A node of the laboratory has no systemd as its process 1. So a systemd of root's, which knows only these units, serves the system's bus.
+# PID 1 of a lab node is not systemd. Instead, a user instance of systemd for root, which knows only these units, serves
+# the system bus.
 UNITS = {
     "default.target": "[Unit]\\nWants=dbus.socket dbus.service",
     "dbus.socket": "[Unit]\\nDefaultDependencies=no\\n[Socket]\\nListenStream=/run/dbus/system_bus_socket",

@@ -1,5 +1,6 @@
-"""What a busy store of two nodes costs a takeover: the time from a power cut to the fencing order, with
-100 changes a second and with none.
+"""Measure how a busy two-node store delays a failover.
+
+The time from a power cut to the fencing request is compared at 100 changes per second and with no changes.
 """
 
 from __future__ import annotations
@@ -20,17 +21,17 @@ from tests.machines import ROOT
 
 SETTINGS = "/etc/quorate/quorate.toml"
 TABLE = '\n[store]\nnodes = ["n1", "n2"]\n'
-RATE = 50  # on each node
-SECONDS = 3  # over which the changes are counted
+RATE = 50  # changes per second on each node
+SECONDS = 3  # the window in which changes are counted
 
 
 def busy_store(stack: ClusterStack, repeat: int) -> list[Figure]:
-    """Both cases in turn, in one laboratory: what else the machine does then weighs on both."""
+    """Alternate the idle and the busy case in one lab, so that other load affects both alike."""
     if not isinstance(stack, QuorateStack):
         raise NotHere("only quorate has a store of two nodes")
     plan = stack.plan(TWO, two_node=True)
     text, mode = plan.files[SETTINGS]
-    found: dict[bool, list[tuple[float, float]]] = {False: [], True: []}
+    samples: dict[bool, list[tuple[float, float]]] = {False: [], True: []}
     with Laboratory(dataclasses.replace(plan, files={**plan.files, SETTINGS: (text + TABLE, mode)})) as lab:
         lab.power_on()
         stack.wait_until_online(lab)
@@ -38,9 +39,9 @@ def busy_store(stack: ClusterStack, repeat: int) -> list[Figure]:
         stack.wait_until_running(lab, "n1", ["d1"])
         for number in range(2 * repeat):
             is_busy = number % 4 in (1, 2)  # so that neither is always the first
-            found[is_busy].append(_detection(stack, lab, is_busy))
+            samples[is_busy].append(_detection(stack, lab, is_busy))
     method = "two nodes, token 1000 ms; power cut of one node to the arrival of the fencing order at the power switch; both cases in turn"
-    idle, busy = (tuple(seconds for seconds, _ in found[is_busy]) for is_busy in (False, True))
+    idle, busy = (tuple(seconds for seconds, _ in samples[is_busy]) for is_busy in (False, True))
     growth = 100 * (statistics.median(busy) / statistics.median(idle) - 1)
     return [
         Figure(name="detection, idle store", unit="s", samples=idle, digits=3, method=method),
@@ -48,7 +49,7 @@ def busy_store(stack: ClusterStack, repeat: int) -> list[Figure]:
         Figure(
             name="changes in the busy store",
             unit="a second",
-            samples=tuple(rate for _, rate in found[True]),
+            samples=tuple(rate for _, rate in samples[True]),
             digits=0,
             method=f"{RATE} a second are asked for on each node; those that were done in the {SECONDS} s before the power cut",
         ),
@@ -63,7 +64,7 @@ def busy_store(stack: ClusterStack, repeat: int) -> list[Figure]:
 
 
 def _detection(stack: ClusterStack, lab: Laboratory, is_busy: bool) -> tuple[float, float]:
-    """Seconds to the fencing order, and changes a second before the power cut."""
+    """Return the seconds from the power cut to the fencing request, and the changes per second before the cut."""
     stack.wait_until(
         "the store works",
         lambda: all(lab.run(node, ["quorate", "store", "status"], check=False).returncode == 0 for node in TWO),
@@ -74,16 +75,18 @@ def _detection(stack: ClusterStack, lab: Laboratory, is_busy: bool) -> tuple[flo
     ]
     if not all(writer.stdout is not None and writer.stdout.readline() for writer in writers):
         raise StackError("a writer has ended")
-    time.sleep(SECONDS + 1 + random.random())  # at any time between two heartbeats
+    time.sleep(SECONDS + 1 + random.random())  # a random point between two heartbeats
     lab.power_off("n2")
-    struck = max(each["t"] for each in lab.events() if each["event"] == "power-order")
+    fault_at = max(event["t"] for event in lab.events() if event["event"] == "power-order")
 
-    def order() -> int:
-        return next((each["t"] for each in lab.events() if each["event"] == "switch-order" and each["t"] > struck), 0)
+    def fencing_requested_at() -> int:
+        return next(
+            (event["t"] for event in lab.events() if event["event"] == "switch-order" and event["t"] > fault_at), 0
+        )
 
-    stack.wait_until("a fencing order", order, timeout=60, interval_s=0.1)
-    done = [int(line) for writer in writers for line in writer.communicate()[0].split()]
-    detection = (order() - struck) / 1e9
+    stack.wait_until("a fencing order", fencing_requested_at, timeout=60, interval_s=0.1)
+    completed_at = [int(line) for writer in writers for line in writer.communicate()[0].split()]
+    detection = (fencing_requested_at() - fault_at) / 1e9
     lab.power_on("n2")
     stack.wait_until_online(lab)
-    return detection, sum(struck - SECONDS * 10**9 <= at < struck for at in done) / SECONDS
+    return detection, sum(fault_at - SECONDS * 10**9 <= at < fault_at for at in completed_at) / SECONDS

@@ -1,6 +1,7 @@
-"""Inside a node: `store_load.py RATE` asks for so many changes a second in the store of two nodes, until its input ends.
+"""Load generator for the two-node store. It runs inside a node.
 
-It does not wait for one change before it asks for the next. For each that was done it prints the time, in nanoseconds of BOOTTIME.
+`store_load.py RATE` submits RATE changes per second until its standard input is closed, without waiting for one change
+before it submits the next. It prints the completion time of each, in nanoseconds of CLOCK_BOOTTIME.
 """
 
 from __future__ import annotations

@@ -24,12 +24,12 @@ from quorate.lab.stacks import Configuration, QuorateStack, StackError
 from quorate.lab.stacks.configuration import fence_device_primitive, primitive
 
 ACTIVE, STANDBY = TWO
-TOKEN_MS = 5000  # many clusters share the processors, and none may lose a node for that
+TOKEN_MS = 5000  # many clusters share the CPUs, and none may lose a node because of that
 SAMPLE_S = 0.4
-STATUS_S = 1.0  # between two questions to the cluster while a service runs on both nodes
-QUIET_S = 5.0  # for so long no agent runs and nothing changes before the end state is taken
+STATUS_S = 1.0  # the interval between status queries while a service runs on both nodes
+QUIET_S = 5.0  # the end state is taken after this long without a running agent or a change
 SETTLE_LIMIT_S = 120.0
-EARLY_S = 5.0  # so long before the next regular monitor, the cluster is asked which failures it has counted
+EARLY_S = 5.0  # the fail counts are read this long before the next regular monitor
 INFINITY = 1_000_000
 # An administrator's shell is in a control group of its own. The init scripts must not hand over to the systemd of the unit.
 SHELL = "set -e; mkdir -p /sys/fs/cgroup/admin; echo 0 >/sys/fs/cgroup/admin/cgroup.procs; export SYSTEMCTL_SKIP_REDIRECT=1; "

@@ -1,6 +1,6 @@
-"""Inside a node: CIB writes over connections that stay open, through the library that the commands use.
+"""Write to the CIB over one persistent connection, with the library that the commands use. This runs inside a node.
 
-`writers.py SECONDS`: as many modifications as the cluster acknowledges in that time, one after the other.
+`writers.py SECONDS` makes one modification after the other for that long, and prints how many were acknowledged.
 """
 
 from __future__ import annotations
