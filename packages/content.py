@@ -1,10 +1,13 @@
-"""What the packages of `make deb` and `make rpm` contain. They differ in their control files and in what each system has elsewhere.
+"""The files that the packages of `make deb` and `make rpm` have in common.
 
-One package serves every Python in `PYTHONS`: compiled modules carry their version in their names, so the wheels for all of them lie in
-one directory. /usr/lib/quorate is a virtual environment of the system's Python with that directory under each version's name. What
-other packages have files of the same names for is no part of the package: `quorate setup` links it where the name is free.
+The two formats differ in their control files and in paths that depend on the distribution.
 
-The same commit gives the same bytes: all times are the commit's.
+One package serves every Python version in `PYTHONS`. Extension modules have the version in their file names, so the
+wheels for all versions are unpacked into one directory. /usr/lib/quorate is a virtual environment of the system's
+Python, in which each version's site-packages is a symlink to that directory. Paths that other packages may also own are
+not part of the package: `quorate setup` creates symlinks at those that are free.
+
+The build is reproducible: all timestamps are those of the commit.
 """
 
 from __future__ import annotations
@@ -57,10 +60,13 @@ def output(*argv: str) -> str:
     return subprocess.run(argv, cwd=TOP, check=True, capture_output=True, text=True).stdout.strip()
 
 
-def wheels(packages: Path, architecture: str) -> None:
-    """The locked versions for each Python, laid over each other; a file that two of them have must be the same."""
+def install_dependencies(packages: Path, architecture: str) -> None:
+    """Install the locked dependencies for every Python version into one directory.
+
+    Files they share must be identical.
+    """
     for version in PYTHONS:
-        with tempfile.TemporaryDirectory() as place:
+        with tempfile.TemporaryDirectory() as temporary:
             subprocess.run(
                 [
                     sys.executable,
@@ -82,21 +88,21 @@ def wheels(packages: Path, architecture: str) -> None:
                     "--link-mode",
                     "copy",
                     "--target",
-                    place,
+                    temporary,
                     "-r",
                     "requirements.lock",
                 ],
                 cwd=TOP,
                 check=True,
             )
-            for each in NOT_NEEDED:
-                shutil.rmtree(Path(place) / each, ignore_errors=True)
-            lay_over(Path(place), packages)
+            for unneeded in NOT_NEEDED:
+                shutil.rmtree(Path(temporary) / unneeded, ignore_errors=True)
+            merge_tree(Path(temporary), packages)
 
 
-def lay_over(source: Path, target: Path) -> None:
+def merge_tree(source: Path, target: Path) -> None:
     for file in sorted(source.rglob("*")):
-        at = target / file.relative_to(source)
+        destination = target / file.relative_to(source)
         if file.is_dir() or file.name in (
             ".lock",
             "INSTALLER",
@@ -106,34 +112,37 @@ def lay_over(source: Path, target: Path) -> None:
             "uv_cache.json",
             "direct_url.json",
         ):
-            continue  # the last ones say how and from where it was installed
-        if at.exists() and at.read_bytes() != file.read_bytes():
+            continue  # these files record how and from where a wheel was installed
+        if destination.exists() and destination.read_bytes() != file.read_bytes():
             raise SystemExit(
                 f"{file.relative_to(source)}: is not the same for {' and '.join(PYTHONS)}; these need packages of their own"
             )
-        at.parent.mkdir(parents=True, exist_ok=True)
-        shutil.copyfile(file, at)
+        destination.parent.mkdir(parents=True, exist_ok=True)
+        shutil.copyfile(file, destination)
 
 
-def own_wheel(packages: Path, prefix: Path) -> None:
-    """This project: its modules, and its data below the prefix. The short commands stay one file under many names."""
-    with tempfile.TemporaryDirectory() as place:
-        output(sys.executable, "-P", "-m", "hatchling", "build", "-t", "wheel", "-d", place)
-        with zipfile.ZipFile(next(Path(place).glob("*.whl"))) as wheel:
+def install_own_wheel(packages: Path, prefix: Path) -> None:
+    """Install quorate's own modules into `packages` and its data files under `prefix`.
+
+    The wheel's scripts are skipped, so that the short commands remain one file with many symlinks.
+    """
+    with tempfile.TemporaryDirectory() as temporary:
+        output(sys.executable, "-P", "-m", "hatchling", "build", "-t", "wheel", "-d", temporary)
+        with zipfile.ZipFile(next(Path(temporary).glob("*.whl"))) as wheel:
             for member in wheel.infolist():
                 top, _, rest = member.filename.partition(".data/")
                 kind, _, path = rest.partition("/")
                 if kind == "scripts" or (kind == "data" and path.startswith("lib/systemd/")):
                     continue
-                at = prefix / path if kind == "data" else packages / member.filename
-                at.parent.mkdir(parents=True, exist_ok=True)
-                at.write_bytes(wheel.read(member))
-                at.chmod(0o755 if member.external_attr >> 16 & 0o100 else 0o644)
+                destination = prefix / path if kind == "data" else packages / member.filename
+                destination.parent.mkdir(parents=True, exist_ok=True)
+                destination.write_bytes(wheel.read(member))
+                destination.chmod(0o755 if member.external_attr >> 16 & 0o100 else 0o644)
     (next(packages.glob("quorate-*.dist-info")) / "RECORD").unlink()
 
 
-def environment(prefix: Path, again: str) -> None:
-    """`again`: the command that installs the package once more."""
+def create_environment(prefix: Path, reinstall_command: str) -> None:
+    """Create the virtual environment and its commands. `reinstall_command` is suggested if a module is missing."""
     (prefix / "pyvenv.cfg").write_text("home = /usr/bin\ninclude-system-site-packages = false\n")
     for version in PYTHONS:
         directory = prefix / f"lib/python{version}"
@@ -148,60 +157,68 @@ def environment(prefix: Path, again: str) -> None:
         "quorate.cli.quorate_witness",
     )
     for name, module in zip(OWN_COMMANDS, modules, strict=True):
-        text = LAUNCHER.format(prefix=PREFIX, module=module, first=PYTHONS[0], last=PYTHONS[-1], again=again)
+        text = LAUNCHER.format(
+            prefix=PREFIX, module=module, first=PYTHONS[0], last=PYTHONS[-1], again=reinstall_command
+        )
         (prefix / "bin" / name).write_text(text)
         (prefix / "bin" / name).chmod(0o755)
-    (prefix / "sbin").mkdir()  # for agents: the commands without the interpreter, which would stand before the system's
+    (prefix / "sbin").mkdir()  # the commands for agents' PATH, without the python3 that would shadow the system's
     for name in COMPAT_COMMANDS:
         (prefix / "bin" / name).symlink_to("quorate-command")
         (prefix / "sbin" / name).symlink_to(f"../bin/{name}")
 
 
-def compress(directory: Path) -> None:
+def compress_man_pages(directory: Path) -> None:
     for page in directory.iterdir():
         page.with_name(page.name + ".gz").write_bytes(gzip.compress(page.read_bytes(), mtime=0))
         page.unlink()
 
 
 def put_units(root: Path, names: tuple[str, ...]) -> None:
-    place = root / "usr/lib/systemd/system"
-    place.mkdir(parents=True)
+    directory = root / "usr/lib/systemd/system"
+    directory.mkdir(parents=True)
     for name in names:
-        shutil.copyfile(TOP / f"systemd/{name}.service", place / f"{name}.service")
+        shutil.copyfile(TOP / f"systemd/{name}.service", directory / f"{name}.service")
 
 
-def programs(root: Path, architecture: str, again: str) -> list[Symlink]:
-    """All of the package `quorate` but its documents. Returns the links of `quorate setup`: those that no other package has are made."""
+def install_programs(root: Path, architecture: str, reinstall_command: str) -> list[Symlink]:
+    """Install everything of the package `quorate` except its documents.
+
+    Return the symlinks that `quorate setup` needs. `install_symlinks` then creates those that belong in the package.
+    """
     prefix = root / PREFIX.relative_to("/")
     packages = prefix / "lib/python3/site-packages"
     packages.mkdir(parents=True)
-    wheels(packages, architecture)
-    own_wheel(packages, prefix)
-    environment(prefix, again)
-    compress(prefix / "share/man/man8")
+    install_dependencies(packages, architecture)
+    install_own_wheel(packages, prefix)
+    create_environment(prefix, reinstall_command)
+    compress_man_pages(prefix / "share/man/man8")
     put_units(root, ("quorate", "quorate-remote", "quorate-updater"))
     put_firewall(root, "quorate")
     return required_symlinks(PREFIX, root)
 
 
-def place(root: Path, found: list[Symlink]) -> None:
+def install_symlinks(root: Path, links: list[Symlink]) -> None:
     Installer(root=root).install(
-        [link for link in found if not link.may_belong_to_other_package and link.command not in OWN_COMMANDS[1:]], []
+        [link for link in links if not link.may_belong_to_other_package and link.command not in OWN_COMMANDS[1:]], []
     )
 
 
-def contested(found: list[Symlink]) -> list[str]:
-    """Files that quorate links when another package's go, and leaves when they come: the package manager tells of them."""
+def contested_paths(links: list[Symlink]) -> list[str]:
+    """Return the paths that other packages may own, for the package manager's triggers.
+
+    quorate creates a symlink at such a path when the other package is removed, and gives it up when that is installed.
+    """
     watched = (SBIN, DEBIAN_DAEMON_DIR, DEFAULT_DAEMON_DIR, OCF_AGENTS_DIR, PACKAGE_UNIT_DIRS[-1])
     return [
         str(link.path)
-        for link in found
-        if link.may_belong_to_other_package and any(link.path.is_relative_to(each) for each in watched)
+        for link in links
+        if link.may_belong_to_other_package and any(link.path.is_relative_to(directory) for directory in watched)
     ]
 
 
-def arbiter(root: Path) -> None:
-    """The package `quorate-arbiter`: its programs are in the other one; here are their names and units."""
+def install_arbiter(root: Path) -> None:
+    """Install the package `quorate-arbiter`. It has only symlinks and units, as its programs are in `quorate`."""
     (root / "usr/sbin").mkdir(parents=True)
     for name in OWN_COMMANDS[1:]:
         (root / "usr/sbin" / name).symlink_to(PREFIX / "bin" / name)
@@ -210,7 +227,7 @@ def arbiter(root: Path) -> None:
 
 
 def put_firewall(root: Path, package: str) -> None:
-    """Services by name for firewalld and ufw. They open nothing by themselves."""
+    """Install the service definitions for firewalld and ufw. They open no port until they are enabled."""
     for source, target in (("firewalld", "usr/lib/firewalld/services"), ("ufw", "etc/ufw/applications.d")):
         (root / target).mkdir(parents=True)
         for file in sorted((TOP / "packages/firewall" / package / source).iterdir()):
@@ -224,8 +241,8 @@ def filled(template: Path, fields: dict[str, str]) -> str:
     return text
 
 
-def stamp(root: Path) -> None:
-    """The same rights and times on every machine."""
+def normalize_metadata(root: Path) -> None:
+    """Normalise permissions and timestamps, so that they are the same on every build machine."""
     made_at = int(os.environ["SOURCE_DATE_EPOCH"])
     for file in (root, *root.rglob("*")):
         if not file.is_symlink():
@@ -234,7 +251,10 @@ def stamp(root: Path) -> None:
 
 
 def release() -> tuple[str, str]:
-    """The version, and the commit's time: a package manager does not install a package whose version is there already."""
+    """Return the version and the commit time.
+
+    The time is part of the package version, because a package manager skips a version that is already installed.
+    """
     os.umask(0o022)
     os.environ.setdefault("SOURCE_DATE_EPOCH", output("git", "log", "-1", "--format=%ct"))
     made_at = int(os.environ["SOURCE_DATE_EPOCH"])
@@ -243,7 +263,7 @@ def release() -> tuple[str, str]:
     )
 
 
-def check(architecture: str) -> None:
+def check_architecture(architecture: str) -> None:
     if architecture not in PLATFORMS:
         known = " and ".join(PLATFORMS)
         raise SystemExit(

@@ -1,4 +1,4 @@
-# A web server behind a floating address, from machines that only have quorate and nginx installed.
+# Set up a web server behind a virtual (floating) IP on machines that have only quorate and nginx installed.
 #   ansible-playbook -i inventory.yml web.yml --check --diff
 #   ansible-playbook -i inventory.yml web.yml
 - name: A web server that survives the loss of a node

@@ -1,4 +1,4 @@
-"""`make deb`: dist/quorate_VERSION_ARCH.deb and dist/quorate-arbiter_VERSION_all.deb, with dpkg-deb alone."""
+"""Build dist/quorate_VERSION_ARCH.deb and dist/quorate-arbiter_VERSION_all.deb for `make deb`, using only dpkg-deb."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from packages.content import PREFIX, TOP
 from quorate.tools.installation.layout import NEEDRESTART_DIR, OWN_COMMANDS
 
 HERE = Path(__file__).resolve().parent
-AGAIN = "apt-get install --reinstall ./quorate_*.deb"  # no repository has it
+REINSTALL_COMMAND = "apt-get install --reinstall ./quorate_*.deb"  # the package is in no repository
 COPYRIGHT = """\
 quorate is free software under the terms of the GNU General Public License, version 2 or later:
 /usr/share/common-licenses/GPL-2
@@ -21,11 +21,11 @@ The Python packages in /usr/lib/quorate/lib/python3 have their licences in their
 """
 
 
-def documents(root: Path, package: str) -> None:
-    place = root / "usr/share/doc" / package
-    place.mkdir(parents=True)
-    (place / "copyright").write_text(COPYRIGHT)
-    (place / "changelog.gz").write_bytes(gzip.compress((TOP / "CHANGELOG.md").read_bytes(), mtime=0))
+def install_documents(root: Path, package: str) -> None:
+    directory = root / "usr/share/doc" / package
+    directory.mkdir(parents=True)
+    (directory / "copyright").write_text(COPYRIGHT)
+    (directory / "changelog.gz").write_bytes(gzip.compress((TOP / "CHANGELOG.md").read_bytes(), mtime=0))
 
 
 def pack(root: Path, package: str, fields: dict[str, str]) -> Path:
@@ -36,7 +36,7 @@ def pack(root: Path, package: str, fields: dict[str, str]) -> Path:
         text = content.filled(template, {**fields, "SIZE": str(size)})
         (control / template.name).write_text(text)
         (control / template.name).chmod(0o755 if text.startswith("#!") else 0o644)
-    content.stamp(root)
+    content.normalize_metadata(root)
     target = (
         TOP / "dist" / f"{package}_{fields['VERSION']}_{'all' if package != 'quorate' else fields['ARCHITECTURE']}.deb"
     )
@@ -53,33 +53,33 @@ def pack(root: Path, package: str, fields: dict[str, str]) -> Path:
 
 def quorate(root: Path, fields: dict[str, str]) -> Path:
     (root / "etc").mkdir()
-    (root / "etc/debian_version").touch()  # it says where the completions of zsh belong
-    found = content.programs(root, fields["ARCHITECTURE"], AGAIN)
-    content.place(root, found)
+    (root / "etc/debian_version").touch()  # this file determines where the zsh completions go
+    links = content.install_programs(root, fields["ARCHITECTURE"], REINSTALL_COMMAND)
+    content.install_symlinks(root, links)
     (root / "etc/debian_version").unlink()
-    documents(root, "quorate")
-    triggers = "\n".join(f"interest-noawait {place}" for place in content.contested(found))
+    install_documents(root, "quorate")
+    triggers = "\n".join(f"interest-noawait {path}" for path in content.contested_paths(links))
     return pack(root, "quorate", {**fields, "CONTESTED": triggers})
 
 
 def arbiter(root: Path, fields: dict[str, str]) -> Path:
-    content.arbiter(root)
+    content.install_arbiter(root)
     (root / NEEDRESTART_DIR.relative_to("/")).mkdir(parents=True)
     for name in OWN_COMMANDS[1:]:
         unit = f"{name}.service"
         (root / NEEDRESTART_DIR.relative_to("/") / unit).symlink_to(PREFIX / "share/quorate/needrestart" / unit)
-    documents(root, "quorate-arbiter")
+    install_documents(root, "quorate-arbiter")
     return pack(root, "quorate-arbiter", fields)
 
 
 def main() -> None:
     version = "-".join(content.release())
     architecture = content.output("dpkg", "--print-architecture")
-    content.check(architecture)
+    content.check_architecture(architecture)
     fields = {"VERSION": version, "ARCHITECTURE": architecture}
     for make in (quorate, arbiter):
-        with tempfile.TemporaryDirectory() as place:
-            root = Path(place) / "root"
+        with tempfile.TemporaryDirectory() as temporary:
+            root = Path(temporary) / "root"
             root.mkdir()
             print(make(root, fields).relative_to(TOP))
 

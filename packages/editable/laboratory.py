@@ -1,9 +1,10 @@
-"""The former name of `tests.machines` and `quorate.lab`, for scripts outside the repository.
+"""Compatibility module with the former name of `tests.machines` and `quorate.lab`, for scripts outside the repository.
 
-`python -m laboratory WORDS`, as released versions printed it, is `quorate lab WORDS` for the laboratory that was left up.
+Released versions printed commands of the form `python -m laboratory ARGS`. They run `quorate lab ARGS` on the lab that
+was left running.
 
-Only an editable installation has this directory on its path. The file makes Python import `quorate`, whose table of former names then
-serves the modules below `laboratory`.
+This directory is on the path only in an editable installation. Importing this file imports `quorate`, whose table of
+former names then provides the submodules of `laboratory`.
 """
 
 import sys
@@ -33,4 +34,4 @@ if __name__ == "__main__":
 
     run_and_exit(lab, arguments(sys.argv[1:], running_lab_names()))
 else:
-    __path__: list[str] = []  # so Python looks for modules below this one
+    __path__: list[str] = []  # makes this a package, so that Python looks for submodules

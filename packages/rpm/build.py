@@ -1,7 +1,8 @@
-"""`make rpm`: dist/quorate-VERSION.ARCH.rpm and dist/quorate-arbiter-VERSION.noarch.rpm, for RHEL and its clones, Fedora and SUSE.
+"""Build dist/quorate-VERSION.ARCH.rpm and dist/quorate-arbiter-VERSION.noarch.rpm for `make rpm`.
 
-They contain what the Debian packages do, but for the files of needrestart, and run the same scripts. Which Python they use is chosen on
-the machine: there it is often not `python3`.
+The packages are for RHEL and its clones, Fedora and SUSE. They have the same content as the Debian packages, except for
+the needrestart files, and run the same maintainer scripts. The Python interpreter is chosen at installation, because on
+these systems a suitable one is often not `python3`.
 """
 
 from __future__ import annotations
@@ -20,10 +21,12 @@ from packages.content import PREFIX, PYTHONS, TOP
 HERE = Path(__file__).resolve().parent
 SCRIPTS = TOP / "packages/debian"
 ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
-AGAIN = "dnf reinstall ./quorate-[0-9]*.rpm (on SUSE: zypper install --force --allow-unsigned-rpm ./quorate-[0-9]*.rpm)"
+REINSTALL_COMMAND = (
+    "dnf reinstall ./quorate-[0-9]*.rpm (on SUSE: zypper install --force --allow-unsigned-rpm ./quorate-[0-9]*.rpm)"
+)
 STATE = "/var/lib/rpm-state/quorate"
-CHOSEN = PREFIX / "bin/python3"
-OWN = (
+PYTHON_LINK = PREFIX / "bin/python3"
+OWNED_DIRS = (
     PREFIX,
     Path("/usr/lib/ocf/resource.d/quorate"),
     Path("/usr/lib/firewalld"),
@@ -33,67 +36,69 @@ OWN = (
 
 
 def quorate(root: Path, architecture: str, fields: dict[str, str]) -> str:
-    """Returns what the spec file says of the Python packages in it."""
-    found = content.programs(root, architecture, AGAIN)
+    """Install the files of the package `quorate`, and return the spec file's `Provides: bundled(...)` lines."""
+    links = content.install_programs(root, architecture, REINSTALL_COMMAND)
     shutil.rmtree(root / PREFIX.relative_to("/") / "share/quorate/needrestart")
-    found = [link for link in found if link.path.parent.name != "restart.d"]
-    content.place(root, found)
-    programs = root / CHOSEN.parent.relative_to("/")
+    links = [link for link in links if link.path.parent.name != "restart.d"]
+    content.install_symlinks(root, links)
+    programs = root / PYTHON_LINK.parent.relative_to("/")
     (programs / "no-python").write_text(content.filled(HERE / "no-python", fields))
     (programs / "no-python").chmod(0o755)
     (programs / "python3").unlink()
     (programs / "python3").symlink_to("no-python")
-    documents(root, "quorate")
-    described = (root / PREFIX.relative_to("/")).rglob("*.dist-info")
-    bundled = sorted(each.stem.rsplit("-", 1) for each in described if not each.name.startswith("quorate-"))
+    install_documents(root, "quorate")
+    dist_infos = (root / PREFIX.relative_to("/")).rglob("*.dist-info")
+    bundled = sorted(
+        dist_info.stem.rsplit("-", 1) for dist_info in dist_infos if not dist_info.name.startswith("quorate-")
+    )
     return "\n".join(
         f"Provides: bundled(python3dist({name.lower().replace('_', '-')})) = {version}" for name, version in bundled
     )
 
 
 def arbiter(root: Path) -> None:
-    content.arbiter(root)
-    documents(root, "quorate-arbiter")
+    content.install_arbiter(root)
+    install_documents(root, "quorate-arbiter")
 
 
-def documents(root: Path, package: str) -> None:
-    place = root / "usr/share/licenses" / package
-    place.mkdir(parents=True)
-    shutil.copyfile(TOP / "LICENSE", place / "LICENSE")
+def install_documents(root: Path, package: str) -> None:
+    directory = root / "usr/share/licenses" / package
+    directory.mkdir(parents=True)
+    shutil.copyfile(TOP / "LICENSE", directory / "LICENSE")
 
 
-def listed(root: Path) -> Iterator[str]:
-    """For %files. Directories that are other packages' stay theirs."""
+def files_section(root: Path) -> Iterator[str]:
+    """Yield the lines of the %files section. Directories that belong to other packages are not claimed."""
     for file in sorted(root.rglob("*")):
-        place = Path("/") / file.relative_to(root)
+        path = Path("/") / file.relative_to(root)
         if file.is_dir() and not file.is_symlink():
-            if any(place.is_relative_to(each) for each in OWN) and place != OWN[-1]:
-                yield f'%dir "{place}"'
-        elif place == CHOSEN:
-            yield f'%ghost "{place}"'
-        elif file.is_symlink() and not place.is_relative_to(PREFIX):
-            yield f'%missingok "{place}"'  # before rpm removes them, `quorate setup --remove` has
+            if any(path.is_relative_to(directory) for directory in OWNED_DIRS) and path != OWNED_DIRS[-1]:
+                yield f'%dir "{path}"'
+        elif path == PYTHON_LINK:
+            yield f'%ghost "{path}"'
+        elif file.is_symlink() and not path.is_relative_to(PREFIX):
+            yield f'%missingok "{path}"'  # `quorate setup --remove` deletes these before rpm does
         else:
-            yield f'{"%config(noreplace) " if place.is_relative_to("/etc") else ""}"{place}"'
+            yield f'{"%config(noreplace) " if path.is_relative_to("/etc") else ""}"{path}"'
 
 
 def scripts() -> dict[str, str]:
-    """Those of the Debian packages, without their first line."""
+    """Return the maintainer scripts of the Debian packages, without their shebang lines."""
     named = {"prerm": "quorate/prerm", "postinst": "quorate/postinst"}
     named |= {f"arbiter-{name}": f"quorate-arbiter/{name}" for name in named}
     return {name: (SCRIPTS / file).read_text().partition("\n")[2].replace("%", "%%") for name, file in named.items()}
 
 
 def names() -> dict[str, str]:
-    """What the scripts and the spec file know before anything is built."""
-    newest_first = [f"python{each}" for each in reversed(PYTHONS)]
+    """Return the template fields of the scripts and the spec file that are known before anything is built."""
+    newest_first = [f"python{python}" for python in reversed(PYTHONS)]
     fields = {
         "PREFIX": str(PREFIX),
         "STATE": STATE,
         "FIRST": PYTHONS[0],
         "LAST": PYTHONS[-1],
         "NEWEST_FIRST": " ".join(newest_first),
-        "PYTHONS": f"({' or '.join(f'/usr/bin/{each}' for each in newest_first)})",
+        "PYTHONS": f"({' or '.join(f'/usr/bin/{python}' for python in newest_first)})",
     }
     parts = {"CHOOSE": "choose-python", "WRITABLE": "writable-usr"}
     return {**fields, **{name: content.filled(HERE / file, fields).replace("%", "%%") for name, file in parts.items()}}
@@ -124,10 +129,10 @@ def main() -> None:
     version, release = content.release()
     machine = platform.machine()
     architecture = ARCHITECTURES.get(machine, machine)
-    content.check(architecture)
+    content.check_architecture(architecture)
     fields = {**names(), **scripts(), "VERSION": version, "RELEASE": release}
-    with tempfile.TemporaryDirectory() as place:
-        work = Path(place)
+    with tempfile.TemporaryDirectory() as temporary:
+        work = Path(temporary)
         roots = {package: work / "trees" / package for package in ("quorate", "quorate-arbiter")}
         for root in roots.values():
             root.mkdir(parents=True)
@@ -135,13 +140,13 @@ def main() -> None:
         arbiter(roots["quorate-arbiter"])
         (work / "lists").mkdir()
         for package, root in roots.items():
-            content.stamp(root)
-            (work / "lists" / package).write_text("\n".join(listed(root)) + "\n")
+            content.normalize_metadata(root)
+            (work / "lists" / package).write_text("\n".join(files_section(root)) + "\n")
         fields |= {"TREES": " ".join(f"{root}/." for root in roots.values()), "LISTS": str(work / "lists")}
         spec = work / "quorate.spec"
         spec.write_text(content.filled(HERE / "quorate.spec", fields))
-        for made in build(spec, machine, work):
-            print(made.relative_to(TOP))
+        for package_file in build(spec, machine, work):
+            print(package_file.relative_to(TOP))
 
 
 if __name__ == "__main__":

@@ -1,5 +1,5 @@
-# What `make rpm` builds: packages/rpm/build.py fills in the names between at-signs, and has made the files already.
-# The same programs are under the same names on all systems, and what a package is called there is here.
+# The spec for `make rpm`. packages/rpm/build.py prepares the files and fills in the fields between at-signs.
+# The programs have the same names on all distributions. Package names that differ are listed here as alternatives.
 %global debug_package %{nil}
 %global __os_install_post %{nil}
 %global _build_id_links none
@@ -10,7 +10,7 @@ Version: @VERSION@
 Release: @RELEASE@
 Summary: High-availability cluster stack
 License: GPL-2.0-or-later
-# The compiled modules are for certain versions of Python and found by them alone: rpm would ask for the Python of this machine.
+# Each extension module is loaded only by its own Python version. rpm would require the build machine's Python.
 AutoReqProv: no
 Requires: @PYTHONS@
 Requires: libc.so.6(GLIBC_2.28)(64bit)
@@ -53,11 +53,11 @@ cp -a @TREES@ %{buildroot}
 %files arbiter -f @LISTS@/quorate-arbiter
 %defattr(-,root,root)
 
-# The scripts are those of the Debian packages, called with dpkg's words for what happens.
+# The scripts are those of the Debian packages, and are called with dpkg's arguments.
 %pre
 @WRITABLE@
 [ "$1" -gt 1 ] || exit 0
-# What runs after the last file is in place must know that this is an upgrade, and of which version. rpm does not tell it.
+# The script that runs last must know whether this is an upgrade, and from which version. rpm does not tell it.
 mkdir -p @STATE@
 ls -d @PREFIX@/lib/python3/site-packages/quorate-*.dist-info | sed 's/.*quorate-\(.*\)\.dist-info/\1/' >@STATE@/upgraded
 set -- upgrade
@@ -79,7 +79,8 @@ set -- remove
 %postun
 [ "$1" != 0 ] || [ ! -d /run/systemd/system ] || systemctl daemon-reload
 
-# Another package has come or gone: one with files of the same names, or a Python. By name: triggers for several files are not always run.
+# These triggers run when a package with the same file names, or a Python, is installed or removed. They go by package
+# name, because a file trigger for several files does not always run.
 %triggerin -- pacemaker, pacemaker-cli, pacemaker-remote, corosync, crmsh, resource-agents, python3, python3.11, python3.12, python3.13, python3.14, python311-base, python312-base, python313-base
 @CHOOSE@
 set -- triggered

@@ -1,8 +1,10 @@
 #!/bin/sh
-# try.sh [COMMAND ...]: `make demo-rpm`. Installs the packages in dist/ with `rpm --root` into a folder, and runs `quorate demo` (or COMMAND)
-# there. The folder is this machine as quorate's packages find RHEL or SUSE: without Debian's marks, with an rpm database of its own. All
-# that is written goes to memory, and is gone at the end. Python and what quorate calls (ip, nft, agents) are this machine's, so rpm
-# does not look at dependencies.
+# Usage: try.sh [COMMAND ...], or `make demo-rpm`.
+#
+# Install the packages in dist/ into a directory with `rpm --root`, and run `quorate demo` (or COMMAND) there. The
+# directory is an overlay of this machine that looks like RHEL or SUSE to the packages: it lacks Debian's marker files
+# and has its own rpm database. All writes go to memory and are discarded at the end. Python and the programs that
+# quorate calls (ip, nft, agents) are this machine's, so rpm does not check dependencies.
 set -e
 cd "$(dirname "$0")/../.."
 if [ "${QUORATE_TRY:-}" != mounted ]; then
@@ -26,7 +28,7 @@ known= # Debian's rpm warns that Debian has another package manager
 rpm --root "$top/root" $known --install --nodeps dist/quorate-*.rpm
 echo "Installed with rpm --root: $(rpm --root "$top/root" --query --all | tr '\n' ' ')"
 [ $# -gt 0 ] || set -- quorate demo
-# A root of its own, not chroot: the demonstration makes namespaces. /usr is read-only there, as on systems that are updated as a whole.
+# Use pivot_root and not chroot, because the demo creates namespaces. /usr is read-only, as on image-based systems.
 unshare --mount --propagation private sh -c '
     cd "$0" && mkdir -p mnt && pivot_root . mnt && cd / && umount -l /mnt
     mount --bind /usr /usr && mount -o remount,bind,ro /usr && exec "$@"' "$top/root" "$@"

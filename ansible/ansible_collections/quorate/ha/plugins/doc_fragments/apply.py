@@ -1,4 +1,4 @@
-"""The documentation that all modules share which run `quorate apply`."""
+"""Documentation fragments for the modules that run `quorate apply`."""
 
 
 class ModuleDocFragment:

@@ -1,6 +1,6 @@
-"""`quorate apply --json` as the work of a module: its options, its call, and its report as the result of a task.
+"""Run `quorate apply --json` for a module, and convert its report into the result of the task.
 
-The document goes through standard input, so that no password stands in a command line or in a file.
+The document is passed on standard input, so that no password appears in a command line or in a file.
 """
 
 from __future__ import annotations
@@ -9,21 +9,24 @@ import json
 import re
 from typing import Any
 
-FORMAT = 1  # of the report
+FORMAT = 1  # the supported version of the report format
 FORCE = {"force": {"type": "bool", "default": False}}
 CLUSTER_OPTIONS = {**FORCE, "max_outage": {"type": "float"}, "wait": {"type": "int", "default": 120}}
 DOCUMENT_OPTIONS = {
     "document": {"type": "str", "no_log": True},  # fence devices have passwords
     "settings": {"type": "dict"},
 }
-_PLACE = re.compile(r"^standard input(?:: resources\.crm, line \d+)?: ")
+_LOCATION_PREFIX = re.compile(r"^standard input(?:: resources\.crm, line \d+)?: ")
 
 
 def run(
     module: Any, document: str | dict[str, Any], *options: str, check: bool = False, done: str = ""
 ) -> dict[str, Any]:
-    """The report. Ends the module where the command fails. `check`: change nothing, also outside of check mode. `done`: a
-    sentence about what an earlier step of the task has changed."""
+    """Apply the document and return the report. Exit the module with `fail_json` if the command fails.
+
+    `check` makes this a dry run even outside check mode. `done` is a sentence about what an earlier step of the task
+    has already changed, for the error message.
+    """
     argv = [
         module.get_bin_path("quorate", required=True),
         "apply",
@@ -50,9 +53,9 @@ def run(
         lines = (
             report[key]
             if isinstance(document, str) or "settings" in module.params
-            else [_PLACE.sub("", each) for each in report[key]]
+            else [_LOCATION_PREFIX.sub("", line) for line in report[key]]
         )
-        report[key] = [each.replace("standard input", "the document") for each in lines]
+        report[key] = [line.replace("standard input", "the document") for line in lines]
     if report["errors"]:
         sentences = "; ".join(report["errors"]).rstrip(".")
         message = f"{sentences}{'' if sentences.endswith('?') else '.'} {done or report['summary']}"
@@ -63,7 +66,10 @@ def run(
 
 
 def result(module: Any, report: dict[str, Any]) -> dict[str, Any]:
-    """For `exit_json`. An outage is also a warning in check mode, because Ansible prints nothing else without --diff."""
+    """Return the arguments for `exit_json`.
+
+    In check mode a predicted outage is also raised as a warning, because without --diff Ansible prints nothing else.
+    """
     outage = report["outage"]
     for warning in report["warnings"]:
         module.warn(warning)
@@ -73,9 +79,9 @@ def result(module: Any, report: dict[str, Any]) -> dict[str, Any]:
         and any(outage[key] for key in ("away_s", "stops", "lost", "deferred"))
     ):
         module.warn(report["summary"])
-    found = {key: report[key] for key in ("settings", "difference", "outage", "kept", "ended")}
-    found.update(changed=report["differs"] if module.check_mode else report["changed"], msg=report["summary"])
+    fields = {key: report[key] for key in ("settings", "difference", "outage", "kept", "ended")}
+    fields.update(changed=report["differs"] if module.check_mode else report["changed"], msg=report["summary"])
     if report["differs"] and module._diff:
         lines = [*report["settings"], *report["difference"], *outage["actions"], report["summary"]]
-        found["diff"] = {"prepared": "".join(f"{line}\n" for line in lines)}
-    return found
+        fields["diff"] = {"prepared": "".join(f"{line}\n" for line in lines)}
+    return fields

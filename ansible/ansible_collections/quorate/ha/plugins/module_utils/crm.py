@@ -1,4 +1,4 @@
-"""Options of a task as words of the crm shell's language. A value stays one value, whatever it contains."""
+"""Convert task options to crm shell syntax, quoting each value so that it stays one value whatever it contains."""
 
 from __future__ import annotations
 
@@ -8,11 +8,14 @@ from typing import Any
 _NAME = re.compile(r"[\w#][\w.:#@/+-]*")
 _CHANGED_BY_SHELL = re.compile(
     "[\u00a0\u00ab\u00bb\u2018-\u201f\u2033]"
-)  # it reads them as plain quotation marks and spaces
+)  # the crm shell reads these as plain quotation marks and spaces
 
 
 class Unwritable(ValueError):
-    """One sentence with the remedy. It never has the value, which may be a password."""
+    """The task cannot be expressed in crm syntax.
+
+    The message gives the remedy, and never a value, which may be secret.
+    """
 
 
 def name(text: Any) -> str:
@@ -22,7 +25,7 @@ def name(text: Any) -> str:
 
 
 def pairs(keyword: str, values: dict[str, Any] | None) -> list[str]:
-    """`keyword name="value" ...`; nothing without values. A value of null counts as not given."""
+    """Return the words of `keyword name="value" ...`, or none if there are no values. Null values are skipped."""
     words = [f"{name(key)}={_value(key, value)}" for key, value in (values or {}).items() if value is not None]
     return [keyword, *words] if words else []
 
@@ -39,5 +42,5 @@ def _value(key: str, value: Any) -> str:
 
 
 def escaped(text: str) -> str:
-    """As it stands between double quotes."""
+    """Escape text for use between double quotes."""
     return text.replace("\\", "\\\\").replace('"', '\\"')

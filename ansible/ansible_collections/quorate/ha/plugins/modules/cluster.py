@@ -1,4 +1,4 @@
-"""The module quorate.ha.cluster: settings, nodes and resources of a running cluster from one document."""
+"""The module quorate.ha.cluster makes a running cluster's settings, nodes and resources match one document."""
 
 from __future__ import annotations
 
@@ -98,18 +98,18 @@ def main() -> None:
             "prune": {"type": "bool"},
         },
         required_one_of=[("document", "settings", "resources", "absent")],
-        mutually_exclusive=[("document", each) for each in ("settings", "resources", "absent", "prune")],
+        mutually_exclusive=[("document", option) for option in ("settings", "resources", "absent", "prune")],
         supports_check_mode=True,
     )
-    given = module.params
-    document = given["document"]
+    params = module.params
+    document = params["document"]
     if document is None:
-        resources = {"crm": given["resources"], "absent": given["absent"], "prune": given["prune"]}
-        if "resources" in (given["settings"] or {}):
+        resources = {"crm": params["resources"], "absent": params["absent"], "prune": params["prune"]}
+        if "resources" in (params["settings"] or {}):
             module.fail_json(msg="resources stands in settings; make it an option of the task, beside settings")
-        document = {**(given["settings"] or {}), "resources": resources}
+        document = {**(params["settings"] or {}), "resources": resources}
     report = apply.run(module, document)
-    if report["ended"]:  # as from a document that was made of `crm configure show`
+    if report["ended"]:  # typical of a document that was made from `crm configure show`
         module.warn(f"The document ends what somebody has set: {'; '.join(report['ended'])}")
     module.exit_json(**apply.result(module, report))
 

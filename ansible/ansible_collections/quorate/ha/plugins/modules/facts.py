@@ -1,4 +1,4 @@
-"""The module quorate.ha.facts: the state of the cluster as one node sees it."""
+"""The module quorate.ha.facts gathers the state of the cluster as one node sees it."""
 
 from __future__ import annotations
 
@@ -67,18 +67,18 @@ NOT_RUNNING = 102
 
 
 def facts_of(status: dict[str, Any]) -> dict[str, Any]:
-    """`status`: the JSON of crm_mon, which has a list for each tag of its XML."""
+    """Build the facts from the JSON output of crm_mon, which has a list for each tag of the XML output."""
     cluster, summary = status["cluster"], status["summary"][0]
-    nodes = [node for holder in status.get("nodes", ()) for node in holder.get("node", ())]
+    nodes = [node for container in status.get("nodes", ()) for node in container.get("node", ())]
     resources: dict[str, dict[str, Any]] = {}
-    for each in (primitive for holder in status.get("resources", ()) for primitive in primitives(holder)):
-        where = [str(node["name"]) for node in each.get("node", ())]
-        empty = {"agent": each["resource_agent"], "nodes": [], "promoted": [], "failed": False, "managed": True}
-        known = resources.setdefault(str(each["id"]).partition(":")[0], empty)
-        known["nodes"] = sorted({*known["nodes"], *where})
-        known["promoted"] += where if each["role"] in ("Promoted", "Master") else []
-        known["failed"] |= each["failed"]
-        known["managed"] &= each["managed"]
+    for instance in (primitive for container in status.get("resources", ()) for primitive in primitives(container)):
+        node_names = [str(node["name"]) for node in instance.get("node", ())]
+        empty = {"agent": instance["resource_agent"], "nodes": [], "promoted": [], "failed": False, "managed": True}
+        facts = resources.setdefault(str(instance["id"]).partition(":")[0], empty)
+        facts["nodes"] = sorted({*facts["nodes"], *node_names})
+        facts["promoted"] += node_names if instance["role"] in ("Promoted", "Master") else []
+        facts["failed"] |= instance["failed"]
+        facts["managed"] &= instance["managed"]
     return {
         "running": True,
         "cluster": cluster["name"],
@@ -94,10 +94,10 @@ def facts_of(status: dict[str, Any]) -> dict[str, Any]:
     }
 
 
-def primitives(holder: dict[str, Any]) -> Iterator[dict[str, Any]]:
-    yield from holder.get("resource", ())
+def primitives(container: dict[str, Any]) -> Iterator[dict[str, Any]]:
+    yield from container.get("resource", ())
     for tag in ("group", "clone", "bundle", "replica"):
-        for inner in holder.get(tag, ()):
+        for inner in container.get(tag, ()):
             yield from primitives(inner)
 
 

@@ -1,4 +1,4 @@
-"""The module quorate.ha.machine: the quorate.toml of one machine from the document of its cluster."""
+"""The module quorate.ha.machine writes one machine's quorate.toml from the document of its cluster."""
 
 from __future__ import annotations
 
@@ -56,9 +56,9 @@ def main() -> None:
         mutually_exclusive=[("document", "settings")],
         supports_check_mode=True,
     )
-    given = module.params
-    document = given["settings"] if given["document"] is None else given["document"]
-    report = apply.run(module, document, "--local", *([f"--node={given['name']}"] if given["name"] else []))
+    params = module.params
+    document = params["settings"] if params["document"] is None else params["document"]
+    report = apply.run(module, document, "--local", *([f"--node={params['name']}"] if params["name"] else []))
     module.exit_json(machine=report["machine"], **apply.result(module, report))
 
 

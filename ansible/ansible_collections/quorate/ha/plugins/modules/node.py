@@ -1,4 +1,4 @@
-"""The module quorate.ha.node: standby, maintenance and attributes of one node."""
+"""The module quorate.ha.node sets standby, maintenance and attributes of one node."""
 
 from __future__ import annotations
 
@@ -97,10 +97,14 @@ def main() -> None:
         required_one_of=[("standby", "maintenance", "attributes")],
         supports_check_mode=True,
     )
-    given = module.params
-    switches = {key: "on" if given[key] else "off" for key in ("standby", "maintenance") if given[key] is not None}
+    params = module.params
+    switches = {key: "on" if params[key] else "off" for key in ("standby", "maintenance") if params[key] is not None}
     try:
-        words = ["node", crm.name(given["name"]), *crm.pairs("attributes", {**(given["attributes"] or {}), **switches})]
+        words = [
+            "node",
+            crm.name(params["name"]),
+            *crm.pairs("attributes", {**(params["attributes"] or {}), **switches}),
+        ]
     except crm.Unwritable as error:
         module.fail_json(msg=str(error))
     module.exit_json(**apply.result(module, apply.run(module, {"resources": {"crm": " ".join(words)}})))

@@ -1,4 +1,4 @@
-"""The module quorate.ha.resource: one primitive, group or clone."""
+"""The module quorate.ha.resource defines, starts, stops or removes one primitive, group or clone."""
 
 from __future__ import annotations
 
@@ -106,23 +106,23 @@ from ansible_collections.quorate.ha.plugins.module_utils import apply, crm
 KINDS = ("agent", "members", "clone_of")
 
 
-def line_of(given: dict[str, Any]) -> str | None:
-    """None: the task defines nothing. Raises crm.Unwritable."""
-    name = crm.name(given["name"])
-    if given["agent"] is not None:
-        words = ["primitive", name, crm.name(given["agent"])]
-    elif given["members"] is not None:
-        words = ["group", name, *map(crm.name, given["members"])]
-    elif given["clone_of"] is not None:
-        words = ["clone", name, crm.name(given["clone_of"])]
-    elif given["state"] == "present" or any(given[key] for key in ("params", "secret_params", "meta")):
+def format_definition(params: dict[str, Any]) -> str | None:
+    """Return the crm command that defines the resource, or None if the task defines nothing. Raises crm.Unwritable."""
+    name = crm.name(params["name"])
+    if params["agent"] is not None:
+        words = ["primitive", name, crm.name(params["agent"])]
+    elif params["members"] is not None:
+        words = ["group", name, *map(crm.name, params["members"])]
+    elif params["clone_of"] is not None:
+        words = ["clone", name, crm.name(params["clone_of"])]
+    elif params["state"] == "present" or any(params[key] for key in ("params", "secret_params", "meta")):
         raise crm.Unwritable(f"the task does not say what {name} is; give agent, members or clone_of")
     else:
         return None
-    words += crm.pairs("params", {**(given["params"] or {}), **(given["secret_params"] or {})}) + crm.pairs(
-        "meta", given["meta"]
+    words += crm.pairs("params", {**(params["params"] or {}), **(params["secret_params"] or {})}) + crm.pairs(
+        "meta", params["meta"]
     )
-    for operation in given["operations"] or ():
+    for operation in params["operations"] or ():
         if "name" not in operation:
             raise crm.Unwritable(f"an operation of {name} has no name; add one, such as name: monitor")
         options = {key: value for key, value in operation.items() if key != "name"}
@@ -130,16 +130,19 @@ def line_of(given: dict[str, Any]) -> str | None:
     return " ".join(words)
 
 
-def removed(module: AnsibleModule, name: str) -> dict[str, Any]:
-    """The cluster stops it in the right order only while it knows the resource. The report is that of the whole way."""
+def remove_resource(module: AnsibleModule, name: str) -> dict[str, Any]:
+    """Stop the resource, then remove it, and return a report that covers both steps.
+
+    The stop comes first, because the cluster keeps the right stop order only while it still knows the resource.
+    """
     absent = {"resources": {"absent": [name]}}
-    whole = apply.run(module, absent, "--force", check=True)
-    if not whole["outage"]["stops"] or module.params["force"]:
+    preview = apply.run(module, absent, "--force", check=True)
+    if not preview["outage"]["stops"] or module.params["force"]:
         return apply.run(module, absent)
     apply.run(module, {"resources": {"stopped": [name]}})
     if not module.check_mode:
         apply.run(module, absent, done=f"{name} was stopped.")
-    return {**whole, "warnings": [], "changed": not module.check_mode}
+    return {**preview, "warnings": [], "changed": not module.check_mode}
 
 
 def main() -> None:
@@ -160,12 +163,12 @@ def main() -> None:
         required_by={"operations": "agent"},
         supports_check_mode=True,
     )
-    module.no_log_values.update([crm.escaped(secret) for secret in module.no_log_values])  # as the difference has them
+    module.no_log_values.update([crm.escaped(secret) for secret in module.no_log_values])  # the diff shows them escaped
     name, state = module.params["name"], module.params["state"]
     if state == "absent":
-        module.exit_json(**apply.result(module, removed(module, name)))
+        module.exit_json(**apply.result(module, remove_resource(module, name)))
     try:
-        resources = {"crm": line_of(module.params), **({} if state == "present" else {state: [name]})}
+        resources = {"crm": format_definition(module.params), **({} if state == "present" else {state: [name]})}
     except crm.Unwritable as error:
         module.fail_json(msg=str(error))
     module.exit_json(**apply.result(module, apply.run(module, {"resources": resources})))

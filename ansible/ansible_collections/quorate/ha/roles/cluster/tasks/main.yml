@@ -1,5 +1,5 @@
-# A new cluster begins only when every machine has accepted the document. A node that is added starts only when the cluster knows it:
-# several new nodes could otherwise form a cluster of their own.
+# A new cluster is started only after every machine has accepted the document. An added node is started only after the
+# cluster knows it, because several new nodes could otherwise form a cluster of their own.
 
 - name: Check the document on each machine
   quorate.ha.machine:
@@ -23,7 +23,7 @@
     quorate_running: "{{ quorate_machines | selectattr('value.is_running') | map(attribute='key') | list }}"
     quorate_with_key: "{{ quorate_machines | selectattr('value.has_key') | map(attribute='key') | list }}"
     quorate_missing: "{{ quorate_machine.nodes | reject('in', quorate_machines | map(attribute='value.node') | list) | list }}"
-    # The host that is asked, and whose key counts.
+    # The host that is queried, and whose key the others get.
     quorate_first: >-
       {{ (quorate_members | select('in', quorate_running) | list + quorate_members + quorate_running + quorate_with_key
           + ansible_play_hosts) | first }}
