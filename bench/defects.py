@@ -360,7 +360,7 @@ def main() -> int:
         has_run = fail_count == "0" and all(stack.running_resources(lab, HOME)[part] == {HOME} for part in PARTS)
         outage = lab.outage(first.ended_at)
     print(
-        f"{reported} of {count} defects were named. LocalizedText of the sound nodes, before and afterwards: {false_alarms or 'nothing'}"
+        f"{reported} of {count} defects were named. Findings on the healthy nodes, before and afterwards: {false_alarms or 'nothing'}"
     )
     print(
         f"The service {'ran' if has_run else 'DID NOT RUN'} on {HOME} all the time; longest time between two answers to a client that "

@@ -11,7 +11,6 @@ import json
 import re
 
 import pytest
-from lxml import etree
 
 from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
@@ -40,18 +39,6 @@ OTHERWISE = {
     "crm_node -l --output-as=xml": 0,
     "crm_node -n --output-as=xml": 0,
 }
-
-
-def _shape(text: str) -> list[tuple[str, ...]] | None:
-    """Return the elements with their attribute names, but not the cluster-specific values, or None for other output."""
-    if not text.startswith("<pacemaker-result"):
-        return None
-    return sorted(
-        {
-            (str(element.tag), *sorted(map(str, element.attrib)))
-            for element in etree.fromstring(text.encode()).iter(etree.Element)
-        }
-    )
 
 
 def test_the_same_exit_codes_as_recorded(capsys: pytest.CaptureFixture[str]) -> None:

@@ -78,7 +78,7 @@ def run(
 ) -> ProgramResult:
     """Run a program for a check. Raises `NotChecked`.
 
-    `loaded_paths` names the configuration files, libraries and other programs that it may load or execute. A program
+    `loads` names the configuration files, libraries and other programs that it may load or execute. A program
     that belongs to a service needs a `sandbox`, where it gets no standard input. Only system queries and quorate's own
     programs run without one.
     """
