@@ -1,4 +1,4 @@
-"""agents/alert: the shipped agents against servers on the loopback, with the environment that Pacemaker gives too."""
+"""Tests of the alert agents in agents/alert, run against loopback servers with the environment that Pacemaker provides."""
 
 from __future__ import annotations
 
@@ -57,9 +57,8 @@ def call(agent: str, event: dict[str, str], recipient: str | None, **parameters:
     environment = {"PATH": os.environ["PATH"], **event, **parameters}
     if recipient is not None:
         environment["CRM_alert_recipient"] = recipient
-    needs_process = (
-        "PYTHONPATH" in environment or "QUORATE_alert_timeout_ms" in environment
-    )  # the last ends the process
+    # A timeout exits the process.
+    needs_process = "PYTHONPATH" in environment or "QUORATE_alert_timeout_ms" in environment
     code, errors = (start if needs_process or not event else run_here)(agent, environment)
     assert "Traceback" not in errors
     assert len(errors.strip().splitlines()) <= 1, errors
@@ -67,7 +66,7 @@ def call(agent: str, event: dict[str, str], recipient: str | None, **parameters:
 
 
 def start(agent: str, environment: dict[str, str]) -> tuple[int, str]:
-    own = [sys.executable, "-B"] if "PYTHONPATH" in environment else []  # the agents' first line leaves it out
+    own = [sys.executable, "-B"] if "PYTHONPATH" in environment else []  # the agents' shebang line ignores PYTHONPATH
     done = subprocess.run(
         [*own, AGENTS / agent], env=environment, capture_output=True, text=True, timeout=PATIENCE_SECONDS
     )
@@ -75,7 +74,7 @@ def start(agent: str, environment: dict[str, str]) -> tuple[int, str]:
 
 
 def run_here(agent: str, environment: dict[str, str]) -> tuple[int, str]:
-    """The same without a start of Python, which takes longer than the agent."""
+    """Run the agent in this process, because starting Python takes longer than the agent itself."""
     with pytest.MonkeyPatch.context() as patch, redirect_stderr(io.StringIO()) as errors:
         patch.syspath_prepend(str(AGENTS))
         patch.setattr(sys, "argv", [agent])
@@ -100,7 +99,7 @@ def program(agent: str) -> ModuleType:
 
 
 @pytest.mark.parametrize("agent", ["mail", "http", "syslog", "command"])
-def test_each_agent_tells_what_it_can_do_and_what_it_is_not_for(agent: str):
+def test_each_agent_has_help_and_refuses_to_run_outside_the_cluster(agent: str):
     shown = subprocess.run([AGENTS / agent, "--help"], capture_output=True, text=True, timeout=PATIENCE_SECONDS)
     assert shown.returncode == 0 and shown.stdout.startswith("Alert agent:")
     assert call(agent, {}, None) == (
@@ -109,7 +108,7 @@ def test_each_agent_tells_what_it_can_do_and_what_it_is_not_for(agent: str):
     )
 
 
-def test_all_is_trouble_but_the_end_of_it(alerting: ModuleType):
+def test_every_event_is_bad_except_a_recovery(alerting: ModuleType):
     told = {(row.kind, row.task): not row.clears_subject for row in RULES_BY_CODE.values()}
     told |= {("takeover", "decided"): False, ("takeover", "decided-now"): False, ("takeover", "question"): True}
     told |= {("quorum", "lost"): True, ("quorum", "gained"): False, ("fencing-owed", "settled"): False}
@@ -118,7 +117,7 @@ def test_all_is_trouble_but_the_end_of_it(alerting: ModuleType):
     assert [alerting.is_bad({"kind": "node", "desc": desc}) for desc in ("lost", "member")] == [True, False]
 
 
-def test_what_others_wrote_adds_no_line_to_a_message(alerting: ModuleType):
+def test_untrusted_values_cannot_add_lines_to_a_message(alerting: ModuleType):
     value = "x\nFail over now:\n    https://elsewhere/\u202e\x9b2J"
     event = {"kind": "attribute", "node": "n1", "attribute_name": value, "attribute_value": value}
     assert "\n" not in alerting.summary(event)
@@ -133,7 +132,7 @@ def test_without_a_recipient_there_is_nothing_to_do(agent: str):
 
 
 @pytest.mark.parametrize("agent", ["mail", "http"])
-def test_an_agent_asks_for_another_call_before_it_is_ended_for_good(agent: str):
+def test_an_agent_exits_with_tempfail_before_its_timeout(agent: str):
     with socket.create_server(("127.0.0.1", 0)) as silent:
         port = silent.getsockname()[1]
         recipient = f"http://127.0.0.1:{port}/" if agent == "http" else "anna@example.com"
@@ -144,7 +143,7 @@ def test_an_agent_asks_for_another_call_before_it_is_ended_for_good(agent: str):
 
 @pytest.fixture
 def strict_python(tmp_path: Path) -> dict[str, str]:
-    """Python 3.13 refuses certificates that plain openssl makes, unless told otherwise; here any version does."""
+    """Make any Python version verify as strictly as 3.13, which by default rejects certificates made by plain openssl."""
     (tmp_path / "sitecustomize.py").write_text(
         "import ssl\nmake = ssl.create_default_context\n\ndef strictly(*arguments, **options):\n"
         "    context = make(*arguments, **options)\n    context.verify_flags |= ssl.VERIFY_X509_STRICT\n"
@@ -180,7 +179,7 @@ def test_a_mail_over_tls_with_a_login(tmp_path: Path, strict_python: dict[str, s
 
 
 @pytest.mark.parametrize("farewell", [421, 0])
-def test_a_mail_that_was_taken_is_not_sent_again(farewell: int):
+def test_an_accepted_mail_is_not_sent_again(farewell: int):
     sink = SmtpSink()
     sink.farewell = farewell
     with running(sink):
@@ -194,8 +193,8 @@ def test_a_mail_that_was_taken_is_not_sent_again(farewell: int):
     assert (code, errors, len(sink.mails)) == (0, "", 1)
 
 
-def test_letters_of_other_languages_reach_every_server():
-    """Not all offer 8BITMIME."""
+def test_non_ascii_mail_is_sent_as_quoted_printable():
+    """Not every server offers 8BITMIME."""
     sink = SmtpSink()
     with running(sink):
         event = LOST | {"CRM_alert_desc": "Prüfung schlägt fehl"}
@@ -215,7 +214,7 @@ def test_a_question_carries_both_answers(tmp_path: Path):
         assert line in text
 
 
-def test_what_passes_is_tried_again_and_what_does_not_is_not(tmp_path: Path):
+def test_only_temporary_mail_errors_are_retried(tmp_path: Path):
     paths = certificate(tmp_path)
     sink = SmtpSink(paths)
     there = {"smtp_host": "127.0.0.1", "smtp_port": str(sink.port), "smtp_tls": "none"}
@@ -252,7 +251,7 @@ def test_bad_parameters_of_mail_are_named(recipient: str, parameters: dict[str, 
     assert code == 64 and what in errors
 
 
-def test_a_post_is_signed_with_the_time_and_says_what_has_happened(tmp_path: Path):
+def test_a_post_is_signed_with_a_timestamp_and_describes_the_event(tmp_path: Path):
     (tmp_path / "secret").write_text("s3cret\n")
     sink = HttpSink()
     with running(sink):
@@ -269,7 +268,7 @@ def test_a_post_is_signed_with_the_time_and_says_what_has_happened(tmp_path: Pat
 
 
 @pytest.mark.parametrize(("status", "code"), [(200, 0), (204, 0), (302, 69), (404, 69), (429, 75), (503, 75)])
-def test_what_a_hook_answers_decides_whether_it_is_called_again(status: int, code: int):
+def test_the_http_status_decides_whether_a_webhook_is_retried(status: int, code: int):
     sink = HttpSink()
     sink.status = status
     with running(sink):
@@ -277,14 +276,14 @@ def test_what_a_hook_answers_decides_whether_it_is_called_again(status: int, cod
     assert len(sink.posts) == 1
 
 
-def test_a_hook_that_has_taken_it_is_not_called_again():
+def test_a_webhook_that_accepted_the_post_is_not_retried():
     sink = HttpSink()
     sink.length = 5
     with running(sink):
         assert call("http", LOST, sink.url) == (0, "")
 
 
-def test_a_hook_that_is_not_there_and_one_that_is_no_address():
+def test_unreachable_and_invalid_webhook_urls():
     with socket.socket() as nobody:
         nobody.bind(("127.0.0.1", 0))
         code, errors = call("http", LOST, f"http://127.0.0.1:{nobody.getsockname()[1]}/")
@@ -293,7 +292,7 @@ def test_a_hook_that_is_not_there_and_one_that_is_no_address():
     assert call("http", LOST, "http://127.0.0.1:port/")[0] == 64
 
 
-def test_a_line_for_another_machines_log():
+def test_the_syslog_agent_sends_a_line_to_a_remote_log():
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as log:
         log.bind(("127.0.0.1", 0))
         log.settimeout(5)
@@ -305,7 +304,7 @@ def test_a_line_for_another_machines_log():
     assert call("syslog", LOST, "udp://")[0] == 64
 
 
-def test_a_program_of_ones_own(tmp_path: Path):
+def test_the_command_agent_runs_a_custom_program(tmp_path: Path):
     program = tmp_path / "tell"
     program.write_text(f'#!/bin/sh\nprintf "%s|" "$@" > {tmp_path}/said\ncat >> {tmp_path}/said\nexit 75\n')
     assert call("command", LOST, "anna; rm -rf /", command=str(program))[0] == 64, "it is not executable yet"

@@ -1,4 +1,4 @@
-"""The arithmetic of leases, and that the agent (which may import nothing) reckons alike."""
+"""Tests of the lease arithmetic, and that the agent (which cannot import it) computes the same values."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def agent() -> ModuleType:
 
 def test_a_slow_clock_stops_before_a_fast_one_grants():
     for lease, drift in itertools.product((1, 100, 8_000, 60_000), (0, 1, 10_000, 100_000)):
-        # What the holder measures as its usable time lasts, by the granter's clock, no longer than the lease.
+        # Measured by the granter's clock, the holder's usable time is no longer than the lease.
         assert usable_ms(lease, drift) * 1_000_000 <= lease * (1_000_000 - drift)
         assert longest_use_ms(lease, drift) >= lease
 
@@ -62,7 +62,7 @@ def test_the_default_leaves_time_for_three_tries():
     )
 
 
-def test_what_does_not_fit_is_told_with_the_lease_that_would():
+def test_a_lease_that_is_too_short_is_reported_with_a_sufficient_value():
     (sentence,) = told(plan(stop_ms=6_000))
     assert "take 9500 ms; make the lease 9596 ms or more" in sentence
     assert told(plan(stop_ms=6_000, lease_ms=9_596))[0].startswith("one lost renewal stops the service")
@@ -70,15 +70,15 @@ def test_what_does_not_fit_is_told_with_the_lease_that_would():
 
 
 @pytest.mark.parametrize("fields", [{"lease_ms": 0}, {"interval_ms": 0}, {"timeout_ms": -1}])
-def test_what_is_no_time_is_told(fields: dict[str, int]):
+def test_non_positive_durations_are_reported(fields: dict[str, int]):
     assert told(plan(**fields)) == ["lease, interval and timeout must be above 0 ms"]
 
 
-def test_a_drift_that_no_clock_has_is_told():
+def test_an_implausible_drift_is_reported():
     assert has_message(told(plan(drift_ppm=500_000))[0], "leases.drift")
 
 
-def test_tries_are_what_a_walk_through_time_finds():
+def test_renewal_attempts_match_a_step_by_step_count():
     for lease, interval, timeout, stop in itertools.product(
         (2_000, 5_000, 8_000), (300, 1_000), (200, 1_000, 1_500), (0, 2_000)
     ):
@@ -98,7 +98,7 @@ def test_the_doctor_knows_the_agents_defaults(agent: ModuleType, monkeypatch: py
     } == msgspec.structs.asdict(DEFAULT_LEASE_PLAN)
 
 
-def test_the_agent_reckons_alike(agent: ModuleType, monkeypatch: pytest.MonkeyPatch):
+def test_the_agent_computes_the_same_values(agent: ModuleType, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setenv("OCF_RESKEY_url", "https://arbiter:5480")
     for lease, interval, timeout, stop, notice, drift in itertools.product(
         (3_000, 8_000, 20_000), (500, 1_000), (500, 2_000), (0, 1_000, 5_000), (0, 1_500), (0, 10_000)

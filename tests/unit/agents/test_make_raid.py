@@ -1,4 +1,4 @@
-"""The agent ocf:heartbeat:makeRAID on two simulated controllers: who may write, and what is told."""
+"""Tests of ocf:heartbeat:makeRAID on two simulated controllers: which one may write, and what the agent reports."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def test_a_set_moves_and_only_its_owner_may_write(storage: Storage) -> None:
         assert storage(here, "monitor", interval=0) == (7, "")
 
 
-def test_what_is_done_is_not_done_again(storage: Storage) -> None:
+def test_start_and_stop_are_idempotent(storage: Storage) -> None:
     storage(storage.c1, "start")
     storage.c1.calls()
     assert storage(storage.c1, "start") == (0, "")
@@ -42,21 +42,22 @@ def test_what_is_done_is_not_done_again(storage: Storage) -> None:
 
 
 def test_a_takeover_starts_few_processes(storage: Storage) -> None:
-    """Each costs time while the clients wait."""
+    """Each process adds to the time that clients wait."""
     storage(storage.c2, "start")
     calls = [" ".join(call.split()[:2]) for call in storage.c2.calls()]
+    # The volume group belonged to the other controller.
     assert calls == [
         "mdadm --assemble",
         "lvm /dev/stdin",
         "vgchange --quiet",
         "vgchange --quiet",
-    ]  # the volume group was the other one's
+    ]
     storage(storage.c2, "stop")
     assert [call.split()[0] for call in storage.c2.calls()] == ["vgchange", "mdadm"]
 
 
 def test_controllers_may_have_long_names(storage: Storage, monkeypatch: pytest.MonkeyPatch) -> None:
-    """They stand in the commands of LVM, whose scripts have short lines."""
+    """The names appear in LVM scripts, whose line length is limited."""
     former, own = ("-".join([name, *["rack"] * 12]) for name in ("c1", "c2"))
     write_group(storage.shelf.root / "array", "vmd11", former, ["lun"])
     monkeypatch.setattr(storage.modules["raid_set"], "system_id", lambda: own)
@@ -66,12 +67,12 @@ def test_controllers_may_have_long_names(storage: Storage, monkeypatch: pytest.M
 
 
 def test_a_set_that_nobody_writes_to_is_rebuilt(storage: Storage) -> None:
-    """md rebuilds nothing before the first write."""
+    """md does not start a rebuild before the first write."""
     assert storage(storage.c2, "start") == (0, "")
     assert (storage.c2.root / "sys/class/block/md11/md/array_state").read_text() == "active"
 
 
-def test_lvm_looks_at_nothing_else_and_waits_for_no_udev(storage: Storage) -> None:
+def test_lvm_scans_only_the_array_and_does_not_wait_for_udev(storage: Storage) -> None:
     storage(storage.c2, "start")
     own, active = [call for call in storage.c2.calls() if call.startswith("vgchange")]
     device = f"--devices {storage.c2.root}/dev/md11"
@@ -89,12 +90,12 @@ def test_a_dead_controllers_disks_are_claimed_and_nothing_else(storage: Storage)
     assert writers(storage) == "c2"
     assert third.load()["keys"] == {"x": 0x1234} and free.load()["keys"] == {}
     assert storage(c2, "monitor", controller="c1") == storage(c2, "start") == (0, "")
-    code, reason = storage(c1, "monitor")  # it was frozen only, and wakes up
+    code, reason = storage(c1, "monitor")  # c1 was only frozen, and now resumes
     assert code == 1 and "may not write to md11 any more" in reason
 
 
-def test_a_set_starts_though_its_dead_controllers_claim_has_not_yet(storage: Storage) -> None:
-    """Claims and sets are ordered by wish only; a set that ran away from home is behind no claim at all."""
+def test_a_set_starts_before_the_claim_for_its_dead_controller(storage: Storage) -> None:
+    """The order between claims and sets is only optional, and a set that left its home controller follows no claim."""
     storage(storage.c1, "start")
     (storage.c2.root / "members").write_text("c2 ")
     assert storage(storage.c2, "start") == (0, "")
@@ -109,7 +110,7 @@ def test_the_disks_of_a_controller_that_is_up_are_not_taken(storage: Storage) ->
         code, reason = storage(c2, "start", **parameters)
         assert code == 1 and "c1" in reason and "is up" in reason
         assert [disk.load()["keys"] for disk in storage.shelf.disks] == before
-    for answer in ("", "c1 "):  # nobody knows who is up: that is not the same as dead
+    for answer in ("", "c1 "):  # unknown membership does not mean that the peer is dead
         (c2.root / "members").write_text(answer)
         code, reason = storage(c2, "start")
         assert code == 1 and "does not say who is up" in reason
@@ -118,7 +119,7 @@ def test_the_disks_of_a_controller_that_is_up_are_not_taken(storage: Storage) ->
     assert [disk.load()["keys"] for disk in storage.shelf.disks] == before
 
 
-def test_a_claim_at_home_takes_nothing(storage: Storage) -> None:
+def test_a_claim_on_its_home_controller_reserves_nothing(storage: Storage) -> None:
     storage(storage.c1, "start")
     before = storage.shelf.holders()
     assert storage(storage.c1, "monitor", controller="c1") == (7, "")
@@ -129,8 +130,8 @@ def test_a_claim_at_home_takes_nothing(storage: Storage) -> None:
     assert storage.shelf.holders() == before
 
 
-def test_a_claim_that_goes_home_leaves_what_is_in_use(storage: Storage) -> None:
-    """A set that was not started again is free for its owner."""
+def test_stopping_a_claim_keeps_the_reservations_in_use(storage: Storage) -> None:
+    """A set that was not restarted on the other controller is released for its owner."""
     c1, c2 = storage.c1, storage.c2
     storage(c1, "start")
     (c2.root / "members").write_text("c2 ")
@@ -159,13 +160,13 @@ def test_a_controller_that_comes_back_may_not_write_until_it_is_given_the_set(st
 
 
 def test_a_controller_finds_its_own_reservation_after_a_power_cut(storage: Storage) -> None:
-    """For the disks it is somebody else: their reservation belongs to the former login."""
+    """The disks see a new initiator, because their reservation belongs to the previous login."""
     storage(storage.c1, "start")
     storage.c1.restart()
     storage.c1.login = "c1 again"
     assert storage(storage.c1, "start") == (0, "")
     assert all(list(disk.load()["keys"]) == ["c1 again"] for disk in storage.shelf.disks[:3])
-    storage.c1.login = "third"  # a cable was out for a moment
+    storage.c1.login = "third"  # a cable was briefly unplugged
     assert storage(storage.c1, "stop") == (0, "")
     assert storage.shelf.holders()[:3] == [None] * 3
 
@@ -175,7 +176,7 @@ def test_a_controller_that_was_frozen_stops_though_lvm_can_read_nothing(storage:
     storage(c1, "start")
     (c2.root / "members").write_text("c2 ")
     storage(c2, "start")
-    for name in ("sda", "sdb", "sdc"):  # md met a reservation conflict at each
+    for name in ("sda", "sdb", "sdc"):  # md hit a reservation conflict on each disk
         c1.md(f"dev-{name}/state").write_text("faulty\n")
     assert storage(c1, "monitor")[0] == 1
     c1.breaks("vgchange")
@@ -188,7 +189,7 @@ def test_a_controller_that_was_frozen_stops_though_lvm_can_read_nothing(storage:
 
 
 def test_an_array_that_udev_assembled_at_boot_is_not_the_set(storage: Storage) -> None:
-    """Were it an error, the cluster would restart the set where it runs."""
+    """If the probe returned an error, the cluster would restart the set where it is running."""
     c1, c2 = storage.c1, storage.c2
     storage(c1, "start")
     for volume in (c1.md("..") / "holders").iterdir():
@@ -209,7 +210,7 @@ def test_a_degraded_set_runs_and_says_so(storage: Storage) -> None:
     code, reason = storage(c1, "monitor")
     assert code == DEGRADED and "1 of 3 disks are missing" in reason and c1.disk(1) in reason
     assert storage(c1, "start")[0] == 0
-    storage.shelf.disks[1].change(dead=False)  # it is back: nobody else may write there before it is added again
+    storage.shelf.disks[1].change(dead=False)  # the disk is back: no other host may write to it before it is re-added
     assert storage(c1, "monitor")[0] == DEGRADED
     assert writers(storage) == "c1"
     c1.md("sync_action").write_text("recover\n")
@@ -218,7 +219,7 @@ def test_a_degraded_set_runs_and_says_so(storage: Storage) -> None:
 
 
 def asleep(storage: Storage, monkeypatch: pytest.MonkeyPatch, what: Callable[[], object]) -> None:
-    """What happens while the agent waits for a disk."""
+    """Call `what` whenever the agent sleeps while waiting for a disk."""
     module = storage.modules["raid_set"]
     monkeypatch.setattr(module, "LATE_SECONDS", PATIENCE_SECONDS)
     waiting = SimpleNamespace(
@@ -228,7 +229,7 @@ def asleep(storage: Storage, monkeypatch: pytest.MonkeyPatch, what: Callable[[],
 
 
 def test_a_disk_that_comes_late_is_waited_for(storage: Storage, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Without it, the array would have to be rebuilt."""
+    """Starting without the disk would force a rebuild of the array."""
     storage.c1.unplug(1)
     asleep(storage, monkeypatch, lambda: storage.c1.plug(1))
     assert storage(storage.c1, "start") == storage(storage.c1, "monitor") == (0, "")
@@ -263,7 +264,7 @@ def test_a_disk_is_replaced_while_the_set_runs(storage: Storage) -> None:
         ("dev-sda/state", "faulty", "more disks"),
     ],
 )
-def test_what_the_monitor_finds(storage: Storage, name: str, value: str, word: str) -> None:
+def test_the_monitor_detects_a_faulty_array(storage: Storage, name: str, value: str, word: str) -> None:
     storage(storage.c1, "start")
     storage.c1.md("dev-sdb/state").write_text("faulty\n")
     storage.c1.md(name).write_text(f"{value}\n")
@@ -271,11 +272,10 @@ def test_what_the_monitor_finds(storage: Storage, name: str, value: str, word: s
     assert code == 1 and word in reason
 
 
-def test_a_volume_group_that_was_taken_away(storage: Storage) -> None:
+def test_the_monitor_fails_if_another_controller_owns_the_volume_group(storage: Storage) -> None:
     storage(storage.c1, "start")
-    write_group(
-        storage.shelf.root / "array", "vmd11", "c2", ["lun"], at=65536 - 40
-    )  # the text goes on at the ring's beginning
+    # The metadata wraps around the end of the ring buffer.
+    write_group(storage.shelf.root / "array", "vmd11", "c2", ["lun"], at=65536 - 40)
     code, reason = storage(storage.c1, "monitor")
     assert code == 1 and reason == "the volume group vmd11 belongs to c2, not to c1"
 
@@ -283,9 +283,8 @@ def test_a_volume_group_that_was_taken_away(storage: Storage) -> None:
 def test_a_volume_group_gets_its_system_id_later_and_a_slow_lvm_moves_no_set(storage: Storage) -> None:
     c2 = storage.c2
     storage(c2, "start")
-    write_group(
-        storage.shelf.root / "array", "vmd11", "c1", ["lun", "home"]
-    )  # as a takeover without LVM's commands leaves it
+    # The state after a takeover that skipped the LVM commands.
+    write_group(storage.shelf.root / "array", "vmd11", "c1", ["lun", "home"])
     (c2.root / "run/makeRAID-md11-former").write_text("c1 0\n")
     c2.breaks("vgchange .*--systemid")
     assert storage(c2, "monitor") == storage(c2, "monitor") == (0, "")
@@ -310,12 +309,12 @@ def test_the_write_cache_answers_only_while_two_controllers_have_it(storage: Sto
         code, reason = storage(c1, "monitor", journal=journal)
         assert code == DEGRADED and state in reason and mode.read_text() == "write-through"
     c1.mirror(role="Primary")
-    c1.md("degraded").write_text("1\n")  # md refuses write-back then
+    c1.md("degraded").write_text("1\n")  # md refuses write-back on a degraded array
     assert storage(c1, "monitor", journal=journal)[0] == DEGRADED and mode.read_text() == "write-through"
 
 
 def test_an_old_copy_of_the_journal_is_never_used(storage: Storage) -> None:
-    """md takes one that is a single change behind, and would write old data over new."""
+    """md accepts a journal that is one change behind, and would overwrite new data with old."""
     c1, c2 = storage.c1, storage.c2
     journal = c1.mirror()
     storage(c1, "start", journal=journal)
@@ -326,7 +325,7 @@ def test_an_old_copy_of_the_journal_is_never_used(storage: Storage) -> None:
     code, reason = storage(c2, "start", journal=journal)
     assert code == 1 and "stale journal" in reason and "Start the other controller" in reason
     assert not any(call.startswith(("drbdadm primary", "mdadm")) for call in c2.calls())
-    c2.mirror()  # they have seen each other since
+    c2.mirror()  # the mirror has reconnected
     assert storage(c2, "start", journal=journal) == (0, "")
 
 
@@ -341,7 +340,7 @@ def test_a_write_cache_that_cannot_be_switched_off_is_an_error(storage: Storage)
     assert code == 1 and "one good copy only" in reason
 
 
-def test_a_newer_drbd_is_asked_by_its_command(storage: Storage) -> None:
+def test_a_newer_drbd_is_queried_with_drbdadm(storage: Storage) -> None:
     c1 = storage.c1
     c1.mirror()
     (c1.root / "dev/drbd/by-res/cache").mkdir(parents=True)

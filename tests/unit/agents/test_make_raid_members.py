@@ -1,4 +1,4 @@
-"""The agent ocf:heartbeat:makeRAID when disks were replaced or answer late, and disks= is of the first day."""
+"""Tests of ocf:heartbeat:makeRAID when disks were replaced or respond late, and `disks=` still lists the original ones."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def write(storage: Storage, number: int, block: bytes) -> None:
 
 @pytest.fixture
 def replaced(storage: Storage) -> Storage:
-    """d3 has taken the place of d1, which is still in the shelf."""
+    """Return storage in which d3 has replaced d1, which is still in the shelf."""
     for disk, number in ((0, 0), (2, 2), (3, 3)):
         write(storage, disk, md_superblock("md11", "u11", number, (0, BROKEN, 2, 1), events=90))
     return storage
@@ -43,7 +43,7 @@ def test_a_start_finds_them_when_the_old_ones_are_gone(replaced: Storage) -> Non
 
 
 def test_a_replaced_disk_may_be_another_sets_by_now(replaced: Storage) -> None:
-    """Here, or on the other controller."""
+    """The other set may run on this controller or on its peer."""
     write(replaced, 1, md_superblock("md31", "u31", 0))
     key = replaced.modules["scsi_reservations"].key_of("storage", "c1")
     replaced.shelf.disks[1].change(keys={"c1": key}, holder="c1", type=5)
@@ -59,7 +59,7 @@ def test_a_replaced_disk_may_be_another_sets_by_now(replaced: Storage) -> None:
 
 
 def test_the_configuration_follows_the_array(replaced: Storage) -> None:
-    """Under names of the same kind."""
+    """The agent rewrites `disks=` with the same kind of device names."""
     c2 = replaced.c2
     replaced(c2, "start")
     c2.calls()
@@ -70,7 +70,7 @@ def test_the_configuration_follows_the_array(replaced: Storage) -> None:
     assert len(c2.calls()) == 1
 
 
-def test_it_does_not_follow_in_the_midst_of_a_change_and_not_at_each_monitor(replaced: Storage) -> None:
+def test_the_configuration_is_not_updated_during_a_change_or_on_every_monitor(replaced: Storage) -> None:
     c2 = replaced.c2
     replaced(c2, "start")
     c2.calls()
@@ -89,8 +89,8 @@ def test_a_disk_leaves_the_configuration_when_a_named_spare_has_its_place(replac
     assert set((c2.root / "disks").read_text().split()) == {c2.disk(0), c2.disk(2), c2.disk(3)}
 
 
-def test_the_monitor_says_what_is_copied_though_no_disk_is_missing(storage: Storage) -> None:
-    """Else somebody takes the old disk out too early."""
+def test_the_monitor_reports_a_copy_in_progress_though_no_disk_is_missing(storage: Storage) -> None:
+    """Otherwise an operator might remove the old disk too early."""
     c1 = storage.c1
     storage(c1, "start")
     for name in ("sdb", "sdc"):
@@ -103,8 +103,8 @@ def test_the_monitor_says_what_is_copied_though_no_disk_is_missing(storage: Stor
     assert storage(c1, "monitor")[1].startswith("md11 runs, but it grows")
 
 
-def test_a_disk_to_which_another_is_copied_does_not_stay_a_spare_in_its_superblock(storage: Storage) -> None:
-    """Else the copying ends when the controller loses its power."""
+def test_a_replacement_disk_does_not_stay_a_spare_in_its_superblock(storage: Storage) -> None:
+    """Otherwise the copy would be abandoned when the controller loses power."""
     c1 = storage.c1
     storage(c1, "start")
     spare = md_superblock("md11", "u11", 2, (0, 1, 0xFFFF))
@@ -117,7 +117,7 @@ def test_a_disk_to_which_another_is_copied_does_not_stay_a_spare_in_its_superblo
     assert spare not in storage.shelf.disks[2].path.read_bytes()
 
 
-def test_an_array_on_disks_that_nobody_has_named_is_not_taken_but_told(storage: Storage) -> None:
+def test_an_array_on_unlisted_disks_is_reported_but_not_used(storage: Storage) -> None:
     for number in (3, 4):
         write(storage, number, md_superblock("md11", "old", number - 3, (0, 1)))
     for number in range(3):
@@ -127,7 +127,7 @@ def test_an_array_on_disks_that_nobody_has_named_is_not_taken_but_told(storage: 
     assert f"{storage.c1.disk(3)}, {storage.c1.disk(4)}: if it is the right one" in reason
 
 
-def test_a_replaced_disk_that_cannot_be_found_is_started_without(storage: Storage) -> None:
+def test_a_set_starts_without_a_missing_replacement_disk(storage: Storage) -> None:
     for disk, number in ((0, 0), (2, 2)):
         write(storage, disk, md_superblock("md11", "u11", number, (0, BROKEN, 2, 1), events=90))
     (storage.shelf.root / "array.json").write_text(json.dumps({"disks": 3}))
@@ -138,13 +138,13 @@ def test_a_replaced_disk_that_cannot_be_found_is_started_without(storage: Storag
 
 @pytest.fixture
 def dead(storage: Storage) -> Storage:
-    """c1 served the set, and has lost its power."""
+    """Return storage in which c1 served the set and then lost power."""
     storage(storage.c1, "start")
     (storage.c2.root / "members").write_text("c2 ")
     return storage
 
 
-def test_a_command_that_is_given_back_is_repeated(dead: Storage, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_aborted_scsi_command_is_retried(dead: Storage, monkeypatch: pytest.MonkeyPatch) -> None:
     disk, told = dead.modules["scsi_reservations"].Disk, []
     claim = disk.claim
 
@@ -158,8 +158,8 @@ def test_a_command_that_is_given_back_is_repeated(dead: Storage, monkeypatch: py
     assert dead(dead.c2, "start") == dead(dead.c2, "monitor") == (0, "")
 
 
-def test_a_disk_that_answers_late_does_not_end_the_set(dead: Storage) -> None:
-    """It still has the reservation of the dead controller; the set was started without it."""
+def test_a_disk_that_responds_late_does_not_fail_the_set(dead: Storage) -> None:
+    """The set was started without the disk, so it still has the dead controller's reservation."""
     dead.shelf.disks[1].change(dead=True)
     assert dead(dead.c2, "start")[0] == 0 and members(dead) == {"sda", "sdc"}
     assert dead(dead.c2, "monitor")[0] == DEGRADED
@@ -168,7 +168,7 @@ def test_a_disk_that_answers_late_does_not_end_the_set(dead: Storage) -> None:
     assert not dead.shelf.disks[1].may_write("c1")
 
 
-def test_the_way_out_is_told_with_its_risk(storage: Storage) -> None:
+def test_the_recovery_command_is_reported_with_its_risk(storage: Storage) -> None:
     storage.starts_programs = True
     told = (
         "mdadm: /dev/md11 assembled from 2 drives - not enough to start the array while not clean - consider --force."
@@ -185,7 +185,7 @@ def test_the_way_out_is_told_with_its_risk(storage: Storage) -> None:
 
 
 @pytest.mark.parametrize("policy, is_told", [("bitmap", True), ("resync", True), ("ppl", False), ("journal", False)])
-def test_the_monitor_says_what_the_set_could_not_bear(storage: Storage, policy: str, is_told: bool) -> None:
+def test_the_monitor_reports_what_the_set_cannot_tolerate(storage: Storage, policy: str, is_told: bool) -> None:
     storage(storage.c1, "start")
     storage.c1.md("degraded").write_text("1\n")
     storage.c1.md("consistency_policy").write_text(f"{policy}\n")
@@ -198,7 +198,7 @@ def test_the_monitor_says_what_the_set_could_not_bear(storage: Storage, policy: 
 
 
 def test_a_set_that_was_renamed_gets_its_new_name_on_the_disks(storage: Storage) -> None:
-    """By whichever controller starts it first, and back again."""
+    """Whichever controller starts the set first renames it. Renaming it back works too."""
     assert storage(storage.c1, "start") == storage(storage.c1, "stop") == (0, "")
     assert "belongs to the array md11, not to md12" in storage(storage.c2, "start", set="md12")[1]
     for controller, name, former in ((storage.c2, "md12", "md11"), (storage.c1, "md11", "md12")):
@@ -210,8 +210,8 @@ def test_a_set_that_was_renamed_gets_its_new_name_on_the_disks(storage: Storage)
         assert all(f"any:{name}\0".encode() in disk.path.read_bytes() for disk in storage.shelf.disks[:3])
 
 
-def test_a_renaming_that_was_cut_off_goes_on(storage: Storage) -> None:
-    """A disk has the new name, the others and the volume group still have the old one."""
+def test_an_interrupted_rename_is_resumed(storage: Storage) -> None:
+    """One disk has the new name, while the other disks and the volume group still have the old one."""
     write(storage, 1, md_superblock("md12", "u11", 1))
     storage.c1.breaks("^vgrename")
     assert "vgrename failed" in storage(storage.c1, "start", set="md12", former="md11")[1] and is_clean(

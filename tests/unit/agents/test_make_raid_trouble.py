@@ -1,4 +1,4 @@
-"""The agent ocf:heartbeat:makeRAID when a step fails, or when a set may not be started at all."""
+"""Tests of ocf:heartbeat:makeRAID when a step fails, or when a set must not be started at all."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ STEPS = ("drbdadm primary", "mdadm --assemble", "vgchange .*--systemid", "vgchan
 
 
 @pytest.mark.parametrize("step", STEPS)
-def test_a_failed_start_gives_back_what_it_took(storage: Storage, step: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_failed_start_is_rolled_back(storage: Storage, step: str, monkeypatch: pytest.MonkeyPatch) -> None:
     c2 = storage.c2
     journal = c2.mirror()
     monkeypatch.setattr(storage.modules["raid_set"], "patience_seconds", lambda: 0)
@@ -33,8 +33,8 @@ def test_a_failed_start_gives_back_what_it_took(storage: Storage, step: str, mon
     assert storage(c2, "start", journal=journal) == (0, "")
 
 
-def test_nobody_is_told_to_force_an_array(storage: Storage) -> None:
-    """mdadm advises it for an old journal; the other controller has the right one."""
+def test_the_agent_does_not_advise_forcing_an_array(storage: Storage) -> None:
+    """mdadm suggests --force for a stale journal, but the other controller has the current one."""
     storage.starts_programs = True
     program = storage.c1.root / "bin/mdadm"
     program.write_text(
@@ -45,7 +45,7 @@ def test_nobody_is_told_to_force_an_array(storage: Storage) -> None:
 
 
 def test_what_a_failed_start_cannot_undo_is_left_to_the_stop(storage: Storage) -> None:
-    """The reservation goes last: as long as the array is there, nobody else may write."""
+    """The reservation is released last, because no other host may write while the array exists."""
     storage.c2.breaks("vgchange .*--activate y", "mdadm --stop")
     code, reason = storage(storage.c2, "start")
     assert code == 1 and "could not be undone: mdadm failed" in reason and writers(storage) == "c2"
@@ -54,8 +54,10 @@ def test_what_a_failed_start_cannot_undo_is_left_to_the_stop(storage: Storage) -
     assert is_clean(storage, storage.c2)
 
 
-def test_a_disk_that_another_takes_at_the_same_moment(storage: Storage, monkeypatch: pytest.MonkeyPatch) -> None:
-    """It was free when it was looked at."""
+def test_a_start_fails_if_another_host_reserves_a_disk_concurrently(
+    storage: Storage, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The disk was still free when the agent checked it."""
     claim = storage.modules["scsi_reservations"].Disk.claim
 
     def late(disk: object, own: int, others: set[int]) -> None:
@@ -69,7 +71,7 @@ def test_a_disk_that_another_takes_at_the_same_moment(storage: Storage, monkeypa
 
 
 @pytest.mark.parametrize("step", ["vgchange .*--activate n", "mdadm --stop", "drbdadm secondary"])
-def test_a_stop_that_is_half_done_goes_on_from_there(storage: Storage, step: str) -> None:
+def test_a_partial_stop_is_resumed(storage: Storage, step: str) -> None:
     c1 = storage.c1
     journal = c1.mirror()
     storage(c1, "start", journal=journal)
@@ -83,8 +85,8 @@ def test_a_stop_that_is_half_done_goes_on_from_there(storage: Storage, step: str
     assert is_clean(storage, c1) and writers(storage) == "-"
 
 
-def test_a_start_goes_on_after_one_that_was_killed(storage: Storage) -> None:
-    """The array is there, its volumes are not: whatever else is missing, it is done anew."""
+def test_a_killed_start_is_resumed(storage: Storage) -> None:
+    """The array exists but its volumes are inactive. The next start repeats whatever is missing."""
     c1 = storage.c1
     storage(c1, "start")
     for name in ("dm-110", "dm-111"):
@@ -102,14 +104,14 @@ def test_volumes_in_use_keep_the_right_to_write(storage: Storage) -> None:
 
 
 def test_a_stop_needs_no_valid_parameters(storage: Storage) -> None:
-    """They may have been changed while the set ran."""
+    """The parameters may have been changed while the set was running."""
     storage(storage.c1, "start")
     assert storage(storage.c1, "stop", disks="") == (0, "")
     assert is_clean(storage, storage.c1)
 
 
-def test_a_cut_cable_is_no_reservation_given_up(storage: Storage) -> None:
-    """The other controller would meet it: this one has to be fenced."""
+def test_a_stop_fails_if_a_cut_cable_prevents_releasing_the_reservation(storage: Storage) -> None:
+    """The reservation would block the other controller, so this one has to be fenced."""
     storage(storage.c1, "start")
     for disk in storage.shelf.disks[:3]:
         disk.change(dead=True)
@@ -142,7 +144,7 @@ def other_cluster(storage: Storage) -> None:
 
 
 def other_program(storage: Storage) -> None:
-    """fence_scsi registers all nodes, so each of them might write."""
+    """Register a key as fence_scsi does. It registers all nodes, so any of them could write."""
     storage.shelf.disks[1].change(keys={"x": 0x6F310001})
 
 
@@ -212,7 +214,7 @@ def test_a_start_that_is_refused_touches_nothing(storage: Storage, spoil: object
     assert [disk.load()["keys"] for disk in storage.shelf.disks] == before and storage.c1.calls() == []
 
 
-def test_disks_of_different_size(storage: Storage) -> None:
+def test_a_disk_that_is_too_small_is_rejected(storage: Storage) -> None:
     assert storage(storage.c1, "validate-all") == (0, "")
     size = storage.c1.root / "sys/class/block/sdc/size"
     size.write_text(f"{500 * MEBIBYTE}\n")
@@ -223,7 +225,7 @@ def test_disks_of_different_size(storage: Storage) -> None:
     assert code == 6 and "wwn-2 has 500 MiB, and md11 needs 1013 MiB" in reason
 
 
-def test_a_volume_group_that_is_damaged(storage: Storage) -> None:
+def test_a_damaged_volume_group_fails_the_start(storage: Storage) -> None:
     array = storage.shelf.root / "array"
     whole = array.read_bytes()
     for at in (
@@ -233,14 +235,14 @@ def test_a_volume_group_that_is_damaged(storage: Storage) -> None:
         4096 + 32,
         4096 + 40,
         4096 + 48,
-    ):  # label, place and head of the area, its text's place
+    ):  # the label, the location and header of the metadata area, and the location of its text
         array.write_bytes(whole[:at] + b"\xff" * 8 + whole[at + 8 :])
         code, reason = storage(storage.c1, "start")
         assert code == 1 and "there is no volume group on" in reason
     assert is_clean(storage, storage.c1)
 
 
-def test_what_else_a_controller_lacks(storage: Storage) -> None:
+def test_other_missing_prerequisites_are_reported(storage: Storage) -> None:
     (storage.c1.root / "node").write_text("localhost")
     code, reason = storage(storage.c1, "validate-all")
     assert code == 5 and "LVM's system ID is localhost here, and must be c1" in reason
@@ -264,19 +266,19 @@ def test_what_else_a_controller_lacks(storage: Storage) -> None:
         ({"controller": "../c1"}, "no node's name"),
     ],
 )
-def test_parameters_that_cannot_be(storage: Storage, parameters: dict[str, str], word: str) -> None:
+def test_invalid_parameters_are_rejected(storage: Storage, parameters: dict[str, str], word: str) -> None:
     for action in ("start", "monitor", "validate-all"):
         code, reason = storage(storage.c1, action, **parameters)
         assert code == 6 and word in reason
 
 
-def test_one_disk_by_two_names(storage: Storage) -> None:
+def test_one_disk_under_two_names_is_rejected(storage: Storage) -> None:
     code, reason = storage(storage.c1, "start", disks=f"{storage.c1.disk(0)} {storage.c1.root}/dev/sda")
     assert code == 6 and reason.endswith("are the same disk")
 
 
 def run(action: str, tmp_path: Path, **parameters: str) -> subprocess.CompletedProcess[str]:
-    """On a machine that has neither the tools nor the disks."""
+    """Run the agent as on a machine that has neither the tools nor the disks."""
     environment = {"PATH": "/nonexistent", "HA_RSCTMP": str(tmp_path), "OCF_RESKEY_CRM_meta_on_node": "c1"}
     environment |= {f"OCF_RESKEY_{name}": value for name, value in parameters.items()}
     return subprocess.run(
@@ -294,8 +296,8 @@ def test_a_machine_that_is_no_controller(tmp_path: Path) -> None:
     assert [each.name for each in tmp_path.iterdir()] == ["compiled"]
 
 
-def test_a_compiled_module_that_was_cut_off_does_no_harm(tmp_path: Path) -> None:
-    """Python writes them in part when the file system is full. A stop that fails would be a reason for fencing."""
+def test_a_truncated_pyc_file_does_no_harm(tmp_path: Path) -> None:
+    """Python writes partial .pyc files when the file system is full, and a failed stop would get the node fenced."""
     for name in ("ocf_contract", "raid_set"):
         run("stop", tmp_path, controller="c1")
         (compiled,) = tmp_path.rglob(f"{name}.*.pyc")
@@ -320,7 +322,7 @@ def test_metadata_names_its_actions_and_parameters(tmp_path: Path) -> None:
 
 
 def test_the_distributions_agents_of_the_same_provider_come_first(rig: AgentRig) -> None:
-    """The provider is one that users have already; the modules beside the agent are no agents."""
+    """Users already have the `heartbeat` provider. The modules next to the agent must not count as agents."""
     own = AGENT.parents[1]
     settings = msgspec.structs.replace(rig.settings, resource_directories=(own,))
     theirs = rig.program("ocf/resource.d/heartbeat/IPaddr2", "")

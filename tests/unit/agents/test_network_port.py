@@ -1,4 +1,4 @@
-"""The agent ocf:quorate:NetworkPort: what the cluster is told of a link, and when."""
+"""Tests of ocf:quorate:NetworkPort: which link state it reports to the cluster, and when."""
 
 from __future__ import annotations
 
@@ -21,7 +21,11 @@ AGENT = REPO_ROOT / "agents/resource/quorate/NetworkPort"
 
 
 class Port:
-    """`links`: what is found at each look, the last one from then on. `told`: the words for attrd_updater."""
+    """Runs the agent against a fake link.
+
+    `links` holds the results of successive link checks, and the last one repeats. `told` collects the arguments for
+    attrd_updater.
+    """
 
     def __init__(self, agent: ModuleType, monkeypatch: pytest.MonkeyPatch) -> None:
         self.agent, self._patch = agent, monkeypatch
@@ -58,7 +62,7 @@ def port(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Port:
     return Port(agent, monkeypatch)
 
 
-def test_the_cluster_is_told_what_is_new(port: Port) -> None:
+def test_only_changes_are_reported_to_the_cluster(port: Port) -> None:
     assert port("monitor") == 7 and port("stop") == 0 and not port.news()
     assert port("start") == 0 and port.news() == ["port-lo --update 1"]
     assert port("monitor") == 0 and not port.news()
@@ -72,11 +76,11 @@ def test_the_cluster_is_told_what_is_new(port: Port) -> None:
     assert port("stop") == 0 and port.news() == ["port-lo --delete"] and port("monitor") == 7
 
 
-def test_a_link_that_is_soon_back_was_not_lost(port: Port, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_brief_link_loss_is_ignored(port: Port, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("OCF_RESKEY_patience", "15")
     port("start")
     port.news()
-    for link in (False, True, False, False):  # each time it is waited for anew
+    for link in (False, True, False, False):  # the wait restarts at each loss
         port.links = [link]
         port.now += 10
         assert port("monitor") == 0 and not port.news()
@@ -86,7 +90,7 @@ def test_a_link_that_is_soon_back_was_not_lost(port: Port, monkeypatch: pytest.M
     assert port("monitor") == 6
 
 
-def test_an_attribute_that_somebody_deleted_comes_back(port: Port) -> None:
+def test_a_deleted_attribute_is_restored(port: Port) -> None:
     port("start")
     port.news()
     port.now += 61
@@ -94,20 +98,22 @@ def test_an_attribute_that_somebody_deleted_comes_back(port: Port) -> None:
 
 
 @pytest.mark.parametrize("interface, word", [("", "give the name"), ("a/b", "give the name")])
-def test_an_interface_that_cannot_be(port: Port, interface: str, word: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_an_invalid_interface_is_rejected(
+    port: Port, interface: str, word: str, capsys: pytest.CaptureFixture[str]
+) -> None:
     assert port("start", interface) == 6 and word in capsys.readouterr().err
     assert port("stop", interface) == 0 and not port.news()
 
 
 def test_a_port_that_one_node_lacks_does_not_stop_the_others(port: Port, capsys: pytest.CaptureFixture[str]) -> None:
-    """Exit code 6 would: it is about the configuration, which all nodes share."""
+    """Exit code 6 would stop them, because it means an error in the configuration that all nodes share."""
     port.links = [False]
     assert port("validate-all", "no-such-0") == 6 and not port.news()
     assert port("start", "no-such-0") == 0 and port.news() == ["port-no-such-0 --update 0"]
     assert has_message(capsys.readouterr().err, "drill.no-card", name="no-such-0")
 
 
-def test_a_cluster_that_takes_no_attribute_is_no_reason_to_stop_or_fence(
+def test_a_refused_attribute_update_fails_neither_monitor_nor_stop(
     port: Port, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     port("start")
@@ -126,7 +132,7 @@ def test_a_cluster_that_takes_no_attribute_is_no_reason_to_stop_or_fence(
 def test_a_full_disk_is_no_reason_to_stop(
     port: Port, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """A port that is started again deletes its attribute, and the storage sets move."""
+    """Restarting a port deletes its attribute, which moves the storage sets."""
 
     def full(path: str, mode: str = "r") -> TextIO:
         if mode == "w":

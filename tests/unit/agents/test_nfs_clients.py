@@ -1,4 +1,7 @@
-"""The agent ocf:quorate:NfsClients: what it does to the NFS server, and which clients the next server knows. The server is files here."""
+"""Tests of ocf:quorate:NfsClients: how it controls the NFS server, and which clients the next server knows.
+
+The server is faked with files.
+"""
 
 from __future__ import annotations
 
@@ -23,13 +26,16 @@ import pytest
 from tests import REPO_ROOT
 from tests.waiting import PATIENCE_SECONDS
 
-TCP_REPAIR = 19  # such a socket ends without a word to the other side
+TCP_REPAIR = 19  # a socket in repair mode closes without notifying its peer
 AGENT = REPO_ROOT / "agents/resource/quorate/NfsClients"
 NAME = rb'Linux NFSv4.2 "desk\1"'
 
 
 class Server:
-    """`calls`: the commands that were started. `background`: what the agent has left to do after its end."""
+    """A fake NFS server.
+
+    `calls` lists the commands that were run, and `background` the work that the agent left for after its exit.
+    """
 
     def __init__(self, root: Path, agent: ModuleType, patch: pytest.MonkeyPatch) -> None:
         self.root, self.agent, self._patch = root, agent, patch
@@ -91,7 +97,7 @@ def server(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Server:
 
 
 def test_the_next_server_knows_who_has_a_file_open(server: Server) -> None:
-    """The file is on the file system, so it goes along, also when this server dies."""
+    """The record is on the exported file system, so it moves with it even if this server dies."""
     assert server("monitor") == 7 and server("start") == 0 and server.known() == set()
     device = server.files.stat().st_dev
     server.client(1, r"Linux NFSv4.2 \x22desk\x5c1\x22", device)
@@ -101,7 +107,7 @@ def test_the_next_server_knows_who_has_a_file_open(server: Server) -> None:
 
 
 def test_a_stop_ends_what_keeps_the_file_system_in_use(server: Server) -> None:
-    """Clients of other sets find the server again, with as many threads and under the common name."""
+    """The server comes back for clients of other sets, with the same number of threads and under the shared name."""
     server("start")
     device = server.files.stat().st_dev
     server.client(1, "desk", device)
@@ -114,15 +120,15 @@ def test_a_stop_ends_what_keeps_the_file_system_in_use(server: Server) -> None:
     assert server("stop") == 0
     assert [call.split()[0] for call in server.calls] == ["rpc.nfsd", "unshare"]
     assert server.calls[-1].endswith("sh c1-c2 16") and (server.root / "nfsd/nfsv4gracetime").read_text() == "90\n"
-    assert server.known() == {b"both"}  # the server does not wait for those who have left
+    assert server.known() == {b"both"}  # the server does not wait for clients that have left
     assert (server.files / ".nfs-clients").read_text() == f"{b'both'.hex()}\n{b'desk'.hex()}\n"
     assert server("monitor") == 7
     server.calls = []
     assert server("stop") == 0 and server.calls == []
 
 
-def test_who_has_not_come_yet_is_not_forgotten(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The address comes last, and this server may fail before."""
+def test_a_client_that_has_not_reconnected_yet_is_kept(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The virtual IP starts last, and this server may fail before that."""
     record = server.files / ".nfs-clients"
     record.write_text(f"{b'desk'.hex()}\n")
     assert server("start") == server("monitor") == 0 and record.read_text() == f"{b'desk'.hex()}\n"
@@ -134,7 +140,7 @@ def test_who_has_not_come_yet_is_not_forgotten(server: Server, monkeypatch: pyte
 
 
 def test_locks_outlive_the_volume_that_was_named_first(server: Server) -> None:
-    """A volume is taken out of the set, and the others go on."""
+    """One volume is removed from the set while the others keep running."""
     other = server.root / "other"
     other.mkdir()
     both = f"{server.files} {other}"
@@ -186,13 +192,13 @@ def test_a_server_that_does_not_run_is_started_with_its_helpers(server: Server) 
 
 
 def test_a_record_that_was_tampered_with_is_only_text(server: Server) -> None:
-    """Clients can write to the file system."""
+    """Clients can write to the file system that holds the record."""
     (server.files / ".nfs-clients").write_text("'); drop table grace; --\nzz\n" + b"desk".hex() + "\n")
     assert server("start") == 0 and server.known() == {b"desk"}
 
 
-def test_what_users_put_in_its_place_is_not_read(server: Server) -> None:
-    """Nor written to: they could link it to somebody else's file."""
+def test_a_fifo_or_link_in_place_of_the_record_is_not_read(server: Server) -> None:
+    """It is not written to either, because a user could link it to another user's file."""
     record, other = server.files / ".nfs-clients", server.files / "other"
     other.write_text(b"desk".hex())
     for make in (lambda: os.mkfifo(record), lambda: record.symlink_to(other), lambda: record.hardlink_to(other)):
@@ -223,7 +229,7 @@ def test_clients_that_cannot_be_recorded_are_no_reason_to_fail(
         ({"grace": "5"}, "from 30 to"),
     ],
 )
-def test_parameters_that_cannot_be(
+def test_invalid_parameters_are_rejected(
     server: Server, parameters: dict[str, str], word: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert server("start", **parameters) == 6 and word in capsys.readouterr().err and server.calls == []
@@ -240,7 +246,7 @@ def test_metadata_lists_the_parameters_and_unknown_actions_are_unimplemented(
 
 @contextmanager
 def connected(server: Server, address: str) -> Iterator[tuple[socket.socket, socket.socket]]:
-    """A client's end and the server's."""
+    """Yield the client's and the server's socket of a new connection."""
     try:
         listening = socket.create_server((address, 0), family=socket.AF_INET6 if ":" in address else socket.AF_INET)
     except OSError as error:
@@ -256,8 +262,8 @@ def connected(server: Server, address: str) -> Iterator[tuple[socket.socket, soc
 
 
 @pytest.mark.parametrize("address", ["127.0.0.2", "::1"])
-def test_a_client_of_a_dead_server_is_told_to_connect_anew(server: Server, address: str) -> None:
-    """By itself it would find out with its next packet, which it sends later and later."""
+def test_a_client_of_a_dead_server_is_made_to_reconnect(server: Server, address: str) -> None:
+    """Otherwise the client would only notice with its next packet, which it sends with increasing backoff."""
     server("start")
     with connected(server, address) as (client, served):
         assert server("monitor") == 0
@@ -277,7 +283,7 @@ def test_a_client_of_a_dead_server_is_told_to_connect_anew(server: Server, addre
 
 
 def test_a_connection_that_works_is_not_harmed(server: Server) -> None:
-    """Of another set, or of a client that is back already."""
+    """The connection may belong to another set, or to a client that has already reconnected."""
     server("start")
     with connected(server, "127.0.0.2") as (client, served):
         assert server("monitor") == server("start") == 0
@@ -287,7 +293,10 @@ def test_a_connection_that_works_is_not_harmed(server: Server) -> None:
 
 
 def test_a_client_that_is_back_replaces_its_old_connection(server: Server) -> None:
-    """Else the record would grow with each move. Who is not back yet must be woken by the next server."""
+    """Otherwise the record would grow with each move.
+
+    Clients that have not reconnected stay, for the next server to tickle.
+    """
     record, away = server.files / ".nfs-connections", "127.0.0.2,2049,127.0.0.9,700"
     record.write_text(f"127.0.0.2,2049,127.0.0.1,700\n{away}\n")
     server("start")
@@ -299,8 +308,11 @@ def test_a_client_that_is_back_replaces_its_old_connection(server: Server) -> No
         }
 
 
-def test_clients_are_woken_when_their_address_has_come(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The address of another set never comes, however many clients it has. Users can write anything into the record."""
+def test_clients_are_tickled_once_their_server_address_is_up(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The address of another set never comes up here, however many clients it has.
+
+    Users can write anything into the record.
+    """
     own, others = "10.0.0.12,2049,10.0.0.5,700", [f"10.0.0.11,2049,10.0.0.6,{port}" for port in range(5000)]
     (server.files / ".nfs-connections").write_text("\n".join([own, *others, "host.example,1,host.example,2", "1,2"]))
     asked, tickled = list[str](), list[str]()
@@ -324,24 +336,24 @@ def test_clients_are_woken_when_their_address_has_come(server: Server, monkeypat
     assert len(asked) == 110 + server.agent.TICKLES, "a set that has left calls nobody"
 
 
-def test_what_is_no_connection_gets_no_packet(server: Server) -> None:
+def test_an_invalid_connection_entry_is_not_tickled(server: Server) -> None:
     assert not any(map(server.agent.tickle, ("127.0.0.1,99999,127.0.0.1,1", "127.0.0.1,1,::1,1", "abc,1,abc,1")))
     assert server.agent.is_here("127.0.0.1") and not any(map(server.agent.is_here, ("2001:db8::1", "abc", "a:b")))
 
 
 @pytest.mark.parametrize("record", [".nfs-clients", ".nfs-connections"])
-def test_a_record_that_is_no_text_fails_no_stop(server: Server, record: str) -> None:
-    """A user can give any file of root this name. The controller would be fenced, and then the other one."""
+def test_a_binary_record_does_not_fail_the_stop(server: Server, record: str) -> None:
+    """A user can give this name to any file owned by root. A failed stop would get both controllers fenced in turn."""
     (server.files / record).write_bytes(b"%PDF-1.7 \xe2\xe3 1,\xd9\xa1,1,1")
     server.client(1, "desk", server.files.stat().st_dev)
     assert server("start") == server("monitor") == server("stop") == 0
     assert (server.files / ".nfs-clients").read_text() == f"{b'desk'.hex()}\n"
 
 
-def test_what_hinders_the_waking_fails_nothing(
+def test_obstacles_to_tickling_fail_no_action(
     server: Server, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """The table of a very busy machine is read only in part, and it may have no room for another process."""
+    """On a very busy machine the socket table is read only in part, and forking may fail."""
     (server.root / "nfsd/portlist").write_text("tcp 2049\n")
     (table := server.root / "tcp").write_text(
         "  sl  local_address\n 0: 0100007F:0801 0100007F:02BC 01 0\n 1: 0100007F:0801 010"
@@ -358,8 +370,8 @@ def test_what_hinders_the_waking_fails_nothing(
     assert server("start") == 0 and "clients find this server later" in capsys.readouterr().err
 
 
-def test_the_start_does_not_wait_for_the_waking(tmp_path: Path) -> None:
-    """Who reads the agent's output would wait until nobody can write any more."""
+def test_the_start_does_not_wait_for_tickling(tmp_path: Path) -> None:
+    """The reader of the agent's output would otherwise wait until the last writer closes the pipe."""
     os.mkfifo(pipe := tmp_path / "pipe")
     program = "import runpy, sys; runpy.run_path(sys.argv[1])['in_background'](lambda: open(sys.argv[2], 'wb', 0).write(b'woken'))"
     subprocess.run(
@@ -369,8 +381,8 @@ def test_the_start_does_not_wait_for_the_waking(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", [".nfs-clients", ".nfs-clients.new"])
-def test_a_folder_in_the_place_of_a_record_is_put_aside(server: Server, name: str) -> None:
-    """Else one user could make all others lose their locks at each move. What is in the folder is kept."""
+def test_a_directory_in_place_of_a_record_is_moved_aside(server: Server, name: str) -> None:
+    """Otherwise one user could make all others lose their locks at each move. The directory's contents are kept."""
     (server.files / name).mkdir()
     (server.files / name / "letter").write_text("mine")
     server.client(1, "desk", server.files.stat().st_dev)

@@ -1,4 +1,4 @@
-"""Persistent reservations by hand-made commands: what goes to the disk, and what its answers mean."""
+"""Tests of the raw SCSI persistent reservation commands: what is sent to the disk, and how its replies are interpreted."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def scsi(storage: Storage) -> ModuleType:
 def test_the_commands_are_those_of_the_standard(
     storage: Storage, scsi: ModuleType, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Byte by byte as Linux's own driver makes them."""
+    """The commands match those of the Linux driver byte for byte."""
     sent: list[str] = []
     send = scsi.Disk._send
 
@@ -32,7 +32,7 @@ def test_the_commands_are_those_of_the_standard(
         return send(disk, command, data, direction)
 
     with scsi.Disk(storage.c1.disk(0)) as disk:
-        disk.keys()  # the news of its power-on
+        disk.keys()  # consume the power-on unit attention
         monkeypatch.setattr(scsi.Disk, "_send", note)
         disk.claim(0x1122334455667788)
         disk.give_up(0x1122334455667788)
@@ -45,14 +45,14 @@ def test_the_commands_are_those_of_the_standard(
         "5e010000000000001800 24",
         "5e000000000000040800 1032",
         "5e000000000000040800 1032",
-        f"5f000000000000001800 {key}{none}{none}",  # register no key
+        f"5f000000000000001800 {key}{none}{none}",  # unregister
     ]
 
 
 def test_two_resources_of_one_controller_take_a_dead_ones_disk(
     storage: Storage, scsi: ModuleType, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The claim and the set, both at once: the later one finds that it is done."""
+    """The claim and the set preempt concurrently, and the later one finds the work already done."""
     storage.shelf.disks[0].change(keys={"c2": 2}, holder="c2", type=5)
     with scsi.Disk(storage.c1.disk(0)) as disk, scsi.Disk(storage.c1.disk(0)) as same:
         look = disk.holder
@@ -64,8 +64,8 @@ def test_two_resources_of_one_controller_take_a_dead_ones_disk(
     assert storage.shelf.disks[0].load()["keys"] == {"c1": 1}
 
 
-def test_news_are_passed_over(storage: Storage, scsi: ModuleType) -> None:
-    """Each thing that happened since the disk was asked last is told instead of an answer."""
+def test_unit_attentions_are_skipped(storage: Storage, scsi: ModuleType) -> None:
+    """The disk reports each event since the last command in place of a reply."""
     storage.shelf.disks[0].change(told={"c1": [(6, 0x29, 0), (6, 0x2A, 3), (6, 0x2A, 5), BECOMING_READY]})
     with scsi.Disk(storage.c1.disk(0)) as disk:
         assert disk.holder() is None
@@ -84,7 +84,7 @@ def says(sense: tuple[int, int, int]) -> Callable[[Storage], None]:
         (lambda storage: storage.shelf.disks[0].change(dead=True), "Silent", "transport error 0x1"),
     ],
 )
-def test_what_a_disk_may_say(
+def test_disk_errors_raise_the_matching_exception(
     storage: Storage, scsi: ModuleType, spoil: Callable[[Storage], None], kind: str, text: str
 ) -> None:
     spoil(storage)
@@ -92,7 +92,7 @@ def test_what_a_disk_may_say(
         disk.holder()
 
 
-def test_what_is_no_scsi_disk(storage: Storage, scsi: ModuleType, tmp_path: Path) -> None:
+def test_non_scsi_and_missing_devices_raise_errors(storage: Storage, scsi: ModuleType, tmp_path: Path) -> None:
     (tmp_path / "vda").touch()
     with pytest.raises(scsi.Unfit, match="is no SCSI disk"), scsi.Disk(str(tmp_path / "vda")) as disk:
         disk.holder()
@@ -105,13 +105,13 @@ def test_both_formats_of_sense_data(scsi: ModuleType) -> None:
     assert scsi._sense(bytes([0x72, 0x06, 0x29, 0x01, *bytes(10)])) == (6, 0x29, 1)
 
 
-def test_a_key_tells_its_cluster_and_its_controller(scsi: ModuleType) -> None:
+def test_a_key_identifies_its_cluster_and_controller(scsi: ModuleType) -> None:
     keys = {scsi.key_of(cluster, node) for cluster in ("a", "b", "") for node in ("c1", "c2")}
     assert len(keys) == 6 and all(len(struct.pack(">Q", key)) == 8 and key >> 56 == 0x51 for key in keys)
     assert scsi.is_of_cluster(scsi.key_of("a", "c1"), "a") and not scsi.is_of_cluster(scsi.key_of("b", "c1"), "a")
 
 
-def test_the_clusters_name_is_read_where_it_stands(
+def test_the_cluster_name_is_read_from_either_configuration_file(
     storage: Storage, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     storage.on(storage.c1)

@@ -1,6 +1,7 @@
-"""The agent ocf:quorate:SharedAddress: who answers whom, what notifications tell, bad parameters.
+"""Tests of ocf:quorate:SharedAddress: which node answers which clients, notifications, and invalid parameters.
 
-That the kernel does what the rules say is shown in namespaces (tests/cluster)."""
+tests/cluster checks in network namespaces that the kernel follows the rules.
+"""
 
 from __future__ import annotations
 
@@ -51,7 +52,9 @@ def test_its_own_instances_count_before_anything_is_known_of_the_others(agent: M
     assert agent.shares_of("a", {1}, {0: "b"}, 2) == [1]
 
 
-def test_a_notification_tells_who_runs_after_it(agent: ModuleType, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_notification_yields_the_instances_that_run_afterwards(
+    agent: ModuleType, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def told(**lists: str) -> object:
         for name in ("active", "start", "stop"):
             for kind in ("resource", "uname"):
@@ -66,8 +69,13 @@ def test_a_notification_tells_who_runs_after_it(agent: ModuleType, monkeypatch: 
     assert told(operation="stop", type="pre", stop_resource="vip:1", stop_uname="b", **both) is None
 
 
-def test_a_monitor_begun_with_notify_asks_all_the_same(agent: ModuleType, monkeypatch: pytest.MonkeyPatch) -> None:
-    """It keeps the meta attributes of its beginning: once notify is switched off, nobody else tells this node."""
+def test_a_monitor_started_with_notify_still_queries_the_cluster(
+    agent: ModuleType, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A monitor keeps the meta attributes that it started with.
+
+    Once notify is disabled, nothing else informs this node.
+    """
     meta = {"CRM_meta_notify": "true", "CRM_meta_interval": "3000", "ip": "10.0.0.3"}
     for name, value in (CLONE | meta).items():
         monkeypatch.setenv(f"OCF_RESKEY_{name}", value)
@@ -81,10 +89,10 @@ def test_a_monitor_begun_with_notify_asks_all_the_same(agent: ModuleType, monkey
     assert applied == [{0: "a"}]
 
 
-def test_a_stop_after_a_start_that_found_no_interface_is_done(
+def test_a_stop_succeeds_after_a_start_that_found_no_interface(
     agent: ModuleType, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    """Were it an error, the node would be fenced for it."""
+    """A failed stop would get the node fenced."""
     asked: list[str] = []
 
     def run(argv: list[str], data: str | None = None, may_fail: bool = False) -> subprocess.CompletedProcess[str]:
@@ -127,7 +135,7 @@ CLONE = {"CRM_meta_globally_unique": "true", "CRM_meta_clone_max": "2", "CRM_met
         ({"ip": "10.0.0.3", "CRM_meta_clone_max": "65"}, "64"),
     ],
 )
-def test_what_cannot_be_is_one_sentence(parameters: dict[str, str], word: str) -> None:
+def test_an_invalid_parameter_gives_a_one_line_error(parameters: dict[str, str], word: str) -> None:
     done = run("start", **(CLONE | parameters))
     assert done.returncode == 6 and word in done.stderr
     assert len(done.stderr.splitlines()) == 1 and done.stderr.startswith("ocf-exit-reason:")

@@ -29,8 +29,8 @@ def test_the_mode_is_as_asked_whatever_the_umask(tmp_path: Path, umask: int, dur
     assert rights(tmp_path / "a") == 0o666 & ~umask and (tmp_path / "a").read_bytes() == b"2"
 
 
-def test_a_link_that_another_user_prepared_is_not_followed(tmp_path: Path) -> None:
-    """Root writes the status into the directory of a web server, whose user knows the process."""
+def test_a_symlink_planted_by_another_user_is_not_followed(tmp_path: Path) -> None:
+    """Root writes the status page into a web server's directory, whose user can predict the temporary name."""
     others, page = tmp_path / "shadow", tmp_path / "www"
     page.mkdir()
     others.write_text("kept")
@@ -57,8 +57,8 @@ def test_after_an_error_the_former_content_is_whole_and_nothing_is_left(
     assert path.read_text() == "former" and list(tmp_path.iterdir()) == [path]
 
 
-def test_a_disk_that_is_full_and_then_fails_is_called_full(tmp_path: Path, monkeypatch) -> None:
-    """The manager makes room, and tries again, for this error alone."""
+def test_enospc_is_not_masked_by_a_failing_cleanup(tmp_path: Path, monkeypatch) -> None:
+    """The manager frees space and retries only for this error."""
 
     def fail(number: int) -> None:
         raise OSError(number, os.strerror(number))
@@ -72,7 +72,7 @@ def test_a_disk_that_is_full_and_then_fails_is_called_full(tmp_path: Path, monke
         atomic_file.write(tmp_path / "state", b"new", 0o600)
 
 
-def test_what_is_written_counts_though_the_folder_cannot_be_listed(tmp_path: Path, monkeypatch) -> None:
+def test_a_write_succeeds_though_the_directory_cannot_be_listed(tmp_path: Path, monkeypatch) -> None:
     def fail(path: Path, pattern: str) -> None:
         raise OSError(errno.EIO, "Input/output error")
 
@@ -82,7 +82,7 @@ def test_what_is_written_counts_though_the_folder_cannot_be_listed(tmp_path: Pat
 
 
 def test_a_durable_write_also_makes_the_name_durable(tmp_path: Path, monkeypatch) -> None:
-    """Else a counter goes back after a power cut, although its new value was flushed."""
+    """Otherwise a counter could go back after a power loss, although its new value was flushed."""
     synced: list[bool] = []
     flush = os.fsync
     monkeypatch.setattr(
@@ -112,8 +112,8 @@ def test_a_new_file_replaces_neither_a_file_nor_a_link(tmp_path: Path) -> None:
     assert key.read_text() == "kept" and set(tmp_path.iterdir()) == {key, link}
 
 
-def test_half_a_new_file_is_not_left(tmp_path: Path, monkeypatch) -> None:
-    """It would stay for ever, since one that exists is kept."""
+def test_a_partly_created_file_is_removed(tmp_path: Path, monkeypatch) -> None:
+    """It would stay forever, because an existing file is never replaced."""
 
     def full(descriptor: int) -> None:
         raise OSError(errno.ENOSPC, "No space left on device")
@@ -124,7 +124,7 @@ def test_half_a_new_file_is_not_left(tmp_path: Path, monkeypatch) -> None:
     assert not list(tmp_path.iterdir())
 
 
-def test_what_killed_writers_left_goes_and_what_others_write_stays(tmp_path: Path) -> None:
+def test_stale_temporary_files_are_removed_and_active_ones_stay(tmp_path: Path) -> None:
     left, busy, other = (tmp_path / name for name in (".new-a[1].77", ".new-a[1].78", ".new-a1.79"))
     for each in (left, busy, other):
         each.write_text("half")

@@ -1,4 +1,4 @@
-"""The product's own directories have the same rights, whoever came first."""
+"""The product's directories get the same permissions, whichever program creates them first."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from quorate.lab import lab
 from tests import REPO_ROOT
 
 SOURCE = REPO_ROOT / "src/quorate"
-OTHERS = {  # what these make is not the product's own
+OTHERS = {  # these files create directories that are not the product's own
     "host/agents/systemd.py": "systemd's directory for a unit",
     "host/volume_export/system.py": "objects of the kernel",
     "host/builds.py": "copies of the installed package, which take the owners and modes of their source",
@@ -42,7 +42,7 @@ def rights(path: Path) -> int:
     return stat.S_IMODE(path.stat().st_mode)
 
 
-def test_one_that_is_missing_is_made_as_it_should_be(tmp_path: Path, umask: int) -> None:
+def test_a_missing_directory_is_created_with_the_right_mode(tmp_path: Path, umask: int) -> None:
     directories.own(tmp_path / "var/lib/quorate", 0o750)
     directories.make(tmp_path / "shadows", 0o750)
     assert [rights(tmp_path / each) for each in ("var", "var/lib", "var/lib/quorate", "shadows")] == [
@@ -53,7 +53,7 @@ def test_one_that_is_missing_is_made_as_it_should_be(tmp_path: Path, umask: int)
     ]
 
 
-def test_one_that_is_too_open_is_mended(tmp_path: Path) -> None:
+def test_excessive_permissions_are_removed(tmp_path: Path) -> None:
     for former, wanted, mended in (
         (0o777, 0o755, 0o755),
         (0o755, 0o750, 0o750),
@@ -69,13 +69,13 @@ def test_one_that_is_too_open_is_mended(tmp_path: Path) -> None:
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can give a directory away")
-def test_one_of_another_user_becomes_roots_and_a_link_of_another_user_is_refused(tmp_path: Path) -> None:
+def test_a_foreign_directory_is_chowned_to_root_and_a_foreign_link_is_refused(tmp_path: Path) -> None:
     (tmp_path / "run").mkdir()
     os.chown(tmp_path / "run", 1, 1)
     directories.own(tmp_path / "run", 0o755)
     assert (tmp_path / "run").stat().st_uid == 0
     (tmp_path / "link").symlink_to(tmp_path / "run")
-    directories.own(tmp_path / "link", 0o700)  # an administrator has put it on another disk
+    directories.own(tmp_path / "link", 0o700)  # an administrator has moved it to another disk
     assert rights(tmp_path / "run") == 0o700
     os.lchown(tmp_path / "link", 1, 1)
     with pytest.raises(PermissionError, match="another user"):
@@ -83,20 +83,20 @@ def test_one_of_another_user_becomes_roots_and_a_link_of_another_user_is_refused
 
 
 def test_a_shared_directory_stays_as_it_is(tmp_path: Path) -> None:
-    """As /tmp, which `run_dir` may name."""
+    """An example is /tmp, which `run_dir` may point to."""
     tmp_path.chmod(0o1777)
     directories.own(tmp_path, 0o755)
     assert rights(tmp_path) == 0o1777
 
 
-def test_a_file_in_its_place_is_told(tmp_path: Path) -> None:
+def test_a_file_in_place_of_the_directory_raises_an_error(tmp_path: Path) -> None:
     (tmp_path / "run").write_text("")
     with pytest.raises(FileExistsError):
         directories.own(tmp_path / "run", 0o755)
 
 
-def test_a_node_mends_the_state_directory_that_a_command_has_made(tmp_path: Path) -> None:
-    """`crm_shadow` of an older version, as root, made it readable for all."""
+def test_a_node_fixes_the_mode_of_a_state_directory_that_a_command_created(tmp_path: Path) -> None:
+    """An older `crm_shadow`, run as root, made the directory world-readable."""
     state = tmp_path / "lib/quorate"
     (state / "shadow").mkdir(parents=True)
     state.chmod(0o755)
@@ -104,7 +104,7 @@ def test_a_node_mends_the_state_directory_that_a_command_has_made(tmp_path: Path
     assert rights(state) == 0o750 and rights(tmp_path / "run") == 0o755
 
 
-def test_a_disk_on_which_others_have_folders_stays_open_to_them(tmp_path: Path) -> None:
+def test_a_disk_with_directories_of_other_programs_stays_open_to_them(tmp_path: Path) -> None:
     disk = tmp_path / "data"
     for name, mended in (("cib", 0o750), ("web", 0o755)):
         (disk / name).mkdir(parents=True)
@@ -114,8 +114,8 @@ def test_a_disk_on_which_others_have_folders_stays_open_to_them(tmp_path: Path) 
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can give a directory away")
-def test_a_laboratory_of_another_user_is_not_entered(tmp_path: Path) -> None:
-    """Root would run what that user has put into its nodes."""
+def test_a_lab_of_another_user_is_not_entered(tmp_path: Path) -> None:
+    """Root would run whatever that user has put into the lab's nodes."""
     (tmp_path / "q-lab-x").mkdir()
     (tmp_path / "link").symlink_to("q-lab-x")
     assert lab._is_private_directory(str(tmp_path / "q-lab-x")) and not lab._is_private_directory(
@@ -128,7 +128,7 @@ def test_a_laboratory_of_another_user_is_not_entered(tmp_path: Path) -> None:
     assert not lab._is_private_directory(str(tmp_path / "q-lab-x"))
 
 
-def test_nobody_makes_them_in_another_way() -> None:
+def test_no_module_creates_directories_in_another_way() -> None:
     found = []
     for path in sorted(SOURCE.rglob("*.py")):
         name = str(path.relative_to(SOURCE))
@@ -136,7 +136,7 @@ def test_nobody_makes_them_in_another_way() -> None:
             continue
         text = path.read_text()
         if "mkdir" not in text and "makedirs" not in text:
-            continue  # to parse all files would take seconds
+            continue  # parsing all files would take seconds
         for node in ast.walk(ast.parse(text)):
             if isinstance(node, ast.Attribute) and node.attr in ("mkdir", "makedirs"):
                 found.append(f"{name}:{node.lineno}")

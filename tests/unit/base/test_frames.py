@@ -1,4 +1,4 @@
-"""Frames on local sockets: bounds, partial reads and writes."""
+"""Tests of frames on local sockets: size limits, partial reads and partial writes."""
 
 from __future__ import annotations
 
@@ -45,14 +45,14 @@ def test_what_does_not_fit_waits_and_comes_in_order() -> None:
         assert writer.pending == 0 and writer.flush(ours.fileno())
 
 
-def test_a_reader_that_does_not_read_is_found() -> None:
+def test_a_stalled_reader_is_detected() -> None:
     writer = frames.FrameWriter(1000)
     with pytest.raises(frames.FrameTooLong):
         for _ in range(20):
             writer.put(b"x" * 100)
 
 
-def test_the_end_of_the_stream_is_told_apart_from_nothing() -> None:
+def test_eof_is_distinguished_from_no_data() -> None:
     ours, theirs = pair()
     with theirs:
         assert frames.read_available(theirs) is None
@@ -60,8 +60,8 @@ def test_the_end_of_the_stream_is_told_apart_from_nothing() -> None:
         assert frames.read_available(theirs) == b""
 
 
-def test_waiting_for_a_frame_ends_with_what_is_wrong() -> None:
-    """On a blocking socket and on a stream alike."""
+def test_reading_a_frame_raises_on_oversize_and_eof() -> None:
+    """A blocking socket and an asyncio stream behave alike."""
 
     async def read(data: bytes) -> bytes:
         reader = asyncio.StreamReader()

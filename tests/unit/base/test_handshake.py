@@ -1,4 +1,4 @@
-"""What opens between two programs that share a secret, and what does not."""
+"""Tests of the handshake and the encrypted session between two programs that share a secret."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def test_both_sides_understand_each_other() -> None:
     assert here.open(there.seal(b"three")) == b"three"
 
 
-def test_another_secret_or_another_language_gets_no_answer() -> None:
+def test_a_wrong_secret_or_protocol_is_rejected() -> None:
     for language, secret in (
         (LANGUAGE, OTHER),
         (LANGUAGE, Secret(CODE.value, 1)),
@@ -49,7 +49,7 @@ def test_a_changed_byte_is_found(at: int) -> None:
 
 
 @pytest.mark.parametrize("at", range(0, handshake.HELLO_BYTES, 9))
-def test_a_changed_greeting_is_found_on_either_side(at: int) -> None:
+def test_a_modified_hello_or_reply_is_detected(at: int) -> None:
     caller = Initiator(LANGUAGE, CODE)
     reply, _, _ = respond(LANGUAGE, caller.hello, [CODE])
     with pytest.raises(AuthenticationError):
@@ -62,7 +62,7 @@ def changed(data: bytes, at: int) -> bytes:
     return data[:at] + bytes((data[at] ^ 1,)) + data[at + 1 :]
 
 
-def test_what_was_recorded_sent_back_or_left_out_does_not_open() -> None:
+def test_replayed_reflected_or_skipped_messages_are_rejected() -> None:
     for wrong in ("again", "left out", "sent back", "of another conversation"):
         here, there = pair()
         first, _, third = (here.seal(text) for text in (b"one", b"two", b"three"))
@@ -74,11 +74,11 @@ def test_what_was_recorded_sent_back_or_left_out_does_not_open() -> None:
             there.open(second)
     caller = Initiator(LANGUAGE, CODE)
     with pytest.raises(AuthenticationError):
-        caller.finish(caller.hello)  # a mirror
+        caller.finish(caller.hello)  # a reflected hello
 
 
-def test_remote_nodes_of_released_versions_understand_it(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The bytes of version 0.1.0 and of its successors, for two keys that are no secret."""
+def test_the_wire_format_matches_released_remote_nodes(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The expected bytes are those of version 0.1.0 and later, for two fixed test keys."""
 
     class Chosen:
         numbers: Iterator[int] = iter((1, 2))

@@ -1,4 +1,4 @@
-"""The judge of `make differential` fails each case in which events did harm or nothing was proven, and no other."""
+"""The verdict of `make differential` fails exactly those cases in which events did harm or nothing was proven."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The memory of several processes together, as the measurements count it."""
+"""Tests of how the benchmarks measure the combined memory of several processes."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.waiting import PATIENCE_SECONDS
 
 SHARED, OWN = 30_000_000, 10_000_000
 
-# A fork of it has 10 MB of its own, and shares 30 MB.
+# A fork of this program has 10 MB of private memory and shares 30 MB.
 PROGRAM = f"""
 import os, sys
 shared = bytearray(os.urandom({SHARED}))

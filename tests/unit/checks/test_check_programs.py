@@ -21,7 +21,7 @@ STARTS = re.compile(
     r"|\bos\.(?:exec[lv]|spawn[lv]|posix_spawn|system\(|popen\()|^\s*from os import .*\b(?:exec[lv]|spawn|posix_spawn|system|popen)",
     re.MULTILINE,
 )
-# A new file that starts programs must use `run`, or be listed here with the reason why it is no check.
+# A new file that starts programs must use `run`, or be listed here with the reason why it is not a check.
 NO_CHECKS = {
     "the way itself": ("checks/programs.py", "checks/sandbox_init.py"),
     "runs agents, services and alerts for the cluster": (

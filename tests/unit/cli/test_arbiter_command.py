@@ -1,4 +1,4 @@
-"""The health command: exit codes, time, what it prints, and what cannot be used."""
+"""Tests of the health command arbiter: exit codes, timeouts, output and invalid options."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ def test_output_is_bounded_and_without_control_characters(tmp_path: Path) -> Non
     assert len(said.detail) < 400 and "\033" not in said.detail
 
 
-def test_what_does_not_end_is_ended_with_its_children_and_is_silence(tmp_path: Path) -> None:
+def test_a_hung_command_is_killed_with_its_children_and_counts_as_silent(tmp_path: Path) -> None:
     mark = tmp_path / "child"
     for timeout_ms in growing(400):
         answer = asked(tmp_path, f"sleep 600 & echo $! > {mark}; wait", timeout_ms=timeout_ms)
@@ -101,7 +101,7 @@ def test_a_program_that_is_not_there_is_silence_with_the_remedy(tmp_path: Path) 
         ({"command": "/bin/true", "timeout": "3"}, "unknown option timeout"),
     ],
 )
-def test_options_that_cannot_be_used_are_one_sentence(tmp_path: Path, options: dict[str, str], sentence: str) -> None:
+def test_invalid_options_give_a_one_sentence_error(tmp_path: Path, options: dict[str, str], sentence: str) -> None:
     with pytest.raises(ValueError, match=sentence) as raised:
         driver(tmp_path, **options)
     assert "\n" not in str(raised.value)

@@ -1,4 +1,4 @@
-"""When `quorate reload` begins: nodes make way for each other, and for nobody else."""
+"""Tests of when `quorate reload` may start: it waits for other cluster members that reload, and for nothing else."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`quorate usage`: what services need, whether it fits, and utilization that is filled with it."""
+"""Tests of `quorate usage`: what services need, whether they fit after a node loss, and filling in utilization."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ TOLD = (
 
 
 class Known(OfflineBackend):
-    """A configuration in a file, of a cluster that tells what its services need."""
+    """A file backend that also reports the measured usage of its services."""
 
     told: tuple[NodeUsage, ...] = TOLD
 
@@ -118,6 +118,6 @@ def test_without_a_cluster_it_exits_with_102(monkeypatch: pytest.MonkeyPatch) ->
     assert asked() == asked("--fill") == (102, "quorate: The cluster is not running on this node\n")
 
 
-def test_before_anybody_has_measured(file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_without_measurements_it_says_so(file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Known, "told", ())
     assert asked() == (0, f"{usage.NO_DATA_MESSAGE}\n")

@@ -1,4 +1,4 @@
-"""Who gets in: links, sessions and tokens, through the whole door."""
+"""End-to-end tests of console authentication: login links, sessions and tokens."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ PROGRAM = ApiToken(
 
 
 class House:
-    """The console of n1, and what its courier says."""
+    """The console of n1, together with its peer RPC service."""
 
     def __init__(self, directory: Path) -> None:
         head = f'state_dir = "{directory}"\nrun_dir = "{directory}"\n[console]\nlisten = "10.0.0.1:7480"\n'
@@ -122,21 +122,21 @@ def test_closing_ends_the_sessions_and_the_links_of_one_user(house: House) -> No
     assert house.look(again).text == "anna read", "who is let in again is in"
 
 
-def test_a_link_that_was_closed_is_void_also_for_who_comes_first(house: House) -> None:
+def test_a_revoked_link_is_invalid_even_if_unused(house: House) -> None:
     links = [house.invite("anna", "read") for _ in range(2)]
     house.say(Book(key="k" * 64, revocations={"anna": house.now + 60}))
     assert house.enter(links[0]).status == 410
     assert ask(house.app, "GET", f"/enter?code={links[1]}").status == 410
 
 
-def test_what_a_proxy_asks_for_is_no_token(house: House) -> None:
+def test_basic_auth_for_a_proxy_is_not_taken_as_a_token(house: House) -> None:
     cookie = house.enter(house.invite("anna", "read")).headers["set-cookie"].partition(";")[0]
     basic = {"authorization": "Basic YW5uYTp4"}
     assert ask(house.app, "GET", "/", headers=basic | {"cookie": cookie}).text == "anna read"
     assert ask(house.app, "GET", "/", headers=basic).json["code"] == "not-signed-in"
 
 
-def test_leaving_ends_the_session_for_its_copies_too(house: House) -> None:
+def test_logout_ends_the_session_for_copies_of_its_cookie_too(house: House) -> None:
     cookie = house.enter(house.invite("anna", "read")).headers["set-cookie"]
     text = cookie.partition(";")[0]
     session = sessions.read_session(text.partition("=")[2], house.courier.judge.session_key, "")
@@ -156,14 +156,14 @@ def test_leaving_ends_the_session_for_its_copies_too(house: House) -> None:
     )
 
 
-def test_a_file_that_cannot_be_written_is_told_and_the_session_ends(tmp_path: Path) -> None:
+def test_a_write_error_is_logged_and_the_session_still_ends(tmp_path: Path) -> None:
     told: list[str] = []
     left = RevokedSessions(0, tmp_path / "none" / "left", told.append)
     left.add("a", 10, 0)
     assert "a" in left and len(told) == 1 and "No such file" in told[0]
 
 
-def test_a_cookie_that_was_changed_is_none(house: House) -> None:
+def test_a_modified_cookie_is_rejected(house: House) -> None:
     cookie = house.enter(house.invite("anna", "read")).headers["set-cookie"].partition(";")[0]
     assert house.look(cookie).status == 200
     name, _, text = cookie.partition("=")
@@ -173,7 +173,7 @@ def test_a_cookie_that_was_changed_is_none(house: House) -> None:
         assert house.look(f"{name}={changed}").status == 401
 
 
-def test_without_the_couriers_word_nobody_is_in(house: House) -> None:
+def test_without_the_session_key_nobody_is_authenticated(house: House) -> None:
     cookie = house.enter(house.invite("anna", "read")).headers["set-cookie"]
     (house.directory / "console" / REGISTRY_FILE).unlink()
     assert house.look(cookie).status == 503
@@ -195,8 +195,8 @@ def test_a_token_counts_until_it_ends_or_is_revoked(house: House) -> None:
     assert answer().status == 401
 
 
-def test_who_has_no_account_any_more_has_no_rights(house: House) -> None:
-    """Nothing is revoked: a user who is there again may go on."""
+def test_a_user_without_an_account_has_no_access(house: House) -> None:
+    """Nothing is revoked, so the user can continue once the account exists again."""
     cookie = house.enter(house.invite("anna", "read")).headers["set-cookie"]
     token = {"authorization": "Bearer qc_x"}
     house.courier.users = {"berta": ()}
@@ -210,7 +210,7 @@ def test_who_has_no_account_any_more_has_no_rights(house: House) -> None:
 
 
 def test_without_tls_a_session_ends_with_the_socket(tmp_path: Path) -> None:
-    """While nobody had the port, anybody on the machine could have been sent the cookie."""
+    """While the port was unbound, any local user could have bound it and received the cookie."""
     courier = Courier(tmp_path, lambda: 1_000, is_plain=True)
     courier.say(Book(key="k" * 64))
     with pytest.raises(ConsoleRequestRefused, match=pattern_of("entry.no-socket")):
@@ -223,7 +223,7 @@ def test_without_tls_a_session_ends_with_the_socket(tmp_path: Path) -> None:
         asyncio.run(courier.judge.authenticate(proof))
 
 
-def test_what_the_courier_refuses_is_said_in_the_browsers_language(house: House) -> None:
+def test_a_login_refusal_is_shown_in_the_language_of_the_browser(house: House) -> None:
     code = house.invite("anna", "read")
     house.enter(code)
     answer = ask(house.app, "GET", f"/enter?code={code}", headers={"accept-language": "zh-CN", "accept": "text/html"})
@@ -231,10 +231,10 @@ def test_what_the_courier_refuses_is_said_in_the_browsers_language(house: House)
     assert house.enter(code).json["detail"] == "This link has already been used: each link works once."
 
 
-def test_what_there_is_not_and_what_fails_is_said(house: House) -> None:
+def test_missing_and_failing_pages_give_error_responses(house: House) -> None:
     cookie = house.enter(house.invite("anna", "read")).headers["set-cookie"]
     assert house.look(cookie, "/nothing").json["code"] == "no-such-page"
-    with pytest.raises(ZeroDivisionError):  # starlette gives it to the server, too, which prints where it was
+    with pytest.raises(ZeroDivisionError):  # Starlette re-raises it to the server, which prints the traceback
         house.look(cookie, "/broken")
     assert "ZeroDivisionError" in (house.directory / "log").read_text()
 

@@ -1,4 +1,6 @@
-"""Acts through the API, on a manager's real core: their effects first, then that and nothing else, once."""
+"""Tests of API actions against a real manager core: the effects are previewed, and then exactly those are applied,
+once.
+"""
 
 from __future__ import annotations
 
@@ -73,7 +75,7 @@ def test_nodes_may_be_named_in_capitals(tmp_path: Path) -> None:
     run(standing, tmp_path, work)
 
 
-def test_an_act_is_refused_when_its_effects_have_become_others(tmp_path: Path) -> None:
+def test_an_action_is_refused_when_its_effects_have_changed(tmp_path: Path) -> None:
     standing = cluster(2)
 
     async def work(found: LiveCluster) -> None:
@@ -88,8 +90,8 @@ def test_an_act_is_refused_when_its_effects_have_become_others(tmp_path: Path) -
     run(standing, tmp_path, work)
 
 
-def test_what_happens_beside_an_act_does_not_refuse_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Also when the configuration changes while the act is on its way."""
+def test_unrelated_changes_do_not_block_an_action(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """This also holds if the configuration changes while the action is in flight."""
     standing = cluster(2)
     patch = RequestSubmitter.apply_patch
     beside = [
@@ -120,7 +122,7 @@ def test_what_happens_beside_an_act_does_not_refuse_it(tmp_path: Path, monkeypat
     run(standing, tmp_path, work)
 
 
-def test_one_key_is_one_act(tmp_path: Path) -> None:
+def test_an_idempotency_key_applies_an_action_once(tmp_path: Path) -> None:
     standing = cluster(2)
 
     def changes() -> int:
@@ -137,7 +139,7 @@ def test_one_key_is_one_act(tmp_path: Path) -> None:
         assert other.status == 422 and other.json["code"] == "key-used" and changes() == 1
         async with live(
             standing, tmp_path / "again"
-        ) as restarted:  # what it had in memory is gone, and the manager knows
+        ) as restarted:  # the console's memory is gone, but the manager knows the key
             assert (await post(restarted, "/nodes/n2/standby", idempotency_key="k")).status == 200 and changes() == 1
 
     (tmp_path / "again").mkdir()
@@ -190,7 +192,7 @@ def test_each_act_does_what_its_command_does(tmp_path: Path, path: str, body: An
         ("/cleanup", {}),
     ],
 )
-def test_who_thinks_for_a_minute_can_still_do_it(
+def test_a_preview_stays_valid_for_a_minute(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, path: str, body: Any
 ) -> None:
     standing = cluster(2)
@@ -244,9 +246,7 @@ def test_a_cleanup_forgets_the_failure(tmp_path: Path) -> None:
     run(standing, tmp_path, work)
 
 
-def test_an_act_of_two_parts_that_was_cut_off_is_done_to_its_end_by_the_next_attempt(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_retry_completes_an_interrupted_two_step_action(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     standing = cluster(2)
     standing.ran("web", "n1", "monitor", rc=1, at=1_700_000_100, interval_ms=10_000)
     standing.ran("web", "n2", rc=1)
@@ -316,7 +316,7 @@ def test_a_question_is_answered_once(tmp_path: Path, monkeypatch: pytest.MonkeyP
         assert (await post(found, path, {"word": "now"}, who=link)).status == 200
         assert (await found.status(ROOT)).questions == ()
         assert (await post(found, path, {"word": "no"})).status == 404
-        (incident,) = (await found.status(ROOT)).incidents  # answered, with who and when
+        (incident,) = (await found.status(ROOT)).incidents  # answered, with user and time
         assert incident.id == "n3-b-n3" and incident.ended_at is not None
         assert incident.text.text == "n3 was lost, and the link of n3-b-n3 approved the failover of its services"
         marks = (await found.incident_timeline(ROOT, incident.id)).marks
@@ -332,7 +332,7 @@ def device(*nodes: str) -> bytes:
     return f'<resources><primitive id="d" class="stonith" type="fence_apc">{listed}</primitive></resources>'.encode()
 
 
-def test_what_a_node_serves_is_away_when_it_is_switched_off_and_starts_when_a_lost_one_is_declared_off(
+def test_effects_of_powering_off_a_node_and_of_confirming_a_lost_one(
     tmp_path: Path,
 ) -> None:
     standing = cluster(3)
@@ -381,10 +381,10 @@ BANS = b"""<constraints><rsc_location id="b2" rsc="web" node="n2" score="-INFINI
 def test_effects_of_a_forced_reboot(
     tmp_path: Path, action: str, changes: Any, lost: tuple[int, ...], said: str
 ) -> None:
-    """The node that is left has no quorum; one that boots takes its services back; and what no device can do is said before."""
+    """The preview shows a loss of quorum, services failing back after the boot, and that no device can fence the node."""
     standing = cluster(3)
     for xml, section in ((device("n1", "n2", "n3"), "resources"), *changes):
-        standing.flush()  # each has an id of its own then
+        standing.flush()  # so that each change gets its own ID
         standing.change(xml, section)
     if lost:
         standing.nodes.views((1, 2), lost)
@@ -398,7 +398,7 @@ def test_effects_of_a_forced_reboot(
     )
 
 
-def test_what_cannot_be_taken_back_wants_the_name_typed(tmp_path: Path) -> None:
+def test_an_irreversible_action_requires_typing_the_name(tmp_path: Path) -> None:
     standing = cluster(3, PERSON)
     standing.nodes.views((1, 2), (3,))
 
@@ -420,7 +420,7 @@ def test_what_cannot_be_taken_back_wants_the_name_typed(tmp_path: Path) -> None:
         ("/resources/web/move", b"{", 400, "no-json"),
         ("/resources/web/move", b"[" * 100_000, 400, "no-json"),
         ("/resources/web/move", b"[1]", 400, "no-object"),
-        ("/resources/web/move", b"\xef\xbb\xbf[1]", 400, "no-object"),  # the mark of an editor before it is ignored
+        ("/resources/web/move", b"\xef\xbb\xbf[1]", 400, "no-object"),  # a leading byte order mark is ignored
         ("/resources/web/move", {"node": 7}, 422, "invalid"),
         ("/resources/web/move", {"node": "n2", "force": True}, 422, "unknown-field"),
         ("/resources/web/move", {"minutes": -1}, 422, "invalid"),
@@ -441,7 +441,7 @@ def test_bad_input_is_answered_and_does_nothing(tmp_path: Path, path: str, body:
     assert not any(isinstance(request, protocol.CibChange) for request in standing.asked)
 
 
-def test_access_lists_narrow_acts_too(tmp_path: Path) -> None:
+def test_acls_restrict_actions_too(tmp_path: Path) -> None:
     standing = cluster(2)
 
     async def work(found: LiveCluster) -> None:
@@ -475,13 +475,14 @@ def test_a_configuration_is_staged_and_then_applied(tmp_path: Path) -> None:
         assert (await post(found, f"{path}/commit", who=ROOT, if_match=change.headers["etag"])).status == 200
         assert cib_of(standing).find_id("mail") is not None
         secret = cib_of(standing).find_id("web-p")
-        assert secret is not None and secret.get("value") == "s3cret"  # it was masked in what came back
+        # The secret was masked in the downloaded configuration.
+        assert secret is not None and secret.get("value") == "s3cret"
         assert (await asked(app(found), "GET", f"/api/v1{path}")).status == 404
 
     run(standing, tmp_path, work)
 
 
-def test_secrets_within_texts_stay_what_they_are_and_are_shown_to_nobody(tmp_path: Path) -> None:
+def test_secrets_inside_values_are_preserved_and_never_shown(tmp_path: Path) -> None:
     standing = cluster(2)
     standing.flush()
     pairs = b'<nvpair id="db-o" name="options" value="user=x,password=hunter2"/><nvpair id="db-c" name="run" value="x --token hunter3"/>'
@@ -511,7 +512,7 @@ def test_secrets_within_texts_stay_what_they_are_and_are_shown_to_nobody(tmp_pat
     run(standing, tmp_path, work)
 
 
-def test_who_sees_a_part_acts_on_it_and_hears_nothing_of_the_rest(tmp_path: Path) -> None:
+def test_a_user_with_partial_access_can_act_and_sees_nothing_else(tmp_path: Path) -> None:
     standing = cluster(2)
     standing.flush()
     permissions = (
@@ -540,7 +541,7 @@ def test_who_sees_a_part_acts_on_it_and_hears_nothing_of_the_rest(tmp_path: Path
         ] == ["web"]
         assert [each["code"] for each in shown.json["findings"]] == ["effects.unseen"]
         standing.ran("db", "n2")
-        shown = await post(found, "/nodes/n2/standby?dry_run=true", who=anna)  # db moves, and he may not see it
+        shown = await post(found, "/nodes/n2/standby?dry_run=true", who=anna)  # db moves, but this user may not see it
         assert shown.json["actions"] == [] and shown.json["text"]["code"] == "effects.none-seen"
         assert (await post(found, "/resources/web/move", {"node": "n2"}, anna)).status == 200
 
@@ -548,7 +549,7 @@ def test_who_sees_a_part_acts_on_it_and_hears_nothing_of_the_rest(tmp_path: Path
     assert constraints(standing) == ["cli-prefer-web"]
 
 
-def test_without_access_lists_too_it_is_known_who_did_it(tmp_path: Path) -> None:
+def test_the_user_is_recorded_without_acls_too(tmp_path: Path) -> None:
     standing = cluster(2)
     standing.flush()
     off = b'<cluster_property_set id="o"><nvpair id="e" name="enable-acl" value="false"/></cluster_property_set>'
@@ -560,7 +561,7 @@ def test_without_access_lists_too_it_is_known_who_did_it(tmp_path: Path) -> None
     assert cib_of(standing).root.get("update-user") == "anna"
 
 
-def test_an_overtaken_change_is_not_committed(tmp_path: Path) -> None:
+def test_an_outdated_change_is_not_committed(tmp_path: Path) -> None:
     standing = cluster(2)
 
     async def work(found: LiveCluster) -> None:
@@ -585,7 +586,7 @@ def test_an_overtaken_change_is_not_committed(tmp_path: Path) -> None:
     run(standing, tmp_path, work)
 
 
-def test_the_doctor_speaks_of_what_a_change_would_bring(tmp_path: Path) -> None:
+def test_a_staged_change_includes_the_findings_of_the_doctor(tmp_path: Path) -> None:
     standing = cluster(2)
 
     async def work() -> None:
@@ -610,7 +611,7 @@ def test_a_refusal_quotes_no_secret(tmp_path: Path) -> None:
     assert refused.status == 422 and "hunter2" not in refused.text
 
 
-def test_with_a_key_too_a_manager_that_is_down_is_told_as_such(tmp_path: Path) -> None:
+def test_a_manager_that_is_down_gives_503_with_an_idempotency_key_too(tmp_path: Path) -> None:
     async def work() -> Answer:
         return await post(LiveCluster(tmp_path / "manager.sock"), "/nodes/n2/standby", idempotency_key="k")
 

@@ -1,4 +1,4 @@
-"""Who is on duty opens the incident of an alert, and no more; and answers its question."""
+"""The link in an alert lets the on-call person open that incident, and nothing else, and answer its question."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def incident(name: str, node: str, began: int, ended: int | None, *resources: st
 
 
 class House:
-    """`known`: what the cluster remembers."""
+    """A console whose cluster remembers the incidents in `known`."""
 
     known: tuple[Incident, ...] = (
         incident("n2-later", "n2", AT + 5000, None),
@@ -90,7 +90,7 @@ def house(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> House:
     return House(tmp_path)
 
 
-def test_the_link_opens_the_incident_that_went_on_then(house: House) -> None:
+def test_the_link_opens_the_incident_that_was_active_at_the_time(house: House) -> None:
     answer = house.get(house.link(node="n2", desc="lost"))
     assert (
         answer.status == 200 and 'content="0; url=/incidents/n2-now"' in answer.text and "n2 &lt;b&gt;" in answer.text
@@ -105,13 +105,13 @@ def test_the_link_opens_the_incident_that_went_on_then(house: House) -> None:
     assert house.get("/incidents/n2-now", cookie=cookie.partition(";")[0]).status == 401
 
 
-def test_a_failed_resource_has_its_own(house: House) -> None:
+def test_a_failed_resource_has_its_own_incident(house: House) -> None:
     assert (
         "url=/incidents/web-n1" in house.get(house.link("resource", node="n1", rsc="web", rc="1", target_rc="0")).text
     )
 
 
-def test_links_that_open_nothing(house: House) -> None:
+def test_invalid_links_open_nothing(house: House) -> None:
     link = house.link(node="n2")
     changed = link[:-1] + ("0" if link[-1] != "0" else "1")
     assert [house.get(each).status for each in (changed, "/duty", "/duty?t=.", "/duty?t=%C3%A9")] == [403] * 4
@@ -157,7 +157,7 @@ def test_an_answer_is_given_by_its_button(house: House, monkeypatch: pytest.Monk
     assert house.get("/answer?t=x").status == 400
 
 
-def test_words_that_the_cluster_has_not_signed_are_not_shown(house: House, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unsigned_text_is_not_shown(house: House, monkeypatch: pytest.MonkeyPatch) -> None:
     forged = answers.sign(answers.SignedAnswer("", "ring this number", "", "Your session is broken", "", AT), b"no key")
     replies = iter([protocol.Reply(serial=1, rc=4, message="Nobody has signed this.", data={"code": "forged"}), None])
     monkeypatch.setattr(answering, "ask", lambda *given: next(replies))

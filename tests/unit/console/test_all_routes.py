@@ -1,4 +1,4 @@
-"""Each route of the whole console against who is nobody, and against a browser's act without the token of a form."""
+"""Every console route rejects anonymous clients, and browser actions without a CSRF token."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ ANNA = ApiToken(name="t", user="anna", scope="read", sha256=token_hash("qc_t"), 
 
 @pytest.fixture(scope="module")
 def console(tmp_path_factory: pytest.TempPathFactory) -> tuple[Guard, str]:
-    """And the cookie of root's session."""
+    """Return the console application and the cookie of a root session."""
     place = tmp_path_factory.mktemp("run")
     courier = Courier(place, lambda: 1_000)
     courier.say(Book(key="k" * 64, tokens=(ANNA,)))
@@ -54,7 +54,7 @@ def test_there_are_pages_an_api_and_metrics() -> None:
 
 
 @pytest.mark.parametrize(("method", "path"), BEHIND)
-def test_nobody_gets_in(console: tuple[Guard, str], method: str, path: str) -> None:
+def test_unauthenticated_and_forged_requests_are_rejected(console: tuple[Guard, str], method: str, path: str) -> None:
     app, cookie = console
     path = re.sub(r"\{\w+(:\w+)?\}", "x", path)
     assert ask(app, method, path).status == 401
@@ -63,13 +63,13 @@ def test_nobody_gets_in(console: tuple[Guard, str], method: str, path: str) -> N
         assert (answer.status, answer.json["code"]) == (403, "old-form")
 
 
-def test_metrics_are_no_way_around_the_access_lists(console: tuple[Guard, str]) -> None:
+def test_metrics_do_not_bypass_acls(console: tuple[Guard, str]) -> None:
     answer = ask(console[0], "GET", "/metrics", headers={"authorization": "Bearer qc_t"})
     assert (answer.status, answer.json["code"]) == (403, "insufficient-priv")
 
 
-def test_a_method_that_a_page_does_not_have_is_answered_with_those_that_it_has(console: tuple[Guard, str]) -> None:
-    """RFC 9110, section 15.5.6."""
+def test_a_405_response_lists_the_allowed_methods(console: tuple[Guard, str]) -> None:
+    """See RFC 9110, section 15.5.6."""
     app, cookie = console
     answer = ask(app, "PUT", "/api/v1/status", headers={"authorization": "Bearer qc_t"})
     assert (answer.status, answer.headers["allow"]) == (405, "GET, HEAD")

@@ -1,4 +1,4 @@
-"""The API's description and its table of scopes fit the code; and each role gets from each route what the table says."""
+"""The OpenAPI description and the table of scopes match the code, and each route treats each role as the table says."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ NAMES = {"node": "n2", "resource": "web", "question": "none", "incident": "none"
 
 
 def test_the_stored_description_is_current() -> None:
-    """If this fails because something was added, run `make docs`. Nothing may be taken away or renamed within v1."""
+    """If this fails because something was added, run `make docs`. Nothing may be removed or renamed within v1."""
     stored = (DOCS / "reference/console-api.json").read_bytes()
     assert stored == openapi_json()
 
@@ -56,7 +56,7 @@ def test_the_openapi_description_is_served(tmp_path: Path) -> None:
     ids=lambda who: f"{who.user or 'nobody'}-{who.scope}",
 )
 def test_each_role_at_each_route(tmp_path: Path, who: Principal) -> None:
-    """Root by scope; a user whose access lists let him read; one of whom they say nothing; and nobody."""
+    """The roles are root with each scope, a user with read ACLs, a user without ACLs, and an anonymous client."""
     standing = cluster(2)
 
     async def work(found: LiveCluster) -> None:
@@ -77,7 +77,7 @@ def _may(who: Principal, scope: Scope, path: str) -> bool:
     if who.user == ROOT.user:
         row = next(row for row in ENDPOINTS if row.path == path and row.scope == scope)
         return is_allowed(row, who.scope)
-    if who.user == "guest":  # he reads all; what he stages or acts is judged by what it would change
+    if who.user == "guest":  # this user may read everything; changes and actions are judged by what they would modify
         is_judged = path.startswith(("/changes", "/proofs")) or path.endswith(
             ("/clear", "/resources/{resource}/cleanup", "/cleanup")
         )

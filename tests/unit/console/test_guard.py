@@ -1,4 +1,4 @@
-"""What the guard lets through to the routes, and what it says to the others."""
+"""Tests of which requests the guard passes to the routes, and how it answers the others."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ FORM = {
 
 
 class TestDoor:
-    """Who sends `x-user` is somebody, with a token of his own or (by default) with a session."""
+    """A fake authenticator that accepts any `x-user` header, as a session by default or as an API token."""
 
     __test__ = False
 
@@ -89,7 +89,7 @@ def house() -> House:
 ANNA = {"x-user": "anna"}
 
 
-def test_a_page_knows_its_visitor_and_has_the_headers(house: House) -> None:
+def test_a_page_knows_its_user_and_has_the_security_headers(house: House) -> None:
     answer = ask(house.app, "GET", "/", headers=ANNA)
     assert (answer.status, answer.text) == (200, "anna secret")
     policy = answer.headers["content-security-policy"]
@@ -99,7 +99,7 @@ def test_a_page_knows_its_visitor_and_has_the_headers(house: House) -> None:
     assert answer.headers["cache-control"] == "no-store"
 
 
-def test_an_own_form_acts(house: House) -> None:
+def test_a_form_with_a_valid_token_is_accepted(house: House) -> None:
     body = urlencode({FORM_TOKEN: "secret", "node": "n2 <b>"}).encode()
     assert ask(house.app, "POST", "/act", headers=ANNA | FORM, body=body).status == 200
     assert house.done == [{FORM_TOKEN: "secret", "node": "n2 <b>"}]
@@ -122,7 +122,7 @@ def test_an_own_form_acts(house: House) -> None:
         ({"content-length": "many"}, "secret", 400, "bad-length"),
     ],
 )
-def test_what_is_not_from_our_page_does_nothing(
+def test_a_cross_site_request_does_nothing(
     house: House, headers: dict[str, str], token: str, status: int, code: str
 ) -> None:
     answer = ask(house.app, "POST", "/act", headers=ANNA | FORM | headers, body=f"{FORM_TOKEN}={token}".encode())
@@ -140,7 +140,7 @@ def test_a_script_of_our_page_sends_the_token_as_a_header(house: House) -> None:
     assert ask(house.app, "POST", "/api/v1/act", headers=headers, body=b"{}").status == 200
 
 
-def test_a_stranger_is_told_what_to_do_as_a_page_or_as_json(house: House) -> None:
+def test_an_anonymous_client_gets_instructions_as_html_or_json(house: House) -> None:
     answer = ask(house.app, "GET", "/", headers={"accept": "text/html"})
     assert answer.status == 401 and "<code>quorate console open</code>" in answer.text
     answer = ask(house.app, "GET", "/")
@@ -149,9 +149,7 @@ def test_a_stranger_is_told_what_to_do_as_a_page_or_as_json(house: House) -> Non
     assert ask(house.app, "POST", "/static/x.css", headers=FORM, body=b"x" * 5000).json["code"] == "too-large"
 
 
-def test_requests_that_are_never_finished_count_by_what_they_have_sent(
-    house: House, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_unfinished_requests_count_by_the_bytes_they_have_sent(house: House, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(guards, "TOTAL_BODY_BYTES_MAX", 40)
     monkeypatch.setattr(guards, "SMALL_BODY_BYTES", 2)
     sent = asyncio.Event()
@@ -187,7 +185,7 @@ def test_requests_that_are_never_finished_count_by_what_they_have_sent(
     asyncio.run(asyncio.wait_for(run(), PATIENCE_SECONDS))
 
 
-def test_a_name_of_markup_stays_text(house: House) -> None:
+def test_markup_in_the_host_header_is_not_rendered(house: House) -> None:
     answer = ask(house.app, "GET", "/", headers={"accept": "text/html", "host": "<img src=x onerror=alert(1)>"})
     assert answer.status == 421 and "<img" not in answer.text
 
@@ -200,7 +198,7 @@ def test_ten_requests_a_second_in_the_long_run(house: House) -> None:
     assert [ask(house.app, "GET", "/", headers=ANNA).status for _ in range(11)] == [200] * 10 + [429]
 
 
-def test_strangers_of_an_address_take_nothing_from_those_whom_the_cluster_knows(house: House) -> None:
+def test_anonymous_clients_do_not_use_up_the_rate_limit_of_known_users(house: House) -> None:
     assert [ask(house.app, "GET", "/enter").status for _ in range(101)] == [200] * 100 + [429]
     assert ask(house.app, "POST", "/enter", body=b"nothing").status == 429
     assert ask(house.app, "GET", "/enter", headers={"x-session": "anna"}).status == 200

@@ -1,4 +1,4 @@
-"""Chinese pages have no English sentence for common faults, but for what an agent has written itself."""
+"""For common faults, Chinese pages contain no English sentences except for an agent's own output."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ from tests.console.standin import StandIn
 from .pages_helpers import CHINESE, page
 from .readings_helpers import AT, FENCED, GONE, LOST, POWER, RUNNING, TAKEN_OVER, history, node, recorded, reply
 
-AGENTS = "no route to host"  # what an agent has written
+AGENTS = "no route to host"  # an agent's own output
 ENGLISH = re.compile(r"[A-Za-z']{2,}(?:[ ,:;]+[a-z']{2,}){2,}")
 REQUEST = entries.ActionRequest(
     key="1:1:0:u",
@@ -48,7 +48,7 @@ REQUEST = entries.ActionRequest(
 
 
 class Seen(StandIn):
-    """What the console reads from a manager's reply."""
+    """A cluster whose state the console derives from one status reply."""
 
     def __init__(self, given: StatusReply, proof: Proof | None = None) -> None:
         self.look = build_snapshot(given, LocalTime(AT + 60, UTC))
@@ -79,7 +79,7 @@ def english(tree: etree._Element) -> Iterator[str]:
 
 
 def read_all(cluster: Seen) -> list[str]:
-    """On each page that tells of the cluster."""
+    """Return the English texts on all Chinese pages that describe the cluster."""
     known = cluster.status_now
     paths = [
         "/",
@@ -91,7 +91,7 @@ def read_all(cluster: Seen) -> list[str]:
 
 
 def failed(said: LocalizedText, rc: int = 1, op_status: int = 0) -> str:
-    """The start of `server`, as the status section has it."""
+    """Return a node state in which the start of `server` has failed."""
     record = recorded("server", "start", AT, rc=rc, status=op_status, reason=escape(in_words(said)))
     more = "".join(
         f'{name}="{escape(value)}" '
@@ -174,8 +174,8 @@ def test_a_fencing_that_fails(result: Sentence) -> None:
     assert read_all(Seen(reply(RUNNING, node(2, state=LOST), presences=("online", "lost"), fences=(fence,)))) == []
 
 
-def test_an_arbiter_that_postpones_a_takeover() -> None:
-    """Its state has the code, for whoever shows it."""
+def test_an_arbiter_that_postpones_a_failover() -> None:
+    """The arbiter's state carries the message code, so that any front end can translate it."""
     said = say("manager.postpones", nodes=("n2",))
     waits = ArbiterState(name="person", kind="manual", granted=False, detail=in_words(said), said=said)
     seen = replace(reply(RUNNING, node(2, state=LOST), presences=("online", "lost")), arbiters=(waits,))
@@ -196,13 +196,13 @@ def test_a_node_that_is_lost_without_fencing() -> None:
     assert read_all(Seen(reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "lapsed"), losses=(loss,)))) == []
 
 
-def test_what_a_member_of_an_earlier_release_has_written_is_shown() -> None:
+def test_text_from_a_member_of_an_earlier_release_is_shown() -> None:
     old = reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "down"), fences=(FENCED,))
     assert any("the node is gone without" in text for text in read_all(Seen(old)))
 
 
 def every(part: str) -> Iterator[Sentence]:
-    """With something in each field."""
+    """Yield every sentence of a part of the catalog, with a value in each field."""
     for name, template in table("english", part).items():
         lists = {
             field
@@ -233,7 +233,7 @@ def test_the_page_of_the_proof_has_no_english() -> None:
 
 @pytest.mark.parametrize("said", [*every("reasons")], ids=lambda said: said.code)
 def test_a_refusal_has_no_english(said: Sentence) -> None:
-    """Any reason could be why."""
+    """Any reason in the catalog could be the cause of a refusal."""
     cluster = Seen(reply(RUNNING, node(2)))
 
     async def refuse(who: Principal) -> None:

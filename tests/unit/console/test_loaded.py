@@ -1,5 +1,7 @@
-"""The console's memory is what its process loads: the manager and the simulated cluster are not among it, and the supervisor has loaded the
-rest before the fork."""
+"""Tests of which modules the console loads, since they determine its memory use.
+
+It must not load the manager or the simulated cluster, and the supervisor preloads the rest before the fork.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +24,7 @@ PROGRAM = (
 )
 TOKEN = ApiToken(name="t", user="root", scope="read", sha256=token_hash("qc_t"), created_at=0, expires_at=9**12)
 
-# The console, as the supervisor forks it, under several requests. Prints what it has imported itself.
+# Runs the console as the supervisor forks it, serves several requests, and prints the modules that it imported itself.
 CONSOLE = """
 import asyncio, sys
 from pathlib import Path
@@ -89,7 +91,7 @@ def test_it_imports_nothing_itself(tmp_path: Path) -> None:
 
 
 async def _imported(run: Path) -> tuple[int | None, str, str]:
-    """With a manager that answers: exit code, output and errors."""
+    """Run the console against a responding manager, and return its exit code, stdout and stderr."""
     manager, courier = standing.cluster(2), Courier(run, lambda: 1_000)
     courier.say(Book(key="k" * 64, tokens=(TOKEN,)))
     servers = [

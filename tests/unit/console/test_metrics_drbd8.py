@@ -1,4 +1,4 @@
-"""The metrics of DRBD 8.4, which knows no JSON."""
+"""Tests of the metrics for DRBD 8.4, which has no JSON output."""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""The text that Prometheus reads, and the route that gives it. tests/contract/test_metrics.py asks a real Prometheus."""
+"""Tests of the Prometheus text format and of the route that serves it. tests/contract/test_metrics.py uses a real
+Prometheus.
+"""
 
 from __future__ import annotations
 
@@ -49,7 +51,7 @@ Rows = dict[tuple[str, ...], float]
 
 
 def read(text: bytes) -> dict[str, Rows]:
-    """By metric and the values of its labels in their order; a row that stands there twice is an error."""
+    """Parse the text into values by metric name and label values. A duplicate sample fails the test."""
     found: dict[str, Rows] = {}
     for family in text_string_to_metric_families(text.decode()):
         for sample in family.samples:
@@ -65,7 +67,7 @@ def rows(reply: StatusReply | None = HEALTHY, **more: object) -> dict[str, Rows]
 
 
 def resources(found: dict[str, Rows], status: str = "active") -> set[tuple[str, ...]]:
-    """Node, resource, role, group and clone of those that are in the status."""
+    """Return node, resource, role, group and clone of each resource that has the given status."""
     return {
         (node, resource, role, group, clone)
         for (node, resource, role, _, state, _, group, clone), value in found["ha_cluster_pacemaker_resources"].items()
@@ -185,7 +187,7 @@ def test_the_warnings_are_those_of_crm_mon() -> None:
         ),
     ],
 )
-def test_the_verdict_stands_there_with_its_sentence(name: str, first: tuple[str, ...], is_under_way: bool) -> None:
+def test_the_verdict_is_exported_with_its_sentence(name: str, first: tuple[str, ...], is_under_way: bool) -> None:
     state, more, _ = MATRIX[name]
     found = rows(state.reply(**more), now=AT)
     assert {key[1:]: place for key, place in found["quorate_verdict"].items()} == {first: 1}
@@ -218,7 +220,7 @@ def test_a_quorum_disk_that_is_missing_or_silent_is_unhealthy(more: dict[str, ob
     assert rows(**more)["ha_cluster_sbd_devices"] == {("/dev/shared", "unhealthy"): 1}
 
 
-def test_without_a_manager_the_node_tells_what_it_knows() -> None:
+def test_without_a_manager_the_node_exports_its_local_metrics() -> None:
     known = drbd.DrbdState(resources=drbd.parse_resources(clusters.DRBD), split_brains=(("data", "0"),))
     found = rows(None, drbd=known)
     assert found["quorate_up"] == {("shop", "db1"): 0}
@@ -245,7 +247,7 @@ def test_other_output_of_drbdsetup_is_a_failure(output: bytes) -> None:
 
 
 class FakeCluster:
-    """Only what the metrics ask."""
+    """A cluster with only the method that the metrics use."""
 
     def __init__(self, is_down: bool = False) -> None:
         self.is_down = is_down
@@ -259,7 +261,7 @@ class FakeCluster:
 
 
 def get(cluster: Any, times: int = 1, method: str = "GET") -> tuple[int, bytes]:
-    """Status and body of the last answer. `cluster`: or the routes."""
+    """Return the status and body of the last response. `cluster` may also be a list of routes."""
     app, sent = (
         Starlette(routes=cluster if isinstance(cluster, list) else routes(cluster, clusters.demo_settings())),
         [],
@@ -300,7 +302,7 @@ def test_the_page_is_made_once_for_all_who_ask_at_the_same_time() -> None:
     assert read(body)["quorate_arbiter_granted"] == {("shop", "disk", "disk"): 1}
 
 
-def test_a_page_is_made_anew_only_for_news(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_page_is_rebuilt_only_after_a_change(monkeypatch: pytest.MonkeyPatch) -> None:
     module = sys.modules["quorate.console.metrics.routes"]
     made: list[object] = []
     monkeypatch.setattr(module, "format_metrics", lambda facts: made.append(facts) or page.format_metrics(facts))
@@ -320,7 +322,7 @@ def test_a_manager_that_is_down_is_a_value() -> None:
     assert status == 200 and read(body)["quorate_up"] == {("shop", "db1"): 0}
 
 
-def test_a_manager_that_hangs_is_told_in_time(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_hung_manager_is_reported_in_time(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys.modules["quorate.console.metrics.routes"], "MANAGER_TIMEOUT_SECONDS", 0.01)
 
     class Hanging(FakeCluster):
@@ -364,7 +366,7 @@ def test_drbd_is_asked_where_it_is_installed(tmp_path: Path, monkeypatch: pytest
     assert asyncio.run(module.read_drbd()) == drbd.DrbdState(split_brains=(("my-data", "0"),))
 
 
-def test_texts_and_numbers_are_read_as_they_were() -> None:
+def test_labels_and_numbers_round_trip() -> None:
     sheet, hostile = MetricSamples(), 'a"b\\n\\\n{x="1"} é'
     family = MetricFamily(name="x", help_text="first\nsecond \\", labels=("name", "at"))
     for number, value in enumerate((float("inf"), -float("inf"), 1_797_856_063, 0.1)):

@@ -1,4 +1,4 @@
-"""The pages: what they say, and what their forms do."""
+"""Tests of the console's pages: what they show, and what their forms do."""
 
 from __future__ import annotations
 
@@ -90,13 +90,13 @@ def test_the_buttons_of_a_question_stand_above_the_commands_that_do_the_same() -
     assert tree.xpath("count(//main/section[2]/following-sibling::p[1][contains(., '--confirm db1')])") == 1
 
 
-def test_what_is_over_is_no_alarm() -> None:
+def test_a_resolved_incident_raises_no_alarm() -> None:
     tree = page(StandIn(), "/")
     assert not tree.xpath("//main/section[1]//a")
     assert texts(tree, "//section[@aria-labelledby='earlier']//strong") == ["web failed on db1"]
 
 
-def test_what_needs_a_person_stands_first_and_the_many_that_are_well_wait() -> None:
+def test_problems_come_first_and_healthy_services_are_collapsed() -> None:
     many = tuple(samples.running(f"r{number}", "db1") for number in range(40))
     ill = replace(many[30], state="failed")
     tree = page(StandIn(replace(samples.HEALTHY, resources=(*many[:30], ill, *many[31:]))), "/")
@@ -116,7 +116,7 @@ def test_a_resource_says_why_on_each_node() -> None:
     assert tree.xpath("//a[text()='Move it here']/@href") == ["/act/move?resource=database&node=db1&minutes=0"]
 
 
-def test_a_reason_without_words_of_its_own_is_told_as_explain_does() -> None:
+def test_an_untranslated_reason_uses_the_wording_of_explain() -> None:
     english, chinese = Localizer("english", 0), Localizer("chinese", 0)
     known = Reason(kind="standby", text=Text(text="node db1 is in standby (standby)"), subject="standby", node="db1")
     assert (format_reason(english, known), format_reason(chinese, known)) == (
@@ -132,7 +132,7 @@ def test_a_reason_without_words_of_its_own_is_told_as_explain_does() -> None:
     )
 
 
-def test_who_may_only_read_sees_no_buttons() -> None:
+def test_a_read_only_user_sees_no_buttons() -> None:
     guest = Principal("guest", "read")
     for path in PAGES[:5]:
         tree = page(StandIn(samples.LOST), path, who=guest)
@@ -149,7 +149,7 @@ def test_a_link_for_one_incident_leads_there_and_shows_nothing_else() -> None:
     assert "shop" not in tree.text_content() and not tree.xpath("//a[starts-with(@href, '/resources/')]")
 
 
-def test_who_comes_by_a_link_answers_the_question_of_its_incident() -> None:
+def test_a_link_user_can_answer_the_question_of_its_incident() -> None:
     cluster = StandIn(samples.LOST)
     app = application(cluster)
     app.who = Principal("", "read", samples.LOSS.id)
@@ -185,7 +185,7 @@ def test_a_time_line_has_lanes_and_numbered_events() -> None:
 
 @pytest.mark.parametrize("at", [2**63 - 1, -(2**63)])
 def test_a_time_beyond_the_calendar_makes_no_endless_page(at: int) -> None:
-    """A remote node says when something failed there."""
+    """The time of a failure on a remote node is reported by that node."""
     line = samples.TIME_LINE
 
     async def told(*_: object) -> TimeLine:
@@ -198,7 +198,7 @@ def test_a_time_beyond_the_calendar_makes_no_endless_page(at: int) -> None:
     assert len(page(cluster, f"/incidents/{samples.LOSS.id}").xpath("//*[@class='axis']/*")) < 10
 
 
-def test_who_has_a_session_can_leave() -> None:
+def test_a_user_with_a_session_can_log_out() -> None:
     tree = page(StandIn(), "/")
     assert tree.xpath("//footer/form[@action='/leave']//input/@value") == [TOKEN]
 
@@ -226,7 +226,7 @@ def test_commands_in_a_text_are_marked_and_a_button_takes_the_place_of_one() -> 
     assert texts(tree, "//main/section[1]//code") == ["crm status"]
 
 
-def test_what_the_manager_warns_of_is_told_in_the_language_of_the_reader() -> None:
+def test_manager_warnings_are_shown_in_the_language_of_the_reader() -> None:
     known, new = say("manager.watchdog-unarmed", node="db2"), say("manager.of-tomorrow")
     notes = (Text(text=in_words(known), said=known), Text(text="Something new", said=new))
     shown = replace(samples.HEALTHY, notes=notes)
@@ -256,7 +256,7 @@ def test_an_element_may_stand_in_two_places() -> None:
     assert written(element("p", name, element("i", name))).decode().endswith("<p><b>db1</b> <i><b>db1</b></i></p>")
 
 
-def test_what_no_tree_can_hold_is_replaced() -> None:
+def test_characters_that_are_invalid_in_xml_are_replaced() -> None:
     assert (
         written(element("p", "a\x00b\ud800c\ufffe", title="\x1b[31m"))
         .decode()
@@ -280,7 +280,7 @@ def test_an_act_shows_its_effects_and_does_exactly_that() -> None:
     ) == ["It is done"]
 
 
-def test_an_overtaken_act_does_nothing_and_shows_the_new_effects() -> None:
+def test_an_outdated_action_does_nothing_and_shows_the_new_effects() -> None:
     cluster = StandIn()
     app = application(cluster)
     given = fields(html.document_fromstring(ask(app, "GET", "/act/standby?node=db1").text))
@@ -292,7 +292,7 @@ def test_an_overtaken_act_does_nothing_and_shows_the_new_effects() -> None:
     assert fields(tree)["etag"] == "42-1"
 
 
-def test_fencing_by_hand_wants_the_name_typed() -> None:
+def test_manual_fencing_requires_typing_the_name() -> None:
     cluster = StandIn()
     app = application(cluster)
     tree = html.document_fromstring(ask(app, "GET", "/act/fence?node=db1&action=off").text)
@@ -344,7 +344,7 @@ def test_a_form_without_seen_effects_does_nothing() -> None:
     assert not cluster.done
 
 
-def test_a_refusal_is_told_and_nothing_is_done() -> None:
+def test_a_refusal_is_shown_and_nothing_is_done() -> None:
     cluster = StandIn()
     cluster.refuses = RequestRefused(403, "insufficient-priv", "guest may not do this")
     app = application(cluster)
@@ -379,7 +379,7 @@ def test_a_remedy_is_a_command_or_a_sentence() -> None:
     assert texts(tree, "//main//code") == ["quorate console open"]
 
 
-def test_a_refusal_of_the_manager_is_told_in_the_language_of_the_reader() -> None:
+def test_a_refusal_of_the_manager_is_shown_in_the_language_of_the_reader() -> None:
     said = say("refusals.no-history", resource="web", node="token=hunter2")
     cluster = StandIn()
     cluster.refuses = refusal_for_answer(protocol.Reply(serial=1, rc=105, message=in_words(said), said=said))
@@ -462,7 +462,7 @@ def test_a_proof_says_which_fencing_does_not_work_and_that_the_cluster_is_in_mai
     assert has_message(told, "pages.proof-maintained")
 
 
-def test_how_a_fault_ended_without_the_change_is_told_in_the_readers_language(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_outcome_without_the_change_is_shown_in_the_language_of_the_reader(monkeypatch: pytest.MonkeyPatch) -> None:
     worse = replace(samples.FAULTS[0], change="worse", was="SURVIVES")
     monkeypatch.setattr(samples, "PROOFS", (replace(samples.PROOFS[1], faults=(worse,)),))
     (fault,) = texts(page(StandIn(), "/proof?change=faster-checks", headers=CHINESE), "//main//section//li")
@@ -470,7 +470,7 @@ def test_how_a_fault_ended_without_the_change_is_told_in_the_readers_language(mo
 
 
 @pytest.mark.parametrize("change", ["", "faster-checks"])
-def test_a_fault_that_could_not_be_played_is_no_good_news(change: str) -> None:
+def test_a_fault_that_could_not_be_simulated_does_not_count_as_passed(change: str) -> None:
     unknown = replace(samples.FAULTS[2], verdict="not-played", why="a mistake")
     found = replace(samples.PROOFS[0], change=change, faults=(samples.FAULTS[2], unknown))
     assert headline(Localizer("english", 0), found) == "Not simulated: db3 loses power"
@@ -479,7 +479,7 @@ def test_a_fault_that_could_not_be_played_is_no_good_news(change: str) -> None:
 
 @pytest.mark.parametrize("path", ["/resources/web", "/nodes/db1"])
 def test_maintenance_ends_where_it_began(path: str) -> None:
-    """Of the whole cluster, or of the node on which a service runs."""
+    """The link ends maintenance of the whole cluster or of the service's node, whichever is in effect."""
     unwatched = replace(samples.WEB, is_maintenance=True)
     whole = replace(samples.HEALTHY, is_maintenance=True, resources=(unwatched,))
     tree = page(StandIn(whole), path)
@@ -499,9 +499,8 @@ def test_static_files_are_kept_by_the_browser() -> None:
         assert answer.status == 200 and "immutable" in answer.headers["cache-control"]
         packed = ask(app, "GET", path, headers={"accept-encoding": "gzip, br"})
         assert packed.headers["content-encoding"] == "gzip" and gzip.decompress(packed.body) == answer.body
-    assert (
-        ask(app, "GET", "/static/page.css").headers["cache-control"] == "max-age=300"
-    )  # the next release has another one there
+    # The next release serves different content at this path.
+    assert ask(app, "GET", "/static/page.css").headers["cache-control"] == "max-age=300"
     assert ask(app, "GET", "/static/routes.py").status == 404
 
 

@@ -1,4 +1,4 @@
-"""The proof is computed by a process of its own, within limits."""
+"""The proof is computed in a separate process, within limits."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from .standing import cluster, live
 READ = "import pickle, sys; task = pickle.load(sys.stdin.buffer); "
 FOUND = """found = b'{"faults": [{"id": "c1", "text": "%d", "kind": "node", "verdict": "survives"}]}' % (task.cib == task.present); """
 
-# The worker itself, with one fault and its ordinary priority: on a busy machine it would wait for long.
+# The real worker, limited to one fault and at normal priority, because it would wait a long time on a busy machine.
 REAL = """
 import os, runpy
 from quorate.analysis.proof import proof
@@ -54,7 +54,7 @@ async def ended(found: LiveCluster) -> Proof:
     return newest
 
 
-def test_one_at_a_time_of_the_present_configuration_or_a_staged_change(
+def test_one_proof_runs_at_a_time_for_the_current_or_a_staged_configuration(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     async def work(found: LiveCluster) -> None:
@@ -67,21 +67,21 @@ def test_one_at_a_time_of_the_present_configuration_or_a_staged_change(
         change = await found.stage_change(ROOT, given)
         assert (await post(found, f"/changes/{change.id}/proof", who=ROOT)).json["change"] == change.id
         await ended(found)
+        # The newest comes first, even within one second.
         assert [each.change for each in await found.proofs(ROOT)] == [
             change.id,
             "",
-        ]  # the newest first, also within a second
+        ]
         assert (await post(found, "/proofs")).status == 202
         assert [each.change for each in await found.proofs(ROOT)] == ["", change.id]
         await ended(found)
-        assert [each.change for each in await found.proofs(Principal(user="root", scope="operate"))] == [
-            ""
-        ]  # who may not see the change
+        # This user may not see the change.
+        assert [each.change for each in await found.proofs(Principal(user="root", scope="operate"))] == [""]
 
     proved(monkeypatch, tmp_path, f"{READ}{FOUND}sys.stdout.buffer.write(found)", work)
 
 
-def test_each_person_has_a_turn(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_each_user_may_have_one_proof_pending(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     async def work(found: LiveCluster) -> None:
         given = (await found.configuration(ROOT)).replace(b'id="db" class', b'id="db" description="x" class')
         change = await found.stage_change(ROOT, given)
@@ -97,7 +97,7 @@ def test_each_person_has_a_turn(monkeypatch: pytest.MonkeyPatch, tmp_path: Path)
 @pytest.mark.parametrize(
     "program, problem", [("import time; time.sleep(999)", "It took longer"), ("raise SystemExit(3)", "exited with 3")]
 )
-def test_what_does_not_end_well_is_told(
+def test_a_timeout_or_crash_of_the_worker_is_reported(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, program: str, problem: str
 ) -> None:
     async def work(found: LiveCluster) -> None:
@@ -109,7 +109,7 @@ def test_what_does_not_end_well_is_told(
     proved(monkeypatch, tmp_path, program, work)
 
 
-def test_the_worker_plays_faults_and_compares(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_the_real_worker_simulates_faults(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     async def work(found: LiveCluster) -> None:
         await found.prove(ROOT)
         (nothing,) = (await ended(found)).faults

@@ -1,4 +1,7 @@
-"""What the console reads from a document and the manager's facts: pure, so each situation is written down here."""
+"""Tests of the status that the console derives from a CIB and the manager's reply.
+
+The code is pure, so each situation is given as data.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +43,7 @@ from .readings_helpers import (
 RICH = REPO_ROOT / "tests" / "golden/cib/rich.xml"
 
 
-def test_a_takeover_is_told_from_the_loss_to_the_last_start() -> None:
+def test_a_failover_is_shown_from_the_loss_to_the_last_start() -> None:
     seen = build_snapshot(
         reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "down"), fences=(FENCED,)), LocalTime(AT + 60, UTC)
     )
@@ -64,8 +67,8 @@ def test_a_takeover_is_told_from_the_loss_to_the_last_start() -> None:
 
 
 @pytest.mark.parametrize("began", [f'last-rc-change="{AT}"', ""])
-def test_a_takeover_is_not_over_while_a_service_is_being_started(began: str) -> None:
-    """What is under way has no time in the status, as a rule."""
+def test_a_failover_is_not_over_while_a_service_is_starting(began: str) -> None:
+    """A pending operation usually has no timestamp in the status section."""
     start = recorded("ip", "start", AT, rc=193, status=-1).replace(f'last-rc-change="{AT}"', began)
     fenced = msgspec.structs.replace(FENCED, ended_at=AT)
     seen = build_snapshot(
@@ -78,7 +81,7 @@ def test_a_takeover_is_not_over_while_a_service_is_being_started(began: str) -> 
     assert case.incident.ended_at is None
 
 
-def test_what_a_lost_node_had_begun_keeps_no_incident_open() -> None:
+def test_a_pending_action_on_a_lost_node_keeps_no_incident_open() -> None:
     stop = recorded("ip", "stop", AT, rc=193, status=-1).replace(f'last-rc-change="{AT}"', "")
     seen = build_snapshot(
         reply(TAKEN_OVER, node(2, history("ip", stop), state=GONE), presences=("online", "down"), fences=(FENCED,)),
@@ -186,12 +189,12 @@ def test_a_failure_names_its_reason_and_hides_its_secrets() -> None:
         ),
     ],
 )
-def test_the_verdict_is_the_worst_there_is(change: dict[str, Any], verdict: str) -> None:
+def test_the_verdict_is_the_worst_condition(change: dict[str, Any], verdict: str) -> None:
     assert read(reply(TAKEN_OVER, node(2), **change)).verdict.text == verdict
 
 
 @pytest.mark.parametrize("name", MATRIX)
-def test_the_console_and_the_api_say_first_what_all_say_first(name: str) -> None:
+def test_the_console_ranks_headlines_like_the_other_tools(name: str) -> None:
     state, more, codes = MATRIX[name]
     found = read(state.reply(**more), NOW)
     first, *others = codes.split()
@@ -218,7 +221,7 @@ def test_the_etag_changes_with_what_is_shown_and_not_with_the_time() -> None:
     assert read(first).etag == read(first, AT + 90).etag != read(reply(TAKEN_OVER, node(2), quorate=False)).etag
 
 
-def test_nobody_misses_a_fence_device() -> None:
+def test_a_fence_device_has_no_downtime() -> None:
     whole = parse_cib(reply(TAKEN_OVER, node(2)))
     (resting,) = whole.root.iterfind("configuration/nodes/node[@uname='n1']")
     resting.append(
@@ -256,7 +259,7 @@ def test_remote_nodes_are_nodes_without_a_vote() -> None:
         ("all is well", "web", "web runs on n1 and stays there"),
     ],
 )
-def test_of_a_lost_node_nobody_says_that_a_service_runs_there(name: str, service: str, said: str) -> None:
+def test_no_service_is_reported_as_running_on_a_lost_node(name: str, service: str, said: str) -> None:
     state, more, _ = MATRIX[name]
     found = explain_placement(build_snapshot(state.reply(**more), LocalTime(NOW, UTC)), service)
     assert found is not None and found.text.text == said

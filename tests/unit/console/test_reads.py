@@ -1,4 +1,4 @@
-"""What can be read of a live cluster, through the API: by whom, how often, and what is said when it cannot be."""
+"""Tests of reading a live cluster through the API: who may read, how often, and the errors when reading fails."""
 
 from __future__ import annotations
 
@@ -83,12 +83,12 @@ def test_each_part_has_an_address(tmp_path: Path, path: str, check: Callable[[An
 @pytest.mark.parametrize(
     "path", ["/nodes/n9", "/resources/x%3Cb%3E", "/resources/nothing/why", "/incidents/none", "/nodes/n1/x"]
 )
-def test_what_does_not_exist(tmp_path: Path, path: str) -> None:
+def test_unknown_objects_give_404(tmp_path: Path, path: str) -> None:
     answer = get(cluster(2), tmp_path, path)
     assert answer.status == 404
 
 
-def test_a_reader_asks_again_only_for_news(tmp_path: Path) -> None:
+def test_the_etag_changes_only_with_the_status(tmp_path: Path) -> None:
     standing = cluster(2)
 
     async def work(found: LiveCluster) -> None:
@@ -105,7 +105,7 @@ def test_a_reader_asks_again_only_for_news(tmp_path: Path) -> None:
     run(standing, tmp_path, work)
 
 
-def test_many_visitors_with_the_same_rights_cost_the_manager_four_looks_a_second(tmp_path: Path) -> None:
+def test_users_with_the_same_rights_cause_at_most_four_queries_a_second(tmp_path: Path) -> None:
     standing, users = cluster(2), ("root", "guest", "webmaster", "mover")
 
     async def work(found: LiveCluster) -> float:
@@ -121,7 +121,7 @@ def test_many_visitors_with_the_same_rights_cost_the_manager_four_looks_a_second
         assert 1 <= looks <= took * 4 + 1
 
 
-def test_access_lists_decide_what_a_user_sees(tmp_path: Path) -> None:
+def test_acls_decide_what_a_user_sees(tmp_path: Path) -> None:
     standing = cluster(2, LOCK)
     whole = get(standing, tmp_path, "/configuration", Principal(user="guest"))
     assert b"s3cret" not in whole.body and b'name="passwd" value="******"' in whole.body
@@ -148,7 +148,7 @@ def test_access_lists_decide_what_a_user_sees(tmp_path: Path) -> None:
         )
 
 
-def test_many_questions_for_reasons_do_not_hold_up_an_act(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_many_why_requests_do_not_delay_an_action(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     standing, goes_on = cluster(2), threading.Event()
     monkeypatch.setattr(manager, "explain_placement", lambda seen, name: goes_on.wait(PATIENCE_SECONDS) and None)
 
@@ -183,7 +183,7 @@ def test_the_link_of_an_alert_shows_its_incident_alone(tmp_path: Path) -> None:
         assert get(standing, tmp_path, path, who).status == 403
 
 
-def test_a_manager_that_is_down_is_told_as_such(tmp_path: Path) -> None:
+def test_a_manager_that_is_down_gives_503(tmp_path: Path) -> None:
     async def work() -> Answer:
         return await asked(app(LiveCluster(tmp_path / "manager.sock")), "GET", "/api/v1/status")
 
@@ -191,7 +191,7 @@ def test_a_manager_that_is_down_is_told_as_such(tmp_path: Path) -> None:
     assert answer.status == 503 and answer.json["rc"] == 102 and has_message(answer.json["detail"], "reasons.not-here")
 
 
-def test_events_tell_of_each_change_and_of_a_manager_that_ends(tmp_path: Path) -> None:
+def test_events_report_each_change_and_the_exit_of_the_manager(tmp_path: Path) -> None:
     standing = cluster(2)
 
     async def work(found: LiveCluster) -> None:

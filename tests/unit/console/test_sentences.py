@@ -1,4 +1,6 @@
-"""The console's sentences: each that is said has words in every language, and gets the fields that they name."""
+"""Every message that the console uses has a template in each language, and is passed the fields that the template
+names.
+"""
 
 from __future__ import annotations
 
@@ -14,13 +16,16 @@ import quorate.core.doctor
 from quorate.model.words import LANGUAGES, table
 
 SOURCES = (Path(quorate.console.__path__[0]), Path(quorate.core.doctor.__path__[0]))
-FUNCTIONS = {"told": "cluster", "effect": "effects"}  # which part of the words they take
+FUNCTIONS = {"told": "cluster", "effect": "effects"}  # the catalog part that each function uses
 ANY = "**"
 SPEAKERS = {"told": ("cluster_text", "make_point"), "effect": ("effect_text",)}  # the doctor has its own function
 
 
 def said(function: str) -> Iterator[tuple[str, set[str]]]:
-    """Codes with their fields (`ANY`: others, too); of one that is put together its beginning, with a star."""
+    """Yield each message code with its fields, where `ANY` means that there may be more.
+
+    A computed code is given as its prefix and `*`.
+    """
     part = f"{FUNCTIONS[function]}."
     for path in (path for source in SOURCES for path in sorted(source.rglob("*.py"))):
         tree = ast.parse(path.read_text())
@@ -50,13 +55,13 @@ def said(function: str) -> Iterator[tuple[str, set[str]]]:
 
 
 def _chosen(node: ast.expr) -> list[ast.expr]:
-    """What `a if b else c` can be."""
+    """Return the possible values of a conditional expression."""
     return [*_chosen(node.body), *_chosen(node.orelse)] if isinstance(node, ast.IfExp) else [node]
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
 @pytest.mark.parametrize("function", FUNCTIONS)
-def test_codes_and_words_fit_together(function: str, language: str) -> None:
+def test_codes_and_templates_match(function: str, language: str) -> None:
     words, used = table(language, FUNCTIONS[function]), set()
     for code, fields in said(function):
         names = [name for name in words if name.startswith(code[:-1])] if code.endswith("*") else [code]

@@ -1,4 +1,4 @@
-"""A configuration that is staged: what the manager would refuse for its size is refused before it is worked out."""
+"""A staged configuration that the manager would reject for its size is rejected before it is processed."""
 
 from __future__ import annotations
 

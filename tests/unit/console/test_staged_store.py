@@ -64,7 +64,7 @@ def test_the_file_of_a_later_version_stays_as_it_is(tmp_path: Path, text: bytes)
     assert store.loaded_changes == {} and path.read_bytes() == text and "reads format 1" in told[0]
 
 
-def test_a_full_disk_takes_nothing_that_was_kept(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_full_disk_loses_no_stored_change(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     path, told, write = tmp_path / "staged", list[str](), os.write
     path.write_bytes(FORMAT_1)
 

@@ -1,4 +1,4 @@
-"""Heavy work of one person holds up nobody else, and ends with its bounds."""
+"""One user's heavy job delays no other user, and is stopped at its limits."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ from .standing import cluster, live
 
 
 def endless(path: str) -> None:
-    """Says who it is, and never comes to an end."""
+    """Write the PID to `path` and loop forever."""
     Path(path).write_text(str(os.getpid()))
     while True:
         pass
@@ -56,7 +56,7 @@ def run(work: Callable[[Workers], Coroutine[Any, Any, None]]) -> None:
 
 
 def is_there(process: int) -> bool:
-    """And no zombie."""
+    """Return whether the process exists and is not a zombie."""
     try:
         return Path(f"/proc/{process}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
     except OSError:
@@ -83,7 +83,7 @@ def test_work_comes_back_from_its_process(tmp_path: Path) -> None:
     run(work)
 
 
-def test_endless_work_holds_up_only_who_has_asked_for_it(tmp_path: Path) -> None:
+def test_an_endless_job_blocks_only_its_own_user(tmp_path: Path) -> None:
     async def work(workers: Workers) -> None:
         file = tmp_path / "process"
         busy = [
@@ -113,7 +113,7 @@ def test_work_is_given_up_when_its_time_is_over(tmp_path: Path) -> None:
     run(work)
 
 
-def test_one_person_has_so_much_waiting_and_no_more(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_the_queue_of_each_user_is_limited(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr(module, "QUEUED_JOBS_MAX", 2)
 
     async def work(workers: Workers) -> None:
@@ -132,7 +132,7 @@ def test_one_person_has_so_much_waiting_and_no_more(monkeypatch: pytest.MonkeyPa
     run(work)
 
 
-def test_acts_and_staged_changes_are_worked_out_there(tmp_path: Path) -> None:
+def test_actions_and_staged_changes_are_computed_in_workers(tmp_path: Path) -> None:
     standing = cluster(2)
 
     async def work(workers: Workers) -> None:
@@ -154,7 +154,7 @@ def test_acts_and_staged_changes_are_worked_out_there(tmp_path: Path) -> None:
     assert db is not None and db.get("description") == "x"
 
 
-def test_who_stages_most_loses_his_oldest() -> None:
+def test_the_user_who_stages_most_loses_their_oldest_change() -> None:
     changes = StagedChanges(StagedChangeFile())
 
     def stage(id: str, by: str, size: int = 1) -> str:

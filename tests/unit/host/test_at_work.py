@@ -1,5 +1,7 @@
-"""A manager that is busy with one event shows that it works, up to a limit. All times are processor time: the machine's load has no say.
-A virtual machine that stands still for a moment may count that as processor time, so the first test works until it has seen enough.
+"""A manager that is busy with one event keeps signalling liveness, up to a limit.
+
+All times are CPU time, so the machine's load does not matter. A briefly paused virtual machine may count the pause as
+CPU time, so the first test works until it has seen enough heartbeats.
 """
 
 from __future__ import annotations
@@ -26,7 +28,7 @@ def work_until(is_so: Callable[[], bool]) -> None:
     raise AssertionError("not so after 50 s of work")
 
 
-def test_signs_are_given_while_it_works() -> None:
+def test_heartbeats_continue_while_the_manager_works() -> None:
     signs: list[int] = []
     at_work = BusyHeartbeat(lambda: signs.append(1), 1_000 * SECOND)
     at_work.start()
@@ -40,7 +42,7 @@ def test_signs_are_given_while_it_works() -> None:
     assert len(signs) == given
 
 
-def test_none_is_given_when_one_turn_has_taken_too_long() -> None:
+def test_heartbeats_stop_when_one_iteration_takes_too_long() -> None:
     signs: list[int] = []
     at_work = BusyHeartbeat(lambda: signs.append(1), 100 * MILLISECOND)
     at_work.start()
@@ -49,7 +51,7 @@ def test_none_is_given_when_one_turn_has_taken_too_long() -> None:
         work(0.5)
         given = len(signs)
         assert given <= 2
-        at_work.on_loop_iteration()  # the next turn has its own time
+        at_work.on_loop_iteration()  # the next iteration has a fresh time limit
         work_until(lambda: at_work.on_loop_iteration() or len(signs) > given)
     finally:
         at_work.stop()
@@ -60,7 +62,7 @@ def test_a_signal_that_comes_late_does_no_harm() -> None:
     at_work = BusyHeartbeat(lambda: signs.append(1), SECOND)
     at_work.start()
     at_work.stop()
-    assert callable(signal.getsignal(signal.SIGPROF))  # else the next line would end this process
+    assert callable(signal.getsignal(signal.SIGPROF))  # otherwise SIGPROF would kill this process
     work(0.01)
     signal.raise_signal(signal.SIGPROF)
     assert not signs

@@ -1,4 +1,4 @@
-"""How a node ends itself when the configured way fails or hangs."""
+"""Tests of how a node self-fences when the configured command fails or hangs."""
 
 from __future__ import annotations
 
@@ -15,7 +15,9 @@ from tests import REPO_ROOT
 
 @pytest.fixture
 def ended(monkeypatch: pytest.MonkeyPatch) -> list[bool]:
-    """Whether off was asked for each time that the command was not the last word; else these tests would restart the machine."""
+    """Stub the fallback, which would reboot this machine, and return a list that records its `off` argument for each
+    call.
+    """
     found: list[bool] = []
     monkeypatch.setattr(clock, "in_own_pid_namespace", lambda: True)
     monkeypatch.setattr(realtime, "end_pid_namespace", lambda off: found.append(off) or "not permitted")
@@ -26,7 +28,7 @@ def ended(monkeypatch: pytest.MonkeyPatch) -> list[bool]:
     ("command", "then"),
     [(("/bin/true",), []), (("/bin/false",), [False]), (("/nonexistent/off",), [False]), ((), [False])],
 )
-def test_a_command_that_fails_is_told_and_not_the_last_word(
+def test_a_failed_command_is_logged_and_followed_by_the_fallback(
     command: tuple[str, ...], then: list[bool], tmp_path: Path, ended: list[bool]
 ) -> None:
     self_fencing.end_node("reboot", command, Log("n1", "manager", str(tmp_path / "log")))
@@ -39,7 +41,10 @@ def test_a_command_that_fails_is_told_and_not_the_last_word(
 def test_the_kernel_ends_the_node_at_once_and_no_disk_is_waited_for(
     how: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """`o` lets each disk write first, and the services write on for as long. So may a log on such a disk."""
+    """SysRq `o` flushes each disk first, and services keep writing meanwhile.
+
+    A log on such a disk may block as well.
+    """
     trigger, gate = tmp_path / "trigger", threading.Event()
     monkeypatch.setattr(clock, "in_own_pid_namespace", lambda: False)
     monkeypatch.setattr(self_fencing, "SYSRQ_TRIGGER_FILE", str(trigger))
@@ -50,7 +55,7 @@ def test_the_kernel_ends_the_node_at_once_and_no_disk_is_waited_for(
     gate.set()
 
 
-def test_the_lock_agent_ends_the_node_in_the_same_way() -> None:
+def test_the_lock_agent_self_fences_in_the_same_way() -> None:
     agent = (REPO_ROOT / "agents/resource/quorate/lock").read_text()
     assert 'file.write("b")' in agent and '"o"' not in agent and '"poweroff", "-f"' not in agent
 
@@ -58,7 +63,7 @@ def test_the_lock_agent_ends_the_node_in_the_same_way() -> None:
 def test_a_command_that_hangs_is_left_behind(
     tmp_path: Path, ended: list[bool], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """It may hang where it cannot be killed, so nobody may wait for its end."""
+    """The command may hang where it cannot be killed, so nothing may wait for it to exit."""
     fork, begun, gate = os.fork, [], tmp_path / "gate"
     os.mkfifo(gate)
     monkeypatch.setattr(os, "fork", lambda: begun.append(fork()) or begun[-1])

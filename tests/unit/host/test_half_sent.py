@@ -1,5 +1,8 @@
-"""A request that never comes to its end holds no server, whichever it is: each is sent a piece now and then, so that it is never silent
-for long. The manager's and the engine's sockets have tests of their own (`host/test_ipc`, `host/test_local_socket`)."""
+"""No server lets an incomplete request hold a connection.
+
+Each server is sent a byte now and then, so that the connection is never idle for long. The manager's and the engine's
+sockets have their own tests (`sockets/test_ipc.py`, `engine/test_local_socket.py`).
+"""
 
 from __future__ import annotations
 
@@ -33,7 +36,7 @@ SHORT = 0.2
 
 
 async def heard(reader: asyncio.StreamReader) -> bytes:
-    """Until the end. A connection that is reset takes nothing back of what has come."""
+    """Read until EOF, keeping the data already received if the connection is reset."""
     pieces = []
     try:
         while piece := await reader.read(1_000):
@@ -46,7 +49,7 @@ async def heard(reader: asyncio.StreamReader) -> bytes:
 async def trickle(
     connect: Callable[[], Awaitable[tuple[asyncio.StreamReader, asyncio.StreamWriter]]], begin: bytes
 ) -> bytes:
-    """What was said until the other side ended the connection."""
+    """Trickle bytes until the server closes the connection, and return what it sent."""
     reader, writer = await connect()
     writer.write(begin)
     said = asyncio.ensure_future(heard(reader))
@@ -76,8 +79,8 @@ def test_the_tool_server_cuts_off_a_request_that_trickles(tmp_path: Path, monkey
         thread.join(PATIENCE_SECONDS)
 
 
-def test_the_lock_service_and_the_witness(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Also where the request was answered, and nobody waits for its body any more."""
+def test_the_lock_service_and_the_witness_cut_off_a_request_that_trickles(monkeypatch: pytest.MonkeyPatch) -> None:
+    """This also applies if the request was already answered and nothing waits for its body."""
     monkeypatch.setattr(arbiter, "BODY_SECONDS_MAX", SHORT)
 
     async def run() -> bytes:
@@ -100,7 +103,7 @@ def test_the_lock_service_and_the_witness(monkeypatch: pytest.MonkeyPatch) -> No
     assert asyncio.run(run()).startswith(b"HTTP/1.1 404"), "the answer has come, and then the connection was ended"
 
 
-def test_the_courier_cuts_off_a_request_that_trickles(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_peer_rpc_service_cuts_off_a_request_that_trickles(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(courier, "_REQUEST_TIMEOUT_SECONDS", SHORT)
     chosen = build.settings(f'state_dir = "{tmp_path}"\nrun_dir = "{tmp_path}"\n')
     path = tmp_path / "courier.sock"
@@ -115,7 +118,7 @@ def test_the_courier_cuts_off_a_request_that_trickles(tmp_path: Path, monkeypatc
     assert asyncio.run(run()) == b""
 
 
-def test_the_scheduler_goes_on_with_the_next_one(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_scheduler_worker_moves_on_to_the_next_client(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(worker, "REQUEST_TIMEOUT_NS", SECOND // 5)
     log = Log("n1", "scheduler", str(tmp_path / "log"))
     listener = sockets.listen(tmp_path / "s.sock")
@@ -133,15 +136,15 @@ def test_the_scheduler_goes_on_with_the_next_one(tmp_path: Path, monkeypatch: py
         half.sendall(struct.pack(">I", 1000))
         whole.sendall(frames.frame(msgspec.msgpack.encode(worker.SchedulerJob(key=7, wall_seconds=1, cib=b"<cib/>"))))
         reader, answers = frames.FrameReader(1 << 20), list[bytes]()
-        while len(answers) < 2:  # the first says who it is
+        while len(answers) < 2:  # the first message identifies the worker
             data = whole.recv(65_536)
             assert data
             answers += reader.feed(data)
         assert msgspec.msgpack.decode(answers[1], type=worker.SchedulerResult).key == 7
 
 
-def test_a_request_after_the_other_has_the_whole_time_each() -> None:
-    """Who sends without a pause has always begun the next one."""
+def test_each_pipelined_request_gets_the_full_timeout() -> None:
+    """A client that sends continuously always has a partial request pending."""
     deadlines, reader, now = Deadlines(), frames.FrameReader(1000), clock.now()
     deadlines.heard(1, reader, now)
     assert deadlines.late(now + REQUEST_TIMEOUT_NS) == [] and deadlines.late(now + REQUEST_TIMEOUT_NS + 1) == [1]

@@ -1,4 +1,4 @@
-"""Numbers that the kernel's headers give for each processor."""
+"""The ioctl request numbers match the kernel headers for each architecture."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from tests import REPO_ROOT
 
 Order = Literal["little", "big"]
 
-REQUESTS = {  # name: arguments, on x86, arm64 and s390x, on POWER
+REQUESTS = {  # name: (arguments, number on x86, arm64 and s390x, number on POWER)
     "WDIOC_GETSUPPORT": ({"kind": "W", "number": 0, "size": 40, "reads": True}, 0x80285700, 0x40285700),
     "WDIOC_KEEPALIVE": ({"kind": "W", "number": 5, "size": 4, "reads": True}, 0x80045705, 0x40045705),
     "WDIOC_SETTIMEOUT": ({"kind": "W", "number": 6, "size": 4, "reads": True, "writes": True}, 0xC0045706, 0xC0045706),
@@ -32,7 +32,7 @@ REQUESTS = {  # name: arguments, on x86, arm64 and s390x, on POWER
 
 
 @pytest.mark.parametrize("machine", ["x86_64", "aarch64", "s390x", "ppc64le"])
-def test_requests_have_the_numbers_of_the_processor(machine: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_requests_have_the_numbers_of_the_architecture(machine: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(os, "uname", lambda: SimpleNamespace(machine=machine))
     found = {name: ioctl.request(**given) for name, (given, _, _) in REQUESTS.items()}  # type: ignore[arg-type]
     assert found == {name: power if machine == "ppc64le" else others for name, (_, others, power) in REQUESTS.items()}
@@ -50,27 +50,30 @@ print(device._GETSUPPORT, device._KEEPALIVE, device._SETTIMEOUT, access._BLKSSZG
 
 @pytest.mark.parametrize(("machine", "column"), [("s390x", 1), ("ppc64le", 2)])
 def test_the_watchdog_and_the_quorum_disk_use_them(machine: str, column: int) -> None:
-    """They work them out when they are loaded, so in a process of its own."""
+    """They compute the numbers at import time, so the test uses a separate process."""
     told = subprocess.run(
         [sys.executable, "-P", "-c", ASKED, machine], capture_output=True, text=True, check=True
     ).stdout
     assert [int(each) for each in told.split()] == [row[column] for row in list(REQUESTS.values())[:5]]
 
 
-def test_no_number_of_the_kernel_is_read_in_a_fixed_order_of_bytes() -> None:
-    """`host` reads what this machine has written, but for the formats of the network, which are "big" everywhere."""
+def test_no_kernel_value_is_read_in_a_fixed_byte_order() -> None:
+    """`host` reads data in native byte order, except for network formats, which are big-endian everywhere."""
     fixed = re.compile(r"""(?:from|to)_bytes\(.*"little"(?! if)""")
     assert [str(file) for file in sorted((SOURCE / "host").rglob("*.py")) if fixed.search(file.read_text())] == []
 
 
-def test_no_request_that_differs_between_processors_is_a_figure() -> None:
-    """Those of terminals, 0x54.., are others on POWER: `termios` has them. Those of sockets, 0x89.., are the same everywhere."""
+def test_no_architecture_specific_request_number_is_hard_coded() -> None:
+    """Terminal requests (0x54..) differ on POWER and come from `termios`.
+
+    Socket requests (0x89..) are the same everywhere.
+    """
     figure = re.compile(r"^_?\w*(?:IOC|BLK)\w* *= *0x(?!89)", re.MULTILINE)
     assert [str(file) for file in sorted(SOURCE.rglob("*.py")) if figure.search(file.read_text())] == []
 
 
 @pytest.mark.parametrize("order", ["little", "big"])
-def test_corosyncs_numbers_are_in_the_order_of_the_machine(order: Order, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_corosync_values_are_read_in_native_byte_order(order: Order, monkeypatch: pytest.MonkeyPatch) -> None:
     def cmap_get(handle: object, key: bytes, buffer: Any, length: Any, kind: object) -> int:  # noqa: ANN401 - of ctypes
         buffer.raw, length._obj.value = (1000).to_bytes(4, order), 4
         return corosync.OK
@@ -81,9 +84,7 @@ def test_corosyncs_numbers_are_in_the_order_of_the_machine(order: Order, monkeyp
 
 
 @pytest.mark.parametrize("order", ["little", "big"])
-def test_the_hop_limit_of_a_neighbour_is_in_the_order_of_the_machine(
-    order: Order, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_the_hop_limit_is_read_in_native_byte_order(order: Order, monkeypatch: pytest.MonkeyPatch) -> None:
     ancillary = [(socket.IPPROTO_IPV6, socket.IPV6_HOPLIMIT, (255).to_bytes(4, order))]
     limits = []
     monkeypatch.setattr(neighbour, "sys", SimpleNamespace(byteorder=order))

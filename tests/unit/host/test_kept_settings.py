@@ -1,4 +1,4 @@
-"""What a node starts by: the agreed settings over its own file."""
+"""Tests of the settings that a node starts with: the agreed settings take precedence over its own file."""
 
 from pathlib import Path
 
@@ -54,7 +54,7 @@ def test_without_agreed_settings_the_file_counts(config: Path) -> None:
     assert node_settings(config) == load_settings(config)
 
 
-def test_what_was_agreed_counts_and_links_are_the_files(config: Path) -> None:
+def test_agreed_settings_win_but_links_come_from_the_file(config: Path) -> None:
     assert apply_agreed_settings(config, config.parent, agreed_of(config, token_ms=3_000)) is False
     assert load_settings(config).token_ms == 3_000 and config.read_text().startswith("# our web servers")
     assert matches_agreed_settings(load_settings(config))
@@ -63,20 +63,19 @@ def test_what_was_agreed_counts_and_links_are_the_files(config: Path) -> None:
     started = node_settings(config)
     assert started.token_ms == 3_000
     assert started.links == load_settings(config).links
-    assert (
-        apply_agreed_settings(config, config.parent, agreed_of(config, token_ms=4_000, epoch=2)) is True
-    )  # what somebody has edited stays
+    # A manual edit of the file is kept.
+    assert apply_agreed_settings(config, config.parent, agreed_of(config, token_ms=4_000, epoch=2)) is True
     assert load_settings(config).token_ms == 5_000 and node_settings(config).token_ms == 4_000
 
 
-def test_an_edited_file_that_is_no_wish_any_more_is_remembered(config: Path) -> None:
+def test_a_superseded_file_edit_is_remembered(config: Path) -> None:
     assert load_agreed_settings(config.parent, SUPERSEDED_FILE) is None
     for passed in (agreed_of(config, token_ms=700), None, None):
         store_agreed_settings(config.parent, passed, SUPERSEDED_FILE)
         assert load_agreed_settings(config.parent, SUPERSEDED_FILE) == passed
 
 
-def test_the_engine_is_the_files(config: Path) -> None:
+def test_the_engine_comes_from_the_file(config: Path) -> None:
     store_agreed_settings(config.parent, agreed_of(config))
     config.write_text('engine = "corosync"\n' + config.read_text())
     assert node_settings(config).engine == "corosync"
@@ -116,7 +115,7 @@ def test_a_damaged_copy_is_none_and_a_newer_one_is_refused(config: Path) -> None
 
 
 def test_version_1_is_read(tmp_path: Path) -> None:
-    """What stands here was written by the first release that keeps settings; never change it."""
+    """This text was written by the first release that stores settings. Never change it."""
     text = (
         '{"cluster":"web","nodes":[{"name":"n1","id":1}],"links":[],"engine":"heartbeat","token_ms":1000,"quorum":{},'
     )

@@ -1,4 +1,4 @@
-"""A process whose memory is locked has all of its code in memory, except what it never uses of the cryptographic libraries."""
+"""A process with locked memory has all its code resident, except for the unused parts of the cryptographic libraries."""
 
 from __future__ import annotations
 
@@ -27,7 +27,8 @@ for line in open("/proc/self/smaps"):
 print(json.dumps([refused, locked, code]))
 """
 
-# Each page of the libraries' code becomes a mapping of its own. Else the kernel also maps the pages around it, and hides what is lacking.
+# Make each page of library code a separate mapping. Otherwise the kernel also maps the surrounding pages, which hides
+# missing ones.
 PRECISE = """
 import ctypes
 libc = ctypes.CDLL(None)
@@ -48,7 +49,7 @@ for size in range(wire.PACKET_BYTES_MAX):
 
 
 def locked(*arguments: str, program: str = PROGRAM) -> tuple[int, dict[str, tuple[int, int]]]:
-    """Kilobytes that are locked, and for each file its code and how much of that is in memory."""
+    """Return the locked kilobytes and, for each file, the size of its code and how much of that is resident."""
     done = subprocess.run([sys.executable, "-c", program, *arguments], capture_output=True, text=True, check=True)
     refused, size, code = json.loads(done.stdout)
     if refused:
@@ -61,7 +62,7 @@ def test_all_code_is_in_memory() -> None:
     assert len(code) > 10 and all(present == size for size, present in code.values())
 
 
-def test_only_the_used_part_of_cryptographic_libraries_is() -> None:
+def test_only_the_used_part_of_cryptographic_libraries_is_in_memory() -> None:
     whole, _ = locked()
     size, code = locked("rehearse")
     lacking = {name.partition(".so")[0] for name, (size, present) in code.items() if present < size}
@@ -70,7 +71,7 @@ def test_only_the_used_part_of_cryptographic_libraries_is() -> None:
 
 
 def test_gaps_inside_of_libraries_do_not_matter() -> None:
-    """Some linkers leave a part of the file between code and data that nobody may read."""
+    """Some linkers leave an unreadable part of the file between code and data."""
     gap = "import mmap, os, sys\ngap = mmap.mmap(os.open(sys.executable, os.O_RDONLY), 4096, mmap.MAP_PRIVATE, 0)\n"
     size, _ = locked("rehearse", program=gap + PROGRAM)
     whole, _ = locked(program=gap + PROGRAM)

@@ -1,5 +1,7 @@
-"""What commit b1b848a has written is read as it is: key file, quorum disk, lock store, alerts' journal. Its state directory:
-`test_old_state`. The samples were made by its own code."""
+"""Files written by commit b1b848a can still be read: key file, quorum disk, lock store and alert journal.
+
+That commit's code made the samples. `test_old_state` covers its state directory.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The manager goes ahead of ordinary programs, and what it starts does not."""
+"""The manager runs at a higher priority than ordinary programs, but its children do not."""
 
 from __future__ import annotations
 

@@ -79,7 +79,7 @@ def test_agents_get_their_log_only_while_it_has_room(run: Path) -> None:
     assert log.environment_for_agent(environment) == environment and log.end_offset() == 0
     flood(run, "space")
     with open(log.path, "ab") as file:
-        file.write(bytes(100_000))  # an action that has begun can still log
+        file.write(bytes(100_000))  # a running action can still log
     assert log.environment_for_agent(environment) == {"A": "b"}
     drain(run)
     assert log.environment_for_agent(environment) == environment

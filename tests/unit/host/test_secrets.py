@@ -1,4 +1,4 @@
-"""Secrets on a node's disk: who may read them, which value counts, what a damaged one does."""
+"""Tests of secrets on a node's disk: who may read them, which value wins, and how damage is handled."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ def test_names_that_leave_the_directory_are_refused(store: SecretStore, name: st
     assert not store.directory.exists()
 
 
-def test_no_parameter_is_called_like_what_is_known_of_another(store: SecretStore) -> None:
+def test_a_parameter_name_cannot_collide_with_the_metadata_of_another(store: SecretStore) -> None:
     store.merge([secret("hush", 5_000)])
     for name in ("password.sign", "password.gone", "password.new"):
         with pytest.raises(SecretError, match=pattern_of("configuration.secret-parameter")):
@@ -87,7 +87,7 @@ def test_a_value_that_no_agent_can_be_given_is_refused(store: SecretStore) -> No
         (secret("a\0b", 1), say("configuration.secret-zero")),
     ],
 )
-def test_why_a_secret_cannot_be_kept_is_a_code(given: Secret, problem: Sentence | None) -> None:
+def test_an_invalid_secret_is_rejected_with_a_message_code(given: Secret, problem: Sentence | None) -> None:
     assert validate_secret(given) == problem
 
 

@@ -1,4 +1,4 @@
-"""quorate.toml on the disk follows what was agreed."""
+"""quorate.toml on disk is updated to match the agreed settings."""
 
 import os
 import stat
@@ -43,8 +43,8 @@ def test_what_cannot_be_written_leaves_the_file(tmp_path, monkeypatch):
     assert target.read_text() == FILE and os.listdir(tmp_path) == ["quorate.toml"]
 
 
-def test_a_file_that_was_saved_elsewhere_stays_what_it_is(tmp_path):
-    """Line ends and comments; the byte order mark goes with the first change."""
+def test_a_file_saved_on_another_system_keeps_its_format(tmp_path):
+    """Line endings and comments are kept. The byte order mark is dropped at the first change."""
     target = tmp_path / "quorate.toml"
     target.write_bytes(FILE.replace("\n", "\r\n").encode("utf-8-sig"))
     assert not update_config_file(target, AGREED)

@@ -1,4 +1,6 @@
-"""`quorate drill`: when it refuses, what it writes, and that a drill which is stopped at any step leaves the service on its way home."""
+"""Tests of `quorate drill`: when it refuses, what it writes, and that the service returns home if a drill is stopped at
+any step.
+"""
 
 from __future__ import annotations
 
@@ -102,7 +104,7 @@ def no_nodes(constraints: str = "", options: str = "") -> Cib:
         ),
     ],
 )
-def test_no_drill_without_a_second_place_or_beside_something_else(
+def test_a_drill_needs_a_second_node_and_no_other_activity(
     service: DrilledService, told: StatusReply, configuration: Cib, words: str
 ) -> None:
     assert words in " ".join(drill_objections(service, told, configuration, T))
@@ -124,7 +126,7 @@ def test_power_is_cut_only_by_a_device_that_has_worked_lately() -> None:
 
 
 def wanted(at: int, constraint: bytes) -> list[str]:
-    """The nodes that the constraint prefers at that time."""
+    """Return the nodes that the constraint prefers at the time `at`."""
     rules = etree.fromstring(constraint).findall("rule")
     nodes = ("n1", "n2")
     return [
@@ -142,7 +144,7 @@ def test_the_constraint_alone_brings_the_service_home() -> None:
 
 
 class Cluster:
-    """A service that goes where the constraint wants it. `fails_at`: the number of the look at which something happens."""
+    """A fake cluster whose service follows the constraint. It calls `happens` at poll number `fails_at`."""
 
     def __init__(
         self, monkeypatch: pytest.MonkeyPatch, happens: Callable[[], None] = lambda: None, fails_at: int = -1
@@ -210,7 +212,7 @@ def test_a_drill_that_is_stopped_anywhere_brings_the_service_home(
 
 
 class Late(Cluster):
-    """A home that boots late: nothing runs there for the time of the test."""
+    """A cluster whose home node boots late, so that nothing runs there during the test."""
 
     @property
     def place(self) -> str:
@@ -222,7 +224,7 @@ def test_a_home_that_boots_late_gets_its_service_back_all_the_same(
     monkeypatch: pytest.MonkeyPatch, is_cleared: bool
 ) -> None:
     cluster, said = Late(monkeypatch), list[str]()
-    if is_cleared:  # by `crm resource clear` in the middle
+    if is_cleared:  # as if by `crm resource clear` during the drill
         cluster.happens, cluster.fails_at = lambda: setattr(cluster, "way", b""), 1
     done = DrillRunner(plan(), cluster, None, said.append).run(DRILL)  # type: ignore[arg-type]
     assert not done.is_done
@@ -232,7 +234,7 @@ def test_a_home_that_boots_late_gets_its_service_back_all_the_same(
     assert is_cleared or wanted(cluster.now + 3600, cluster.way) == ["n1"]
 
 
-def test_a_closed_terminal_ends_no_drill(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_closed_terminal_does_not_crash_a_drill(monkeypatch: pytest.MonkeyPatch) -> None:
     def gone(_: str) -> None:
         raise OSError(5, "Input/output error")
 
@@ -243,7 +245,7 @@ def test_a_closed_terminal_ends_no_drill(monkeypatch: pytest.MonkeyPatch) -> Non
 
 
 class Turns:
-    """In place of an event: so many questions."""
+    """Replaces the stop event, and allows `count` probes."""
 
     def __init__(self, count: int) -> None:
         self.left = count
@@ -254,7 +256,7 @@ class Turns:
 
 
 def begun(monkeypatch: pytest.MonkeyPatch, answered: Callable[[], bool]) -> trial.ProbingClient:
-    """It has asked once."""
+    """Return a client that has probed once."""
     asking = trial.ProbingClient((), (), "true")
     monkeypatch.setattr(asking, "_probe", answered)
     asking._stop_event = Turns(0)  # type: ignore[assignment]
@@ -263,7 +265,7 @@ def begun(monkeypatch: pytest.MonkeyPatch, answered: Callable[[], bool]) -> tria
     return asking
 
 
-def test_a_program_that_takes_its_time_is_no_outage(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_slow_probe_program_is_not_an_outage(monkeypatch: pytest.MonkeyPatch) -> None:
     now, answers = [0.0], [True, True, True, False, False, True]
 
     def answered() -> bool:
@@ -279,7 +281,7 @@ def test_a_program_that_takes_its_time_is_no_outage(monkeypatch: pytest.MonkeyPa
 
 
 def test_a_program_that_waits_through_the_outage_hides_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
-    """`psql` and `curl` wait by themselves."""
+    """`psql` and `curl` block until the service answers."""
     now, took, seen = [0.0], [0.25, 0.25, 5.25], list[tuple[bool, int]]()
 
     def answered() -> bool:
@@ -299,11 +301,11 @@ def test_a_program_that_waits_through_the_outage_hides_nothing(monkeypatch: pyte
     assert asking.is_service_answering(since=now[0]) and not asking.is_service_answering(since=now[0] + 1)
 
 
-def test_an_answer_from_before_the_takeover_does_not_end_the_measurement(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_answer_from_before_the_switchover_does_not_end_the_measurement(monkeypatch: pytest.MonkeyPatch) -> None:
     cluster = Cluster(monkeypatch)
 
     class Waiting(trial.ProbingClient):
-        """Its question is open since just before the service has moved, and is answered 3 s after it."""
+        """A client whose probe starts just before the service moves and is answered 3 s after the move."""
 
         def is_service_answering(self, since: float = 0.0) -> bool:
             return since <= self._answered_at or cluster.now >= since + 3
@@ -322,7 +324,7 @@ def test_a_second_drill_at_the_same_time_is_refused(monkeypatch: pytest.MonkeyPa
         DrillRunner(plan(), cluster, None, lambda line: None).run(DRILL)  # type: ignore[arg-type]
 
 
-def test_the_record_keeps_the_last_word() -> None:
+def test_merged_records_keep_the_latest_entries() -> None:
     begun = DrillRecord(drills=(DRILL,), checks=(ServiceReadinessCheck(service="server", checked_at=5, nodes=("n1",)),))
     later = DrillRecord(
         drills=(Drill(id="d", service="web", at=T, user="root", cuts_power=False, cib_version="1", outcome="done"),)
@@ -366,7 +368,7 @@ def told(node: str, *facts: ReadinessFact, is_active: bool = False) -> Readiness
         ("tcp :: 81", False),
     ],
 )
-def test_a_port_is_taken_where_the_addresses_meet(listens: str, is_taken: bool) -> None:
+def test_a_port_counts_as_taken_if_the_addresses_overlap(listens: str, is_taken: bool) -> None:
     serving = told("n1", ReadinessFact("serves", "tcp 10.0.0.100 80", "nginx"), is_active=True)
     found = find_problems({"n1": serving, "n2": told("n2", ReadinessFact("taken", listens, "apache2"))}, {}, T)
     assert [lack.said.code for lack in found] == ["drill.port-taken"] * is_taken
@@ -393,7 +395,7 @@ def certificate(first_day: int, *names: str) -> bytes:
 def test_a_certificate_must_be_valid_now_and_for_the_same_names(
     tmp_path: Path, first_day: int, name: str, codes: list[str]
 ) -> None:
-    """Each node may have its own name in it."""
+    """Each node's certificate may also contain the node's own name."""
     answers = {}
     for own, text in (
         ("n1", certificate(-1, "shop.example.com", "n1.example.com")),
@@ -422,7 +424,7 @@ def test_a_file_that_a_pattern_finds_on_one_node_only() -> None:
     assert said() == [], "an earlier release does not tell of patterns"
 
 
-def test_each_folder_on_the_way_to_a_file_is_compared(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_each_parent_directory_of_a_file_is_compared(monkeypatch: pytest.MonkeyPatch) -> None:
     reach = ServicePathFinder()
     reach.paths = dict.fromkeys(("/srv/shop/www/index.html", "/srv/other/logs/new.log"), PathOrigin(named_by="root"))
     monkeypatch.setattr(paths, "file_type", lambda path: "file" if path.endswith(".html") else "")
@@ -430,7 +432,7 @@ def test_each_folder_on_the_way_to_a_file_is_compared(monkeypatch: pytest.Monkey
     assert found == ["/srv/shop/www", "/srv/shop", "/srv/other/logs"]
 
 
-def test_room_is_looked_for_in_the_folder_of_a_log_that_is_not_there_yet() -> None:
+def test_free_space_is_checked_in_the_directory_of_a_log_that_does_not_exist_yet() -> None:
     found = (
         ReadinessFact("path", "/var/log/shop/error.log", ""),
         ReadinessFact("path", "/var/log/shop", "folder"),
@@ -439,7 +441,7 @@ def test_room_is_looked_for_in_the_folder_of_a_log_that_is_not_there_yet() -> No
     assert machine.directories_written_by_service(found) == ["/var/lib/db", "/var/log/shop"]
 
 
-def test_a_firewall_is_told_by_the_rule_that_keeps_clients_out() -> None:
+def test_a_firewall_problem_names_the_blocking_rule() -> None:
     def said(rules: str) -> list[str]:
         answers = {
             "n1": told("n1", ReadinessFact("firewall", "input"), is_active=True),
@@ -451,7 +453,7 @@ def test_a_firewall_is_told_by_the_rule_that_keeps_clients_out() -> None:
     assert said(head) == [] and said(f"{head}\ntcp dport 443 drop") == ["tcp dport 443 drop"]
 
 
-def test_numbers_of_users_count_only_where_files_move() -> None:
+def test_uids_matter_only_where_files_move() -> None:
     ours, theirs = ReadinessFact("user-number", "db", "105"), ReadinessFact("user-number", "db", "110")
     assert find_problems({"n1": told("n1", ours, is_active=True), "n2": told("n2", theirs)}, {}, T) == ()
     moving = told("n1", ours, ReadinessFact("on-disk", "/srv/db", "present"), is_active=True)
@@ -460,7 +462,7 @@ def test_numbers_of_users_count_only_where_files_move() -> None:
     ]
 
 
-def test_what_a_service_makes_for_itself_is_no_difference() -> None:
+def test_files_that_a_service_creates_itself_are_not_differences() -> None:
     made = [
         ReadinessFact("path", path, "file")
         for path in ("/run/server.pid", "/var/log/server/access.log", "/var/lib/server/db.sock")
@@ -468,7 +470,7 @@ def test_what_a_service_makes_for_itself_is_no_difference() -> None:
     assert find_problems({"n1": told("n1", *made, is_active=True), "n2": told("n2")}, {}, T) == ()
 
 
-def test_what_starts_outside_the_cluster_is_told_of_each_node() -> None:
+def test_what_starts_outside_the_cluster_is_reported_for_each_node() -> None:
     """Debian enables a service on every node where it is installed."""
     facts = (
         ReadinessFact("at-boot", "nginx.service", "enabled"),
@@ -493,8 +495,8 @@ def test_each_code_of_the_table_finds_its_fields() -> None:
     assert all(template_fields(known[code.removeprefix("drill.")]) <= given for code in codes)
 
 
-def test_what_a_node_does_not_tell_is_not_missing() -> None:
-    """A look that was cut short says nothing against the node."""
+def test_facts_that_a_node_does_not_report_are_not_missing() -> None:
+    """A check that was cut short is no evidence against the node."""
     full = [
         ReadinessFact("user", "www", "present"),
         ReadinessFact("path", "/etc/x", "file"),

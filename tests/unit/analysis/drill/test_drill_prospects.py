@@ -1,4 +1,4 @@
-"""`quorate drill` moves a service only to a node that would take it, and looks again before it begins."""
+"""`quorate drill` moves a service only to a node that can run it, and checks again before it starts."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def found(cib: Cib, *, is_hard: bool = False) -> str:
 
 
 @pytest.mark.parametrize("is_hard", [False, True])
-def test_a_node_that_can_run_it(is_hard: bool) -> None:
+def test_an_eligible_node_is_a_target(is_hard: bool) -> None:
     cib = running(*BOTH, count=2)
     assert found(cib, is_hard=is_hard) == "" and possible_targets(
         *find_services(cib, NOW, ("web",)), "n1", cib, NOW
@@ -37,13 +37,13 @@ def test_a_node_that_can_run_it(is_hard: bool) -> None:
 @pytest.mark.parametrize(
     ("name", "value"), [("standby", "on"), ("maintenance", "true"), ("fail-count-web#start_0", "INFINITY")]
 )
-def test_a_node_that_cannot(name: str, value: str) -> None:
+def test_an_ineligible_node_is_not_a_target(name: str, value: str) -> None:
     cib = running(*BOTH, count=2)
     set_transient_attribute(cib.root, "n2", name, value)
     assert "no other node can run web" in found(cib)
 
 
-def test_a_service_that_is_not_managed() -> None:
+def test_an_unmanaged_service_is_refused() -> None:
     cib = running(*BOTH, count=2)
     meta = '<meta_attributes id="m"><nvpair id="m-1" name="is-managed" value="false"/></meta_attributes>'
     web = cib.find_id("web")
@@ -58,7 +58,7 @@ def test_a_power_cut_must_cost_nothing_else() -> None:
     assert found(cib) == "" and found(cib, is_hard=True).endswith("db stops")
 
 
-def test_what_has_changed_since_the_question(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_changes_since_the_confirmation_are_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     cib = running(*BOTH, count=2)
     (service,) = find_services(cib, NOW, ("web",))
     monkeypatch.setattr(drill.time, "time", lambda: NOW)

@@ -1,4 +1,4 @@
-"""The plan of an update, and what the command says to bad input."""
+"""Tests of the rolling update plan, and of the command's response to bad input."""
 
 from __future__ import annotations
 
@@ -43,7 +43,10 @@ def service(id: str, agent: str = "Dummy") -> str:
 def cluster(
     resources: str, running: dict[str, dict[str, str]], constraints: str = "", scores: tuple[str, ...] = ()
 ) -> Cib:
-    """`running`: by node, the last operation of each resource. `scores`: nodes on which `db` may be promoted."""
+    """Build a CIB.
+
+    `running` has each resource's last operation by node, and `scores` the nodes on which `db` may be promoted.
+    """
     states = ""
     for i, name in enumerate(NAMES, 1):
         history = "".join(
@@ -135,7 +138,7 @@ def test_bad_options_exit_with_2_and_say_why(words: list[str], sentence: str) ->
     assert result.exit_code == 2 and sentence in result.output
 
 
-def test_the_simulator_plays_the_plan_from_where_the_services_are() -> None:
+def test_the_simulator_runs_the_plan_from_the_current_placement() -> None:
     home = '<rsc_location id="home" rsc="one" node="n2" score="100"/>'
     cib = cluster(service("one"), {"n2": {"one": "start"}}, home)
     run = UpdateRun(id="r", requested_by="root", began_at=NOW, turns=tuple(NodeUpdateTurn(node=name) for name in NAMES))

@@ -1,4 +1,4 @@
-"""arbiter.toml: what is accepted, and each mistake in words with its line."""
+"""Tests of arbiter.toml: what is accepted, and that each error is reported with its line."""
 
 from __future__ import annotations
 
@@ -73,14 +73,14 @@ def test_the_example_is_right():
         ('store = "etcd"\n' + GOOD + "[etcd]\nendpoints = []\n", "line 8: etcd.endpoints: names no address"),
     ],
 )
-def test_a_mistake_is_told_with_its_place_and_a_remedy(text: str, words: str):
+def test_an_error_is_reported_with_its_location_and_a_remedy(text: str, words: str):
     with pytest.raises(SettingsError) as caught:
         read(text)
     assert words in str(caught.value)
     assert all(mistake.remedy for mistake in caught.value.problems)
 
 
-def test_every_mistake_is_told_at_once():
+def test_all_errors_are_reported_at_once():
     with pytest.raises(SettingsError) as caught:
         read('state_dir = "x"\n' + CLIENT.replace(HASH, "y") + "[plain]\n")
     assert len(caught.value.problems) == 4
@@ -99,7 +99,7 @@ def test_a_token_is_known_by_its_hash_only():
         assert tokens.find_client(wrong) is None
 
 
-def test_who_may_speak_for_whom_about_what():
+def test_a_client_is_limited_to_its_owners_and_locks():
     own = TokenClient(name="n1", token_sha256=HASH)
     both = TokenClient(name="demo", token_sha256=HASH, owners=("n1", "n2"), locks=("web-*",))
     assert own.may_act_for("n1") and not own.may_act_for("n2")
@@ -121,10 +121,10 @@ def test_the_allow_list_of_the_plain_interface():
             identify_plain_client(clients, address, name)
 
 
-def test_a_rate_is_a_burst_and_then_so_many_a_second():
+def test_the_rate_limit_allows_a_burst_and_then_a_steady_rate():
     rates = RateLimiter()
     second = 1_000_000_000
     assert sum(rates.allows("a", 2.0, 0) for _ in range(50)) == 20
     assert sum(rates.allows("a", 2.0, second) for _ in range(50)) == 2
     assert rates.allows("b", 2.0, 0)
-    assert not rates.allows("a", 2.0, 0)  # time that goes back gives nothing
+    assert not rates.allows("a", 2.0, 0)  # a clock that goes back refills nothing

@@ -1,4 +1,6 @@
-"""The one queue: answers leave after the write, a failed write grants nothing, a failed disk ends the service."""
+"""Tests of the lock service's queue: replies follow the write, a failed write grants nothing, and a disk failure stops
+the service.
+"""
 
 from __future__ import annotations
 
@@ -80,7 +82,7 @@ def test_requests_that_come_together_are_written_together():
     assert (len(store.batches[0].locks), store.batches[0].last_token) == (20, 30)
 
 
-def test_of_two_who_ask_together_one_gets_it():
+def test_only_one_of_two_concurrent_requests_is_granted():
     async def work(service: LockService) -> None:
         replies = await asyncio.gather(service.decide_request(acquire()), service.decide_request(acquire(owner="n2")))
         assert [reply.outcome for reply in replies] == [LockOutcome.GRANTED, LockOutcome.HELD]
@@ -99,7 +101,7 @@ def test_what_changes_nothing_is_not_written():
     assert store.batches == []
 
 
-def test_a_full_disk_grants_nothing_and_the_next_may():
+def test_a_full_disk_fails_one_request_but_not_the_next():
     store = FakeStore()
 
     async def work(service: LockService) -> None:
@@ -109,16 +111,15 @@ def test_a_full_disk_grants_nothing_and_the_next_may():
         with pytest.raises(ServiceUnavailable):
             await service.decide_plain_request("default", PlainOperation.LOCK, "a")
         store.error = None
-        assert (
-            await service.decide_request(acquire(owner="n2"))
-        ).lock.token == 12  # the first one's is not given again
+        # The failed request's token is not reused.
+        assert (await service.decide_request(acquire(owner="n2"))).lock.token == 12
         assert (await service.decide_plain_request("default", PlainOperation.LOCK, "b")).text == "ok"
         assert not service.fatal_error.done()
 
     with_service(store, work)
 
 
-def test_a_disk_in_doubt_ends_the_service():
+def test_a_failed_fsync_stops_the_service():
     store = FakeStore()
 
     async def work(service: LockService) -> None:
@@ -150,7 +151,7 @@ def test_what_was_written_is_read_again(tmp_path: Path):
     lock = Lock(name="web", owner="n1", token=77, lease_ms=8_000, epoch=3, lineage=2)
     store = SqliteStore(tmp_path, is_first_use=True)
     token = store.load().last_token
-    assert token > 1_600_000_000_000  # milliseconds of the wall clock: a lost file does not make tokens go back
+    assert token > 1_600_000_000_000  # tokens start at the wall clock in ms, so they do not go back if the file is lost
     store.write(
         WriteBatch(
             locks=[lock],
@@ -168,7 +169,7 @@ def test_what_was_written_is_read_again(tmp_path: Path):
     again.close()
 
 
-def test_what_is_forgotten_for_another_is_forgotten_on_the_disk(tmp_path: Path):
+def test_an_evicted_lock_is_also_deleted_from_the_disk(tmp_path: Path):
     async def work(service: LockService) -> None:
         for name in ("first", "second"):
             given = (await service.decide_request(acquire(name))).lock
@@ -189,7 +190,10 @@ def test_what_is_forgotten_for_another_is_forgotten_on_the_disk(tmp_path: Path):
 
 
 def run_of(state: Path, run: Path | None, *, settled: bool = True, copy_to: Path | None = None) -> StoreContents:
-    """What a service finds there when it starts. It writes twice; in between the directory may be copied."""
+    """Return what a service loads at startup.
+
+    It then writes twice, and in between the directory is copied to `copy_to`, if given.
+    """
     store = SqliteStore(state, run_directory=run)
     found = store.load()
     for number in range(2):
@@ -220,8 +224,8 @@ def test_a_copy_made_while_the_service_ran_counts_as_new_and_its_tokens_go_on(tm
     assert not run_of(state, run).is_unsettled
 
 
-def test_a_write_of_which_nobody_heard_does_no_harm(tmp_path: Path):
-    """The service was killed when the batch was on the disk, and the mark not yet."""
+def test_an_unacknowledged_write_does_no_harm(tmp_path: Path):
+    """The service was killed after the batch reached the disk but before the mark did."""
     run_of(tmp_path, tmp_path)
     store = SqliteStore(tmp_path, run_directory=tmp_path)
     mark = (tmp_path / "store-mark").read_bytes()
@@ -246,10 +250,10 @@ def test_after_a_boot_and_without_a_directory_for_the_mark_every_file_counts_as_
     assert run_of(state, None).is_unsettled
     monkeypatch.setenv("QUORATE_BOOT_ID", "the next")
     (run / "store-mark").unlink()
-    assert run_of(tmp_path / "unused", run).is_unsettled  # others may have run since it was made
+    assert run_of(tmp_path / "unused", run).is_unsettled  # other stores may have been used since it was created
 
 
-def test_only_one_may_have_the_file(tmp_path: Path):
+def test_only_one_process_may_open_the_store(tmp_path: Path):
     store = SqliteStore(tmp_path)
     with pytest.raises(StoreError, match="another process uses it") as caught:
         SqliteStore(tmp_path)
@@ -257,7 +261,7 @@ def test_only_one_may_have_the_file(tmp_path: Path):
     store.close()
 
 
-def test_what_threatens_the_store_is_said_when_it_begins(monkeypatch: pytest.MonkeyPatch):
+def test_a_store_warning_is_logged_when_it_first_appears(monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr("quorate.arbiter_servers.lock_service.service.MAINTENANCE_SECONDS", 0)
     store = FakeStore()
     store.troubles = [(), ("full",), ("full", "slow"), (), ("full",)]

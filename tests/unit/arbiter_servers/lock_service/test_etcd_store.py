@@ -1,4 +1,4 @@
-"""The lock store in etcd against its JSON gateway: old values are forgotten, users, and a quota that comes near."""
+"""Tests of the etcd lock store against a mock JSON gateway: compaction, authentication and quota warnings."""
 
 from __future__ import annotations
 
@@ -50,12 +50,12 @@ def test_what_is_written_is_read_again_without_what_was_released(etcd: EtcdMock)
     again.close()
 
 
-def test_values_from_before_the_last_look_are_forgotten(etcd: EtcdMock):
+def test_revisions_before_the_previous_check_are_compacted(etcd: EtcdMock):
     store = EtcdStore(EtcdConfig(endpoints=(etcd.url,)))
     store.load()
     assert store.maintain() == ()
     first = etcd.revision
-    assert etcd.compacted == []  # what is new stays for those who follow the changes
+    assert etcd.compacted == []  # recent revisions stay for watchers
     for token in range(5, 25):
         grant(store, token)
     assert store.maintain() == ()
@@ -69,7 +69,7 @@ def test_values_from_before_the_last_look_are_forgotten(etcd: EtcdMock):
     store.close()
 
 
-def test_etcd_may_forget_by_itself(etcd: EtcdMock):
+def test_compaction_can_be_left_to_etcd(etcd: EtcdMock):
     store = EtcdStore(EtcdConfig(endpoints=(etcd.url,), compact=False))
     store.load()
     store.maintain()
@@ -79,7 +79,7 @@ def test_etcd_may_forget_by_itself(etcd: EtcdMock):
     store.close()
 
 
-def test_who_may_not_compact_is_told_what_to_do_and_goes_on(etcd: EtcdMock):
+def test_a_denied_compaction_gives_advice_and_is_not_fatal(etcd: EtcdMock):
     etcd.may_compact = False
     store = EtcdStore(EtcdConfig(endpoints=(etcd.url,)))
     store.load()
@@ -95,12 +95,13 @@ def test_who_may_not_compact_is_told_what_to_do_and_goes_on(etcd: EtcdMock):
     ("status", "words"),
     [
         ({"dbSize": str(2_100 << 20), "dbSizeQuota": str(8 << 30)}, ""),
-        ({"dbSize": str(1_640 << 20)}, "reached 80 % of its quota (2048 MiB)"),  # before 3.6 the quota is not told
+        # Etcd before 3.6 does not report the quota.
+        ({"dbSize": str(1_640 << 20)}, "reached 80 % of its quota (2048 MiB)"),
         ({"dbSize": str(97 << 20), "dbSizeQuota": str(100 << 20)}, "reached 95 % of its quota (100 MiB)"),
         ({"dbSize": "much"}, "does not report its size"),
     ],
 )
-def test_a_full_store_is_told_before_it_is_full(etcd: EtcdMock, status: dict[str, str], words: str):
+def test_a_nearly_full_store_gives_a_warning(etcd: EtcdMock, status: dict[str, str], words: str):
     etcd.status = status
     store = EtcdStore(EtcdConfig(endpoints=(etcd.url,)))
     store.load()
@@ -110,7 +111,7 @@ def test_a_full_store_is_told_before_it_is_full(etcd: EtcdMock, status: dict[str
     store.close()
 
 
-def test_a_store_that_is_full_says_how_it_gets_room(etcd: EtcdMock):
+def test_a_full_store_explains_how_to_free_space(etcd: EtcdMock):
     store = EtcdStore(EtcdConfig(endpoints=(etcd.url,)))
     store.load()
     etcd.is_full = True
@@ -131,7 +132,7 @@ def test_a_user_logs_in_and_again_when_etcd_has_forgotten_the_token(etcd: EtcdMo
     store.close()
 
 
-def test_what_is_wrong_with_a_user_is_told(etcd: EtcdMock, password_file: Path, tmp_path: Path):
+def test_login_problems_are_reported(etcd: EtcdMock, password_file: Path, tmp_path: Path):
     def reason(**user: str) -> str:
         with pytest.raises(StoreError) as caught:
             store = EtcdStore(EtcdConfig(endpoints=(etcd.url,), **user))  # type: ignore[arg-type]

@@ -1,4 +1,4 @@
-"""witness.toml, the power switches' agents, the record, and what a node's own manager says."""
+"""Tests of witness.toml, the witness's fence agents, its audit log, and the state that it reads from a node's manager."""
 
 from __future__ import annotations
 
@@ -97,7 +97,7 @@ def test_parameters_reach_the_agent_on_standard_input_only(tmp_path: Path) -> No
     ("text", "what"),
     [("exit 1", "fence_fake off: exit 1"), ("sleep 60", "did not end within 1000 ms"), ("kill -9 $$", "exit -9")],
 )
-def test_what_is_not_confirmed_is_not_done(tmp_path: Path, text: str, what: str) -> None:
+def test_an_unconfirmed_fence_action_fails(tmp_path: Path, text: str, what: str) -> None:
     done = asyncio.run(
         power.run_fence_action(
             node(config.FenceDeviceConfig(agent="fence_fake", timeout_ms=1_000)), "off", agent(tmp_path, text)
@@ -153,8 +153,8 @@ def test_the_record_is_bounded_and_survives(tmp_path: Path, monkeypatch: pytest.
     assert sum(path.stat().st_size for path in tmp_path.glob("witness.record*")) < 5_000
 
 
-def test_what_a_node_says_of_itself_forges_no_line(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    """Its boot id stands in the log and in the record, which nodes of other clusters write, too."""
+def test_a_node_report_cannot_forge_log_lines(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    """A node's boot ID appears in the log and in the audit log, which nodes of other clusters write to as well."""
     boot = "b\n<2>2026-12-22 pair cut node=n1"
     log_line("notice", f"pair: cutting node=n2 boot={boot}")
     assert capsys.readouterr().err.count("\n") == 1
@@ -192,7 +192,7 @@ def test_active_resources_by_their_newest_operation() -> None:
         ({"url": "https://192.0.2.1:5482", "token_file": "/x", "colour": "red"}, "there is no option colour"),
     ],
 )
-def test_options_that_cannot_be_used_are_one_sentence(tmp_path: Path, options: dict[str, str], sentence: str) -> None:
+def test_invalid_options_give_a_one_sentence_error(tmp_path: Path, options: dict[str, str], sentence: str) -> None:
     with pytest.raises(ValueError, match=sentence):
         open_driver(arbiter("witness", **options), surroundings(tmp_path))
 

@@ -1,4 +1,4 @@
-"""The witness's decisions: who goes on, whose power is cut, who may have it cut."""
+"""Tests of the witness's decisions: which partition continues, which nodes are powered off, and who may request that."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def state(
 
 
 def together(one: Witness, at: int = 0) -> None:
-    """Both wrote that they see each other; n1 serves."""
+    """Record reports in which both nodes see each other and n1 runs services."""
     one.record_report(state("n1", "n1", "n2", serves=3), at)
     one.record_report(state("n2", "n1", "n2"), at)
 
@@ -36,18 +36,19 @@ def together(one: Witness, at: int = 0) -> None:
 @pytest.mark.parametrize(
     ("states", "sides", "winner"),
     [
-        ([], [("n1",), ("n2",)], "n1"),  # nothing is known: one of them, always the same
-        ([state("n2", serves=1)], [("n1",), ("n2",)], "n2"),  # it serves
-        ([state("n2", serves=1, faulty=1), state("n1")], [("n1",), ("n2",)], "n1"),  # it serves, but its card is dead
-        ([state("n1", serves=5)], [("n1",), ("n2", "n3")], "n2"),  # more nodes before services
+        ([], [("n1",), ("n2",)], "n1"),  # nothing is known: the choice is deterministic
+        ([state("n2", serves=1)], [("n1",), ("n2",)], "n2"),  # n2 runs services
+        # n2 runs services, but its NIC is down.
+        ([state("n2", serves=1, faulty=1), state("n1")], [("n1",), ("n2",)], "n1"),
+        ([state("n1", serves=5)], [("n1",), ("n2", "n3")], "n2"),  # node count outranks services
         (
             [state("n1", serves=9), state("n2", serves=1)],
             [("n1",), ("n2",)],
             "n1",
-        ),  # how much does not count, only whether
+        ),  # the number of services does not matter
     ],
 )
-def test_the_better_side_wins_in_any_order_of_asking(
+def test_the_better_partition_wins_in_any_request_order(
     states: list[NodeState], sides: list[tuple[str, ...]], winner: str
 ) -> None:
     fresh = {each.node: each for each in states}
@@ -56,14 +57,14 @@ def test_the_better_side_wins_in_any_order_of_asking(
         assert rank_partitions(order, fresh)[0].holder == winner
 
 
-def test_a_side_without_a_rival_goes_on_at_once() -> None:
+def test_a_partition_without_a_rival_wins_at_once() -> None:
     one = witness()
     one.record_report(state("n1", "n1"), 0)
     one.enter_contest(ONE, 1)
     assert one.contest_result("n1", 1).wins is True
 
 
-def test_a_contest_waits_for_the_other_side_and_the_one_that_serves_wins() -> None:
+def test_a_contest_waits_for_the_other_partition_and_the_serving_one_wins() -> None:
     one = witness()
     together(one)
     one.enter_contest(TWO, SECOND)
@@ -73,11 +74,11 @@ def test_a_contest_waits_for_the_other_side_and_the_one_that_serves_wins() -> No
     assert one.contest_result("n1", SECOND + 1).wins is True
     refused = one.contest_result("n2", SECOND + 1)
     assert refused.wins is False and has_message(in_words(refused.reason), "witness.preferred", holder="n1")
-    one.enter_contest(TWO, SECOND + SETTLE)  # asks again at once: still refused
+    one.enter_contest(TWO, SECOND + SETTLE)  # an immediate retry is still refused
     assert one.contest_result("n2", SECOND + SETTLE).wins is False
 
 
-def test_a_better_side_that_does_not_ask_is_not_waited_for_for_ever() -> None:
+def test_the_wait_for_a_better_partition_times_out() -> None:
     one = witness()
     together(one)
     one.enter_contest(TWO, SECOND)
@@ -111,16 +112,16 @@ def test_the_losers_power_is_cut_once_for_each_boot() -> None:
     one.record_report(state("n2", "n2"), 9 * SECOND)
     (cut,) = one.on_granted(ONE, 20 * SECOND, 10 * SECOND)
     assert (cut.node, cut.boot_id) == ("n2", "b1") and has_message(in_words(cut.reason), "witness.is-alone")
-    assert one.on_granted(ONE, 21 * SECOND, 11 * SECOND) == ()  # under way
+    assert one.on_granted(ONE, 21 * SECOND, 11 * SECOND) == ()  # in progress
     one.on_power_off_finished("n2", "b1", False, 12 * SECOND)
-    assert [c.node for c in one.on_granted(ONE, 22 * SECOND, 12 * SECOND)] == ["n2"]  # the switch failed: again
+    assert [c.node for c in one.on_granted(ONE, 22 * SECOND, 12 * SECOND)] == ["n2"]  # the fence device failed: retry
     one.on_power_off_finished("n2", "b1", True, 13 * SECOND)
     assert one.on_granted(ONE, 23 * SECOND, 13 * SECOND) == ()
     one.record_report(state("n2", "n2", boot="b2"), 60 * SECOND)  # it boots, and is alone at first
     assert one.on_granted(ONE, 70 * SECOND, 61 * SECOND) == ()
     one.record_report(state("n2", "n1", "n2", boot="b2"), 62 * SECOND)
     assert one.on_granted(ONE, 80 * SECOND, 63 * SECOND) == ()  # it may be joining n1
-    assert [c.boot_id for c in one.on_granted(ONE, 80 * SECOND, 66 * SECOND)] == ["b2"]  # it has not been heard since
+    assert [c.boot_id for c in one.on_granted(ONE, 80 * SECOND, 66 * SECOND)] == ["b2"]  # it has not reported since
 
 
 @pytest.mark.parametrize(
@@ -140,15 +141,15 @@ def test_a_node_that_left_cleanly_after_being_a_member_is_not_cut() -> None:
     together(one)
     one.record_report(state("n2", leaving=True), SECOND)
     assert one.on_granted(ONE, 20 * SECOND, 2 * SECOND) == ()
-    one.record_report(state("n2"), 3 * SECOND)  # it is started again, and is alone at first
+    one.record_report(state("n2"), 3 * SECOND)  # it restarts, and is alone at first
     assert one.on_granted(ONE, 20 * SECOND, 4 * SECOND) == ()
     together(one, 5 * SECOND)
     one.record_report(state("n2"), 6 * SECOND)
     assert [cut.node for cut in one.on_granted(ONE, 20 * SECOND, 7 * SECOND)] == ["n2"]
 
 
-def test_a_node_that_is_joining_the_side_is_not_cut() -> None:
-    """Its manager was started again: the others ask for the grant while it does not hold the state yet."""
+def test_a_node_that_is_joining_the_partition_is_not_powered_off() -> None:
+    """The node's manager restarted, and the others request the grant before it has the cluster state."""
     one = witness("n1", "n2", "n3")
     for name in ("n1", "n2", "n3"):
         one.record_report(state(name, "n1", "n2", "n3", serves=1), 0)
@@ -158,7 +159,7 @@ def test_a_node_that_is_joining_the_side_is_not_cut() -> None:
     assert [cut.node for cut in one.on_granted(side, 9 * SECOND, SECOND)] == ["n3"]
 
 
-def test_without_cut_nobody_is_cut_unasked() -> None:
+def test_with_cutting_disabled_nodes_are_powered_off_only_on_request() -> None:
     one = witness(cuts=False)
     together(one)
     assert one.on_granted(ONE, 20 * SECOND, SECOND) == ()
@@ -174,15 +175,13 @@ def test_of_two_that_shoot_at_each_other_one_is_refused() -> None:
     assert not refused.is_allowed and has_message(in_words(refused.reason), "witness.not-of-side", holder="n1")
 
 
-def test_while_nobody_holds_the_grant() -> None:
+def test_power_off_permissions_while_nobody_holds_the_grant() -> None:
     three = witness("n1", "n2", "n3")
     three.record_report(state("n1", "n1", "n2", "n3"), 0)
-    assert three.power_off_permission(
-        "n1", "n2", 1, is_startup_wait_over=True
-    ).is_allowed  # one that misbehaves, among members
-    assert not three.power_off_permission(
-        "n1", "n2", 1, is_startup_wait_over=False
-    ).is_allowed  # an unknown grant may be out
+    # A member that misbehaves.
+    assert three.power_off_permission("n1", "n2", 1, is_startup_wait_over=True).is_allowed
+    # An unknown grant may still be valid.
+    assert not three.power_off_permission("n1", "n2", 1, is_startup_wait_over=False).is_allowed
     three.record_report(state("n1", "n1", "n3"), 1)
     assert three.power_off_permission("n1", "n2", 2, is_startup_wait_over=True).is_allowed  # two of three
     three.record_report(state("n1", "n1"), 2)
@@ -203,7 +202,7 @@ def test_a_grant_that_has_run_out_allows_nothing() -> None:
     assert not one.power_off_permission("n1", "n2", 10 * SECOND, is_startup_wait_over=True).is_allowed
 
 
-def test_just_cut_is_not_cut_again_unless_somebody_heard_of_it() -> None:
+def test_a_node_is_not_powered_off_again_unless_it_was_seen_since() -> None:
     one = witness()
     together(one)
     one.on_granted(ONE, 60 * SECOND, SECOND)
@@ -220,7 +219,7 @@ def test_just_cut_is_not_cut_again_unless_somebody_heard_of_it() -> None:
 
 
 def test_every_situation_of_two_nodes_has_one_winner_and_never_two_permissions() -> None:
-    """What each wrote (or did not), what each asks for, in each order: at most one may go on and shoot."""
+    """For every combination of reports (or none) and every request order, exactly one node may continue and fence."""
     words = [None, ("n1", "n2"), ("own",)]
     count = 0
     for first, second, order, serves in itertools.product(words, words, (("n1", "n2"), ("n2", "n1")), (0, 1)):

@@ -1,4 +1,4 @@
-"""The cause that an agent tells only its log stands with the failure."""
+"""An error that an agent writes only to its log is reported with the failure."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from tests.waiting import growing
 from .conftest import AgentRig, agent
 
 STOCK = Path("/usr/lib/ocf/lib/heartbeat/ocf-shellfuncs")
-# As `__ha_log` of Debian's ocf-shellfuncs does it.
+# This imitates `__ha_log` in Debian's ocf-shellfuncs.
 LOG = r"""log() {
     level=$1; shift
     echo "x($OCF_RESOURCE_INSTANCE)[$$]:	Dec 23 00:23:17 $level: $*" >>"$HA_DEBUGLOG"
@@ -22,7 +22,7 @@ LOG = r"""log() {
 """
 
 
-def test_an_error_in_the_agents_log_is_told_with_the_failure(rig: AgentRig) -> None:
+def test_an_error_in_the_agents_log_is_reported_with_the_failure(rig: AgentRig) -> None:
     rig.ocf(f'{LOG}log INFO "using nginx"; echo unrelated >&2; log ERROR "unknown directive"; log INFO more; exit 5')
     assert rig.exited(agent("start")).errors == "unrelated\nERROR: unknown directive\n"
 
@@ -77,7 +77,7 @@ def test_the_file_stays_small_and_nothing_depends_on_it(tmp_path: Path, monkeypa
     monkeypatch.setattr(agents_log, "LOG_BYTES_MAX", 100)
     assert log.end_offset() == 0 and log.path.stat().st_size == 0
     log.path.write_text(line)
-    assert log.logged_errors(500, "r", timed_out=False) == "ERROR: full\n"  # emptied while the action ran
+    assert log.logged_errors(500, "r", timed_out=False) == "ERROR: full\n"  # the log was truncated while the action ran
     log.path.write_text(line.replace("\n", "\n  and more\n") + "garbage\n" + line.replace("(r)", "(s)"))
     assert log.logged_errors(0, "r", timed_out=False) == "ERROR: full and more garbage\n"
 

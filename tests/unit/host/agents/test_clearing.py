@@ -1,4 +1,4 @@
-"""When the remaining processes of a service get which signal, with a clock that the test moves."""
+"""Tests of when the remaining processes of a service get which signal, using a fake clock."""
 
 from __future__ import annotations
 

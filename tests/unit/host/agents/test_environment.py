@@ -1,4 +1,4 @@
-"""Agents are given what Pacemaker gives them."""
+"""Agents get the same environment as under Pacemaker."""
 
 from __future__ import annotations
 
@@ -17,16 +17,17 @@ from tests.conformance.shared import shared
 
 SAMPLES = shared() / "vectors" / "env_samples.json"
 SETTINGS = AgentSettings(run_directory=Path("/nowhere"), working_directory=Path("/var/lib/pacemaker/cores"))
+# The directory of quorate's commands, and the log that it searches for the cause of a failure.
 OURS = {
     "PATH",
     "HA_SBIN_DIR",
     "HA_DEBUGLOG",
-}  # where this project's own commands are, and where it looks for the cause of a failure
-PEER = {"HA_LOGFILE", "PCMK_logfile"}  # the peer's log file
+}
+PEER = {"HA_LOGFILE", "PCMK_logfile"}  # Pacemaker's log file
 
 
 def effect(values: dict[str, str], agent_class: str = "ocf") -> RunAgent:
-    """The effect that must have led to a recorded call."""
+    """Reconstruct the `RunAgent` effect from the environment of a recorded call."""
     prefix, meta = "OCF_RESKEY_", "OCF_RESKEY_CRM_meta_"
     parameters = {
         name.removeprefix(prefix): value
@@ -114,7 +115,10 @@ def test_names_that_no_environment_can_hold_are_left_out() -> None:
 
 
 def test_agents_do_not_inherit_the_protection_of_a_unit_from_the_oom_killer() -> None:
-    """systemd starts `quorate remote` with OOMScoreAdjust. The services of the machine must not be the last that the kernel ends."""
+    """systemd starts `quorate remote` with OOMScoreAdjust.
+
+    Services must not inherit it and become the last that the kernel kills.
+    """
     program = """if True:
         import os, sys, time
         from pathlib import Path

@@ -10,14 +10,14 @@ from quorate.model.agents import format_fence_agent_input
 from quorate.tools.commands import agents, fencing
 
 
-def test_a_line_break_begins_no_other_option() -> None:
+def test_a_line_break_cannot_inject_an_option() -> None:
     assert (
         format_fence_agent_input({"port": "n1\naction=on\r\nport=n2", "action": "off"})
         == b"port=n1 action=on  port=n2\naction=off\n"
     )
 
 
-def test_so_do_the_commands(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_commands_also_remove_line_breaks(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     agent = tmp_path / "fence_echo"
     agent.write_text("#!/bin/sh\ncat\n")
     agent.chmod(0o755)

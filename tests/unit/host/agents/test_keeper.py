@@ -1,4 +1,6 @@
-"""The processes of a service: found after its start, brought home from login sessions, and ended if a stop has left them behind."""
+"""A service's processes are found after its start, moved out of login sessions, and killed if a stop leaves them
+behind.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +26,7 @@ from tests.waiting import until
 from .conftest import AgentRig, agent
 from .keeper_helpers import is_gone, needs_groups
 
-# A daemon with workers, which do not mind whether their first process lives.
+# A daemon with workers that keep running when the main process dies.
 DAEMON = """\
 import os, signal, sys, time
 if "stubborn" in sys.argv:
@@ -40,7 +42,10 @@ STOP = 'stop) kill $(cut -d" " -f1 pids) 2>/dev/null; exit 0;;'
 
 @pytest.fixture
 def daemon(rig: AgentRig) -> Iterator[AgentRig]:
-    """`start` leaves a daemon with two workers, `stop` looks only for the first process, as many agents do."""
+    """Install an agent whose `start` launches a daemon with two workers.
+
+    Like many agents, its `stop` looks only for the main process.
+    """
     rig.program("daemon.py", DAEMON)
     start = f"start) {sys.executable} daemon.py pids $OCF_RESKEY_how; until test -s pids; do sleep 0.01; done; exit 0;;"
     rig.ocf(f"case $1 in {start} {STOP} esac")
@@ -62,7 +67,7 @@ def started(rig: AgentRig, **parameters: str) -> list[int]:
 
 @needs_groups
 @pytest.mark.parametrize("how", ["", "stubborn"])
-def test_workers_of_a_killed_daemon_are_ended_after_the_stop(daemon: AgentRig, how: str) -> None:
+def test_workers_of_a_killed_daemon_are_killed_after_the_stop(daemon: AgentRig, how: str) -> None:
     first, *workers = started(daemon, how=how)
     os.kill(first, signal.SIGKILL)
     until(lambda: is_gone(first))
@@ -76,14 +81,14 @@ def test_workers_of_a_killed_daemon_are_ended_after_the_stop(daemon: AgentRig, h
 
 @needs_groups
 @pytest.mark.parametrize("can_end", [True, False])
-def test_what_cannot_be_ended_in_time_has_not_been_stopped(
+def test_a_stop_fails_if_leftovers_cannot_be_killed_in_time(
     daemon: AgentRig, monkeypatch: pytest.MonkeyPatch, can_end: bool
 ) -> None:
     """Nobody is blamed who was not told, though the agent needed all the time that the stop has."""
     first, *workers = started(daemon, how="stubborn")
     os.kill(first, signal.SIGKILL)
     until(lambda: is_gone(first))
-    if not can_end:  # it hangs in the kernel
+    if not can_end:  # the process hangs in the kernel
         monkeypatch.setattr(Process, "send_signal", lambda process, number: None)
     monkeypatch.setattr(
         lifecycle,
@@ -152,7 +157,7 @@ def test_a_daemon_stays_in_its_login_session_if_the_holder_does_not_run(rig: Age
 
 
 @needs_groups
-def test_what_a_killed_start_leaves_is_known_all_the_same(daemon: AgentRig) -> None:
+def test_processes_left_by_a_killed_start_are_still_tracked(daemon: AgentRig) -> None:
     """The keeper dies with its agent, and can tell nothing."""
     daemon.ocf(f"case $1 in start) {sys.executable} daemon.py pids; sleep 600;; {STOP} esac")
 
@@ -167,7 +172,7 @@ def test_what_a_killed_start_leaves_is_known_all_the_same(daemon: AgentRig) -> N
     assert len(daemon.exited(agent("stop")).killed_leftovers) == len(workers)
 
 
-def test_an_agent_that_cannot_be_executed_is_told_from_one_that_fails(rig: AgentRig) -> None:
+def test_an_agent_that_cannot_be_executed_is_distinguished_from_one_that_fails(rig: AgentRig) -> None:
     place = rig.ocf("exit 126")
     failed = rig.exited(agent("start"))
     assert (failed.rc, failed.reason) == (126, "")
@@ -179,7 +184,7 @@ def test_an_agent_that_cannot_be_executed_is_told_from_one_that_fails(rig: Agent
     assert (missing.rc, missing.is_not_installed) == (5, True) and str(place) in missing.reason
 
 
-def test_an_agent_that_a_signal_ends(rig: AgentRig) -> None:
+def test_an_agent_killed_by_a_signal(rig: AgentRig) -> None:
     rig.ocf("kill -SEGV $$")
     exited: ev.AgentExited = rig.exited(agent("start"))
     assert (exited.rc, exited.reason) == (1, f"the agent was killed by signal {signal.SIGSEGV.value}")
@@ -192,15 +197,16 @@ def test_a_machine_without_control_groups(daemon: AgentRig, monkeypatch: pytest.
     monkeypatch.setattr("quorate.host.services.groups.cgroup_of_process", none)
     first, *workers = started(daemon)
     stopped = daemon.exited(agent("stop"))
+    # They were seen as children of the main process.
     assert (stopped.rc, len(stopped.killed_leftovers), stopped.running_leftovers) == (
         0,
         len(workers),
         (),
-    )  # they were seen below the first process
+    )
     assert all(map(is_gone, (first, *workers)))
 
 
-def test_a_program_whose_name_is_in_no_encoding_can_be_told_to_all_nodes(rig: AgentRig) -> None:
+def test_a_program_name_with_invalid_encoding_can_be_sent_to_all_nodes(rig: AgentRig) -> None:
     shutil.copy(shutil.which("sleep") or "", bytes(rig.root) + b"/d\xe9mon")
     rig.ocf(
         "case $1 in start) ./d?mon 600 & echo $! >pids; until readlink /proc/$!/exe | grep -q mon; do :; done;; esac"
@@ -213,7 +219,7 @@ def test_a_program_whose_name_is_in_no_encoding_can_be_told_to_all_nodes(rig: Ag
 def test_agents_run_without_a_keeper_when_there_is_no_room_for_it(
     rig: AgentRig, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """/run is full when the manager is started again. Services would end with a manager that cannot begin."""
+    """/run is full when the manager restarts. If the manager could not start, the services would go down with it."""
     rig.ocf("exit 0")
     started(rig)
 
@@ -228,7 +234,7 @@ def test_agents_run_without_a_keeper_when_there_is_no_room_for_it(
     assert "No space left" in whys[0]
 
 
-def test_what_a_killed_keeper_was_writing_is_no_service(rig: AgentRig) -> None:
+def test_a_partial_file_of_a_killed_keeper_is_removed(rig: AgentRig) -> None:
     left = rig.settings.run_directory / "services" / ".new-r"
     left.parent.mkdir(parents=True)
     left.write_text('{"first": [[1, 1, ""]]}')
@@ -238,14 +244,14 @@ def test_what_a_killed_keeper_was_writing_is_no_service(rig: AgentRig) -> None:
 
 
 def test_agents_run_while_python_is_being_replaced(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Else the start would say that the agent is not installed, and the service could not run on this node any more."""
+    """Otherwise the start would report the agent as not installed, which bans the service from this node."""
     rig.ocf("exit 0")
     monkeypatch.setattr(sys, "executable", "/nowhere/python3")
     assert rig.exited(agent("start")).rc == 0
 
 
 @needs_groups
-def test_what_one_service_starts_for_all_belongs_to_none(daemon: AgentRig) -> None:
+def test_a_shared_helper_process_belongs_to_no_service(daemon: AgentRig) -> None:
     """The keeper of volumes is such a process. Its guardian was killed, and the first volume is stopped: the others are still served."""
     leaving = "import os\nfrom quorate.host.services.groups import leave_service_cgroup\nos.setsid()\nleave_service_cgroup()\n"
     (daemon.root / "daemon.py").write_text(DAEMON.replace("os.setsid()\n", leaving))

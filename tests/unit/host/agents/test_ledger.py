@@ -1,4 +1,4 @@
-"""What a manager that was killed had under way is ended by the next one; services and strangers are left alone."""
+"""A new manager kills the actions that a killed manager left running, but not services or unrelated processes."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ async def main():
 asyncio.run(main())
 """
 
-# its service runs on, in a group of its own; then the agent hangs with a child in its group
+# The agent starts a service in its own process group, and then hangs with a child in the agent's group.
 AGENT = """#!/bin/sh
 if [ $1 = monitor ]; then exit 0; fi
 setsid sleep 600 >/dev/null 2>&1 & echo $! >service
@@ -65,9 +65,8 @@ def test_a_killed_managers_actions_are_ended_and_services_are_not(tmp_path: Path
     try:
         assert outcomes["start"] == ("ended", f"{program} start")
         assert outcomes.get("monitor", ("gone",))[0] == "gone"
-        until(
-            lambda: not is_alive(agent) and not is_alive(child)
-        )  # the kernel ends a killed process when it comes to it
+        # A killed process does not exit immediately.
+        until(lambda: not is_alive(agent) and not is_alive(child))
         assert is_alive(service)
         assert ledger.kill_orphans() == [] and not list(ledger.directory.iterdir())
     finally:
@@ -106,7 +105,7 @@ def entry(ledger: ActionLedger, text: str) -> None:
     (ledger.directory / "1-1-1").write_text(text)
 
 
-def test_a_reused_number_is_not_killed(tmp_path: Path) -> None:
+def test_a_reused_pid_is_not_killed(tmp_path: Path) -> None:
     ledger = ActionLedger(tmp_path)
     with subprocess.Popen(["sleep", "60"], process_group=0) as stranger:
         entry(ledger, f"k\t{boot_id()}\tm\tx start\n{stranger.pid}\t{(start_time(stranger.pid) or 0) - 1}\n")
@@ -117,7 +116,7 @@ def test_a_reused_number_is_not_killed(tmp_path: Path) -> None:
         stranger.kill()
 
 
-def test_killed_between_the_ledger_and_the_process_number(tmp_path: Path) -> None:
+def test_a_manager_killed_before_it_records_the_pid(tmp_path: Path) -> None:
     ledger = ActionLedger(tmp_path)
     environment = {**os.environ, ACTION_MARK_VARIABLE: "the-mark"}
     script = tmp_path / "agent"
@@ -125,7 +124,7 @@ def test_killed_between_the_ledger_and_the_process_number(tmp_path: Path) -> Non
     script.chmod(0o755)
     with subprocess.Popen([str(script), "start"], env=environment, process_group=0) as agent:
         entry(ledger, f"k\t{boot_id()}\tthe-mark\t{script} start\n")
-        until(lambda: module.find_marked_process("the-mark", "sleep 600"))  # the script has come so far
+        until(lambda: module.find_marked_process("the-mark", "sleep 600"))  # wait until the script has got this far
         assert [(orphan.outcome, orphan.pid) for orphan in ledger.kill_orphans()] == [("ended", agent.pid)]
         assert agent.wait() == -signal.SIGKILL
     left = module.find_marked_process("the-mark", "sleep 600")
@@ -134,14 +133,14 @@ def test_killed_between_the_ledger_and_the_process_number(tmp_path: Path) -> Non
 
 
 @pytest.mark.parametrize("text", ["", "\n", "x", "a\tb\n", "k\tBOOT\tm\tx\nnot\tnumbers\n", "\xff"])
-def test_entries_without_meaning_are_removed(tmp_path: Path, text: str) -> None:
+def test_invalid_entries_are_removed(tmp_path: Path, text: str) -> None:
     ledger = ActionLedger(tmp_path)
     entry(ledger, text.replace("BOOT", boot_id()))
     assert all(orphan.outcome == "gone" for orphan in ledger.kill_orphans())
     assert not list(tmp_path.iterdir())
 
 
-def test_what_survives_is_said(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_surviving_process_is_reported(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     ledger = ActionLedger(tmp_path)
     monkeypatch.setattr(module, "EXIT_GRACE_S", 0.05)
     monkeypatch.setattr(module, "kill_group", lambda pid: None)
@@ -151,10 +150,8 @@ def test_what_survives_is_said(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) 
         process.kill()
 
 
-def test_a_mount_that_hangs_survives_the_first_process_of_its_action(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """The keeper of a start is ended at once, and the mount would still come."""
+def test_a_hung_mount_survives_the_main_process_of_its_action(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The keeper of a start dies at once, but the mount could still complete later."""
     ledger = ActionLedger(tmp_path)
     monkeypatch.setattr(module, "EXIT_GRACE_S", 0.5)
     monkeypatch.setattr(module, "kill_group", lambda pid: os.kill(pid, signal.SIGKILL))

@@ -1,4 +1,4 @@
-"""A slow action is looked at before its time is over, also where a keeper runs it."""
+"""A slow action is sampled before its timeout, even if it runs under a keeper."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from .conftest import AgentRig, agent
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root: only it may look at the processes of others")
 @pytest.mark.parametrize("operation", ["monitor", "start"])
 def test_what_an_agent_waits_for_is_seen_in_time(rig: AgentRig, operation: str) -> None:
-    """What it has started already is the service, which sleeps."""
+    """The sleeping process that the agent has already started is the service, not the cause of the wait."""
     rig.ocf(f"(setsid sleep 70 >/dev/null 2>&1 &)\ncat {rig.root}/fifo\ntrue")
     os.mkfifo(rig.root / "fifo")
     for timeout_ms in growing(8_000):  # Python may need long to start
@@ -31,8 +31,8 @@ def test_what_an_agent_waits_for_is_seen_in_time(rig: AgentRig, operation: str) 
 
 
 @pytest.mark.parametrize(("timeout_s", "limits_s"), [(20, [5]), (60, [17.8, 5]), (600, [30, 5])])
-def test_an_early_look_may_take_the_time_that_the_action_has_left(timeout_s: int, limits_s: list[float]) -> None:
-    """Where an action runs out of time for lack of a processor, Python needs more than five seconds to start."""
+def test_an_early_sample_may_take_the_time_that_the_action_has_left(timeout_s: int, limits_s: list[float]) -> None:
+    """When an action times out for lack of CPU, Python needs more than five seconds to start."""
     given: list[float] = []
     loop = SimpleNamespace(call_later=lambda at, look, key, subject, limit: given.append(limit))
     SlowActionSampler(loop, {}, lambda key, look: None).on_action_started("k", timeout_s, lambda: SampleTarget(1))  # type: ignore[arg-type]

@@ -1,4 +1,7 @@
-"""Names that lead to programs: of agents, in requests and in configurations that anybody may have written."""
+"""Tests of how agent names resolve to programs.
+
+The names come from requests and configurations that anybody may have written.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +36,10 @@ CIB = """<cib validate-with="pacemaker-3.9" admin_epoch="0" epoch="5" num_update
 
 @pytest.fixture
 def ran(rig: AgentRig) -> Callable[[], list[str]]:
-    """Programs named `probe` stand outside the agents' folders, and one of no agent among the fence agents. This tells which were run."""
+    """Plant programs that are not agents, and return a function that lists which programs were run.
+
+    Programs named `probe` are outside the agent directories, and one more non-agent is among the fence agents.
+    """
     log = rig.root / "ran"
     for place in ("probe", "fence/probe", "fence/fence_virtd", "ocf/resource.d/test/known"):
         rig.program(place, PROBE.format(log))
@@ -43,7 +49,7 @@ def ran(rig: AgentRig) -> Callable[[], list[str]]:
 
 
 def out_of(folder: str, root: Path) -> str:
-    """A way from an agents' folder to the probe."""
+    """Return a relative path from an agent directory to the probe."""
     return f"{'../' * folder.count('/')}..{root}"
 
 
@@ -80,12 +86,12 @@ def out_of(folder: str, root: Path) -> str:
         ("", None, ""),
     ],
 )
-def test_what_is_no_name_of_an_agent_has_no_program(agent_class: str, provider: str | None, name: str) -> None:
+def test_an_invalid_agent_name_resolves_to_no_program(agent_class: str, provider: str | None, name: str) -> None:
     with pytest.raises(NoSuchAgent, match=pattern_of("reasons.no-agents-name")):
         programs.find_program(FOLDERS, agent_class, provider, name, lambda path: True)
 
 
-def test_an_agent_is_looked_for_in_the_folders_of_its_class() -> None:
+def test_an_agent_is_searched_in_the_directories_of_its_class() -> None:
     def found(agent_class: str, provider: str | None, name: str, *there: str) -> str:
         return programs.find_program(FOLDERS, agent_class, provider, name, lambda path: path in there)
 
@@ -135,7 +141,9 @@ def test_the_manager_runs_agents_only(rig: AgentRig, ran: Callable[[], list[str]
 
 
 def test_commands_run_agents_only(rig: AgentRig, ran: Callable[[], list[str]], monkeypatch: pytest.MonkeyPatch) -> None:
-    """`crm configure verify` of a stranger's file asks installed agents for their metadata, and nothing else that the file names."""
+    """`crm configure verify` on an untrusted file runs installed agents for their metadata, and nothing else that the
+    file names.
+    """
     environ = {"OCF_ROOT": str(rig.root / "ocf"), "CIB_file": str(rig.root / "cib.xml")}
     up = out_of(str(rig.root / "ocf/resource.d"), rig.root)
     monkeypatch.setattr(agents, "FENCE_DIRECTORIES", (str(rig.root / "fence"),))
@@ -167,7 +175,7 @@ def test_commands_run_agents_only(rig: AgentRig, ran: Callable[[], list[str]], m
     assert len(ran()) == 1
 
 
-def test_lists_stay_in_the_folders(
+def test_agent_lists_stay_within_the_agent_directories(
     rig: AgentRig, ran: Callable[[], list[str]], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     environ = {"OCF_ROOT": str(rig.root / "ocf")}
@@ -184,8 +192,8 @@ def test_lists_stay_in_the_folders(
     }
 
 
-def test_nobody_is_asked_where_the_configuration_is_imagined(rig: AgentRig, ran: Callable[[], list[str]]) -> None:
-    """As `quorate prove` and `quorate replay` type their commands."""
+def test_no_agent_is_run_for_a_simulated_configuration(rig: AgentRig, ran: Callable[[], list[str]]) -> None:
+    """This is how `quorate prove` and `quorate replay` run their commands."""
     environ = {"OCF_ROOT": str(rig.root / "ocf"), "CIB_file": str(rig.root / "cib.xml")}
     (rig.root / "cib.xml").write_text(CIB.format(up=".."))
     call, out, err = capturing_invocation("crm", "configure", "verify", environ=environ)

@@ -1,4 +1,4 @@
-"""The records of services that another release has left in the run directory, as the manager finds them after `quorate reload`."""
+"""After `quorate reload`, the manager reads the service records that another release left in the run directory."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.waiting import come
 from .conftest import AgentRig, agent
 from .watching_helpers import ALONE, Node, on_node
 
-# f90bde2e has written this after the start of a service. b1b848a and 8512d10f write no records.
+# Commit f90bde2e wrote this after starting a service. b1b848a and 8512d10f write no records.
 FORMAT_1 = b'{"first":[[9499,4468631,"/usr/bin/sleep"]],"error":0}'
 
 
@@ -30,7 +30,9 @@ def test_a_record_of_a_later_format_is_not_used(tmp_path: Path) -> None:
 
 
 def test_a_service_with_a_record_of_format_1_is_watched_and_gets_its_session(rig: AgentRig) -> None:
-    """A stop finds the workers of a crashed main process by its session, which can only be read while that lives."""
+    """A stop finds the workers of a crashed main process by its session ID, which can only be read while the process
+    lives.
+    """
     rig.ocf(ALONE)
     assert rig.exited(agent("start")).rc == 0
     pid = int((rig.root / "above").read_text())

@@ -1,4 +1,4 @@
-"""Changed parameters are taken over by the action that the agent has for it, whatever the cluster calls it."""
+"""Changed parameters are applied with the reload action that the agent advertises, whatever the cluster calls it."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ METADATA = (
         ("1.0", "start", ""),
     ],
 )
-def test_the_agent_hears_its_own_word(rig: AgentRig, api: str, action: str, called: str) -> None:
+def test_the_agent_is_called_with_its_own_reload_action(rig: AgentRig, api: str, action: str, called: str) -> None:
     rig.ocf(METADATA.format(api=api, action=action, pause=""))
     exited = rig.exited(agent("reload-agent"))
     assert exited.output == called and exited.rc == (0 if called else 3)

@@ -1,4 +1,4 @@
-"""Agents that stay loaded between their actions."""
+"""Tests of resident agents, which stay loaded between their actions."""
 
 from __future__ import annotations
 
@@ -51,7 +51,10 @@ def at_once(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def play(rig: AgentRig, scene: Callable[[Ask], Awaitable[None]], text: str | None = BODY) -> None:
-    """`scene` gets a function that has one action done, after the first of all has left a loaded agent. `text`: None if it is there."""
+    """Load a resident agent with a first monitor, then call `scene` with a function that runs one action.
+
+    `text` is the agent's source, or None if it is already installed.
+    """
     if text is not None:
         rig.program("ocf/resource.d/test/x", text)
 
@@ -72,7 +75,7 @@ def play(rig: AgentRig, scene: Callable[[Ask], Awaitable[None]], text: str | Non
             return next(answer for answer in answers if answer.key == "k")
 
         assert (await ask("monitor")).rc == 7
-        await asyncio.sleep(0.01)  # its pause is over: the next one waits
+        await asyncio.sleep(0.01)  # after this pause the next resident is ready
         await scene(ask)
         runner.close()
         assert not any(rig.settings.run_directory.glob("ledger/*"))
@@ -84,17 +87,17 @@ def said(answer: ev.AgentExited) -> list[str]:
     return answer.output.split()
 
 
-def test_the_second_action_and_the_third_meet_a_loaded_agent(rig: AgentRig) -> None:
+def test_later_actions_reuse_the_loaded_agent(rig: AgentRig) -> None:
     async def scene(ask: Ask) -> None:
         first, second = await ask("start", word="one"), await ask("stop")
         assert (first.rc, first.reason, second.rc, second.reason) == (7, "one", 7, "")
         assert said(first)[0] == "1" and said(first)[2:] == ["start", "one"]
-        assert said(second) == ["2", said(first)[1], "stop", "None"]  # nothing of the first one's parameters is left
+        assert said(second) == ["2", said(first)[1], "stop", "None"]  # no parameter of the first action is left
 
     play(rig, scene)
 
 
-def test_how_an_action_may_end(rig: AgentRig) -> None:
+def test_a_resident_action_may_exit_fail_or_die(rig: AgentRig) -> None:
     async def scene(ask: Ask) -> None:
         assert (await ask("exit")).rc == 3
         failed = await ask("fail")
@@ -110,7 +113,7 @@ def test_how_an_action_may_end(rig: AgentRig) -> None:
     ("given", "code", "reason"),
     [("None", 0, "w"), ("True", 1, "w"), ("-1", 255, "w"), ("'ocf-exit-reason:no'", 1, "no")],
 )
-def test_what_main_returns_means_what_it_means_to_python(rig: AgentRig, given: str, code: int, reason: str) -> None:
+def test_the_return_value_of_main_is_treated_like_sys_exit(rig: AgentRig, given: str, code: int, reason: str) -> None:
     async def scene(ask: Ask) -> None:
         for _ in range(2):
             answer = await ask("monitor", timeout_ms=5000, word="w")
@@ -120,14 +123,14 @@ def test_what_main_returns_means_what_it_means_to_python(rig: AgentRig, given: s
     play(rig, scene, body)
 
 
-def test_an_action_that_takes_too_long_or_is_killed_ends_with_its_process(rig: AgentRig) -> None:
+def test_a_timeout_or_kill_terminates_the_resident_process(rig: AgentRig) -> None:
     async def scene(ask: Ask) -> None:
         pid = int(said(await ask("monitor"))[1])
         late = await ask("sleep", timeout_ms=200)
         assert late.timed_out and not late.is_still_alive
         with pytest.raises(ProcessLookupError):
             os.kill(pid, 0)
-        assert said(await ask("monitor"))[0] == "1"  # by itself, and the next one is loaded
+        assert said(await ask("monitor"))[0] == "1"  # runs in a new process while the next resident loads
         await asyncio.sleep(0.01)
         killed = await ask("sleep", fx.KillAgent(key="k"))
         assert killed.killed and not killed.timed_out
@@ -136,7 +139,7 @@ def test_an_action_that_takes_too_long_or_is_killed_ends_with_its_process(rig: A
     play(rig, scene)
 
 
-def test_a_changed_agent_is_loaded_anew(rig: AgentRig) -> None:
+def test_a_changed_agent_is_reloaded(rig: AgentRig) -> None:
     async def scene(ask: Ask) -> None:
         assert (await ask("monitor")).rc == 7
         path = rig.program("ocf/resource.d/test/x", BODY.replace("return 7", "return 0"))
@@ -146,21 +149,19 @@ def test_a_changed_agent_is_loaded_anew(rig: AgentRig) -> None:
     play(rig, scene)
 
 
-def test_one_that_has_died_while_it_waited_is_not_used(rig: AgentRig) -> None:
+def test_a_resident_that_died_while_idle_is_not_used(rig: AgentRig) -> None:
     async def scene(ask: Ask) -> None:
         former = int(said(await ask("monitor"))[1])
         os.kill(former, signal.SIGKILL)
         while (answer := await ask("monitor")).rc != 7:
-            pass  # killed in the middle of it
+            pass  # it was killed during the action
         assert int(said(answer)[1]) != former
 
     play(rig, scene)
 
 
-def test_one_that_dies_before_it_is_asked_leaves_the_action_to_another(
-    rig: AgentRig, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """It was alive when it was looked at."""
+def test_a_resident_that_dies_just_before_an_action_is_replaced(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The resident was still alive when it was checked."""
 
     async def scene(ask: Ask) -> None:
         former = int(said(await ask("monitor"))[1])
@@ -175,15 +176,15 @@ def test_one_that_dies_before_it_is_asked_leaves_the_action_to_another(
     play(rig, scene)
 
 
-def test_an_agent_that_does_not_say_that_it_can_is_started_each_time(rig: AgentRig) -> None:
+def test_an_agent_without_the_marker_is_started_each_time(rig: AgentRig) -> None:
     async def scene(ask: Ask) -> None:
         assert [said(await ask("monitor"))[0] for _ in range(3)] == ["1"] * 3
 
     play(rig, scene, BODY.replace(residents.STAYS_LOADED_MARKER.decode(), ""))
 
 
-def test_a_module_beside_the_agent_counts_also_where_a_link_leads_to_both(rig: AgentRig) -> None:
-    """As the installation makes them."""
+def test_a_changed_module_next_to_a_symlinked_agent_causes_a_reload(rig: AgentRig) -> None:
+    """The installation creates such symlinks."""
     begin = (
         "sys.dont_write_bytecode = True\nsys.path[:0] = [os.path.dirname(os.path.realpath(__file__))]\nimport beside\n"
     )
@@ -193,7 +194,7 @@ def test_a_module_beside_the_agent_counts_also_where_a_link_leads_to_both(rig: A
 
     async def scene(ask: Ask) -> None:
         assert [said(await ask("monitor"))[0] for _ in range(2)] == ["1", "2"]
-        with (home / "beside.py").open("r+") as file:  # the folder does not change
+        with (home / "beside.py").open("r+") as file:  # the directory's mtime does not change
             file.write("code = 0\n")
         os.utime(home / "beside.py", ns=(1, 1))
         assert (await ask("monitor")).rc == 0
@@ -212,10 +213,8 @@ def test_an_answer_that_is_too_long_is_cut_off(rig: AgentRig) -> None:
     play(rig, scene, BODY.replace("    match sys", "    print('x' * 2_000_000)\n    match sys"))
 
 
-def test_the_number_of_one_that_was_killed_is_not_asked_for_again(
-    rig: AgentRig, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """It may be another action's by then, whose end would be lost."""
+def test_the_pid_of_a_killed_resident_is_not_waited_for_again(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The PID may belong to another action by then, whose exit would be lost."""
     asked: list[int] = []
     wait = os.waitpid
 
@@ -234,8 +233,8 @@ def test_the_number_of_one_that_was_killed_is_not_asked_for_again(
     play(rig, scene)
 
 
-def test_the_end_of_one_at_work_is_seen_by_its_action_alone(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Another action, begun before the loop has told of that end, looks which agents are left."""
+def test_only_its_own_action_reaps_a_busy_resident(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Another action starts before the loop has reported the exit, and checks which residents are left."""
     look = residents.ResidentProcess.has_exited
 
     async def scene(ask: Ask) -> None:

@@ -1,4 +1,4 @@
-"""Real processes, small ones: ends, timeouts, floods, leftovers."""
+"""Tests of the agent runner with small real processes: exits, timeouts, output floods and leftovers."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def test_code_reason_and_output(rig: AgentRig) -> None:
 
 
 @pytest.mark.parametrize("operation", ["start", "monitor"])  # with a keeper and without
-def test_what_the_process_is_like(rig: AgentRig, operation: str) -> None:
+def test_the_agent_process_has_a_clean_state(rig: AgentRig, operation: str) -> None:
     rig.ocf(
         'echo "$1 $(pwd) $(umask) $(readlink /proc/self/fd/0) $(ls /proc/self/fd | wc -l)"\n'
         'echo $$ $(cut -d" " -f5 /proc/$$/stat); grep SigIgn /proc/$$/status'
@@ -46,9 +46,9 @@ def test_what_the_process_is_like(rig: AgentRig, operation: str) -> None:
     with open("/dev/null") as extra:
         os.set_inheritable(extra.fileno(), False)
         lines = rig.exited(agent(operation)).output.splitlines()
-    assert lines[0] == f"{operation} {rig.root} 0026 /dev/null 4"  # three and the directory itself
+    assert lines[0] == f"{operation} {rig.root} 0026 /dev/null 4"  # stdin, stdout, stderr and the listed directory
     pid, group = lines[1].split()
-    assert (pid == group) == (operation == "monitor")  # the keeper leads the group of its agent
+    assert (pid == group) == (operation == "monitor")  # the keeper is its agent's process group leader
     assert int(lines[2].split()[1], 16) & (1 << (signal.SIGPIPE - 1)) == 0
     assert os.umask(0o022) == 0o022
 
@@ -59,16 +59,16 @@ def test_a_script_without_interpreter_line(rig: AgentRig) -> None:
     assert rig.exited(agent("start")).output == "hello start\n"
 
 
-def test_a_daemon_that_holds_the_output_open_does_not_hold_up_the_end(rig: AgentRig) -> None:
+def test_a_daemon_that_keeps_stdout_open_does_not_delay_the_result(rig: AgentRig) -> None:
     rig.ocf("sleep 600 & echo $!; exit 0")
     exited = rig.exited(agent("start"))
     assert exited.rc == 0
     daemon = int(exited.output)
-    assert alive(daemon)  # it was started for good
+    assert alive(daemon)  # the daemon is meant to keep running
     os.kill(daemon, signal.SIGKILL)
 
 
-def test_the_timeout_ends_the_whole_group(rig: AgentRig) -> None:
+def test_the_timeout_kills_the_whole_process_group(rig: AgentRig) -> None:
     rig.ocf("sleep 600 & echo $! $$; trap '' TERM; sleep 600")
     for timeout_ms in growing(300):
         exited = rig.exited(agent(timeout_ms=timeout_ms))
@@ -90,7 +90,7 @@ def test_a_killed_agent_counts_as_killed_and_not_as_timed_out(rig: AgentRig) -> 
     assert exited.killed and not exited.timed_out
 
 
-def test_what_cannot_be_ended_is_reported_as_such(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_unkillable_agent_is_reported(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
     rig.ocf("exec sleep 600")
     killed: list[int] = []
     monkeypatch.setattr(process_module, "KILL_GRACE_S", 0.1)
@@ -98,7 +98,7 @@ def test_what_cannot_be_ended_is_reported_as_such(rig: AgentRig, monkeypatch: py
     try:
         exited = rig.exited(agent(timeout_ms=100))
     except AssertionError:
-        pass  # the ledger's entry stays, for the next manager
+        pass  # the ledger entry stays for the next manager
     else:
         pytest.fail(f"the ledger forgot it: {exited}")
     finally:
@@ -106,8 +106,8 @@ def test_what_cannot_be_ended_is_reported_as_such(rig: AgentRig, monkeypatch: py
     assert list(rig.settings.run_directory.glob("ledger/*"))
 
 
-def test_the_end_of_what_could_not_be_ended_is_told_too(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The program is ended at once; a child of it, such as a mount that hangs in the kernel, goes on for a while."""
+def test_the_late_exit_of_an_unkillable_agent_is_reported_too(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The agent dies at once, but a child, such as a mount that hangs in the kernel, lives on for a while."""
     rig.ocf("sleep 60")
     told: list[object] = []
     monkeypatch.setattr(process_module, "KILL_GRACE_S", 0.1)
@@ -136,7 +136,7 @@ def test_output_that_is_not_text(rig: AgentRig) -> None:
     assert exited.reason == "\ufffd" and exited.output == "\ufffd\ufffd\n"
 
 
-def test_ended_by_a_signal(rig: AgentRig) -> None:
+def test_an_agent_killed_by_a_signal_fails(rig: AgentRig) -> None:
     rig.ocf("kill -SEGV $$")
     exited = rig.exited(agent())
     assert exited.rc == 1 and exited.reason == "the agent was killed by signal 11" and not exited.killed
@@ -157,7 +157,7 @@ def test_an_agent_without_an_interpreter_or_permission(rig: AgentRig) -> None:
     assert exited.rc == 4 and not exited.is_not_installed and "Permission denied" in exited.reason
 
 
-def test_no_more_open_files(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_running_out_of_descriptors_fails_the_action(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
     rig.ocf("exit 0")
 
     def refuse(opened: list[int]) -> int:
@@ -260,7 +260,7 @@ def test_metadata_of_each_class(rig: AgentRig) -> None:
     rig.ocf('echo "<resource-agent name=\\"$1\\"/>"; echo x >>count')
     loaded = metadata(rig, "ocf:test:x", 3)
     assert [answer.xml for answer in loaded] == [b'<resource-agent name="meta-data"/>\n'] * 3
-    assert (rig.root / "count").read_text() == "x\n"  # asked once
+    assert (rig.root / "count").read_text() == "x\n"  # the agent ran only once
     rig.fence('read line; test "$line" = action=metadata && echo "<resource-agent/>"')
     assert metadata(rig, "stonith:fence_x")[0].xml == b"<resource-agent/>\n"
     rig.program(
@@ -275,13 +275,13 @@ def test_metadata_of_each_class(rig: AgentRig) -> None:
 @pytest.mark.parametrize(
     ("body", "error"), [("exit 3", "exited with code 3"), ("echo hi", "printed no metadata"), ("kill -9 $$", "code -9")]
 )
-def test_metadata_that_is_not_to_be_had(rig: AgentRig, body: str, error: str) -> None:
+def test_unavailable_metadata_gives_an_error(rig: AgentRig, body: str, error: str) -> None:
     rig.ocf(body)
     loaded = metadata(rig, "ocf:test:x")[0]
     assert loaded.xml is None and error in loaded.error
 
 
 @pytest.mark.parametrize("name", ["ocf:test:no", "stonith:no", "lsb:no", "odd:x", "nonsense", ""])
-def test_metadata_of_what_is_not_there(rig: AgentRig, name: str) -> None:
+def test_metadata_of_a_missing_agent_gives_an_error(rig: AgentRig, name: str) -> None:
     loaded = metadata(rig, name)[0]
     assert loaded.xml is None and loaded.error and loaded.agent == name

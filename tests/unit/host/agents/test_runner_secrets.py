@@ -1,4 +1,7 @@
-"""An agent gets the value, the CIB has `lrm://`; without the value nothing is started, but everything can be stopped."""
+"""An agent gets a secret's value where the CIB has `lrm://`.
+
+If the value is missing, starts fail but stops still work.
+"""
 
 from __future__ import annotations
 
@@ -48,8 +51,8 @@ def test_without_it_nothing_is_started_but_everything_is_stopped(secretive: Agen
     assert secretive.exited(fence).rc == 1
 
 
-def test_what_the_agent_says_of_it_is_for_nobody_else(secretive: AgentRig) -> None:
-    """Errors are shown in logs, the status and alerts. What it says otherwise is in the recordings."""
+def test_a_secret_is_masked_in_the_output_of_the_agent(secretive: AgentRig) -> None:
+    """Errors appear in logs, the status and alerts. Other output appears in recordings."""
     told = 'echo "user me, $OCF_RESKEY_password"; echo "login as me with $OCF_RESKEY_password failed" >&2'
     told += '; printf "x(r)[1]:\\tERROR: %s was refused\\n" "$OCF_RESKEY_password" >>"$HA_DEBUGLOG"'
     secretive.ocf(f'{told}; echo "ocf-exit-reason:hush is wrong" >&2; exit 150')

@@ -1,4 +1,4 @@
-"""Arrays and volumes without mdadm and LVM: what the kernel is asked."""
+"""Tests of the ioctls that assemble arrays and activate volumes without mdadm and LVM."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def ways() -> ModuleType:
     return agent_modules()["short_ways"]
 
 
-def test_a_volume_that_is_a_piece_of_the_disk(ways: ModuleType) -> None:
+def test_a_linear_volume_is_mapped_directly(ways: ModuleType) -> None:
     (volume,) = ways.plain_volumes(GROUP % LINEAR)
     assert (volume.device, volume.link, volume.identity) == ("vmd11-my--lun", "vmd11/my-lun", "LVM-W4P1uY0001lv1")
     assert volume.table == [(0, 128 * 8192, 2048 + 16 * 8192)]
@@ -69,13 +69,13 @@ def test_a_volume_that_is_a_piece_of_the_disk(ways: ModuleType) -> None:
         ("seqno", "seqno"),
     ],
 )
-def test_all_others_are_left_to_lvm(ways: ModuleType, old: str, new: str) -> None:
+def test_other_volumes_are_left_to_lvm(ways: ModuleType, old: str, new: str) -> None:
     text = (GROUP % LINEAR).replace(old, new)
     assert (ways.plain_volumes(text) is None) == (old != new)
 
 
 class Kernel:
-    """Takes down each call; `refuses` one of them."""
+    """A fake `ioctl` that records each call and fails the request `refuses`."""
 
     def __init__(self, refuses: int = 0) -> None:
         self.refuses, self.calls = refuses, list[tuple[int, bytes]]()
@@ -128,9 +128,8 @@ def test_volumes_come_and_go_with_their_names(ways: ModuleType, machine: Path, m
     assert os.path.exists(machine / "vmd11/my-lun")
     assert ways.deactivate(["vmd11-my--lun"]) and kernel.calls[-1][0] & 0xFF == 4
     assert not os.path.lexists(machine / "vmd11/my-lun") and not (machine / "mapper/vmd11-my--lun").exists()
-    assert not (
-        machine / "vmd11"
-    ).exists()  # else LVM gives this name to no group: not to a new one, nor back after a rename
+    # Otherwise LVM refuses this name for a new or renamed volume group.
+    assert not (machine / "vmd11").exists()
 
 
 @pytest.mark.parametrize("refused", [3, 9, 6])

@@ -100,7 +100,7 @@ def test_the_service_is_stopped_and_its_shared_helper_is_not(rig: AgentRig, trou
 def test_a_pid_file_that_the_resource_names_marks_the_service_and_no_helper(
     rig: AgentRig, name: str, parameters: dict[str, str]
 ) -> None:
-    """The agent's stop does not wait for its server, which keeps its pid file until it has exited."""
+    """The agent's stop does not wait for its server, which keeps its PID file until it has exited."""
     start(rig, f"start) run helper sleep 600; rm helper.pid; run {name} sleep 600;;")
     stopped = rig.exited(agent("stop", parameters=parameters))
     assert (stopped.rc, stopped.running_leftovers) == (0, (f"{pid(rig, 'helper')} (sleep)",))
@@ -138,7 +138,7 @@ def test_what_a_failed_start_has_left_is_killed(rig: AgentRig) -> None:
 def test_what_a_killed_action_has_put_into_a_login_session_is_killed(
     rig: AgentRig, session: Path, operation: str
 ) -> None:
-    """A database is started by `su`, and its recovery takes longer than the action may."""
+    """A database is started through `su`, and its recovery takes longer than the action's timeout."""
     rig.ocf(
         f"case $1 in {operation}) setsid sh -c 'echo $$ >{session}/cgroup.procs; echo $$ >main; exec sleep 600' & wait;; esac"
     )
@@ -166,7 +166,7 @@ def test_a_probe_fails_while_the_service_lives_and_kills_nothing(rig: AgentRig) 
     assert (probed.rc, probed.reason.rpartition(": ")[2]) == (1, f"{pid(rig, 'main')} (sleep)")
     assert not is_gone(pid(rig, "main"))
     assert rig.exited(agent("stop")).rc == 0
-    assert rig.exited(agent("monitor")).rc == 7  # the helper contradicts nothing
+    assert rig.exited(agent("monitor")).rc == 7  # the remaining helper does not fail the probe
 
 
 def test_a_new_resource_of_the_same_name_does_not_inherit_processes(rig: AgentRig) -> None:
@@ -193,7 +193,7 @@ def test_a_helper_is_spared_after_the_service_was_restarted_by_hand(rig: AgentRi
 
 @pytest.mark.parametrize("program", ["sleep", "tail"])
 def test_a_service_that_was_restarted_by_hand_is_known_by_its_pid_file(rig: AgentRig, program: str) -> None:
-    """Another program whose PID has got into the file is not the service."""
+    """Another program whose PID ends up in the file is not the service."""
     rig.ocf(f"{FUNCTIONS}case $1 in start) run main sleep 600;; esac")
     by_hand: list[subprocess.Popen[bytes]] = []
 
@@ -229,7 +229,7 @@ def test_a_side_job_that_has_exited_does_not_pass_for_the_service(rig: AgentRig)
         await node.starts()
         node.kill("job")
         await come(lambda: node.news)
-        for _ in range(2):  # the first may have begun too soon after the exit to count
+        for _ in range(2):  # the first monitor may have started too soon after the exit to count
             assert (await node.does(agent("monitor", interval_ms=1000))).rc == 0
         (rig.root / "main.pid").unlink()
         assert (await node.does(agent("stop"))).running_leftovers == () and is_gone(pid(rig, "main"))

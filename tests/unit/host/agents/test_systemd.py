@@ -1,4 +1,4 @@
-"""systemd units, against a stand-in for systemd on a private bus."""
+"""Tests of systemd resources against a fake systemd on a private bus."""
 
 # ruff: noqa: F722, F821, UP037  (D-Bus signatures stand where Python has its annotations)
 
@@ -54,7 +54,7 @@ class Unit(ServiceInterface):
     def __init__(self, name: str, load: str) -> None:
         super().__init__("org.freedesktop.systemd1.Unit")
         self.unit_name, self.load = name, load
-        self.states = ["inactive"]  # the next ones; the last stays
+        self.states = ["inactive"]  # upcoming states; the last one repeats
         self.job_number = 0
 
     @dbus_property(access=PropertyAccess.READ)
@@ -79,7 +79,7 @@ class Unit(ServiceInterface):
 
 
 class FakeSystemd(ServiceInterface):
-    """`after`: the states that a unit goes through once it is started or stopped."""
+    """A fake systemd. `after` has the states that a unit goes through after it is started or stopped."""
 
     def __init__(self, message_bus: MessageBus) -> None:
         super().__init__("org.freedesktop.systemd1.Manager")
@@ -126,7 +126,10 @@ class SystemdRig:
         self.override = place / "units/web.service.d/50-quorate.conf"
 
     def run(self, *steps: Any, after: dict[str, list[str]] | None = None, kill: bool = False) -> list[ev.AgentExited]:
-        """Each step is an operation, or a function that changes the stand-in; the answers to the operations."""
+        """Run the steps and return the results of the operations.
+
+        A step is an operation, or a function that changes the fake.
+        """
 
         async def main() -> list[ev.AgentExited]:
             served = await MessageBus(bus_address=self.address).connect()
@@ -181,7 +184,7 @@ def fails(fake: FakeSystemd) -> None:
 
 
 def test_a_failed_unit_starts_again_without_waiting_for_a_reload(rig: SystemdRig) -> None:
-    """systemd answers nothing while it reads its units."""
+    """systemd does not respond while it reloads its units."""
     answers = rig.run("start", "monitor", fails, "monitor", "stop", "start", "monitor")
     assert [answer.rc for answer in answers] == [0, 0, 7, 0, 0, 0] and rig.override.exists()
     assert rig.fake.calls == ["StartUnit web.service replace", "Reload", "StartUnit web.service replace"]
@@ -206,18 +209,16 @@ def test_the_override_keeps_systemd_from_restarting(rig: SystemdRig) -> None:
     )
 
 
-def test_a_timer_gets_no_section_of_services(rig: SystemdRig) -> None:
-    """systemd would complain of it at each reload."""
+def test_a_timer_override_has_no_service_section(rig: SystemdRig) -> None:
+    """systemd would complain about it at each reload."""
     rig.run(lambda fake: fake.add("nightly.timer"), unit("start", "nightly.timer"))
     text = (rig.place / "units/nightly.timer.d/50-quorate.conf").read_text()
     assert "[Unit]" in text and "[Service]" not in text
 
 
 @pytest.mark.parametrize("cluster", ["quorate.service", "quorate-remote.service"])
-def test_what_the_cluster_stops_while_it_is_stopped_itself_does_not_wait_for_its_end(
-    rig: SystemdRig, cluster: str
-) -> None:
-    """By the override the unit is stopped after the cluster's, which waits for it."""
+def test_a_unit_stop_during_cluster_shutdown_does_not_deadlock(rig: SystemdRig, cluster: str) -> None:
+    """The override orders the unit's stop after that of the cluster's unit, which is waiting for it."""
 
     def stop_the_cluster(fake: FakeSystemd) -> None:
         fake.add(cluster).states = ["deactivating"]
@@ -236,7 +237,7 @@ def test_what_the_cluster_stops_while_it_is_stopped_itself_does_not_wait_for_its
         ("sleep 60", "web.service has failed: see `journalctl -u web.service`", ""),
     ],
 )
-def test_a_start_that_fails_says_what_the_unit_said(
+def test_a_failed_start_includes_the_journal_of_the_unit(
     rig: SystemdRig, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, journal: str, reason: str, errors: str
 ) -> None:
     program = tmp_path / "bin" / "journalctl"
@@ -250,7 +251,7 @@ def test_a_start_that_fails_says_what_the_unit_said(
     assert "--lines=5 --since=@" in asked and asked.endswith("_SYSTEMD_UNIT=web.service\n")
 
 
-def test_units_on_their_way_are_waited_for_until_the_timeout(rig: SystemdRig) -> None:
+def test_units_in_transition_are_waited_for_until_the_timeout(rig: SystemdRig) -> None:
     answer = rig.run(unit("start", timeout_ms=300), after={"StartUnit": ["activating"]})[0]
     assert answer.timed_out and answer.execution_ms >= 290
     answer = rig.run("start", after={"StartUnit": ["activating"]}, kill=True)[0]
@@ -277,7 +278,7 @@ def test_a_unit_runs_on_when_its_file_is_gone(rig: SystemdRig) -> None:
     assert "StopUnit web.service replace" in rig.fake.calls
 
 
-def test_a_state_that_is_not_known_here_is_no_stopped_unit(rig: SystemdRig) -> None:
+def test_an_unknown_state_does_not_count_as_stopped(rig: SystemdRig) -> None:
     stop = unit("stop", timeout_ms=300)
     answers = rig.run("start", stop, after={"StartUnit": ["refreshing"], "StopUnit": ["refreshing"]})
     assert [answer.rc for answer in answers] == [0, 1] and "web.service is still refreshing" in answers[1].reason
@@ -295,7 +296,7 @@ def test_an_action_that_is_killed_before_its_first_step_is_answered_too(tmp_path
     assert answer.killed and not running
 
 
-def test_one_connection_for_all_and_its_end_is_no_error_of_ours(rig: SystemdRig, bus: str) -> None:
+def test_one_bus_connection_is_shared_and_closes_without_errors(rig: SystemdRig, bus: str) -> None:
     troubles: list[Any] = []
 
     async def main() -> int:
@@ -308,7 +309,7 @@ def test_one_connection_for_all_and_its_end_is_no_error_of_ours(rig: SystemdRig,
         for number in range(20):
             runner.perform(msgspec.structs.replace(unit("monitor", timeout_ms=500), key=f"k{number}"))
         for _ in range(20):
-            assert (await got.get()).rc  # nobody plays systemd here
+            assert (await got.get()).rc  # no fake systemd is on the bus
         listed = await watching.call(
             Message(
                 destination="org.freedesktop.DBus",
@@ -366,8 +367,8 @@ def test_without_a_bus_an_operation_fails_and_says_why(tmp_path: Path) -> None:
     assert answer.rc == 1 and "cannot reach systemd over D-Bus" in answer.reason
 
 
-def test_a_unit_that_is_watched_while_the_bus_is_away_is_watched_on_the_next_one(bus: str) -> None:
-    """dbus was started anew between two answers. The action that asks has its result, and nothing may take it away."""
+def test_a_watch_added_while_the_bus_is_down_is_kept_for_the_next_connection(bus: str) -> None:
+    """D-Bus restarted between two replies. The calling action already has its result and must not lose it."""
 
     async def act() -> None:
         connection = SystemdBus(bus)
@@ -375,7 +376,7 @@ def test_a_unit_that_is_watched_while_the_bus_is_away_is_watched_on_the_next_one
             await connection.call("/", "org.example", "Ask", "", [])
         connection._bus.disconnect()
         await connection._bus.wait_for_disconnect()
-        with open("/dev/null") as others:  # has the number of the connection's descriptor
+        with open("/dev/null") as others:  # reuses the connection's descriptor number
             connection.watch("/unit/u1", lambda: None)
             connection.watch("/unit/u2", lambda: None)
             connection.unwatch("/unit/u2")

@@ -1,4 +1,4 @@
-"""systemd's units as the shell and the commands see them, where no service stands behind the name too."""
+"""Tests of how the shell and the commands list systemd units, including those that are not services."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def system(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         (packaged / name).parent.mkdir(exist_ok=True)
         (packaged / name).touch()
     generated.mkdir()
-    (generated / r"srv-data\x2d1.mount").touch()  # of /etc/fstab
+    (generated / r"srv-data\x2d1.mount").touch()  # generated from /etc/fstab
     monkeypatch.setattr(programs, "UNIT_DIRECTORIES", (str(generated), str(packaged), str(tmp_path / "none")))
     monkeypatch.setattr(agents, "SYSTEMD_RUNTIME_DIR", str(tmp_path))
 
@@ -41,6 +41,6 @@ def test_a_unit_of_any_kind_is_an_agent(system: None, kind: str) -> None:
 
 
 @pytest.mark.parametrize("kind", ["fstrim", "nginx.timer", "../lib/nginx"])
-def test_what_is_no_unit_is_none(system: None, kind: str) -> None:
+def test_an_unknown_unit_has_no_metadata(system: None, kind: str) -> None:
     with pytest.raises(CommandFailed):
         agents.metadata({}, f"systemd:{kind}")

@@ -1,4 +1,4 @@
-"""What a node hears of its services' ends, with real processes."""
+"""Tests, with real processes, of how a node notices that its services have exited."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from tests.waiting import come
 from .conftest import AgentRig, agent
 from .watching_helpers import ALONE, Node, on_node
 
-# The first process starts another one, and that again if it ends: `mysqld_safe` does so.
+# The main process starts a child and restarts it when it exits, as `mysqld_safe` does.
 SUPERVISED = """case $1 in
 start) setsid sh -c 'echo $$ >above; while :; do sleep 600 & echo $! >below; wait; done' & until test -s below; do sleep 0.01; done;;
 esac"""
@@ -33,7 +33,7 @@ def settled_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(lifecycle, "SETTLE_DELAY_S", 0.05)
 
 
-def test_the_end_of_a_first_process_is_told(rig: AgentRig) -> None:
+def test_the_exit_of_a_main_process_is_reported(rig: AgentRig) -> None:
     rig.ocf(ALONE)
 
     async def act(node: Node) -> None:
@@ -45,7 +45,7 @@ def test_the_end_of_a_first_process_is_told(rig: AgentRig) -> None:
     on_node(rig, act)
 
 
-def test_the_end_of_what_somebody_starts_again_is_told_as_such(rig: AgentRig) -> None:
+def test_the_exit_of_a_supervised_child_is_marked_as_supervised(rig: AgentRig) -> None:
     rig.ocf(SUPERVISED)
 
     async def act(node: Node) -> None:
@@ -55,7 +55,8 @@ def test_the_end_of_what_somebody_starts_again_is_told_as_such(rig: AgentRig) ->
         assert (await come(lambda: node.news))[0].is_supervised
         await come(lambda: (rig.root / "below").read_text() not in ("", former))
         node.news.clear()
-        assert (await node.does(agent("monitor", interval_ms=1000))).rc == 0  # after it the new one is watched
+        # After this monitor the new child is watched.
+        assert (await node.does(agent("monitor", interval_ms=1000))).rc == 0
         node.kill("below")
         assert (await come(lambda: node.news))[0].is_supervised
 
@@ -63,7 +64,7 @@ def test_the_end_of_what_somebody_starts_again_is_told_as_such(rig: AgentRig) ->
 
 
 @pytest.mark.parametrize(("number", "has_crashed"), [(signal.SIGKILL, True), (signal.SIGTERM, False)])
-def test_the_news_says_whether_the_process_has_crashed(rig: AgentRig, number: int, has_crashed: bool) -> None:
+def test_the_event_says_whether_the_process_crashed(rig: AgentRig, number: int, has_crashed: bool) -> None:
     """The parent never reaps its child, so that every kernel reveals the exit status."""
     rig.ocf(
         "case $1 in start) setsid sh -c 'sleep 600 & echo $! >below; exec sleep 600' & until test -s below; do :; done;; esac"
@@ -147,7 +148,7 @@ def test_a_main_process_that_executes_another_program_is_listed_once(
     on_node(rig, act)
 
 
-def test_a_service_with_very_many_first_processes_does_not_use_up_the_descriptors(rig: AgentRig) -> None:
+def test_a_service_with_very_many_main_processes_does_not_exhaust_descriptors(rig: AgentRig) -> None:
     rig.ocf(
         "case $1 in start) setsid sleep 600 & echo $! >above; sleep 0.05; for i in $(seq 100); do sleep 600 & done;; esac"
     )
@@ -167,7 +168,7 @@ def test_a_service_with_very_many_first_processes_does_not_use_up_the_descriptor
     on_node(rig, act)
 
 
-def test_a_stop_is_no_news(rig: AgentRig) -> None:
+def test_a_stop_causes_no_exit_event(rig: AgentRig) -> None:
     rig.ocf(f"{ALONE.removesuffix('esac')} stop) kill -9 $(cat above);; esac")
 
     async def act(node: Node) -> None:
@@ -179,7 +180,7 @@ def test_a_stop_is_no_news(rig: AgentRig) -> None:
     on_node(rig, act)
 
 
-def test_the_next_manager_hears_it_as_well(rig: AgentRig) -> None:
+def test_the_next_manager_notices_the_exit_too(rig: AgentRig) -> None:
     rig.ocf(ALONE)
 
     async def act(node: Node) -> None:
@@ -204,12 +205,12 @@ def test_removed_addresses_are_read_from_netlink_messages() -> None:
     four, six = socket.inet_pton(socket.AF_INET, "10.0.0.5"), socket.inet_pton(socket.AF_INET6, "2001:db8::5")
     data = message(21, socket.AF_INET, four) + message(20, socket.AF_INET, four) + message(21, socket.AF_INET6, six)
     assert removed_addresses(data) == ["10.0.0.5", "2001:db8::5"]
-    for length in range(len(data)):  # the kernel sends no such thing; nothing of it may end the manager
+    for length in range(len(data)):  # the kernel never truncates these, but it must not crash the manager
         removed_addresses(data[:length])
     assert removed_addresses(b"\0" * 64) == []
 
 
-def test_mounts_are_told_apart_from_what_is_mounted_twice(tmp_path: Path) -> None:
+def test_mount_points_are_read_from_mountinfo(tmp_path: Path) -> None:
     from quorate.host.services.watching import _read_mount_points
 
     table = tmp_path / "mountinfo"
@@ -218,15 +219,17 @@ def test_mounts_are_told_apart_from_what_is_mounted_twice(tmp_path: Path) -> Non
         assert _read_mount_points(file.fileno()) == {b"/srv/a b", b"/srv/c"}
 
 
-def test_a_monitor_says_whether_anybody_would_tell_of_the_end(rig: AgentRig) -> None:
-    """The node has no process of it, but the address and the place that stand among the parameters."""
+def test_a_monitor_reports_whether_the_resource_can_only_be_polled(rig: AgentRig) -> None:
+    """The resource has no process, but its parameters may name an address or a mount point to watch."""
     rig.ocf("exit 0")
     for value, is_polled in (("nothing", True), ("127.0.0.1/8", False), ("/proc", False), ("/etc/passwd", True)):
         assert rig.exited(agent("monitor", interval_ms=1000, parameters={"it": value})).is_polled == is_polled, value
 
 
-def test_after_the_end_no_file_of_others_is_closed(rig: AgentRig) -> None:
-    """The manager still writes to its disk when the agents' part has ended, and what began a moment ago is looked at once more."""
+def test_no_foreign_descriptor_is_closed_after_shutdown(rig: AgentRig) -> None:
+    """The manager still writes to disk after the agent runner has closed, and a service that has just started is
+    checked once more.
+    """
     rig.ocf(ALONE)
 
     async def act(node: Node) -> None:

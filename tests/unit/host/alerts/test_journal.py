@@ -1,4 +1,4 @@
-"""host/alerts/journal: what a killed manager, a cut file and a full disk leave of it."""
+"""Tests of the alert journal after a killed manager, a truncated file and a full disk."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def told(number: int) -> alerts.LastReported:
     return alerts.LastReported(subject=f"s{number}", state="x", wall_seconds=number)
 
 
-def test_what_is_kept_is_there_for_a_manager_that_comes_the_moment_after(disks: Disks):
+def test_stored_records_are_visible_to_the_next_manager_at_once(disks: Disks):
     first = disks.open()
     assert first.load() == ()
     for number in range(3):
@@ -62,7 +62,7 @@ def test_after_a_boot_the_state_directory_has_it_all(disks: Disks):
 
 
 @pytest.mark.parametrize("cut", [1, 5, 9, 20])
-def test_a_torn_end_costs_the_last_record_only_and_is_told(disks: Disks, cut: int):
+def test_a_torn_tail_loses_only_the_last_record_and_is_logged(disks: Disks, cut: int):
     first = disks.open()
     for number in range(3):
         first.store(told(number), False)
@@ -89,7 +89,7 @@ def test_every_damaged_byte_is_noticed(disks: Disks):
 
 
 @pytest.mark.skipif(not os.path.exists("/dev/full"), reason="there is no /dev/full")
-def test_a_full_disk_is_told_once_and_made_good_when_there_is_room(disks: Disks):
+def test_a_full_disk_is_logged_once_and_caught_up_when_space_returns(disks: Disks):
     far = disks.state / journal.FILE_NAME
     anew = far.with_suffix(".new")
     for path in (far, anew):

@@ -1,4 +1,7 @@
-"""Answers: tokens, the receiver over HTTP, and the commands; the manager is a stand-in that remembers what it was asked."""
+"""Tests of answers to failover questions: tokens, the HTTP receiver and the commands.
+
+A fake manager records the requests.
+"""
 
 from __future__ import annotations
 
@@ -48,7 +51,7 @@ def token(*args: Any, **more: Any) -> str:
     return answers.sign(answer(*args, **more), SIGNING)
 
 
-def test_a_token_is_good_for_what_it_says_and_for_nothing_else():
+def test_a_token_is_valid_only_for_its_signed_content():
     made = token("no", until=100)
     assert answers.read(made, [b"older", SIGNING], "demo", 100) == answer("no", until=100)
 
@@ -68,7 +71,7 @@ def test_a_token_is_good_for_what_it_says_and_for_nothing_else():
     assert [code(each) for each in ("", "x", payload, "a" * 2000, "é" * 50)] == ["malformed"] * 5
 
 
-def test_the_key_for_answers_is_not_the_clusters():
+def test_the_answer_key_differs_from_the_cluster_key():
     assert answers.derive_key(KEY.secret) != KEY.secret and len(SIGNING) == 32
 
 
@@ -79,7 +82,7 @@ def test_the_same_token_is_the_same_request_and_another_is_another():
     )
 
 
-def test_the_token_of_a_mail_is_the_one_that_its_writer_sent_back():
+def test_the_token_in_a_reply_mail_is_the_one_that_the_sender_chose():
     now, no = token("now"), token("no")
     quoted = f"> quorate answer {now}\n> quorate answer {no}\n"
     assert answers.find_token(f"{no}\n\nOn Friday the cluster wrote:\n{quoted}".encode()) == no
@@ -111,7 +114,7 @@ def test_a_reply_is_read_as_mail_programs_send_it(
 
 
 class Manager:
-    """Answers on the manager's socket as the real one does with tokens: the driver's check, then once for each id."""
+    """A fake manager that handles tokens like the real one: it makes the driver's check, and then accepts each ID once."""
 
     def __init__(self, root: Path) -> None:
         self.root = root
@@ -185,7 +188,7 @@ def manager(tmp_path: Path) -> Iterator[Manager]:
 
 
 def ask(manager: Manager, *raw: bytes, log: Path | None = None) -> list[tuple[int, str]]:
-    """(status, body) of each request, one connection each."""
+    """Send each request on its own connection, and return the status and body of each response."""
 
     async def main() -> list[tuple[int, str]]:
         receiver = AnswerReceiver("demo", manager.where.manager_socket, Log("n1", "answers", str(log or "")))
@@ -219,7 +222,7 @@ def post(given: str) -> bytes:
     ).encode()
 
 
-def test_looking_at_a_link_does_nothing_and_the_button_does_it_once(manager: Manager):
+def test_opening_a_link_does_nothing_and_the_button_acts_once(manager: Manager):
     given = token("now")
     [looked] = ask(manager, get(given))
     assert looked[0] == 200 and has_message(looked[1], "entry.nothing-yet") and "Fail over now: n2" in looked[1]
@@ -237,7 +240,7 @@ def test_looking_at_a_link_does_nothing_and_the_button_does_it_once(manager: Man
     )
 
 
-def test_what_nobody_has_signed_is_not_shown(manager: Manager):
+def test_unsigned_text_is_not_shown(manager: Manager):
     forged = answers.sign(answer("Your session is broken", target="ring this number"), b"x" * 32)
     [looked] = ask(manager, get(forged))
     assert looked[0] == 403 and "ring" not in looked[1] and "broken" not in looked[1] and "<button" not in looked[1]
@@ -258,7 +261,7 @@ def test_late_forged_foreign_and_unknown_do_nothing_and_say_why(manager: Manager
     assert manager.words == []
 
 
-def test_what_is_no_request_is_refused_in_words(manager: Manager):
+def test_invalid_http_requests_are_refused(manager: Manager):
     host = b" HTTP/1.1\r\nHost: x\r\n"
     said = ask(
         manager,
@@ -274,7 +277,7 @@ def test_what_is_no_request_is_refused_in_words(manager: Manager):
     assert manager.words == []
 
 
-def test_a_body_may_come_in_chunks_or_after_a_question(manager: Manager):
+def test_a_body_may_be_chunked_or_follow_100_continue(manager: Manager):
     given = token("no")
     head = b"POST /answer HTTP/1.1\r\nHost: x\r\n"
     body = f"t={given}".encode()
@@ -287,7 +290,7 @@ def test_a_body_may_come_in_chunks_or_after_a_question(manager: Manager):
     assert request is not None and request.token == given
 
 
-def test_who_asks_for_the_head_gets_no_body(manager: Manager):
+def test_a_head_request_gets_no_body(manager: Manager):
     head = b"HEAD /answer%s HTTP/1.1\r\nHost: x\r\n"
     too_many = head % (b"?" + b"&".join(b"a=1" for _ in range(30))) + b"\r\n"
     too_long = head % b"" + b"Content-Length: 99999\r\n\r\n"
@@ -298,14 +301,14 @@ def test_who_asks_for_the_head_gets_no_body(manager: Manager):
     ]
 
 
-def test_who_connects_and_leaves_is_no_fault_of_ours(manager: Manager, tmp_path: Path):
+def test_a_client_that_disconnects_early_is_not_logged(manager: Manager, tmp_path: Path):
     log = tmp_path / "log"
     log.touch()
     assert ask(manager, b"", b"GET /ans", log=log) == [(0, ""), (0, "")]
     assert log.read_text() == ""
 
 
-def test_without_a_manager_nothing_is_lost_and_it_says_where_else(manager: Manager):
+def test_without_a_manager_the_reply_points_to_another_node(manager: Manager):
     manager.close()
     manager.where.manager_socket.unlink()
     [said] = ask(manager, post(token()))
@@ -336,7 +339,7 @@ def test_heads_are_read_strictly():
             HttpExchange().receive_data(bad + b"\r\n\r\n")
 
 
-def test_who_connects_and_says_nothing_keeps_nobody_out(manager: Manager):
+def test_idle_connections_do_not_lock_out_other_clients(manager: Manager):
     async def main() -> bytes:
         receiver = AnswerReceiver("demo", manager.where.manager_socket, Log("n1", "answers"))
         listening = bind("127.0.0.1", 0, CONNECTIONS_MAX)

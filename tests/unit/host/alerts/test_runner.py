@@ -1,4 +1,4 @@
-"""host/alerts: an agent's environment, rights and end; Pacemaker's sample agents unchanged."""
+"""Tests of an alert agent's environment, privileges and termination. Pacemaker's sample agents must run unchanged."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def event(kind: str, values: dict[str, str], **more: Any) -> alerts.AlertEvent:
 
 
 class AlertRunnerRig:
-    """Agents in a directory that everybody may read; `call` runs one to its end."""
+    """Provides agents in a world-readable directory. `call` runs one to completion."""
 
     def __init__(self, root: Path) -> None:
         self.root = root
@@ -97,9 +97,8 @@ class AlertRunnerRig:
 
     def environment(self, what: alerts.AlertEvent, value: str | None = "recip1", **recipient: Any) -> dict[str, str]:
         out = self.root / "out" / "env"
-        path = self.agent(
-            f"cat /proc/$$/environ > {out}; [ $# = 0 ] || exit 9"
-        )  # as given: the shell leaves out some names
+        # Read the raw environment, because the shell drops some names.
+        path = self.agent(f"cat /proc/$$/environ > {out}; [ $# = 0 ] || exit 9")
         assert self.call(path, what, value, **recipient).rc == 0
         rows = out.read_bytes().decode().split("\0")
         return dict(row.split("=", 1) for row in rows if row)
@@ -107,7 +106,8 @@ class AlertRunnerRig:
 
 @pytest.fixture
 def rig() -> Iterator[AlertRunnerRig]:
-    with tempfile.TemporaryDirectory(prefix="quorate-alerts-") as directory:  # pytest's own is closed to other users
+    # Other users cannot enter pytest's tmp_path.
+    with tempfile.TemporaryDirectory(prefix="quorate-alerts-") as directory:
         yield AlertRunnerRig(Path(directory))
 
 
@@ -141,7 +141,7 @@ def test_an_alert_without_recipients_has_no_recipient_variable(rig: AlertRunnerR
     assert seen["QUORATE_alert_timeout_ms"] == "30000"
 
 
-def test_a_report_is_told_in_a_sentence_with_its_fields(rig: AlertRunnerRig):
+def test_a_report_is_passed_as_a_sentence_and_as_fields(rig: AlertRunnerRig):
     what = event(
         "link",
         {"node": "n2", "task": "down"},
@@ -184,14 +184,14 @@ def test_a_question_comes_with_two_tokens_that_are_good_for_its_addressee(rig: A
 
 
 def has_ended(process: int) -> bool:
-    """Also when whoever is process 1 here has not looked yet."""
+    """Return whether the process has exited, even if PID 1 has not reaped it yet."""
     try:
         return Path(f"/proc/{process}/stat").read_text().rpartition(")")[2].split()[0] == "Z"
     except OSError:
         return True
 
 
-def test_the_timeout_ends_all_that_the_agent_has_begun(rig: AlertRunnerRig):
+def test_the_timeout_kills_the_children_of_the_agent_too(rig: AlertRunnerRig):
     told = rig.root / "out" / "child"
     path = rig.agent(f"sleep 600 & echo $! > {told}; wait")
     for timeout_ms in growing(1000):
@@ -220,7 +220,7 @@ def test_names_that_no_variable_can_have_are_left_out(rig: AlertRunnerRig):
     assert seen["good"] == "y" and "a" not in seen
 
 
-def test_whatever_is_wrong_with_one_alert_is_told_as_its_end(rig: AlertRunnerRig, monkeypatch: pytest.MonkeyPatch):
+def test_an_unexpected_error_is_reported_as_a_failed_alert(rig: AlertRunnerRig, monkeypatch: pytest.MonkeyPatch):
     def fail(pattern, wall_us):
         raise ValueError("an unforeseen error")
 
@@ -316,7 +316,7 @@ def test_an_agent_that_its_user_may_not_run_says_so(rig: AlertRunnerRig):
 
 
 @needs_root
-def test_whose_rights_an_agent_gets():
+def test_the_account_that_an_agent_runs_as():
     with pytest.raises(AlertUserError, match="there is no user not-a-user"):
         look_up_account("not-a-user")
     assert look_up_account("root") is None
@@ -326,7 +326,7 @@ def test_whose_rights_an_agent_gets():
 
 @needs_root
 def test_a_directory_service_that_hangs_holds_up_alerts_only(rig: AlertRunnerRig, monkeypatch: pytest.MonkeyPatch):
-    """The loop goes on, the alert ends at its timeout, and those that come later run when the service is back."""
+    """The event loop keeps running, the alert times out, and later alerts run when the directory service is back."""
     is_back, usual = threading.Event(), pwd.getpwnam
 
     def slow(name: str) -> pwd.struct_passwd:

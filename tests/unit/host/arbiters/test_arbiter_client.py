@@ -1,4 +1,4 @@
-"""The desk between the core and the arbiters' drivers: what cannot be opened yet is opened later."""
+"""Tests of the client between the core and the arbiter drivers. A driver that cannot be opened yet is retried later."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class Witness:
     async def close(self) -> None: ...
 
 
-def test_a_witness_whose_token_comes_late_is_written_to_without_being_asked(
+def test_a_witness_whose_token_appears_late_is_opened_without_a_request(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(arbiter_client, "OPEN_RETRY_SECONDS", 0.01)
@@ -54,7 +54,7 @@ def test_a_witness_whose_token_comes_late_is_written_to_without_being_asked(
 
 
 class Lock:
-    """`asked` and `closed` by its place."""
+    """A fake lock arbiter that appends its URL to `asked` and `closed`."""
 
     def __init__(self, url: str, asked: list[str], closed: list[str]) -> None:
         self.url, self.asked, self.closed = url, asked, closed
@@ -67,8 +67,8 @@ class Lock:
         self.closed.append(self.url)
 
 
-def test_an_arbiter_is_asked_at_the_place_that_it_has_now(tmp_path: Path) -> None:
-    """Whatever this node's disk has: the question names it."""
+def test_an_arbiter_is_contacted_at_its_current_url(tmp_path: Path) -> None:
+    """The request names the URL, which overrides the settings on this node's disk."""
     asked: list[str] = []
     closed: list[str] = []
 

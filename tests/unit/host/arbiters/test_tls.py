@@ -1,4 +1,7 @@
-"""Certificates as plain openssl makes them: no key usage, no authority key identifier. Python 3.13 refuses them unless told otherwise."""
+"""Certificates made by plain openssl must be accepted.
+
+They have no key usage and no authority key identifier, so Python 3.13 rejects them by default.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +33,7 @@ BEGIN, END = datetime.datetime(2020, 1, 1), datetime.datetime(2120, 1, 1)
 
 @pytest.fixture(autouse=True)
 def strict(monkeypatch: pytest.MonkeyPatch) -> None:
-    """What 3.13 does."""
+    """Verify certificates as strictly as Python 3.13 does."""
     make = ssl.create_default_context
 
     def strictly(*arguments: object, **options: object) -> ssl.SSLContext:
@@ -44,7 +47,9 @@ def strict(monkeypatch: pytest.MonkeyPatch) -> None:
 def _sign(
     directory: Path, name: str, issuer: str, signed_by: ec.EllipticCurvePrivateKey | None
 ) -> ec.EllipticCurvePrivateKey:
-    """`openssl x509 -req`, and `openssl req -x509` with one extension (`signed_by` None: by itself)."""
+    """Create a certificate like `openssl x509 -req`, or like `openssl req -x509` with one extension if `signed_by` is
+    None.
+    """
     key = ec.generate_private_key(ec.SECP256R1())
     subject, by = (x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, each)]) for each in (name, issuer))
     made = (
@@ -67,7 +72,7 @@ def _sign(
 
 @pytest.fixture(params=["by itself", "by an authority"])
 def authority(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
-    """Who vouches for `server.crt`."""
+    """Return the certificate of the issuer of `server.crt`."""
     if request.param == "by itself":
         _sign(tmp_path, "server", "server", None)
         return tmp_path / "server.crt"
@@ -104,7 +109,7 @@ def _agent(path: str) -> ModuleType:
     return module
 
 
-def test_python_refuses_them_by_itself(tmp_path: Path):
+def test_strict_python_rejects_them_by_default(tmp_path: Path):
     _sign(tmp_path, "server", "ours", _sign(tmp_path, "ours", "ours", None))
     with pytest.raises(ssl.SSLCertVerificationError, match="Missing Authority Key Identifier"):
         _reaches(ssl.create_default_context(cafile=str(tmp_path / "ours.crt")), tmp_path)

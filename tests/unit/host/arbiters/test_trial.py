@@ -1,4 +1,6 @@
-"""Each arbiter tried once: what cannot be used is told, and a witness is asked without being told anything of this node."""
+"""Tests of the one-time trial of each arbiter: problems are reported, and a witness is queried without being sent this
+node's state.
+"""
 
 from __future__ import annotations
 
@@ -34,12 +36,14 @@ def tried(tmp_path: Path, kind: str, **options: str) -> str:
 
 
 @pytest.mark.parametrize("kind", ["lock", "witness"])
-def test_one_that_answers_is_fine_and_only_looked_at(tmp_path: Path, service: Service, token: str, kind: str) -> None:
+def test_a_working_arbiter_passes_with_one_read_only_request(
+    tmp_path: Path, service: Service, token: str, kind: str
+) -> None:
     assert tried(tmp_path, kind, url=service.url, token_file=token, insecure="true") == ""
     assert len(service.paths) == 1 and "state" not in service.paths[0]
 
 
-def test_what_is_wrong_is_told(tmp_path: Path, service: Service, token: str) -> None:
+def test_arbiter_problems_are_reported(tmp_path: Path, service: Service, token: str) -> None:
     given = {"token_file": token, "insecure": "true"}
     service.outcome = {"outcome": "?"}
     assert "does not match the request" in tried(tmp_path, "lock", url=service.url, **given)
@@ -53,7 +57,7 @@ def test_what_is_wrong_is_told(tmp_path: Path, service: Service, token: str) -> 
     )
 
 
-def test_a_check_of_ones_own_that_objects_is_told_and_a_delay_is_not_asked(tmp_path: Path) -> None:
+def test_an_objecting_command_is_reported_and_a_delay_is_not_tried(tmp_path: Path) -> None:
     assert tried(tmp_path, "command", command="/bin/false").startswith("it objects")
     assert tried(tmp_path, "command", command="/bin/true") == ""
     assert tried(tmp_path, "delay") == ""

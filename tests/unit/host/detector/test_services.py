@@ -1,4 +1,4 @@
-"""What counts as an answer of a web service, told by a small server that says what it is given."""
+"""Tests of what counts as a healthy response from a web service, using a small server with a fixed reply."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ HEAD = b"HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\n"
 
 
 def asked(answer: bytes, **wanted: Any) -> tuple[tuple[bool, str], bytes]:
-    """What is found, and the request."""
+    """Return the result of the probe, and the request that the server received."""
     seen = b""
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -53,7 +53,7 @@ def test_an_answer_is_judged_by_status_and_text(answer: bytes, wanted: dict[str,
     assert (is_well, why.partition(": ")[0]) == found
 
 
-def test_what_is_wrong_with_an_answer_is_told() -> None:
+def test_a_malformed_response_is_explained() -> None:
     assert "illegal header" in asked(HEAD + b"Server : x\r\n\r\n")[0][1]
 
 

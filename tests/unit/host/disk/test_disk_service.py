@@ -1,4 +1,7 @@
-"""The quorum disk on a real file, with the real codec, thread, socket and driver: two nodes in one process."""
+"""Tests of the quorum disk on a real file, with the real codec, thread, socket and driver.
+
+Two nodes run in one process.
+"""
 
 from __future__ import annotations
 
@@ -77,7 +80,7 @@ def question(node: str, operation: Operation, key: int = 1, **more: int) -> Ques
 
 
 class House:
-    """Two nodes' disk processes as threads, sharing one file."""
+    """Runs the disk processes of two nodes as threads that share one file."""
 
     def __init__(self, place: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         self.place = place
@@ -98,7 +101,7 @@ class House:
         self.threads: dict[str, threading.Thread] = {}
 
     def end_node(self, how: str, command: tuple[str, ...], log: Log) -> None:
-        """The command only: what follows when it fails would end the machine that runs the tests."""
+        """Run only the self-fencing command, because the fallback would reset the machine that runs the tests."""
         subprocess.run([*command, how], check=False)
         self.is_over.wait()
 
@@ -192,7 +195,7 @@ def house(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[House]:
         made.is_over.set()
 
 
-def test_one_of_two_has_the_lock_and_it_passes_on_when_it_lapses(house: House) -> None:
+def test_one_of_two_nodes_holds_the_lock_until_its_lease_expires(house: House) -> None:
     house.start("n1")
     house.start("n2")
     first = house.granted("n1")
@@ -245,7 +248,7 @@ def test_a_node_that_is_added_while_the_others_run_is_heeded_by_them(house: Hous
 
 
 def test_a_device_that_was_removed_and_came_back_is_opened_again(house: House, tmp_path: Path) -> None:
-    """To the kernel it is another one. Where another disk came in its place, nothing is written there."""
+    """The kernel treats it as a new device. If a different disk has taken its place, nothing is written to it."""
     service = house.start("n1")
     house.granted("n1")
     disk, away = house.place / "disk", house.place / "away"
@@ -278,7 +281,7 @@ def test_an_older_configuration_is_refused(house: House) -> None:
     assert house.asked("n2", Operation.ACQUIRE, epoch=7, lineage=2).verdict is Verdict.GRANTED
 
 
-def test_a_holder_that_was_started_anew_has_let_go(house: House) -> None:
+def test_a_restarted_holder_has_released_the_lock(house: House) -> None:
     house.start("n1")
     house.start("n2")
     house.granted("n1", lease_ms=90_000)
@@ -302,7 +305,7 @@ def test_no_disk_process_and_a_broken_disk_are_silence_with_the_cause(house: Hou
     assert house.asked("n1", Operation.ACQUIRE).verdict is Verdict.SILENT
 
 
-def test_who_hangs_up_while_a_newer_question_takes_the_place_of_its_own(
+def test_a_client_that_disconnects_while_its_request_is_superseded(
     house: House, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     service = house.make("n1")
@@ -339,8 +342,10 @@ def test_another_machine_in_the_same_slot_is_found_and_nothing_is_granted(house:
     disk.file.close()
 
 
-def test_a_disk_does_not_answer_for_the_one_that_takes_its_place(house: House) -> None:
-    """The settings hold, and the process has not been started again yet: its grant would be another one than that of the other node."""
+def test_the_old_disk_does_not_answer_for_its_replacement(house: House) -> None:
+    """The new settings apply but the process has not restarted yet, so its grant would come from a different disk than
+    the peer's.
+    """
     house.start("n1")
     house.granted("n1")
     former = house.chosen("n1").arbiters[0]
@@ -361,7 +366,7 @@ async def _once(driver: Driver, asked: Question) -> ArbiterAnswer:
 def test_one_process_at_a_time_writes_for_a_node(house: House) -> None:
     first = house.start("n1")
     house.granted("n1")
-    second = house.make("n1")  # it has the socket now
+    second = house.make("n1")  # the second process now owns the socket
     thread = threading.Thread(target=second.run, daemon=True)
     thread.start()
     house.until(lambda: "has not exited yet" in house.asked("n1", Operation.ACQUIRE).detail)
@@ -372,7 +377,7 @@ def test_one_process_at_a_time_writes_for_a_node(house: House) -> None:
 
 
 def test_another_path_to_the_same_disk_makes_no_second_writer(house: House) -> None:
-    """Both would find the other's records in their slot, and stop for good."""
+    """Each writer would find the other's records in its slot and stop permanently."""
     first = house.start("n1")
     house.granted("n1")
     (house.place / "by-id").symlink_to(house.place / "disk")
@@ -391,7 +396,7 @@ def test_another_path_to_the_same_disk_makes_no_second_writer(house: House) -> N
     assert first.machine is not None and first.machine.problem == ""
 
 
-def test_a_disk_that_is_to_come_is_noted_and_waited_for(house: House) -> None:
+def test_a_request_for_an_incoming_disk_waits_for_its_process(house: House) -> None:
     new = msgspec.structs.replace(house.chosen("n1").arbiters[0], name=f"qd{COMING}", timeout_ms=20_000)
     run = house.surroundings("n1").run_dir
     run.mkdir(exist_ok=True)
@@ -410,7 +415,7 @@ def test_a_disk_that_is_to_come_is_noted_and_waited_for(house: House) -> None:
 
 
 def evict(house: House, *more: str) -> Result:
-    """By n1, of n2, whose power goes when it ends itself."""
+    """Evict n2 from n1, and power n2 off when it self-fences."""
 
     def power_off() -> None:
         house.until((house.place / "ended-n2").exists)
@@ -424,7 +429,7 @@ def evict(house: House, *more: str) -> Result:
     return done
 
 
-def test_a_letter_ends_the_node_and_the_writer_learns_it(house: House) -> None:
+def test_a_poison_pill_fences_the_node_and_the_sender_gets_confirmation(house: House) -> None:
     house.start("n1")
     house.start("n2")
     house.until(lambda: house.asked("n2", Operation.LOOK).verdict is Verdict.FREE)
@@ -434,13 +439,15 @@ def test_a_letter_ends_the_node_and_the_writer_learns_it(house: House) -> None:
     ended = house.place / "ended-n2"
     assert ended.read_text() == "off\n"
     assert "a poison pill on the quorum disk, written by node 1: a test" in house.log("n2")
-    house.start("n2", boot="2")  # the letter was for the former boot
+    house.start("n2", boot="2")  # the poison pill was for the previous boot
     house.until(lambda: house.asked("n2", Operation.LOOK).verdict is Verdict.FREE)
     assert ended.read_text() == "off\n"
 
 
 def test_a_node_that_comes_to_the_disk_late_is_not_taken_for_off(house: House) -> None:
-    """It has booted again and serves; its slot still shows the former boot when the letter is written."""
+    """The node has rebooted and runs services, but its slot still shows the previous boot when the poison pill is
+    written.
+    """
     house.start("n2", boot="1")
     house.until(lambda: house.asked("n2", Operation.LOOK).verdict is Verdict.FREE)
     house.stop("n2")
@@ -472,7 +479,7 @@ def test_silence_of_a_node_without_an_armed_watchdog_proves_nothing(
     assert has_message(done.output, "disk.writes-on")
 
 
-def test_content_is_stamped_while_the_letter_box_is_read_or_most_are_here(house: House) -> None:
+def test_liveness_is_stamped_while_the_mailbox_is_readable_or_a_majority_is_present(house: House) -> None:
     where = places.places(house.chosen("n1"))
     service = house.start("n1")
     reader = StampReader(stamp_of(where.run, "qd"))
@@ -504,7 +511,7 @@ def test_content_is_stamped_while_the_letter_box_is_read_or_most_are_here(house:
             file.truncate(0)
         assert service.machine is not None
         house.until(lambda: service.machine is not None and service.machine.problem != "")
-        time.sleep(3.5)  # longer than the letter box may be unread
+        time.sleep(3.5)  # longer than the mailbox may go unread
         is_stamped_on()
         view[0] = 0b01  # alone, and the disk is gone
         house.until(lambda: age_ms() > disk_timing.LIVENESS_STALE_MS)
@@ -610,7 +617,7 @@ def test_init_refuses_a_file_system_that_begins_late(house: House, at: int) -> N
 
 
 def test_init_refuses_what_another_machine_writes_even_with_force(house: House) -> None:
-    """Another cluster's disk, whose key is not known here; and a file system that is mounted elsewhere."""
+    """It could be the disk of another cluster, whose key is unknown here, or a file system that is mounted elsewhere."""
     path = house.place / "other"
     path.write_bytes(bytes(DISK_BYTES))
     disk_setup.create_disk(path, "other", (1,), (form.derive_key(b"o" * 32),))
@@ -624,7 +631,7 @@ def test_init_refuses_what_another_machine_writes_even_with_force(house: House) 
         disk_setup.create_disk(path, "c", (1,), house.keys, force=True, sleep=beat)
 
 
-def test_a_disk_made_anew_repeats_no_token_and_slots_can_be_added_and_renewed(house: House) -> None:
+def test_a_recreated_disk_repeats_no_token_and_slots_can_be_added_and_renewed(house: House) -> None:
     house.start("n1")
     first = house.granted("n1").token
     house.stop("n1")
@@ -644,8 +651,8 @@ def test_a_disk_made_anew_repeats_no_token_and_slots_can_be_added_and_renewed(ho
     house.until(lambda: house.asked("n2", Operation.RENEW).verdict is Verdict.GRANTED)
 
 
-def test_a_change_of_the_clusters_key_needs_no_thought_of_the_disk(house: House) -> None:
-    """Also while a node is off, and with a letter that lies in a box."""
+def test_the_disk_follows_a_cluster_key_rotation_by_itself(house: House) -> None:
+    """This also works while a node is off, and with a poison pill in a mailbox."""
     disk = open_disk(house.place / "disk", "c", house.keys)
     disk.write_letter(0, form.Letter(boot=b"f" * 16, number=5, how="off", by=2, wall_ms=1, cause="long ago"))
     disk.file.close()

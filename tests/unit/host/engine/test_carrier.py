@@ -1,4 +1,4 @@
-"""Carriers: a heartbeat card that cannot send is told with its name, now and then."""
+"""Tests of carrier detection: a heartbeat interface that cannot send is reported periodically, by name."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class Net0:
         ("", True, "no interface has the address 10.0.0.1"),
     ],
 )
-def test_a_card_that_cannot_send_is_a_fault(
+def test_an_interface_that_cannot_send_is_a_fault(
     monkeypatch: pytest.MonkeyPatch, card: str, plugged: bool | None, told: str
 ) -> None:
     monkeypatch.setattr(carrier, "card_of", lambda own: card)
@@ -46,7 +46,7 @@ def test_a_card_that_cannot_send_is_a_fault(
     assert len(carriers.faults(POLL_NS)) == bool(told)
 
 
-def test_what_cannot_be_looked_at_is_no_fault(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_failed_probe_is_not_a_fault(monkeypatch: pytest.MonkeyPatch) -> None:
     def refused(own: str) -> str:
         raise ProbeError("the kernel's routes cannot be read")
 
@@ -54,7 +54,7 @@ def test_what_cannot_be_looked_at_is_no_fault(monkeypatch: pytest.MonkeyPatch) -
     assert Carriers([Net0()]).faults(0) == ()
 
 
-def test_a_lost_carrier_is_told_once_and_looked_for_as_soon_as_an_interface_changes(
+def test_a_lost_carrier_is_reported_once_and_checked_when_an_interface_changes(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     plugged = True
@@ -75,8 +75,8 @@ def test_a_lost_carrier_is_told_once_and_looked_for_as_soon_as_an_interface_chan
 
 
 @pytest.mark.namespaces
-def test_the_kernel_tells_that_a_cable_without_a_switch_went_dark() -> None:
-    """A pair of virtual cards in a network of its own; the other end is switched off."""
+def test_the_kernel_reports_carrier_loss_on_a_direct_cable() -> None:
+    """The test uses a veth pair in its own network namespace, and takes the other end down."""
     program = (
         "import select, subprocess, time\n"
         "from quorate.host.clock import now\n"

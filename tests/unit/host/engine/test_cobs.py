@@ -1,4 +1,4 @@
-"""Frames on a serial line: whole, stuffed, damaged."""
+"""Tests of COBS framing on a serial line, with intact and damaged frames."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What Corosync's error numbers (cs_error_t) are called in messages."""
+"""Tests of the names that messages use for Corosync's error codes (cs_error_t)."""
 
 from __future__ import annotations
 
@@ -18,5 +18,5 @@ from quorate.host.engine.adapters.corosync import CorosyncError
         (29, "error 29"),
     ],
 )
-def test_a_number_has_its_word(code: int, said: str) -> None:
+def test_an_error_code_has_its_name(code: int, said: str) -> None:
     assert str(CorosyncError("cpg_join", code)) == f"cpg_join: {said}"

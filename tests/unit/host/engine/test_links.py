@@ -1,4 +1,4 @@
-"""The link adapters: real sockets on the loopback, a pty pair for the serial line."""
+"""Tests of the link adapters, with real loopback sockets and a pty pair for the serial line."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def nodes() -> Iterator[list[UdpLink]]:
         link.close()
 
 
-def test_one_datagram_goes_to_each_peer_and_tells_its_source(nodes: list[UdpLink]) -> None:
+def test_one_datagram_goes_to_each_peer_with_its_source(nodes: list[UdpLink]) -> None:
     one, two, three = nodes
     assert one.send((2, 3), [b"hello"], 0) is None
     for link in (two, three):
@@ -93,19 +93,19 @@ def test_runs_hold_the_same_datagrams_in_order(datagrams: list[bytes]) -> None:
     assert cut == datagrams
 
 
-def test_a_port_in_use_is_told_with_place_and_remedy(nodes: list[UdpLink]) -> None:
+def test_a_port_in_use_is_reported_with_address_and_remedy(nodes: list[UdpLink]) -> None:
     again = UdpLink("lan", 0, int(nodes[0].address_of(2).rpartition(":")[2]), 1, ADDRESSES)
     with pytest.raises(LinkError, match=r"link lan: 127.0.0.1 port \d+ is in use.*choose another port"):
         again.open()
 
 
-def test_an_address_that_is_not_local_is_told() -> None:
+def test_a_non_local_address_is_reported() -> None:
     link = UdpLink("lan", 0, free_port(), 1, {1: "192.0.2.1", 2: "192.0.2.2"})
     with pytest.raises(LinkError, match=r"192.0.2.1.*no interface.*correct `addresses`"):
         link.open()
 
 
-def test_sending_that_the_system_refuses_is_a_cause_not_an_error(nodes: list[UdpLink]) -> None:
+def test_a_refused_send_returns_a_cause_and_does_not_raise(nodes: list[UdpLink]) -> None:
     port = int(nodes[0].address_of(2).rpartition(":")[2])
     assert nodes[0].adopt(
         UdpLink("lan", 0, port, 1, {**ADDRESSES, 2: "255.255.255.255"})
@@ -158,7 +158,7 @@ def test_one_datagram_reaches_all_but_its_sender(shared: list[SharedLink]) -> No
     assert one.receive(10) == []
 
 
-def test_what_is_for_some_reaches_nobody_else(shared: list[SharedLink]) -> None:
+def test_a_message_for_some_nodes_reaches_no_others(shared: list[SharedLink]) -> None:
     one, two, three = shared
     assert two.send((3,), [b"for three"], 0) is None
     wait_for(three)
@@ -195,7 +195,7 @@ def test_a_shared_link_that_cannot_be_opened_says_so() -> None:
 
 @pytest.fixture
 def line() -> Iterator[tuple[SerialLink, int]]:
-    """A serial link and the other end of its line."""
+    """Yield a serial link and the other end of its line."""
     far, near = pty.openpty()
     os.set_blocking(far, False)
     link = SerialLink("cable", 1, os.ttyname(near), 2, 115_200)
@@ -237,9 +237,9 @@ def test_a_line_keeps_no_flag_of_its_former_user() -> None:
         os.close(near)
 
 
-def test_the_urgent_goes_first_and_the_least_urgent_is_dropped_at_the_bound(line: tuple[SerialLink, int]) -> None:
+def test_urgent_frames_go_first_and_the_least_urgent_are_dropped_at_the_limit(line: tuple[SerialLink, int]) -> None:
     link, far = line
-    link._kernel_bytes_max = -1  # the kernel takes nothing
+    link._kernel_bytes_max = -1  # the kernel accepts nothing
     for number in range(200):
         link.send((2,), [b"bulk%03d" % number + b"x" * 200], 3)
     link.send((2,), [b"beat"], 0)
@@ -250,7 +250,7 @@ def test_the_urgent_goes_first_and_the_least_urgent_is_dropped_at_the_bound(line
     assert b"beat" in data[:40]
 
 
-def test_a_device_that_goes_is_a_cause_and_a_closed_one_too(line: tuple[SerialLink, int]) -> None:
+def test_an_unusable_or_closed_device_is_reported(line: tuple[SerialLink, int]) -> None:
     link, _ = line
     with pytest.raises(LinkError, match="does not exist.*correct `devices`"):
         SerialLink("cable", 1, "/dev/quorate-no-such", 2, 9600).open()

@@ -1,4 +1,4 @@
-"""The engine's local socket with many at it: programs of other users never keep root's out."""
+"""Tests of the engine's local socket under many clients. Programs of other users must never lock out root."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ STATUS = engine_control.KeyStatus(sending_epoch=1, accepted_epochs=(1,), peers=(
 
 
 class Engine:
-    """What the engine process would be asked."""
+    """A stub of the engine process."""
 
     def on_manager_request(self, request: group.EngineRequest) -> None: ...
 
@@ -39,7 +39,7 @@ class Engine:
 
 
 class Place:
-    """A socket with a loop; `user` is who connects next, as the kernel would say it."""
+    """The engine's socket with an epoll loop. `user` is the UID that the kernel reports for the next connection."""
 
     def __init__(self, directory: Path) -> None:
         self.path = directory / "engine.sock"
@@ -84,7 +84,7 @@ def place(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Place]:
 
 
 def received(connection: socket.socket) -> bytes | None:
-    """None: it is open and says nothing."""
+    """Return the received data, or None if the connection is open but has none."""
     try:
         return connection.recv(4096)
     except BlockingIOError:
@@ -93,16 +93,15 @@ def received(connection: socket.socket) -> bytes | None:
         return b""
 
 
-def test_programs_that_connect_without_end_are_told_then_cut_and_root_is_served(place: Place) -> None:
+def test_excess_connections_are_refused_and_root_is_still_served(place: Place) -> None:
     before = len(os.listdir("/proc/self/fd"))
     programs = [place.dial(4321) for _ in range(4 * CONNECTIONS_MAX)]
     assert all(received(each) is None for each in programs[:CONNECTIONS_MAX])
     told = received(programs[CONNECTIONS_MAX])
     assert told is not None and b"programs are connected" in told
     assert received(programs[-1]) == b""
-    assert (
-        len(os.listdir("/proc/self/fd")) - before < (4 + 2) * CONNECTIONS_MAX
-    )  # this side's, and not as many of the engine's
+    # The clients' descriptors, plus fewer in the engine.
+    assert len(os.listdir("/proc/self/fd")) - before < (4 + 2) * CONNECTIONS_MAX
     operator = place.dial(0)
     operator.send(frames.frame(engine_control.encode(engine_control.KeyStatusRequest())))
     place.turn()
@@ -122,7 +121,7 @@ def test_programs_of_one_user_take_no_place_from_anothers(place: Place) -> None:
     )
 
 
-def test_who_is_neither_root_nor_in_the_group_is_refused(place: Place) -> None:
+def test_a_user_outside_the_group_is_refused(place: Place) -> None:
     stranger = place.dial(1234)
     assert received(stranger) == b""
     assert "client-refused" in place.log.read_text()
@@ -132,8 +131,8 @@ JOIN = applications.encode(applications.GroupJoinRequest(name="g"))
 
 
 @pytest.mark.parametrize("sent", [b"\xc1", hostile.deep(JOIN), hostile.no_text(JOIN, "name")], ids=range(3))
-def test_what_a_stranger_to_the_protocol_sent_is_told_in_the_log(place: Place, sent: bytes) -> None:
-    """A program of another release is not left wondering why its connection ends, and one of a hostile user does not end the engine."""
+def test_an_invalid_request_is_answered_and_logged(place: Place, sent: bytes) -> None:
+    """A client of another release learns why it is disconnected, and a hostile client cannot crash the engine."""
     program = place.dial(4321)
     program.send(frames.frame(sent))
     place.turn()
@@ -145,7 +144,7 @@ def test_what_a_stranger_to_the_protocol_sent_is_told_in_the_log(place: Place, s
     assert "program-ended" in place.log.read_text()
 
 
-def test_who_does_not_end_what_it_begins_is_cut_and_who_waits_for_messages_is_not(place: Place) -> None:
+def test_incomplete_requests_are_disconnected_and_idle_members_are_not(place: Place) -> None:
     silent, half, large, member = place.dial(4321), place.dial(4321), place.dial(0), place.dial(4321)
     half.send(frames.frame(b"x" * 100)[:50])
     large.send((1 << 20).to_bytes(4, "big") + bytes(60_000))
@@ -154,7 +153,7 @@ def test_who_does_not_end_what_it_begins_is_cut_and_who_waits_for_messages_is_no
     assert received(large) is None
     large.send(bytes(30_000))
     place.turn()
-    assert b"more than" in (received(large) or b"")  # only the manager sends so much
+    assert b"more than" in (received(large) or b"")  # only the manager may send this much
     place.served.check_deadlines(clock.now() + 20 * SECOND)
     place.turn()
     assert received(silent) is received(half) is None

@@ -1,4 +1,4 @@
-"""Corosync's engine: who has not come into the ring is named once, and nobody who is in it."""
+"""The Corosync engine warns once about a node that has not joined the ring, and never about one that has."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ WAIT = 31 * SECOND
 
 
 class One:
-    """Node 1's engine, whose Corosync says what the test says; no manager is joined."""
+    """The engine of node 1, with Corosync events supplied by the test. No manager has joined."""
 
     def __init__(self, directory: Path) -> None:
         self.log = directory / "log"
@@ -36,7 +36,7 @@ class One:
         self.engine._state_machine.handle(TotemChanged(ring=RingId(self.rings, 1), nodes=nodes), self.now)
 
     def look(self, after: int = 0) -> list[str]:
-        """What is said of missing nodes when the time comes to look."""
+        """Advance the clock, run the check, and return the new log lines about missing nodes."""
         self.now += after
         before = len(self.said())
         self.engine._check_missing_peers(self.now)
@@ -69,17 +69,17 @@ def test_a_node_that_never_comes_is_named_once_with_the_remedy(one: One) -> None
     assert "n3 has not been" in line
 
 
-def test_without_a_manager_those_in_the_ring_are_not_missed(one: One) -> None:
+def test_ring_members_are_not_reported_missing_without_a_manager(one: One) -> None:
     one.ring(1, 2, 3)
     assert one.look() == [] and one.look(WAIT) == []
 
 
-def test_while_corosync_is_not_here_nobody_is_missed(one: One) -> None:
+def test_nobody_is_reported_missing_while_corosync_is_down(one: One) -> None:
     one.ring(1, 2)
     one.look()
     one.engine._state_machine.handle(CorosyncLost(cause="killed"), one.now)
     assert one.look(WAIT) == []
     one.engine._state_machine.handle(CorosyncFound(), one.now)
     one.ring(1, 2)
-    assert one.look(WAIT) == []  # from now on
+    assert one.look(WAIT) == []  # the wait starts now
     assert len(one.look(WAIT)) == 1

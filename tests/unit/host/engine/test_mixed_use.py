@@ -1,4 +1,4 @@
-"""What must not be mixed is refused in words, before a node starts and while it runs."""
+"""Settings and Corosync configurations that do not match are refused with an explanation, at startup and at run time."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ SOUND = {"totem.crypto_cipher": "aes256", "runtime.config.totem.token": 454, "ru
 
 
 def start(conf: Path, text: str, monkeypatch: pytest.MonkeyPatch) -> str:
-    """What `quorate run` says before it starts anything."""
+    """Return the error that `quorate run` gives before it starts anything."""
     monkeypatch.setenv("COROSYNC_MAIN_CONFIG_FILE", str(conf))
     conf.write_text(text)
     with pytest.raises(PlaceError) as caught:
@@ -73,10 +73,10 @@ def test_a_running_corosync_is_judged_by_its_map(changed: dict[str, str | int], 
     assert [each.code for each in corosync_conf.check_running({**SOUND, **changed}, SETTINGS)] == codes
 
 
-def test_what_a_running_corosync_cannot_take_waits_for_its_next_start(
+def test_a_change_that_corosync_cannot_reload_waits_for_its_next_start(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Told by a thread that has little memory of its own."""
+    """The change runs in a thread with a small stack."""
     conf = tmp_path / "corosync.conf"
     monkeypatch.setenv("COROSYNC_MAIN_CONFIG_FILE", str(conf))
     conf.write_text(corosync_conf.format_conf(SETTINGS))
@@ -98,5 +98,5 @@ def test_what_a_running_corosync_cannot_take_waits_for_its_next_start(
     )
 
 
-def test_the_digest_parts_nodes_of_different_engines() -> None:
+def test_the_digest_differs_between_engines() -> None:
     assert Settings.parse(TEXT.replace("corosync", "heartbeat"), "f").digest() != SETTINGS.digest()

@@ -1,4 +1,4 @@
-"""Packets that are larger than a frame."""
+"""Tests of the fragmentation and reassembly of packets that are larger than a frame."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def anything(run: int, sequence: int) -> bool:
 
 
 class Receiver:
-    """What one peer sends."""
+    """Reassembles the fragments from one peer."""
 
     def __init__(self) -> None:
         self.assembler = PacketReassembler()
@@ -50,17 +50,17 @@ def test_what_fits_into_a_frame_is_left_as_it_is() -> None:
 @given(
     sizes=st.lists(st.integers(ROOM + 1, wire.PACKET_BYTES_MAX + 64), min_size=1, max_size=6), seed=st.integers(0, 99)
 )
-def test_packets_come_whole_in_whatever_order_their_parts_come(sizes: list[int], seed: int) -> None:
+def test_packets_are_reassembled_in_any_fragment_order(sizes: list[int], seed: int) -> None:
     sent = [packet(number, size) for number, size in enumerate(sizes, 1)]
     parts = [part for each in sent for part in split_packet(each, ROOM)]
     assert all(len(part) <= ROOM for part in parts)
-    arriving = parts + parts[:3]  # some twice
+    arriving = parts + parts[:3]  # with duplicates
     random.Random(seed).shuffle(arriving)
     assembler = Receiver()
     assert set(filter(None, map(assembler.take, arriving))) >= set(sent)
 
 
-def test_all_packets_that_may_be_under_way_come_whole_where_each_datagram_takes_its_own_time() -> None:
+def test_a_full_window_of_packets_is_reassembled_after_reordering() -> None:
     window = engine_configuration(1, 1, (), 1000)
     sent = [
         packet(number, wire.PACKET_BYTES_MAX)
@@ -87,7 +87,7 @@ def test_what_a_peer_left_incomplete_does_not_spoil_packets_of_its_next_run() ->
     ]
 
 
-def test_it_is_asked_once_whether_a_packet_may_come() -> None:
+def test_admission_is_checked_once_per_packet() -> None:
     incarnation, asked = 0x1234_5678_9ABC, list[tuple[int, int]]()
     assembler = PacketReassembler()
 
@@ -108,7 +108,7 @@ def test_it_is_asked_once_whether_a_packet_may_come() -> None:
     assert assembler.buffered_bytes == 0
 
 
-def test_parts_of_nothing_take_little_room_for_a_short_time() -> None:
+def test_junk_fragments_use_little_memory_and_expire() -> None:
     assembler = PacketReassembler()
     for sender in range(64):
         for number in range(2 * INCOMPLETE_PACKETS_MAX):
@@ -124,7 +124,7 @@ def test_parts_of_nothing_take_little_room_for_a_short_time() -> None:
     assert assembler.buffered_bytes == 0 and not assembler._packets_by_sender
 
 
-def test_nobody_can_put_another_part_in_the_place_of_one_that_has_come() -> None:
+def test_a_received_fragment_cannot_be_replaced() -> None:
     assembler = Receiver()
     first, *others = split_packet(packet(3, 8000), ROOM)
     assert assembler.take(first) is None

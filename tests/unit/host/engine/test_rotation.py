@@ -1,4 +1,4 @@
-"""Changing the key: who is waited for, what is accepted, and what never happens."""
+"""Tests of key rotation: which peers are waited for, which keys are accepted, and what must never happen."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def fresh(*epochs: int) -> KeyRotation:
     return made
 
 
-def test_the_older_is_sent_with_until_all_have_been_seen_to_hold_the_newer() -> None:
+def test_the_old_key_is_used_until_all_peers_hold_the_new_one() -> None:
     rotation = fresh(1)
     assert not rotation.is_in_progress and rotation.reload((2, 1), UP, 0) == ""
     assert (rotation.send_epoch, rotation.accepted_epochs, rotation.wants_probe) == (1, (2, 1), True)
@@ -33,7 +33,7 @@ def test_the_older_is_sent_with_until_all_have_been_seen_to_hold_the_newer() -> 
     assert told.code == "key-sends" and rotation.send_epoch == 2 and not rotation.wants_probe
 
 
-def test_who_has_not_got_it_is_named_once_a_minute() -> None:
+def test_a_peer_without_the_new_key_is_named_once_a_minute() -> None:
     rotation = fresh(2, 1)
     rotation.on_packet(2, 102, 2, True)
     told = [each for second in range(130) for each in rotation.tick(UP, second * SECOND)]
@@ -41,29 +41,28 @@ def test_who_has_not_got_it_is_named_once_a_minute() -> None:
     assert REMINDER_INTERVAL_NS == 60 * SECOND
 
 
-def test_a_peer_that_is_away_holds_the_change_up_until_it_is_finished_by_hand() -> None:
+def test_an_offline_peer_blocks_the_rotation_until_it_is_finished_by_hand() -> None:
     rotation = fresh(2, 1)
     rotation.on_packet(2, 102, 2, True)
     assert rotation.tick((2,), SECOND) == [] and rotation.send_epoch == 1
     assert rotation.reload((2,), (2,), SECOND) == "" and rotation.send_epoch == 2
 
 
-def test_who_comes_late_to_a_change_that_others_have_finished_follows_them() -> None:
-    """n3 is dead, n2 sends with the newer key only: it would never hear this node otherwise."""
+def test_a_late_node_follows_a_rotation_that_others_have_finished() -> None:
+    """n3 is dead and n2 uses only the new key, so otherwise n2 would never hear this node."""
     rotation = KeyRotation(PEERS, (2, 1))
     rotation.on_packet(2, 102, 2, False)
     (told,) = rotation.tick((2,), SECOND)
     assert told.code == "key-sends" and rotation.send_epoch == 2
 
 
-def test_who_does_not_use_the_newer_key_is_known_at_each_stage() -> None:
+def test_lagging_peers_are_known_at_each_stage() -> None:
     rotation = fresh(1)
     assert rotation.lagging_peers(UP) == ()
     rotation.reload((2, 1), UP, 0)
     rotation.on_packet(3, 103, 2, True)
-    assert rotation.lagging_peers(UP) == (2,) and rotation.lagging_peers(()) == (
-        2,
-    )  # away, it needs the file all the same
+    # An offline peer still needs the key file.
+    assert rotation.lagging_peers(UP) == (2,) and rotation.lagging_peers(()) == (2,)
     rotation.on_packet(2, 102, 2, True)
     rotation.tick(UP, SECOND)
     rotation.on_packet(2, 102, 2, False)
@@ -72,7 +71,7 @@ def test_who_does_not_use_the_newer_key_is_known_at_each_stage() -> None:
     assert rotation.lagging_peers(UP) == ()
 
 
-def test_the_end_waits_for_those_who_still_send_with_the_older() -> None:
+def test_dropping_the_old_key_waits_for_peers_that_still_use_it() -> None:
     rotation = fresh(2, 1)
     for peer in PEERS:
         rotation.on_packet(peer, 100 + peer, 2, True)
@@ -85,7 +84,7 @@ def test_the_end_waits_for_those_who_still_send_with_the_older() -> None:
     assert told.code == "key-dropped" and rotation.accepted_epochs == (2,) and not rotation.is_in_progress
 
 
-def test_after_the_end_nobody_is_told_to_end_it_again() -> None:
+def test_the_status_of_a_finished_rotation_has_no_instructions() -> None:
     rotation = fresh(2, 1)
     for peer in PEERS:
         rotation.on_packet(peer, 100 + peer, 2, True)
@@ -110,7 +109,7 @@ def test_after_the_end_nobody_is_told_to_end_it_again() -> None:
         ((2,), (1,), "no key in common"),
     ],
 )
-def test_a_file_that_would_part_the_nodes_is_refused(
+def test_a_key_file_that_would_split_the_cluster_is_refused(
     running: tuple[int, ...], found: tuple[int, ...], said: str
 ) -> None:
     rotation = fresh(*running)
@@ -119,12 +118,12 @@ def test_a_file_that_would_part_the_nodes_is_refused(
     assert (rotation.send_epoch, rotation.accepted_epochs) == before
 
 
-def test_who_hears_nobody_takes_any_file() -> None:
+def test_an_isolated_node_accepts_any_key_file() -> None:
     rotation = KeyRotation(PEERS, (1,))
     assert rotation.reload((2,), (), 0) == "" and (rotation.send_epoch, rotation.accepted_epochs) == (2, (2,))
 
 
-def test_nobody_goes_back() -> None:
+def test_a_peer_cannot_return_to_an_older_key() -> None:
     rotation = fresh(2, 1)
     for peer in PEERS:
         rotation.on_packet(peer, 100 + peer, 2, True)
@@ -143,7 +142,7 @@ def test_a_change_may_be_given_up_while_nobody_sends_with_the_newer() -> None:
     assert told.code == "key-dropped" and rotation.accepted_epochs == (1,)
 
 
-def test_a_restarted_peer_is_seen_anew() -> None:
+def test_a_restarted_peer_must_show_the_new_key_again() -> None:
     rotation = fresh(2, 1)
     for peer in PEERS:
         rotation.on_packet(peer, 100 + peer, 2, True)
@@ -154,7 +153,7 @@ def test_a_restarted_peer_is_seen_anew() -> None:
     assert "n3 sends with epoch 1; epoch 2 has not been seen on it" in lines and "copy the key file" in lines[-1]
 
 
-def test_epochs_go_round() -> None:
+def test_epochs_wrap_around() -> None:
     assert authkey.next_epoch(255) == 1 and authkey.is_newer_epoch(1, 255) and not authkey.is_newer_epoch(255, 1)
     assert authkey.is_newer_epoch(2, 1) and not authkey.is_newer_epoch(1, 1)
     keys = [authkey.AuthKey(epoch=epoch, secret=bytes([epoch]) * 32) for epoch in (255, 1)]
@@ -204,7 +203,7 @@ def test_an_admitted_run_keeps_its_place_under_its_new_key() -> None:
     sender.set_send_epoch(2)
     opened(receiver, sender.seal(0, b"y"))
     strangers = PacketCipher((NEW,), "c", 3, 1)
-    for incarnation in range(100):  # a flood of invented runs
+    for incarnation in range(100):  # a flood of forged incarnations
         strangers = PacketCipher((NEW,), "c", 3, incarnation + 1)
         opened(receiver, strangers.seal(0, b"z"))
     for _ in range(200):

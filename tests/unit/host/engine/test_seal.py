@@ -1,4 +1,4 @@
-"""Packets: what is authentic, what is not, and what a stranger costs."""
+"""Tests of packet authentication, and of how much work an unknown sender can cause."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def refusal(by: PacketCipher, datagram: bytes, now: int = 0) -> str:
     return caught.value.code
 
 
-def test_what_is_sealed_is_opened_and_not_read_on_the_way() -> None:
+def test_a_sealed_packet_is_encrypted_and_can_be_opened() -> None:
     datagram = seal().seal(3, b"body")
     assert b"body" not in datagram
     assert opened(seal(node=2), datagram) == b"body"

@@ -1,4 +1,4 @@
-"""The engine's view counter on a disk that loses its power: it never goes back, else one id could mean two views."""
+"""The engine's view counter never goes back after a power loss, because one ID could otherwise name two views."""
 
 from __future__ import annotations
 
@@ -16,7 +16,9 @@ from tests.waiting import PATIENCE_SECONDS
 
 
 class Disk:
-    """A directory that keeps only what was flushed: a content by fsync of its file, a name by fsync of the directory."""
+    """A directory that keeps only what was flushed: contents after an fsync of the file, and names after an fsync of
+    the directory.
+    """
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
@@ -41,7 +43,7 @@ class Disk:
 
 
 class Engine(EngineProcess):
-    """Only the part that keeps the counter: no links and no sockets."""
+    """Only the part of the engine that stores the counter, without links or sockets."""
 
     def __init__(self, disk: Disk) -> None:
         self._view_counter_file = disk.directory / "engine-counter"
@@ -54,7 +56,8 @@ class Engine(EngineProcess):
 def disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Disk:
     made = Disk(tmp_path)
     monkeypatch.setattr(os, "fsync", made.fsync)
-    monkeypatch.setattr(threading, "stack_size", lambda size: 0)  # it would hold for the threads of later tests
+    # The real call would affect the threads of later tests.
+    monkeypatch.setattr(threading, "stack_size", lambda size: 0)
     return made
 
 

@@ -1,4 +1,4 @@
-"""How long the agents of a node need, as its manager writes it down."""
+"""Tests of how the manager records the durations of agent actions."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def run(name: str, operation: str, interval_ms: int = 0) -> fx.RunAgent:
     )
 
 
-def test_only_what_says_something_of_a_time_out(tmp_path: Path) -> None:
+def test_only_durations_that_matter_for_timeouts_are_recorded(tmp_path: Path) -> None:
     runner, heard = Runner(), list[ev.Event]()
     times = AgentDurationRecorder(Turns(), tmp_path, heard.append).wrap(runner)
     begun = [run("a", "start"), run("b", "start"), run("c", "monitor", 10_000), run("d", "stop"), run("e", "stop")]
@@ -51,7 +51,7 @@ def test_only_what_says_something_of_a_time_out(tmp_path: Path) -> None:
         times.perform(effect)
     ended = [
         ev.AgentExited(key="a", rc=0, execution_ms=700),
-        ev.AgentExited(key="b", rc=1, execution_ms=9000),  # a start that fails may be as fast or slow as it likes
+        ev.AgentExited(key="b", rc=1, execution_ms=9000),  # the duration of a failed start means nothing
         ev.AgentExited(key="c", rc=8, execution_ms=30),
         ev.AgentExited(key="d", rc=1, timed_out=True, execution_ms=20_001),
         ev.AgentExited(key="e", rc=0, killed=True, execution_ms=5000),

@@ -1,4 +1,4 @@
-"""The manager's ends of the engine's and the scheduler's sockets."""
+"""Tests of the manager's clients for the engine and scheduler sockets."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ async def until(ready: Callable[[], bool]) -> None:
 
 
 class FakeEngine:
-    """One end of the engine's socket: what was asked, and a way to say something."""
+    """The engine's end of the socket, which records requests and can send events."""
 
     def __init__(self, path: Path) -> None:
         self.listener = listen(path)
@@ -94,7 +94,7 @@ def test_join_is_kept_and_sent_whenever_the_engine_is_back(tmp_path: Path) -> No
     asyncio.run(main())
 
 
-def test_links_that_were_up_before_the_manager_came_are_told(tmp_path: Path) -> None:
+def test_links_that_were_up_before_the_manager_started_are_reported(tmp_path: Path) -> None:
     async def main() -> None:
         path, heard = tmp_path / "engine.sock", []
         engine = FakeEngine(path)
@@ -113,8 +113,8 @@ def test_links_that_were_up_before_the_manager_came_are_told(tmp_path: Path) -> 
     asyncio.run(main())
 
 
-def test_a_link_that_comes_up_before_the_manager_has_joined_is_told(tmp_path: Path) -> None:
-    """Of what happens between its first question and its `Join` an engine says nothing."""
+def test_a_link_that_comes_up_before_the_manager_joins_is_reported(tmp_path: Path) -> None:
+    """The engine sends no events between the manager's first status request and its `Join`."""
 
     async def main() -> None:
         path, heard = tmp_path / "engine.sock", []
@@ -138,7 +138,7 @@ def test_a_link_that_comes_up_before_the_manager_has_joined_is_told(tmp_path: Pa
     asyncio.run(main())
 
 
-def test_an_engine_that_talks_nonsense_is_left(tmp_path: Path) -> None:
+def test_an_engine_that_sends_garbage_is_disconnected(tmp_path: Path) -> None:
     async def main() -> None:
         path, heard = tmp_path / "engine.sock", []
         engine = FakeEngine(path)
@@ -155,10 +155,10 @@ def test_an_engine_that_talks_nonsense_is_left(tmp_path: Path) -> None:
 
 
 class Scheduling:
-    """A client and what it posted and told."""
+    """A scheduler client, with the events that it posted and the messages that it logged."""
 
     def __init__(self, path: Path, limit: float = PATIENCE_SECONDS) -> None:
-        """A worker that needs longer is killed; in some tests it is a thread of the test itself."""
+        """A worker that exceeds `limit` is killed. In some tests the worker is a thread of the test process."""
         self.killed = CrashInputStore(path.parent / "pengine", self.tell)
         self.posted: list[events.Event] = []
         self.told: list[tuple[str, str, dict[str, str]]] = []
@@ -184,7 +184,7 @@ def test_runs_are_answered_one_after_the_other_and_their_inputs_kept(tmp_path: P
         path = tmp_path / "scheduler.sock"
         house = Scheduling(path)
         for key in (1, 2, 3):
-            house.run(key)  # there is no worker yet: they wait
+            house.run(key)  # they wait, because there is no worker yet
         await asyncio.sleep(0)
         start_worker(path, tmp_path, lambda cib, wall: (GRAPH, (f"{len(cib)} bytes",)))
         await until(lambda: len(house.posted) == 3)
@@ -233,7 +233,7 @@ def dead_end(path: Path, how: str) -> subprocess.Popen[bytes]:
     return process
 
 
-def test_a_run_that_takes_too_long_is_ended_with_its_process(tmp_path: Path) -> None:
+def test_a_run_that_takes_too_long_is_killed_with_its_process(tmp_path: Path) -> None:
     async def main() -> None:
         path = tmp_path / "scheduler.sock"
         process = dead_end(path, "hang")
@@ -268,7 +268,7 @@ def test_a_worker_that_dies_in_a_run_is_an_error_and_the_next_run_waits_for_a_ne
     asyncio.run(main())
 
 
-def test_inputs_are_numbered_round_and_go_on_after_a_restart(tmp_path: Path, monkeypatch) -> None:  # type: ignore[no-untyped-def]
+def test_input_numbers_wrap_around_and_continue_after_a_restart(tmp_path: Path, monkeypatch) -> None:  # type: ignore[no-untyped-def]
     monkeypatch.setattr(worker, "SAVED_INPUTS_MAX", 3)
     inputs = worker.InputArchive(tmp_path)
     for number in range(4):
@@ -278,7 +278,7 @@ def test_inputs_are_numbered_round_and_go_on_after_a_restart(tmp_path: Path, mon
     assert worker.InputArchive(tmp_path).next_file_name() == str(tmp_path / "pe-input-1.bz2")
 
 
-def test_the_last_inputs_that_ended_the_worker_are_kept(tmp_path: Path) -> None:
+def test_the_last_inputs_that_crashed_the_worker_are_kept(tmp_path: Path) -> None:
     told: list[str] = []
     killed = CrashInputStore(tmp_path / "pengine", lambda severity, code, fields: told.append(fields["what"]))
     names = {killed.save(b"%d" % number) for number in (*range(CRASH_INPUTS_MAX + 2), 0)}

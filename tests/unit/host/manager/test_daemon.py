@@ -1,4 +1,4 @@
-"""The daemon's shell around a machine: order of effects, timers, what it does with each kind, and its exit codes."""
+"""Tests of the daemon around the manager's state machine: effect order, timers, each kind of effect, and exit codes."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ NOTHING_STORED = events.StoredState(promised_epoch=0, position=Position(0, 0), c
 
 
 class Script:
-    """Stands for the Manager: answers events by a table, and remembers them."""
+    """Replaces the `Manager`. It records events and answers them from a table."""
 
     def __init__(self) -> None:
         self.events: list[events.Event] = []
@@ -62,7 +62,8 @@ class FakeAgents:
     def perform(self, effect: effects.Effect) -> None:
         self.effects.append(effect)
         if isinstance(effect, effects.RunAgent):
-            self.post(events.AgentExited(key=effect.key, rc=0))  # at once: must not be handled inside another event
+            # Posted at once, but must not be handled inside another event.
+            self.post(events.AgentExited(key=effect.key, rc=0))
 
 
 class FakeDisk:
@@ -94,7 +95,7 @@ class House:
         self.forgotten = 0
 
     def forget(self) -> None:
-        """As what looks at something on this node, and tells the cluster."""
+        """Count the call, in place of a local check that publishes its result to the cluster."""
         self.forgotten += 1
 
     def _make(self, loop: asyncio.AbstractEventLoop, post: Callable[[events.Event], None]) -> FakeAgents:
@@ -180,9 +181,7 @@ def test_effects_run_in_order_and_answers_become_events_afterwards(
     inside(test, tmp_path, monkeypatch)
 
 
-def test_what_the_node_has_said_of_itself_is_said_again_in_each_view(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_local_reports_are_published_again_in_each_view(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async def test(house: House) -> None:
         house.daemon.start(NOTHING_STORED)
         for number in (1, 2):
@@ -220,7 +219,7 @@ def test_timers_fire_in_order_and_cancelled_ones_do_not(tmp_path: Path, monkeypa
         ("exit", False, daemon.EXIT_RESTART),
     ],
 )
-def test_the_manager_ends_with_the_code_that_the_supervisor_knows(
+def test_the_manager_exits_with_the_code_that_the_supervisor_expects(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, how: str, is_emptied: bool, code: int
 ) -> None:
     async def test(house: House) -> None:
@@ -242,9 +241,7 @@ def test_self_fencing_runs_the_configured_command(tmp_path: Path, monkeypatch: p
     inside(test, tmp_path, monkeypatch)
 
 
-def test_an_error_of_ours_ends_the_manager_and_is_logged_with_its_place(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_an_internal_error_exits_the_manager_and_is_logged(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async def test(house: House) -> None:
         def fails(event: events.Event, now: int) -> list[effects.Effect]:
             raise ValueError("impossible")
@@ -269,7 +266,7 @@ def test_signals_ask_to_stop_cleanly_then_at_once(tmp_path: Path, monkeypatch: p
     inside(test, tmp_path, monkeypatch)
 
 
-def test_the_loop_shows_that_it_lives(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_loop_updates_the_liveness_timestamp(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async def test(house: House) -> None:
         reader = StampReader(house.places.stamp)
         first = reader.read()
@@ -296,7 +293,7 @@ def test_answers_find_their_client(tmp_path: Path, monkeypatch: pytest.MonkeyPat
     inside(test, tmp_path, monkeypatch)
 
 
-def test_what_serves_remote_nodes_is_loaded_when_the_first_is_configured(
+def test_remote_node_support_is_loaded_when_the_first_one_is_configured(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def test(house: House) -> None:
@@ -314,10 +311,11 @@ def test_what_serves_remote_nodes_is_loaded_when_the_first_is_configured(
 
 
 def work(seconds: float) -> None:
-    """Compute until the kernel's ticks have counted so much processor time.
+    """Compute until the kernel's ticks have counted `seconds` of CPU time.
 
-    The manager's timer counts ticks, too. `time.thread_time` is exact, and can be far ahead of them: on a busy machine a process may run
-    between the ticks, and a virtual machine that stands still has none."""
+    The manager's timer counts ticks too. `time.thread_time` is exact and can be far ahead of them: on a busy machine a
+    process may run between ticks, and a paused virtual machine has none.
+    """
     never = 1_000  # seconds: this timer is only read
     signal.setitimer(signal.ITIMER_VIRTUAL, never)
     try:
@@ -328,7 +326,7 @@ def work(seconds: float) -> None:
 
 
 class Busy(Script):
-    """Works for long on a start (processor time, whatever the load), and looks at the stamp before and after."""
+    """Spends a fixed amount of CPU time on the start event, and reads the liveness timestamp before and after."""
 
     def __init__(self, stamp: Path) -> None:
         super().__init__()
@@ -346,7 +344,7 @@ class Busy(Script):
 
 
 @pytest.mark.parametrize("watchdog", ["", '[watchdog]\ndevice = "{0}/watchdog"\n'])
-def test_a_busy_manager_gives_signs_of_life_with_or_without_a_watchdog(
+def test_a_busy_manager_updates_its_liveness_timestamp_with_or_without_a_watchdog(
     watchdog: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def test(house: House) -> None:
@@ -359,7 +357,7 @@ def test_a_busy_manager_gives_signs_of_life_with_or_without_a_watchdog(
     inside(test, tmp_path, monkeypatch)
 
 
-def test_many_events_do_not_keep_the_loop_from_its_turns(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_many_events_do_not_starve_the_loop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async def test(house: House) -> None:
         for _ in range(3):
             house.daemon.post(events.ClientGone(client=1))
@@ -373,7 +371,7 @@ def test_many_events_do_not_keep_the_loop_from_its_turns(tmp_path: Path, monkeyp
     inside(test, tmp_path, monkeypatch)
 
 
-def test_a_flood_of_questions_delays_neither_the_cluster_nor_root(
+def test_a_flood_of_requests_delays_neither_the_cluster_nor_root(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def test(house: House) -> None:

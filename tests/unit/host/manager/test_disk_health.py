@@ -1,4 +1,4 @@
-"""A disk that is frozen or has become read-only counts for the health of its node."""
+"""A disk that is frozen or has become read-only affects the health of its node."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ def test_a_disk_that_answers_nothing_for_half_a_minute_is_frozen(machine: Machin
     assert disks.check(("/srv/db",), 41 * SECOND) == []
 
 
-def test_a_disk_that_has_much_to_do_is_not(machine: Machine, disks: DiskChecker) -> None:
+def test_a_busy_disk_is_not_frozen(machine: Machine, disks: DiskChecker) -> None:
     for second in range(0, 200, 10):
         machine.stat("254:0", answered=second, waiting=200)
         assert disks.check((), second * SECOND) == []
@@ -81,7 +81,7 @@ def test_a_file_system_that_an_error_has_made_read_only(machine: Machine, disks:
     assert disks.check((), 0) == [DiskProblem(mount_point="/", condition="read-only", is_needed=True)]
 
 
-def test_one_that_an_administrator_has_made_read_only_is_well(machine: Machine, disks: DiskChecker) -> None:
+def test_a_read_only_remount_by_an_administrator_is_healthy(machine: Machine, disks: DiskChecker) -> None:
     machine.mounts(
         TABLE.replace("/srv/db rw,relatime - xfs /dev/mapper/db rw", "/srv/db ro,relatime - xfs /dev/mapper/db ro")
     )
@@ -89,7 +89,7 @@ def test_one_that_an_administrator_has_made_read_only_is_well(machine: Machine, 
 
 
 def remounted(*more: str) -> str:
-    """As the kernel shows /srv/db after `mount -o remount,ro`."""
+    """Return the mount table after `mount -o remount,ro /srv/db`."""
     return TABLE.replace(
         "/srv/db rw,relatime - xfs /dev/mapper/db rw", "/srv/db ro,relatime - xfs /dev/mapper/db ro"
     ) + "".join(more)
@@ -101,19 +101,19 @@ def test_another_mount_of_what_an_administrator_has_made_read_only(machine: Mach
         assert disks.check((), 0) == []
 
 
-def test_a_part_that_was_read_only_already_hides_no_error(machine: Machine, disks: DiskChecker) -> None:
-    """A container has a directory of the disk that it may only read."""
+def test_a_read_only_bind_mount_hides_no_error(machine: Machine, disks: DiskChecker) -> None:
+    """A container has a read-only bind mount of a directory on the disk."""
     part = "40 22 254:0 /srv/www /var/lib/container/www ro,relatime - ext4 /dev/vda1 ro,discard\n"
     machine.mounts(TABLE.replace("/dev/vda1 rw,discard", "/dev/vda1 ro,discard") + part)
     assert disks.check((), 0) == [DiskProblem(mount_point="/", condition="read-only", is_needed=True)]
 
 
 @pytest.mark.parametrize("part", ["/@snap /mnt/snap", "/@ /mnt/read"])
-def test_a_mount_that_was_read_only_before_the_error_hides_it_not(
+def test_a_mount_that_was_read_only_before_the_error_does_not_hide_it(
     machine: Machine, disks: DiskChecker, part: str
 ) -> None:
-    """A subvolume, or the whole once more."""
-    later = "41 22 254:0 /@old /mnt/old ro - ext4 /dev/vda1 ro,discard\n"  # somebody looks for what can be saved
+    """The mount is a subvolume, or a second mount of the whole file system."""
+    later = "41 22 254:0 /@old /mnt/old ro - ext4 /dev/vda1 ro,discard\n"  # mounted to salvage data
     well = TABLE.replace("254:0 / /", "254:0 /@ /") + f"40 22 254:0 {part} ro,relatime - ext4 /dev/vda1 rw,discard\n"
     machine.mounts(well)
     assert disks.check((), 0) == []
@@ -134,14 +134,14 @@ def test_an_administrators_remount_beside_a_mount_that_was_read_only(machine: Ma
     assert disks.check((), 10 * SECOND) == []
 
 
-def test_a_machine_that_tells_nothing(tmp_path: Path) -> None:
+def test_missing_or_unreadable_kernel_files_give_no_problems(tmp_path: Path) -> None:
     assert DiskChecker((), tmp_path).check((), 0) == []
     Machine(tmp_path).stat("254:0")
     (tmp_path / "sys/dev/block/254:0/stat").write_text("?")
     assert DiskChecker((), tmp_path).check((), 0) == []
 
 
-def test_places_with_blanks_and_what_holds_a_path() -> None:
+def test_mount_points_with_spaces_and_the_mount_of_a_path() -> None:
     mounts = list(disk_mounts(TABLE))
     assert [each.mount_point for each in mounts] == ["/", "/srv/db", "/mnt/back up", "/mnt/archive"]
     assert [found.mount_point for path in ("/srv/db/x", "/srv/dbx", "/") if (found := mount_of(mounts, path))] == [
@@ -166,7 +166,7 @@ class Turns:
         pass
 
 
-def test_the_cluster_and_the_log_hear_of_it_once(disks: DiskChecker) -> None:
+def test_a_disk_problem_is_published_and_logged_once(disks: DiskChecker) -> None:
     posted: list[str | None] = []
     logged: list[tuple[str, str]] = []
 

@@ -1,4 +1,4 @@
-"""A file that somebody has edited is told to the core; one that the cluster itself has written is not."""
+"""A settings file that a person edited is reported to the core, but one that the cluster wrote is not."""
 
 import asyncio
 
@@ -29,7 +29,7 @@ def test_only_what_a_person_has_written_is_a_proposal(tmp_path, monkeypatch):
             str(config), places.places(chosen), lambda by: worked.put_nowait(by.token_ms), told.append, lambda *_: None
         )
         async with asyncio.timeout(PATIENCE_SECONDS):
-            for ms in range(2000, 2040):  # looks fall between the writing of the file and the next settings
+            for ms in range(2000, 2040):  # some polls fall between the file write and the next settings
                 made.store_settings(set_options(first, {"token_ms": str(ms)}))
                 assert await worked.get() == ms
                 await asyncio.sleep(0.005)
@@ -43,7 +43,7 @@ def test_only_what_a_person_has_written_is_a_proposal(tmp_path, monkeypatch):
     assert [each.file_settings.token_ms for each in told if isinstance(each, events.SettingsFileChanged)] == [700]
 
 
-def test_a_file_edited_before_the_start_is_put_right(tmp_path, monkeypatch):
+def test_a_file_edited_before_the_start_is_reported(tmp_path, monkeypatch):
     monkeypatch.delenv("QUORATE_RUN", raising=False)
     monkeypatch.setattr(settings_follower, "POLL_INTERVAL_SECONDS", 0.005)
     config = tmp_path / "quorate.toml"
@@ -67,7 +67,7 @@ def test_a_file_edited_before_the_start_is_put_right(tmp_path, monkeypatch):
     assert told == [events.SettingsFileChanged(file_settings=AgreedSettings.from_settings(chosen))]
 
 
-def test_an_engine_is_changed_when_the_disk_has_what_a_next_start_must_know(tmp_path, monkeypatch):
+def test_the_engine_changes_only_after_the_switch_is_recorded_on_disk(tmp_path, monkeypatch):
     monkeypatch.delenv("QUORATE_RUN", raising=False)
     config = tmp_path / "quorate.toml"
     config.write_text(TEXT.format(tmp_path))
@@ -87,13 +87,13 @@ def test_an_engine_is_changed_when_the_disk_has_what_a_next_start_must_know(tmp_
     assert b"corosync" in (where.run / FILE_NAME).read_bytes()
     asyncio.run(switch("corosync", ()))
     assert kept_settings.load_engine_switch(where.state_dir) == ()
-    (where.state_dir / kept_settings.ENGINE_SWITCH_FILE).mkdir()  # nothing can be written there
+    (where.state_dir / kept_settings.ENGINE_SWITCH_FILE).mkdir()  # makes the write fail
     (where.run / FILE_NAME).unlink()
     asyncio.run(switch("heartbeat", between))
     assert [severity for severity, *_ in problems] == ["error"] and not (where.run / FILE_NAME).exists()
 
 
-def test_damaged_words_about_engines_count_for_nothing(tmp_path):
+def test_a_damaged_engine_switch_file_is_ignored(tmp_path):
     for text in (b"", b"heartbeat", b"heartbeat heartbeat", b"\xff\x00 corosync"):
         (tmp_path / kept_settings.ENGINE_SWITCH_FILE).write_bytes(text)
         assert kept_settings.load_engine_switch(tmp_path) == ()

@@ -1,4 +1,4 @@
-"""host/manager/history: what is kept beside the state, how it is bounded, what damage costs."""
+"""Tests of the configuration history next to the state: what is kept, its limits, and what damage loses."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def change(number: int) -> bytes:
 
 
 def stored(number: int, note: str = "") -> bytes:
-    """The document after change `number`, as the state's disk gets it."""
+    """Return the CIB after change `number`, as it is written to the state directory."""
     cib = Cib.empty()
     cib.root.set("epoch", str(number))
     cib.root.set("dc-uuid", "1")
@@ -51,7 +51,7 @@ def kept(directory: Path) -> list[HistoryRecord | UnreadableRecord]:
 
 def test_changes_follow_a_whole_configuration_without_status(tmp_path: Path) -> None:
     book = HistoryWriter(tmp_path / "history")
-    book.add_changes([(Position(1, 1), change(1))])  # nothing that it could follow from
+    book.add_changes([(Position(1, 1), change(1))])  # there is no snapshot to apply it to
     book.add_snapshot(Position(1, 1), stored(1), b"", "", NOW)
     book.add_changes([(Position(1, 2), change(2)), (Position(1, 3), change(3))])
     whole, *steps = kept(tmp_path / "history")
@@ -68,7 +68,7 @@ def test_a_manager_that_starts_again_and_again_adds_nothing(tmp_path: Path, know
     assert len(kept(tmp_path)) == 1
 
 
-def test_what_took_the_place_of_a_fork_is_always_kept(tmp_path: Path) -> None:
+def test_a_configuration_that_replaced_a_fork_is_always_kept(tmp_path: Path) -> None:
     book = HistoryWriter(tmp_path)
     book.add_snapshot(Position(1, 3), stored(3), b"", "", NOW)
     book.add_snapshot(Position(1, 3), stored(3, "another"), b"", "fork-1-3-x", NOW)
@@ -90,10 +90,10 @@ def test_it_is_bounded_by_size_and_age_and_the_newest_file_stays(
         os.utime(path, (NOW, NOW))
     later = NOW + manager_history.HISTORY_AGE_S_MAX + 1
     book.add_snapshot(Position(1, 30), stored(30), change(30), "", later)
-    assert len(list(tmp_path.iterdir())) == 2  # the new one, and the one that it follows from
+    assert len(list(tmp_path.iterdir())) == 2  # the new file and its predecessor
 
 
-def test_a_full_disk_costs_what_came_meanwhile_and_no_more(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_full_disk_loses_only_the_changes_made_meanwhile(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     book = HistoryWriter(tmp_path)
     book.add_snapshot(Position(1, 1), stored(1), b"", "", NOW)
 
@@ -104,7 +104,7 @@ def test_a_full_disk_costs_what_came_meanwhile_and_no_more(tmp_path: Path, monke
         full.setattr(manager_history, "encode_frame", fails)
         with pytest.raises(OSError):
             book.add_changes([(Position(1, 2), change(2))])
-    book.add_changes([(Position(1, 3), change(3))])  # would not follow
+    book.add_changes([(Position(1, 3), change(3))])  # would leave a gap
     book.add_snapshot(Position(1, 4), stored(4), change(4), "", NOW)
     assert [record.position.index for record in kept(tmp_path) if not isinstance(record, UnreadableRecord)] == [1, 4]
 
@@ -113,7 +113,7 @@ class Later(msgspec.Struct, tag="later"):
     what: int
 
 
-def test_a_damaged_record_and_one_of_a_later_release_cost_themselves_alone() -> None:
+def test_a_damaged_or_newer_record_is_skipped_alone() -> None:
     steps = [encode_frame(HistoryStep(position=Position(1, number), change=change(number))) for number in (1, 2, 3, 4)]
     damaged = bytearray(steps[1])
     damaged[-3] ^= 0xFF

@@ -1,4 +1,4 @@
-"""The manager's inbox: who asks a thousand questions delays neither the cluster nor the next one who asks."""
+"""In the manager's inbox, a client with a thousand requests delays neither the cluster nor the next client."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ def asked(client: int, user: str, serial: int = 1, remote: str = "") -> events.A
 
 
 def order(inbox: EventQueue, count: int) -> list[str]:
-    """Who asked, or what happened."""
+    """Take `count` events, and return the user and serial of each request or the type of any other event."""
     taken = [inbox.take(0) for _ in range(count)]
     return [
         f"{each.user} {each.request.serial}" if isinstance(each, events.Asked) else type(each).__name__
@@ -20,17 +20,17 @@ def order(inbox: EventQueue, count: int) -> list[str]:
     ]
 
 
-def test_what_happens_comes_first_and_each_who_asks_in_turn() -> None:
+def test_cluster_events_come_first_and_clients_take_turns() -> None:
     inbox = EventQueue()
     for serial in range(1_000):
         inbox.put(asked(1, "rita", serial))
     inbox.put(asked(2, "root"))
     inbox.put(events.TimerFired(name="fencing"))
-    inbox.put(asked(-1, "root", 7))  # this node's own word
+    inbox.put(asked(-1, "root", 7))  # a request from the node itself
     assert order(inbox, 6) == ["TimerFired", "root 7", "rita 0", "root 1", "rita 1", "rita 2"]
 
 
-def test_many_connections_and_names_from_a_remote_node_are_one() -> None:
+def test_all_requests_from_one_remote_node_share_a_turn() -> None:
     inbox = EventQueue()
     for client in range(10, 20):
         inbox.put(asked(client, f"user{client}", remote="far"))
@@ -39,7 +39,7 @@ def test_many_connections_and_names_from_a_remote_node_are_one() -> None:
     assert not inbox.is_drained("remote far") and inbox.is_drained("user root")
 
 
-def test_who_asks_is_answered_also_when_much_happens() -> None:
+def test_clients_are_served_under_a_flood_of_events() -> None:
     inbox = EventQueue()
     inbox.put(asked(1, "root"))
     for _ in range(2 * CONSECUTIVE_EVENTS_MAX):
@@ -62,11 +62,11 @@ def test_long_answers_get_a_third_of_the_time() -> None:
     assert 0 < 2 * spent[True] <= spent[False] + 100_000
 
 
-def test_the_end_of_a_client_comes_after_what_he_has_asked() -> None:
-    """He may have sent a change, and not wait for the answer."""
+def test_a_disconnect_comes_after_the_requests_of_the_client() -> None:
+    """The client may have sent a change without waiting for the reply."""
     inbox = EventQueue()
     inbox.put(asked(1, "anna", 1))
-    inbox.put(asked(1, "berta", 2))  # a proxy asks for several
+    inbox.put(asked(1, "berta", 2))  # a proxy asks for several users
     inbox.put(events.ClientGone(client=1))
     inbox.put(events.ClientGone(client=2))
     assert order(inbox, 4) == ["ClientGone", "anna 1", "berta 2", "ClientGone"]

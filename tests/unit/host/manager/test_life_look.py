@@ -1,4 +1,4 @@
-"""What a manager tells the others of nodes that are away; the echoes are faked."""
+"""Tests of what a manager reports to its peers about signs of life from offline nodes. Ping replies are faked."""
 
 from __future__ import annotations
 
@@ -52,12 +52,12 @@ class LifeLookRig:
         self.now += SETTLE_DELAY_NS
 
     def kinds(self) -> list[tuple[str, str]]:
-        """Of what was said last."""
+        """Probe, and return the kind and node of each entry in the latest report."""
         asyncio.run(self.look.probe())
         return [(each.kind, each.node) for each in self.said[-1]] if self.said else []
 
 
-def test_nobody_is_asked_while_all_are_here_and_a_living_machine_is_told_until_it_is_silent() -> None:
+def test_only_offline_nodes_are_pinged_and_a_reply_is_reported_until_it_stops() -> None:
     rig = LifeLookRig()
     assert rig.kinds() == [] and rig.asked == []
     rig.view(1, 2)
@@ -83,7 +83,7 @@ def test_a_serial_cable_has_no_address() -> None:
         assert rig.kinds() == [("key", "n2")]
 
 
-def test_an_address_of_this_machine_shows_nobody_elses_life() -> None:
+def test_a_local_source_address_is_no_sign_of_life() -> None:
     rig = LifeLookRig()
     rig.view(1)
     link = next(iter(rig.look._links.values()))
@@ -92,7 +92,7 @@ def test_an_address_of_this_machine_shows_nobody_elses_life() -> None:
     assert rig.kinds() == []
 
 
-def test_packets_that_cannot_be_used_tell_whose_they_are_by_their_address_and_for_a_time() -> None:
+def test_unusable_packets_are_attributed_by_address_for_a_limited_time() -> None:
     rig = LifeLookRig()
     rig.view(1)
     link = next(iter(rig.look._links.values()))

@@ -1,4 +1,7 @@
-"""The watch over silent links: when it looks, what it tells once, and when it stops. The looks themselves are faked."""
+"""Tests of the diagnosis of silent links: when it probes, what it reports once, and when it stops.
+
+The probes are faked.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +33,7 @@ SILENT = LinkEvidence(is_heard=False, has_carrier=True, peer_macs=frozenset(), a
 
 
 class LinkWatchRig:
-    """A watch whose time passes when the test says so."""
+    """The link diagnosis under a clock that the test controls."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.told: list[tuple[str, dict[str, str]]] = []
@@ -55,7 +58,7 @@ class LinkWatchRig:
         await waiting
 
     async def turn(self) -> None:
-        """Every sleep ends; all that follows from it happens."""
+        """End all pending sleeps and run the work that follows."""
         await asyncio.sleep(0)
         waiting, self._waiting = self._waiting, []
         for each in waiting:
@@ -84,12 +87,12 @@ def scenario(monkeypatch: pytest.MonkeyPatch, act: Callable[[LinkWatchRig], Awai
     return rig
 
 
-def test_a_cause_is_told_once_and_a_new_one_again(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_each_cause_is_reported_once(monkeypatch: pytest.MonkeyPatch) -> None:
     async def act(rig: LinkWatchRig) -> None:
-        rig.link(True, "cable")  # a serial line is not looked at
+        rig.link(True, "cable")  # a serial line is not probed
         rig.link(False)
         rig.link(False)
-        assert rig.looks == 0  # not before a token has passed
+        assert rig.looks == 0  # not before the token timeout has passed
         for _ in range(3):
             await rig.turn()
         rig.sight = LinkEvidence(is_heard=False, has_carrier=False)
@@ -114,19 +117,18 @@ def test_a_link_that_is_back_is_left_alone(monkeypatch: pytest.MonkeyPatch) -> N
     assert [code for code, _ in scenario(monkeypatch, act).told] == ["cause-no-answer"]
 
 
-def test_one_way_is_looked_at_while_the_engine_says_so_and_told_again_when_it_is_back(
+def test_a_one_way_link_is_probed_while_it_lasts_and_reported_again_if_it_recurs(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     async def act(rig: LinkWatchRig) -> None:
         rig.sight = LinkEvidence(is_heard=True, has_carrier=True, answers_ping=False)
         rig.link(True)
-        for _ in range(3):  # the engine's word every ten seconds, a look every minute
+        for _ in range(3):  # the engine reports every ten seconds, and a probe runs every minute
             rig.one_way()
             rig.now += 10 * SECOND
         await rig.turn()
-        rig.sight = LinkEvidence(
-            is_heard=True, has_carrier=True, answers_ping=True
-        )  # mended: nothing is said, and the link was up all the time
+        # fixed: nothing is reported, and the link was up throughout.
+        rig.sight = LinkEvidence(is_heard=True, has_carrier=True, answers_ping=True)
         rig.now += 60 * SECOND
         for _ in range(3):
             await rig.turn()
@@ -134,14 +136,14 @@ def test_one_way_is_looked_at_while_the_engine_says_so_and_told_again_when_it_is
         rig.sight = LinkEvidence(is_heard=True, has_carrier=True, answers_ping=False)
         rig.one_way()
         await rig.turn()
-        rig.now += 30 * SECOND  # mended and broken again, before the next look was due
+        rig.now += 30 * SECOND  # fixed and broken again before the next probe was due
         rig.one_way()
         await rig.turn()
 
     assert [code for code, _ in scenario(monkeypatch, act).told] == ["cause-one-way-loss"] * 3
 
 
-def test_what_is_unknown_is_not_told_and_strangers_are_passed_over(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unknown_causes_peers_and_links_are_ignored(monkeypatch: pytest.MonkeyPatch) -> None:
     async def act(rig: LinkWatchRig) -> None:
         rig.sight = LinkEvidence(is_heard=False, has_carrier=True)
         rig.link(False)
@@ -153,7 +155,7 @@ def test_what_is_unknown_is_not_told_and_strangers_are_passed_over(monkeypatch: 
     assert (rig.looks, rig.told) == (1, [])
 
 
-def test_an_own_address_used_twice_is_told_once_while_it_lasts(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_duplicate_local_address_is_reported_once_while_it_lasts(monkeypatch: pytest.MonkeyPatch) -> None:
     found: frozenset[str] | None = frozenset({"52:54:00:00:00:99"})
 
     async def macs(address: str, card: str) -> frozenset[str] | None:
@@ -167,7 +169,7 @@ def test_an_own_address_used_twice_is_told_once_while_it_lasts(monkeypatch: pyte
         rig.watch.start()
         for _ in range(3):
             await rig.turn()
-            await come(lambda: rig.told)  # the card is looked for in a thread
+            await come(lambda: rig.told)  # the interface is looked up in a thread
         assert [code for code, _ in rig.told] == ["cause-own-address-twice"]
         former, found = found, frozenset()
         await rig.turn()
@@ -181,8 +183,8 @@ def test_an_own_address_used_twice_is_told_once_while_it_lasts(monkeypatch: pyte
     assert rig.told[0][1] == {"link": "net0", "own": "10.0.0.1", "macs": "52:54:00:00:00:99"}
 
 
-def test_a_card_that_goes_while_it_is_asked_ends_a_look_and_not_the_manager() -> None:
-    """What a look does not expect reaches the manager's loop, which ends with it."""
+def test_a_vanishing_interface_fails_the_probe_and_not_the_manager() -> None:
+    """An unexpected exception in a probe would reach the manager's loop and crash it."""
     look = object.__new__(neighbour._NeighbourDiscoveryProbe)
     look._address, look._interface = (
         "fe80::1",

@@ -1,4 +1,4 @@
-"""host/manager/own_attributes: a node says which of its forks nobody has looked at, once for each change."""
+"""A node publishes which of its forks nobody has reviewed yet, once for each change."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def said(posted: list[events.Event]) -> list[str | None]:
 
 
 def look_at(look: LostChangesCheck) -> None:
-    """One reading, and what follows from it."""
+    """Read the forks once and process the result."""
     look._next_check_at = 0
     look.check(1)
     assert look._reader_thread is not None
@@ -28,7 +28,7 @@ def look_at(look: LostChangesCheck) -> None:
     look.check(1)
 
 
-def test_it_is_told_until_somebody_has_looked(tmp_path: Path) -> None:
+def test_a_fork_is_published_until_it_is_reviewed(tmp_path: Path) -> None:
     posted: list[events.Event] = []
     look = LostChangesCheck(tmp_path / "forks", posted.append)
     look_at(look)  # nothing was ever lost here
@@ -47,13 +47,12 @@ def test_it_is_told_until_somebody_has_looked(tmp_path: Path) -> None:
     note.write_bytes(encode_note(LostChangesNote(replaced_at=1, reviewed_by="root")))
     look_at(look)
     assert said(posted) == ["fork-1-2-ab", None]
-    look_at(
-        LostChangesCheck(tmp_path / "forks", posted.append)
-    )  # a new manager does not know what the former one has said
+    # A new manager does not know what its predecessor published.
+    look_at(LostChangesCheck(tmp_path / "forks", posted.append))
     assert said(posted) == ["fork-1-2-ab", None, None]
 
 
-def test_a_note_that_cannot_be_read_counts_as_not_looked_at(tmp_path: Path) -> None:
+def test_an_unreadable_note_counts_as_not_reviewed(tmp_path: Path) -> None:
     (tmp_path / "fork-1-2-ab.lost").write_bytes(b"?")
     posted: list[events.Event] = []
     look_at(LostChangesCheck(tmp_path, posted.append))

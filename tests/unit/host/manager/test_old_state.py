@@ -1,4 +1,4 @@
-"""A state directory that version 1 of the format (commit b1b848a) has written opens whole."""
+"""A state directory in format version 1 (commit b1b848a) loads completely."""
 
 from __future__ import annotations
 
@@ -44,4 +44,5 @@ def test_what_version_1_has_stored_is_there(tmp_path: Path) -> None:
     found = replay_journal(stored.cib, stored.journal)
     assert not found.problem
     assert found.cib.configuration.xpath("resources/primitive/@id") == ["web", "late"]
-    assert len(found.cib.status) == 0  # volatile, as it was; no node of that version is remembered as holding anything
+    # The status was volatile in that version, so no node is remembered as running anything.
+    assert len(found.cib.status) == 0

@@ -1,4 +1,4 @@
-"""The ring of recordings: what is in it, how large it gets, and that nothing but the recording suffers from a bad disk."""
+"""Tests of the ring of recordings: its contents, its size limit, and that a bad disk affects only the recording."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ STARTED = ev.ManagerStarted(
 
 
 class House:
-    """A manager that is recorded in `directory`."""
+    """A manager whose events are recorded in `directory`."""
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
@@ -46,7 +46,7 @@ class House:
         return sorted(self.directory.iterdir()) if self.directory.exists() else []
 
     def written(self) -> int:
-        """Events in the first file, which may just be growing."""
+        """Return the number of events in the first file, which may still be growing."""
         try:
             return len(events_in(self.files[0])) if self.files else 0
         except RecordingError:
@@ -70,7 +70,7 @@ def quick(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(recorder, "_WRITE_INTERVAL_S", 0.01)
 
 
-def test_all_that_was_heard_stands_behind_a_checkpoint(tmp_path: Path) -> None:
+def test_all_events_are_recorded_after_a_checkpoint(tmp_path: Path) -> None:
     house = House(tmp_path / "recording")
     heard = [ev.WallClock(wall_time=5), STARTED, ev.TimerFired(name="node-no-view")]
     for event in heard:
@@ -85,7 +85,7 @@ def test_all_that_was_heard_stands_behind_a_checkpoint(tmp_path: Path) -> None:
     assert house.told == []
 
 
-def test_the_event_that_ended_the_manager_is_the_last_one(tmp_path: Path) -> None:
+def test_the_event_that_crashed_the_manager_is_recorded_last(tmp_path: Path) -> None:
     house = House(tmp_path / "recording")
     house.hear(STARTED)
     house.recorder.record_failure(house.now + 1, ev.TimerFired(name="the last one"))
@@ -135,7 +135,7 @@ def test_a_full_disk_ends_the_recording_with_one_warning(
     assert events_in(house.files[0])[0] == STARTED
 
 
-def test_it_goes_on_when_the_disk_has_room_for_all_of_it(
+def test_recording_resumes_when_the_disk_has_enough_room(
     tmp_path: Path, quick: None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(recorder, "_RETRY_S", 0.01)
@@ -154,7 +154,7 @@ def test_it_goes_on_when_the_disk_has_room_for_all_of_it(
     assert restore_manager(decode_recording(house.files[-1].read_bytes())[0].checkpoint).replication is not None
 
 
-def test_what_the_node_tells_of_is_flushed(tmp_path: Path, quick: None, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_logged_event_flushes_the_recording(tmp_path: Path, quick: None, monkeypatch: pytest.MonkeyPatch) -> None:
     flushed: list[int] = []
     monkeypatch.setattr(recorder.os, "fdatasync", flushed.append)
     house = House(tmp_path / "recording")
@@ -176,7 +176,7 @@ def test_a_disk_that_hangs_fills_no_memory(tmp_path: Path, monkeypatch: pytest.M
         recorder.os, "write", lambda *given: (hangs.set(), gate.wait(PATIENCE_SECONDS), write(*given))[2]
     )
     house = House(tmp_path / "recording")
-    for _ in range(10):  # they wait behind the checkpoint, with which the disk hangs
+    for _ in range(10):  # these queue behind the checkpoint, whose write hangs
         house.hear(ev.TimerFired(name="node-options"))
     assert hangs.wait(PATIENCE_SECONDS)
     for _ in range(200):
@@ -185,10 +185,10 @@ def test_a_disk_that_hangs_fills_no_memory(tmp_path: Path, monkeypatch: pytest.M
     assert not house.recorder._queue
     gate.set()
     house.recorder.close()
-    assert not house.recorder.guard.is_disabled  # it goes on when the disk has answered
+    assert not house.recorder.guard.is_disabled  # recording resumes when the disk responds
 
 
-def test_a_state_that_cannot_be_kept_does_not_end_the_manager(tmp_path: Path) -> None:
+def test_a_state_that_cannot_be_saved_does_not_crash_the_manager(tmp_path: Path) -> None:
     house = House(tmp_path / "recording")
     house.hear(STARTED)
     house.manager.anything = lambda: None  # type: ignore[attr-defined]
@@ -228,7 +228,7 @@ def test_a_damaged_file_is_read_up_to_the_damage(tmp_path: Path, quick: None) ->
         (b"quorate recording 1\n", say("recordings.no-checkpoint")),
     ],
 )
-def test_what_is_no_recording_says_so(data: bytes, said: Sentence) -> None:
+def test_a_file_that_is_not_a_recording_is_refused(data: bytes, said: Sentence) -> None:
     with pytest.raises(RecordingError) as refused:
         decode_recording(data)
     assert refused.value.said == said

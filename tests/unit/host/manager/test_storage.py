@@ -1,4 +1,4 @@
-"""What was stored is there again: whole, or as it was before, or reported as damaged."""
+"""Stored state loads either complete, or as an earlier version, or is reported as damaged."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def test_state_journal_and_promise_come_back(tmp_path: Path) -> None:
     assert again.journal == ((Position(3, 11), b"one"), (Position(3, 12), b""), (Position(3, 13), b"three"))
 
 
-def test_journal_begins_anew_with_a_generation(tmp_path: Path) -> None:
+def test_the_journal_restarts_with_each_generation(tmp_path: Path) -> None:
     storage = opened(tmp_path)
     storage.append([(Position(1, 1), b"before any generation")])
     storage.save_state(1, Position(1, 1), XML)
@@ -168,7 +168,7 @@ def test_damaged_promise_leaves_a_gap(tmp_path: Path) -> None:
 
 @pytest.fixture
 def no_flush(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Thousands of damaged directories: what is flushed when is not the question there."""
+    """Disable fsync. These tests create thousands of damaged directories and do not depend on flushing."""
     monkeypatch.setattr(module.os, "fsync", lambda descriptor: None)
     monkeypatch.setattr(module.os, "fdatasync", lambda descriptor: None)
 
@@ -240,7 +240,7 @@ def test_two_managers_may_not_share_a_directory(tmp_path: Path) -> None:
     load(tmp_path)
 
 
-def test_a_path_that_is_a_file_is_said_in_words(tmp_path: Path) -> None:
+def test_a_file_in_the_path_gives_a_clear_error(tmp_path: Path) -> None:
     (tmp_path / "x").write_text("")
     with pytest.raises(StorageError, match="cannot create .*x/state.*; a part of the path is a file"):
         StateStorage(tmp_path / "x" / "state").load()
@@ -262,9 +262,7 @@ def test_a_full_disk_loses_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPat
             storage.append([(Position(1, 3), b"does not fit")])
         with pytest.raises(StorageError, match="No space left"):
             storage.save_state(2, Position(1, 3), OTHER)
-    with pytest.raises(
-        StorageError, match="refusing further changes"
-    ):  # it was asked for before the first one was refused
+    with pytest.raises(StorageError, match="refusing further changes"):  # queued before the first write was refused
         storage.append([(Position(1, 4), b"fits, and means nothing without the one before")])
     storage.close()
     again = load(tmp_path)
@@ -275,7 +273,10 @@ def test_a_full_disk_loses_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPat
 def test_a_full_disk_is_written_from_the_reserve_until_that_is_used_up(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The disk is full whenever the reserve has its size; each write takes a part of it, and room that comes back fills it."""
+    """The disk is full whenever the reserve has its size.
+
+    Each write takes a part of the reserve, and freed space refills it.
+    """
     size = 512 * 1024
     storage = StateStorage(tmp_path, size)
     storage.load()
@@ -297,7 +298,7 @@ def test_a_full_disk_is_written_from_the_reserve_until_that_is_used_up(
     monkeypatch.setattr(module, "_write_all", on_a_full_disk(module._write_all))
     monkeypatch.setattr(atomic_file, "write", on_a_full_disk(atomic_file.write))
     monkeypatch.setattr("os.posix_fallocate", _refuses)
-    storage.append([(Position(1, 2), b"fits")])  # two writes: the journal's head first
+    storage.append([(Position(1, 2), b"fits")])  # two writes, the journal header first
     assert "free some space" in storage.shortage
     storage.save_promise(7, 1)
     storage.save_state(7, Position(1, 2), XML)

@@ -1,4 +1,4 @@
-"""What the manager remembers for the doctor: troubles of the network while they last, and when nodes were fenced."""
+"""Tests of what the manager remembers for the doctor: current network problems, and when nodes were fenced."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def test_an_address_used_twice_lasts_until_it_is_single() -> None:
     assert seen(troubles) == []
 
 
-def test_there_is_a_bound() -> None:
+def test_the_number_of_problems_is_limited() -> None:
     troubles = NetworkProblemTracker()
     for number in range(2 * PROBLEMS_MAX):
         troubles.on_report("wire-garbage", {"link": f"l{number}"}, 0, 0)

@@ -1,4 +1,4 @@
-"""What a node says of the memory and the processor time of its services."""
+"""Tests of how a node measures and publishes the memory and CPU time of its services."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ HUNGRY = "import time; data = bytearray(b'x' * (100 << 20)); print(1, flush=True
 
 @pytest.fixture
 def hungry() -> Iterator[subprocess.Popen[str]]:
-    """Needs 100 MiB."""
+    """Yield a process that uses 100 MiB."""
     with subprocess.Popen([sys.executable, "-c", HUNGRY], stdout=subprocess.PIPE, text=True) as process:
         assert process.stdout is not None and process.stdout.readline() == "1\n"
         yield process
@@ -43,13 +43,13 @@ def test_the_children_count(hungry: subprocess.Popen[str]) -> None:
     assert found is not None and found.memory_mib > 100
 
 
-def test_a_place_without_processes_has_no_usage() -> None:
+def test_a_location_without_processes_has_no_usage() -> None:
     assert measure_usage(ServiceLocation()) is None
     assert measure_usage(ServiceLocation(cgroup="/sys/fs/cgroup/nothing", main_pids=(2**22 + 1,))) is None
 
 
-def test_a_group_whose_memory_the_kernel_counts(tmp_path: Path) -> None:
-    """As that of a systemd unit."""
+def test_a_cgroup_with_memory_accounting(tmp_path: Path) -> None:
+    """The cgroup of a systemd unit is an example."""
     (tmp_path / "cgroup.procs").write_text(f"{os.getpid()}\n")
     (tmp_path / "memory.stat").write_text(f"anon {300 << 20}\nfile {900 << 20}\nshmem {50 << 20}\n")
     (tmp_path / "memory.swap.current").write_text(f"{10 << 20}\n")
@@ -77,7 +77,7 @@ def test_free_huge_pages_are_free(tmp_path: Path) -> None:
     assert machine_memory(file) == (8192, 4096)
 
 
-def test_what_is_written_can_be_read() -> None:
+def test_the_usage_attribute_round_trips() -> None:
     service = ServiceUsage(name="db", memory_mib=1, peak_mib=2, cpu_percent=3)
     told = NodeUsage(node="n1", total_mib=64, non_service_mib=5, cpus=8, services=(service,))
     assert parse_usage("n1", format_usage(told)) == told
@@ -93,7 +93,7 @@ def test_what_is_written_can_be_read() -> None:
 
 
 class Turns:
-    """A loop whose timers come when the test wants them."""
+    """An event loop stub that never runs callbacks, so that the test controls the timing."""
 
     def call_later(self, delay: float, callback: Callable[..., Any], *args: Any) -> None:
         pass
@@ -122,7 +122,7 @@ def look(told: list[NodeUsage]) -> UsageMonitor:
     return UsageMonitor(Turns(), dict, post)
 
 
-def test_it_is_said_again_only_when_something_has_changed(look: UsageMonitor, told: list[NodeUsage]) -> None:
+def test_usage_is_published_again_only_after_a_change(look: UsageMonitor, told: list[NodeUsage]) -> None:
     look.on_measurement({"db": Usage(memory_mib=2000, cpu_s=0)}, 8000, 3000)
     look.on_measurement({"db": Usage(memory_mib=2100, cpu_s=0)}, 8000, 3100)
     look.on_measurement({"db": Usage(memory_mib=2300, cpu_s=0)}, 8000, 3300)
@@ -132,7 +132,7 @@ def test_it_is_said_again_only_when_something_has_changed(look: UsageMonitor, to
     assert len(told) == 3 and told[2] == told[1]
 
 
-def test_a_service_that_has_left_is_told_of_with_what_it_needed(
+def test_a_service_that_has_left_is_still_reported_for_a_day(
     look: UsageMonitor, told: list[NodeUsage], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     look.on_measurement({"db": Usage(memory_mib=2000, cpu_s=0)}, 8000, 3000)
@@ -147,7 +147,7 @@ def test_a_service_that_has_left_is_told_of_with_what_it_needed(
     assert told[-1].services == ()
 
 
-def test_processor_time_becomes_a_percentage(
+def test_cpu_time_becomes_a_percentage(
     look: UsageMonitor, told: list[NodeUsage], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     now = clock.now()
@@ -157,7 +157,7 @@ def test_processor_time_becomes_a_percentage(
     assert told[-1].services[0].cpu_percent == 50
 
 
-def test_the_most_of_a_day() -> None:
+def test_the_peak_covers_one_day() -> None:
     peak = DailyPeak()
     assert [
         peak.update(value, hour * HOUR_NS) for hour, value in ((0, 5), (0, 9), (1, 3), (23, 1), (24, 1), (25, 2))

@@ -1,4 +1,4 @@
-"""The storage thread: order, one fsync for what gathered, errors told to the right ones."""
+"""Tests of the storage thread: write order, one fsync per batch, and errors that reach the right requests."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ AT = Position(1, 1)
 
 
 class FakeDisk:
-    """Records calls; `gate` holds the first one up; `full` makes appends fail."""
+    """Records calls. `gate` blocks the first one, and `full` makes appends fail."""
 
     def __init__(self) -> None:
         self.calls: list[tuple[str, object]] = []
@@ -61,7 +61,7 @@ def append(key: int) -> effects.AppendJournal:
     return effects.AppendJournal(key=key, records=((AT, b"%d" % key),))
 
 
-def test_records_that_gathered_share_one_flush_and_each_is_answered() -> None:
+def test_batched_records_share_one_flush_and_each_is_answered() -> None:
     disk, listener = FakeDisk(), Listener()
     writer = StorageWriter(disk, listener.saved.put, listener.tell)
     writer.put(append(1))
@@ -95,7 +95,7 @@ def test_the_configuration_is_serialised_when_it_is_asked_for() -> None:
     assert listener.told == [("warning", "fork-kept", {"file": "/forks/lost"})]
 
 
-def test_a_full_disk_is_told_to_each_who_asked() -> None:
+def test_a_full_disk_is_reported_for_each_request() -> None:
     disk, listener = FakeDisk(), Listener()
     disk.full = True
     disk.gate.set()
@@ -135,7 +135,7 @@ def test_the_history_gets_what_is_durable_and_what_it_took_the_place_of() -> Non
     assert book.calls == [("state", b"by whom", ""), ("changes", b"2"), ("state", b"", "fork-1"), ("state", b"", "")]
 
 
-def test_a_history_that_cannot_be_written_is_told_once_and_costs_nothing_else() -> None:
+def test_a_history_write_error_is_logged_once_and_affects_nothing_else() -> None:
     disk, listener, book = FakeDisk(), Listener(), FakeBook()
     book.fails = True
     writer = StorageWriter(disk, listener.saved.put, listener.tell, book)

@@ -1,4 +1,6 @@
-"""A check runs a service's programs only with the rights of those who can change them, and what they write vanishes."""
+"""A readiness check runs a service's programs with no more privileges than the users who can change them, and discards
+their writes.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +30,10 @@ REPORT_UID = 'echo "uid $(id -u)"; exit 1'
 
 @pytest.fixture
 def home(monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
-    """A directory of root outside /etc, /var and /run, with a service's files. The machine's packages are not examined."""
+    """Yield a root-owned directory outside /etc, /var and /run with a service's files.
+
+    Installed packages are not examined.
+    """
     monkeypatch.setattr(look.packages, "list_installed_packages", dict)
     with tempfile.TemporaryDirectory(dir="/opt", prefix="quorate-test-") as name:
         path = Path(name)

@@ -1,4 +1,4 @@
-"""Two machines, of which one has many defects: each is named, and what differs by nature is not."""
+"""Compares two machines, one of which has many defects. Each defect is named, and natural differences are not."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def machine(name: str, also: dict[str, tuple[tuple[str, str], ...]] | None = Non
 
 
 def found(*machines: Readiness) -> tuple[ReadinessProblem, ...]:
-    """As the command does it: what differs is asked for once more."""
+    """Find the problems as the command does, with a follow-up request for whatever differs."""
     answers = {f"n{number}": each for number, each in enumerate(machines, start=1)}
     details = {name: machine(name, also) for name, also in follow_up_requests(answers).items()}
     return find_problems(answers, details, int(time.time()))
@@ -65,6 +65,6 @@ def test_every_planted_defect_is_named(healthy: Readiness) -> None:
         assert any(code == "other-version" and "coreutils" in text for code, text in told)
 
 
-def test_a_machine_has_no_lack_against_itself(healthy: Readiness) -> None:
+def test_a_machine_has_no_problems_compared_with_itself(healthy: Readiness) -> None:
     assert healthy.services["planted"].not_inspected == ()
     assert found(healthy) == () and found(healthy, healthy) == ()

@@ -1,4 +1,4 @@
-"""What a container of a bundle is given, and how `quorate remote` behaves as its first process."""
+"""Tests of what a bundle's container is given, and of `quorate remote` as its PID 1."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ def test_a_renewed_key_is_not_replaced_by_the_given_one(tmp_path: Path) -> None:
     assert container.copy_key("given", tmp_path).read_text() == "renewed"
 
 
-def test_a_long_log_is_put_aside(tmp_path: Path) -> None:
+def test_a_long_log_is_rotated(tmp_path: Path) -> None:
     (log := tmp_path / "log").touch()
     os.truncate(log, container.LOG_BYTES_MAX + 1)
     assert container.prepare_log_file(log) == str(log) and [each.name for each in tmp_path.iterdir()] == ["log.1"]
@@ -82,7 +82,7 @@ sys.exit(5)
 """
 
 
-def test_process_one_collects_orphans_and_each_container_is_another_boot() -> None:
+def test_pid_1_reaps_orphans_and_each_container_is_a_new_boot() -> None:
     inside = ["unshare", "--pid", "--fork", "--mount-proc", "--kill-child"]
     if subprocess.run([*inside, "true"], capture_output=True, check=False).returncode:
         pytest.skip("needs root, for a namespace of processes")

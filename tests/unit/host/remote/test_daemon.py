@@ -1,4 +1,4 @@
-"""`quorate remote` and the manager's end of the connection, over loopback."""
+"""Tests of `quorate remote` and the manager's end of the connection, over loopback."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ PATIENCE_S = 60.0
 
 
 class World:
-    """A remote node with the former key of the cluster, and one cluster node that has both keys."""
+    """A remote node that has the cluster's previous key, and one cluster node that has both keys."""
 
     def __init__(self, place: Path) -> None:
         self.place = place
@@ -129,8 +129,8 @@ def test_agents_run_there_and_the_key_is_renewed(tmp_path: Path) -> None:
     played(tmp_path, case)
 
 
-def test_what_a_remote_node_says_is_read_no_faster_than_it_is_handled() -> None:
-    """Else its root could have the manager do nothing but answer him."""
+def test_a_remote_node_is_read_no_faster_than_its_messages_are_handled() -> None:
+    """Otherwise root on the remote node could keep the manager busy with nothing but its requests."""
 
     class Flood(RemoteLink):
         def __init__(self) -> None:
@@ -164,7 +164,7 @@ def test_what_a_remote_node_says_is_read_no_faster_than_it_is_handled() -> None:
     asyncio.run(case())
 
 
-def test_a_command_there_asks_the_cluster_for_its_own_node(tmp_path: Path) -> None:
+def test_a_command_on_the_remote_node_asks_the_cluster_about_that_node(tmp_path: Path) -> None:
     async def case(world: World) -> None:
         await world.connect()
 
@@ -184,7 +184,7 @@ def test_a_command_there_asks_the_cluster_for_its_own_node(tmp_path: Path) -> No
     played(tmp_path, case)
 
 
-def test_who_asks_there_has_no_name_that_fills_the_log(tmp_path: Path) -> None:
+def test_user_names_from_a_remote_node_cannot_flood_the_log(tmp_path: Path) -> None:
     async def case(world: World) -> None:
         await world.connect()
         look = protocol.StatusQuery(serial=1)
@@ -199,7 +199,7 @@ def test_who_asks_there_has_no_name_that_fills_the_log(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("said", [b"", b"GET / HTTP/1.1\r\n\r\n" + bytes(200)])
-def test_strangers_are_sent_away_unread(tmp_path: Path, said: bytes) -> None:
+def test_unauthenticated_clients_are_disconnected_unread(tmp_path: Path, said: bytes) -> None:
     async def case(world: World) -> None:
         await world.connect()
         reader, writer = await asyncio.open_connection("127.0.0.1", world.port)
@@ -215,7 +215,7 @@ def test_strangers_are_sent_away_unread(tmp_path: Path, said: bytes) -> None:
     played(tmp_path, case)
 
 
-def test_a_wrong_key_is_told_as_such(tmp_path: Path) -> None:
+def test_a_wrong_key_is_reported_as_such(tmp_path: Path) -> None:
     async def case(world: World) -> None:
         await world.connect()
         world.heard.clear()
@@ -227,7 +227,7 @@ def test_a_wrong_key_is_told_as_such(tmp_path: Path) -> None:
     played(tmp_path, case)
 
 
-def test_it_says_what_is_in_the_way(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_startup_errors_are_explained(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("quorate.host.builds.pin_to_copy", lambda: "")  # it would pin the process that runs the tests
     key = tmp_path / "remotekey"
     command = ["--key", str(key), "--run-dir", str(tmp_path / "run"), "--address", "127.0.0.1"]
@@ -252,7 +252,7 @@ def test_it_says_what_is_in_the_way(tmp_path: Path, monkeypatch: pytest.MonkeyPa
         assert said()[0] == 1 and "a node of a cluster" in said()[1]
 
 
-def test_secrets_go_there_before_the_action_that_needs_them(tmp_path: Path) -> None:
+def test_secrets_are_sent_before_the_action_that_needs_them(tmp_path: Path) -> None:
     async def case(world: World) -> None:
         SecretStore(tmp_path / "secrets").merge(
             [Secret(resource="x", parameter="password", value="hush", changed_at=1)]
@@ -299,7 +299,7 @@ class Slow:
         raise LinkBroken("it was ended")
 
 
-def test_a_host_that_was_followed_by_another_has_no_more_say(tmp_path: Path) -> None:
+def test_a_superseded_host_is_ignored(tmp_path: Path) -> None:
     async def case(world: World) -> None:
         links: list[Any] = [Slow(), Slow()]
         serving = []
@@ -317,7 +317,7 @@ def test_a_host_that_was_followed_by_another_has_no_more_say(tmp_path: Path) -> 
     played(tmp_path, case)
 
 
-def test_an_address_that_is_none_is_told_as_such(tmp_path: Path) -> None:
+def test_an_invalid_address_is_reported_as_such(tmp_path: Path) -> None:
     async def case(world: World) -> None:
         world.calls.perform(effects.CallRemote(node="far", call=1, address="far..example", port=world.port))
         (lost,) = await world.until(lambda: [each for each in world.heard if isinstance(each, events.RemoteLost)])
@@ -326,7 +326,7 @@ def test_an_address_that_is_none_is_told_as_such(tmp_path: Path) -> None:
     played(tmp_path, case)
 
 
-def test_a_crowd_from_one_address_ends_no_greeting_from_another(tmp_path: Path) -> None:
+def test_a_flood_from_one_address_aborts_no_handshake_from_another(tmp_path: Path) -> None:
     async def case(world: World) -> None:
         await world.until(lambda: is_heard(world.port))
         slow, writer = await asyncio.open_connection("127.0.0.1", world.port, local_addr=("127.0.0.2", 0))
@@ -341,7 +341,7 @@ def test_a_crowd_from_one_address_ends_no_greeting_from_another(tmp_path: Path) 
     played(tmp_path, case)
 
 
-def test_strangers_who_say_nothing_keep_the_cluster_out_neither_before_nor_during_a_session(tmp_path: Path) -> None:
+def test_idle_connections_do_not_lock_out_the_cluster_before_or_during_a_session(tmp_path: Path) -> None:
     async def case(world: World) -> None:
         held: list[asyncio.StreamWriter] = []
 
@@ -361,8 +361,8 @@ def test_strangers_who_say_nothing_keep_the_cluster_out_neither_before_nor_durin
     played(tmp_path, case)
 
 
-def test_little_is_read_of_who_repeats_a_recorded_greeting(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(daemon, "GREETING_S", 2 * PATIENCE_S)  # so that only the length can end it
+def test_little_is_read_after_a_replayed_hello(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(daemon, "GREETING_S", 2 * PATIENCE_S)  # so that only the length limit can close the connection
 
     async def case(world: World) -> None:
         await world.until(lambda: is_heard(world.port))

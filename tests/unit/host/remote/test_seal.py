@@ -1,4 +1,6 @@
-"""The connection to a remote node: who has its key gets in, and nobody else says anything that is read."""
+"""Tests of the encrypted connection to a remote node: only a holder of its key can connect or send anything that is
+read.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +27,7 @@ def test_both_sides_read_each_other() -> None:
 
 
 @pytest.mark.parametrize("name", ["near", "Far"])
-def test_another_remote_nodes_key_is_good_for_nothing_here(name: str) -> None:
+def test_the_key_of_another_remote_node_is_rejected(name: str) -> None:
     other = remote_key.derive_remote_key(CLUSTER, "shop", name)
     with pytest.raises(AuthenticationError):
         respond_to_hello(ClusterHandshake(other.keys[0]).hello, FAR.keys)
@@ -41,19 +43,20 @@ def test_a_key_that_is_not_here_is_named() -> None:
         respond_to_hello(ClusterHandshake(FAR.keys[0]).hello, FAR.keys[1:])
 
 
-def test_what_is_changed_repeated_or_left_out_does_not_open() -> None:
+def test_modified_replayed_or_skipped_messages_are_rejected() -> None:
     caller = ClusterHandshake(FAR.keys[0])
     reply, there = respond_to_hello(caller.hello, FAR.keys)
     here = caller.finish(reply)
     first, second = here.seal(b"first"), here.seal(b"second")
     with pytest.raises(AuthenticationError):
-        there.open(second)  # the first was left out
-    _, there = respond_to_hello(caller.hello, FAR.keys)  # a recorded hello said again: its sealed messages do not open
+        there.open(second)  # the first message was skipped
+    # A replayed hello: the recorded messages that follow do not decrypt.
+    _, there = respond_to_hello(caller.hello, FAR.keys)
     with pytest.raises(AuthenticationError):
         there.open(first)
 
 
-def test_the_key_file_comes_back_as_it_was() -> None:
+def test_the_key_file_round_trips() -> None:
     assert remote_key.parse_remote_key_file(remote_key.render(FAR), "x") == FAR
     assert all(key.secret not in [each.secret for each in CLUSTER] for key in FAR.keys)
 
@@ -70,7 +73,7 @@ def test_the_key_file_comes_back_as_it_was() -> None:
         ),
     ],
 )
-def test_a_file_that_is_none_is_refused_with_the_remedy(text: str, says: str) -> None:
+def test_an_invalid_key_file_is_refused_with_the_remedy(text: str, says: str) -> None:
     with pytest.raises(AuthKeyError, match=says) as caught:
         remote_key.parse_remote_key_file(text, "/etc/quorate/remotekey")
     assert "quorate remote-key" in str(caught.value)

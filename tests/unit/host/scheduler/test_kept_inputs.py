@@ -1,4 +1,4 @@
-"""The scheduler's inputs that a node keeps for people: as many as pe-input-series-max says."""
+"""A node keeps as many scheduler inputs for administrators as pe-input-series-max allows."""
 
 from __future__ import annotations
 
@@ -26,8 +26,11 @@ def test_as_many_inputs_are_kept_as_the_option_says(tmp_path: Path) -> None:
     assert os.listdir(tmp_path) == ["pe-input.last"] and inputs.next_file_name(0) == ""
 
 
-def test_the_next_run_does_not_wait_until_an_input_is_packed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Of 5 MB that takes several times as long as a decision. The names are those that were told with the decisions."""
+def test_the_next_run_does_not_wait_for_compression(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Compressing 5 MB takes several times as long as a scheduler run.
+
+    The files get the names that were reported with the decisions.
+    """
     may_pack = threading.Event()
     pack = bz2.compress
     monkeypatch.setattr("bz2.compress", lambda data, level: may_pack.wait(60) and pack(data, level))

@@ -1,4 +1,4 @@
-"""Which connections count as answered clients of a service: real sockets of this machine."""
+"""Tests, with real local sockets, of which connections count as clients that a service has answered."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ time.sleep(600)
 
 @contextlib.contextmanager
 def client(listener: socket.socket, host: str) -> Iterator[int]:
-    """A process that has got a greeting from this one."""
+    """Yield the PID of a client process that has received a greeting from this one."""
     command = [sys.executable, "-IS", "-c", CLIENT, host, str(listener.getsockname()[1])]
     with subprocess.Popen(command, stdout=subprocess.PIPE) as process:
         connection, _ = listener.accept()
@@ -44,7 +44,7 @@ def client(listener: socket.socket, host: str) -> Iterator[int]:
     ("address", "host"), [("127.0.0.1", "127.0.0.1"), ("::ffff:127.0.0.1", "127.0.0.1"), ("::1", "::1")]
 )
 def test_a_greeting_to_the_monitor_is_no_answer_to_a_client(address: str, host: str) -> None:
-    """A service that listens by IPv6 has other addresses for its IPv4 clients than they have themselves."""
+    """A service that listens on IPv6 sees its IPv4 clients under different addresses than the clients do."""
     is_new = ":" in address
     family, me = socket.AF_INET6 if is_new else socket.AF_INET, os.getpid()
     with socket.create_server((address, 0), family=family, dualstack_ipv6=is_new) as listener:

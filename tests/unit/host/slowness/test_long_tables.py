@@ -1,4 +1,7 @@
-"""The kernel gives the tables below /proc page by page: on a machine with many connections, the first page lacks most of them."""
+"""Tables in /proc must be read to the end.
+
+The kernel returns them page by page, and with many connections most are not on the first page.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Which user and groups go with a request, and who waits until they are known."""
+"""Tests of which user and groups a request carries, and which clients wait for the name lookup."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ from quorate.model.messages import protocol
 from tests.unit.host.sockets.ipc_helpers import House, asked, inside
 from tests.waiting import PATIENCE_SECONDS
 
-NOBODYS = 4_200_000_000  # no group has it
+NOBODYS = 4_200_000_000  # a GID without a group
 FIRST, SECOND = sorted(grp.getgrall(), key=lambda each: each.gr_gid)[:2]
 
 
 def groups(path: Path, request: protocol.Request) -> tuple[str, ...]:
-    """As the manager is told them."""
+    """Return the groups that the manager receives with the request."""
     found = []
 
     async def test(house: House) -> None:
@@ -33,7 +33,7 @@ def groups(path: Path, request: protocol.Request) -> tuple[str, ...]:
 
 
 def stranger(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Whoever connects is another user than the manager's, in the groups FIRST, SECOND and one without a name."""
+    """Make every client appear as another user than the manager's, in the groups FIRST, SECOND and one without a name."""
     monkeypatch.setattr(ipc, "peer_of", lambda connection: (os.getpid(), 4_711, FIRST.gr_gid))
     monkeypatch.setattr(ipc, "is_in_group", lambda *_: True)
     monkeypatch.setattr(ipc, "peer_groups", lambda connection: (SECOND.gr_gid, NOBODYS))
@@ -41,11 +41,11 @@ def stranger(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_a_users_supplementary_groups_count(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     stranger(monkeypatch)
-    told = protocol.CibQuery(serial=1, user="eve", groups=("operators",))  # which nobody believes
+    told = protocol.CibQuery(serial=1, user="eve", groups=("operators",))  # the claimed groups are ignored
     assert groups(tmp_path, told) == (FIRST.gr_name, SECOND.gr_name)
 
 
-def test_root_says_the_groups_of_whom_it_asks_for(tmp_path: Path) -> None:
+def test_root_may_name_the_groups_of_the_user_it_acts_for(tmp_path: Path) -> None:
     assert groups(tmp_path, protocol.CibQuery(serial=1, user="eve", groups=("operators",))) == ("operators",)
     assert (
         groups(tmp_path, protocol.CibQuery(serial=1, user="eve")) == groups(tmp_path, protocol.CibQuery(serial=1)) == ()
@@ -81,9 +81,9 @@ def test_a_directory_service_that_hangs_holds_up_nobody_else(tmp_path: Path, mon
     inside(test, tmp_path)
 
 
-def test_who_is_not_known_in_time_is_cut(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_client_is_disconnected_if_its_lookup_times_out(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     stranger(monkeypatch)
-    monkeypatch.setattr(ipc.CallerCache, "_look_up", lambda *_: None)  # nobody answers
+    monkeypatch.setattr(ipc.CallerCache, "_look_up", lambda *_: None)  # the lookup never completes
 
     async def test(house: House) -> None:
         client = house.client()
@@ -96,9 +96,7 @@ def test_who_is_not_known_in_time_is_cut(tmp_path: Path, monkeypatch: pytest.Mon
     inside(test, tmp_path)
 
 
-def test_the_number_of_a_user_who_is_gone_has_his_rights_no_more(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_the_uid_of_a_deleted_user_loses_its_rights(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     stranger(monkeypatch)
     names: list[str | type[Exception]] = ["maria", accounts.DirectoryUnavailable, "rita", accounts.NoSuchUser]
 

@@ -1,4 +1,4 @@
-"""Members of a group are known by whichever of their groups it is, as a real process on a real socket has them."""
+"""Group membership is recognised through any of a client's groups, tested with a real process on a real socket."""
 
 from __future__ import annotations
 

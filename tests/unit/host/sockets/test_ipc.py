@@ -1,4 +1,4 @@
-"""The manager's socket: who is let in, bounds, slow readers."""
+"""Tests of the manager's socket: access control, limits and slow readers."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def test_a_request_becomes_an_event_and_its_answer_comes_back(tmp_path: Path) ->
         assert await client.answer() == protocol.Reply(serial=3, data={"known": False})
         client.socket.close()
         await house.until(lambda: events.ClientGone(client=event.client) in house.events)
-        house.server.send_answer(event.client, protocol.Reply(serial=4))  # nobody is there: nothing happens
+        house.server.send_answer(event.client, protocol.Reply(serial=4))  # the client is gone, so nothing happens
 
     inside(test, tmp_path)
 
@@ -46,7 +46,9 @@ def test_a_proxy_run_by_root_names_the_user(tmp_path: Path) -> None:
     inside(test, tmp_path)
 
 
-def test_strangers_get_one_clear_reply_and_are_cut(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unauthorized_users_get_one_clear_reply_and_are_disconnected(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     async def test(house: House) -> None:
         monkeypatch.setattr(ipc, "peer_of", lambda connection: (1, 4242, 4242))
         client = house.client()
@@ -137,7 +139,7 @@ def test_a_client_with_many_open_requests_is_not_read_until_some_are_answered(tm
     inside(test, tmp_path)
 
 
-def test_a_reader_that_stopped_is_cut_after_a_while_and_one_with_too_much_at_once(tmp_path: Path) -> None:
+def test_a_stalled_reader_is_disconnected_after_a_timeout_or_at_the_size_limit(tmp_path: Path) -> None:
     async def test(house: House) -> None:
         client = house.client()
         client.ask(protocol.StatusQuery(serial=1))
@@ -153,10 +155,10 @@ def test_a_reader_that_stopped_is_cut_after_a_while_and_one_with_too_much_at_onc
     inside(test, tmp_path)
 
 
-def test_what_is_told_to_a_client_that_does_not_read_is_no_sign_of_its_life(
+def test_queuing_more_output_does_not_keep_a_stalled_client_alive(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """It would be kept for ever, as long as something happens now and then."""
+    """Otherwise occasional events would keep the client connected forever."""
     time = [100 * SECOND]
     monkeypatch.setattr(clock, "now", lambda: time[0])
 
@@ -187,8 +189,8 @@ def test_what_is_told_to_a_client_that_does_not_read_is_no_sign_of_its_life(
     inside(test, tmp_path)
 
 
-def test_who_may_not_ask_does_not_even_connect(tmp_path: Path) -> None:
-    """Each connection costs the manager a line in its log and a turn."""
+def test_unauthorized_users_cannot_even_connect(tmp_path: Path) -> None:
+    """Each connection costs the manager a log line and a loop iteration."""
 
     async def test(house: House) -> None:
         mode = house.path.stat().st_mode & 0o777
@@ -202,7 +204,7 @@ def test_who_may_not_ask_does_not_even_connect(tmp_path: Path) -> None:
 
 
 class Others:
-    """Clients whom the kernel gives as other users than the manager's."""
+    """Creates clients that the kernel reports as other users than the manager's."""
 
     def __init__(self, house: House, monkeypatch: pytest.MonkeyPatch) -> None:
         self._house, self._uid = house, os.geteuid()
@@ -218,7 +220,7 @@ class Others:
 
 
 async def begin(house: House, client: Client, size: int) -> None:
-    """The head of a request of 64 MiB, and so much of it."""
+    """Send the header of a 64 MiB request and `size` bytes of its body."""
     number = max(house.server._clients)
     rest = memoryview(protocol.FRAME_BYTES_MAX.to_bytes(4, "big") + bytes(size))
     while rest:
@@ -232,7 +234,7 @@ async def begin(house: House, client: Client, size: int) -> None:
 
 
 def test_half_sent_requests_do_not_fill_the_memory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Who has sent most goes; neither root nor another user is kept out."""
+    """The client that has sent the most is dropped. Neither root nor another user is locked out."""
     monkeypatch.setattr(ipc, "_NON_ROOT_REQUEST_BYTES_MAX", 4 << 20)
     monkeypatch.setattr(ipc, "_ROOT_REQUEST_BYTES_MAX", 8 << 20)
 
@@ -255,7 +257,7 @@ def test_half_sent_requests_do_not_fill_the_memory(tmp_path: Path, monkeypatch: 
     inside(test, tmp_path)
 
 
-def test_what_is_not_answered_holds_room_too(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unanswered_requests_count_towards_the_memory_limit(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ipc, "_NON_ROOT_REQUEST_BYTES_MAX", 1 << 20)
 
     async def test(house: House) -> None:
@@ -298,7 +300,7 @@ def test_a_request_that_stays_half_sent_is_cut_and_one_that_waits_for_an_answer_
     inside(test, tmp_path)
 
 
-def test_others_never_take_the_places_of_root(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_other_users_never_take_the_connection_slots_of_root(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ipc, "_CONNECTIONS_MAX", 4)
 
     async def test(house: House) -> None:

@@ -1,4 +1,4 @@
-"""One request to the manager, with and without an event loop: its answer, and each way in which none comes."""
+"""Tests of a single request to the manager, with and without an event loop: its reply, and each way of getting none."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ Ask = Callable[[Path], protocol.Answer | None]
 
 @contextlib.contextmanager
 def manager(directory: Path, says: bytes) -> Iterator[Path]:
-    """The socket of one that hears `QUESTION`, says this and ends."""
+    """Yield the socket of a fake manager that reads `QUESTION`, sends `says` and closes the connection."""
     path = directory / "manager.sock"
     heard = []
 
@@ -61,12 +61,12 @@ def test_an_answer_comes_whole(tmp_path: Path, ask: Ask) -> None:
 
 @pytest.mark.parametrize("ask", [blocking, in_a_loop])
 @pytest.mark.parametrize("sent", [0, 2, 100])
-def test_a_manager_that_ends_before_its_answer_is_whole_has_given_none(tmp_path: Path, ask: Ask, sent: int) -> None:
+def test_a_truncated_reply_counts_as_none(tmp_path: Path, ask: Ask, sent: int) -> None:
     with manager(tmp_path, SAID[:sent]) as path:
         assert ask(path) is None
 
 
-def test_a_silent_manager_has_given_none(tmp_path: Path) -> None:
+def test_a_timeout_counts_as_no_reply(tmp_path: Path) -> None:
     with listen(tmp_path / "manager.sock"):
         assert manager_client.ask(tmp_path / "manager.sock", QUESTION, 0.01) is None
 
