@@ -1,4 +1,4 @@
-"""Small things on the machine: the stamp, the key file's rights, the lines of the log."""
+"""Tests of small host utilities: the liveness timestamp, the key file's permissions, and log lines."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from tests.waiting import PATIENCE_SECONDS
 KEY = authkey.AuthKey(epoch=3, secret=bytes(range(32)))
 
 
-def test_a_stamp_is_read_as_it_was_written_and_a_new_writer_replaces_it(tmp_path: Path) -> None:
+def test_a_timestamp_round_trips_and_a_new_writer_replaces_it(tmp_path: Path) -> None:
     reader = StampReader(tmp_path / "stamp")
     assert reader.read() is None
     writer = StampWriter(tmp_path / "stamp", 5)
@@ -35,8 +35,8 @@ def test_a_stamp_is_read_as_it_was_written_and_a_new_writer_replaces_it(tmp_path
     assert reader.read() == (os.getpid(), 9)
 
 
-def test_a_stamp_that_is_being_written_is_never_read_as_an_old_one(tmp_path: Path) -> None:
-    """Its reader would kill a healthy manager, or let the watchdog strike."""
+def test_a_timestamp_is_never_read_half_written(tmp_path: Path) -> None:
+    """A torn read would make the reader kill a healthy manager, or let the watchdog expire."""
     path, times = tmp_path / "stamp", (2**56 - 1, 2**56)
     stamping = (
         f"from quorate.host.stamp import *\nw = StampWriter(Path({str(path)!r}), {times[0]})\nprint(flush=True)\n"
@@ -50,7 +50,7 @@ def test_a_stamp_that_is_being_written_is_never_read_as_an_old_one(tmp_path: Pat
     assert seen <= {(writer.pid, now) for now in times} and writer.returncode == 0
 
 
-def test_a_stamp_file_that_is_none_counts_as_none(tmp_path: Path) -> None:
+def test_an_invalid_timestamp_file_counts_as_absent(tmp_path: Path) -> None:
     (tmp_path / "stamp").write_bytes(b"")
     assert StampReader(tmp_path / "stamp").read() is None
     (tmp_path / "stamp").write_bytes(b"x" * 32)
@@ -82,7 +82,7 @@ def test_a_foreign_key_file_is_refused(tmp_path: Path) -> None:
         keys.load_keys(path)
 
 
-def test_what_is_no_key_file_is_told_with_its_place(tmp_path: Path) -> None:
+def test_an_invalid_key_file_is_reported_with_its_path(tmp_path: Path) -> None:
     directory, binary, absent = tmp_path / "directory", tmp_path / "binary", tmp_path / "absent"
     directory.mkdir(mode=0o700)
     binary.write_bytes(b"\xff" * 100)
@@ -92,14 +92,14 @@ def test_what_is_no_key_file_is_told_with_its_place(tmp_path: Path) -> None:
             keys.load_keys(path)
 
 
-def test_known_codes_are_sentences_and_the_rest_of_the_fields_follows() -> None:
+def test_known_codes_become_sentences_followed_by_the_remaining_fields() -> None:
     assert format_report("engine-gone", {"cause": "crash", "view": "3"}) == "The engine is gone: crash (view=3)"
     assert format_report("no-such", {"a": "1\n2"}) == "a=1 2"
     assert format_report("engine-gone", {"view": "3"}) == "view=3"
     assert format_report("engine-gone", {"cause": "{x} 100%"}) == "The engine is gone: {x} 100%"
 
 
-def test_the_first_sentence_whose_fields_are_there_is_taken_and_empty_ends_are_cut() -> None:
+def test_the_first_template_whose_fields_are_present_is_used() -> None:
     gone = {"node": "n2", "grace_ms": "5"}
     assert format_report("manager-gone", gone) == (
         "The manager of n2 is gone; for 5 ms nothing moves, then its node is fenced"
@@ -132,10 +132,10 @@ def test_a_log_writes_whole_lines_above_its_threshold_and_reopens(tmp_path: Path
 
 
 @pytest.mark.parametrize("is_journal", [True, False])
-def test_only_the_journal_is_spared_the_time(
+def test_the_timestamp_is_omitted_only_for_the_journal(
     is_journal: bool, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
 ) -> None:
-    """systemd sets the variable also where a unit's output goes into a file."""
+    """systemd sets JOURNAL_STREAM even if a unit's output is redirected to a file."""
     told = os.fstat(2)
     monkeypatch.setenv("JOURNAL_STREAM", f"{told.st_dev}:{told.st_ino if is_journal else told.st_ino + 1}")
     Log("n1", "manager").write("error", "x", {"error": "y"})
@@ -144,7 +144,7 @@ def test_only_the_journal_is_spared_the_time(
     assert [each and each[0][:1] for each in found] == (["<"] * 2 if is_journal else ["2"] * 2)
 
 
-def test_who_may_not_open_the_log_is_given_the_new_file(tmp_path: Path) -> None:
+def test_a_child_that_cannot_open_the_log_is_passed_the_new_descriptor(tmp_path: Path) -> None:
     path = tmp_path / "log"
     supervisor, console = (Log("n1", name, str(path)) for name in ("supervisor", "console"))
     logs = LogForOthers()
@@ -156,13 +156,13 @@ def test_who_may_not_open_the_log_is_given_the_new_file(tmp_path: Path) -> None:
     logs.send_descriptor(supervisor)
     assert select.select([logs], [], [], PATIENCE_SECONDS)[0]
     logs.take(console)
-    logs.take(console)  # there is no other one
+    logs.take(console)  # no second descriptor is pending
     console.write("notice", "x", {})
     assert "n1 console notice" in path.read_text() and (tmp_path / "log.1").read_text() == ""
     logs.close()
 
 
-def test_a_reader_that_does_not_read_costs_lines_not_time(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_stalled_reader_loses_lines_but_does_not_block(monkeypatch: pytest.MonkeyPatch) -> None:
     reading, writing = os.pipe()
     log = Log("n1", "engine")
     log._descriptor = writing

@@ -1,4 +1,4 @@
-"""Timers by name: moved, cancelled, fired in order."""
+"""Tests of named timers: moving, cancelling and firing in order."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ operations = st.tuples(st.sampled_from(["set", "cancel", "pass"]), st.sampled_fr
 
 
 @given(st.lists(operations, max_size=300))
-def test_against_a_plain_table(steps: list[tuple[str, str, int]]) -> None:
+def test_timers_behave_like_a_plain_dictionary_model(steps: list[tuple[str, str, int]]) -> None:
     timers, model, now = Timers(), {}, 0
     for what, name, number in steps:
         if what == "set":

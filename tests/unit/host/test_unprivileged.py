@@ -1,4 +1,4 @@
-"""What a fork of the supervisor still has, and lets go."""
+"""A fork of the supervisor closes the files that it inherited."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ lock.close()
 """
 
 
-def test_open_files_are_let_go_and_the_standard_ones_stay(tmp_path: Path) -> None:
+def test_inherited_files_are_closed_and_the_standard_streams_stay(tmp_path: Path) -> None:
     (tmp_path / "lock").touch()
     argv = [sys.executable, "-c", PROGRAM, str(tmp_path / "lock")]
     done = subprocess.run(argv, capture_output=True, text=True, timeout=PATIENCE_SECONDS, env=dict(os.environ))

@@ -1,4 +1,4 @@
-"""No copy on a node's disk has more rights than its source, whatever the source's owner does meanwhile."""
+"""No copy on a node's disk has more permissions than its source, whatever the source's owner does meanwhile."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The demonstration's story: log lines become steps with times, repetitions are dropped."""
+"""Tests of the demo's timeline: log lines become timed steps, and repetitions are dropped."""
 
 from __future__ import annotations
 
@@ -13,18 +13,18 @@ Traceback (most recent call last):
 """
 
 
-def test_steps_of_a_log_are_on_the_one_clock() -> None:
+def test_log_steps_are_converted_to_one_clock() -> None:
     assert log_steps(LOG, since=3_000_000_000, wall_minus_boottime_ns=7_000_000_000) == [
         TimelineStep(3_500_000_000, "n2", "view-changed: lost=n1")
     ]
 
 
-def test_the_first_of_several_witnesses_speaks() -> None:
+def test_only_the_first_of_identical_steps_is_kept() -> None:
     steps = [TimelineStep(5, "n3", "same"), TimelineStep(4, "n2", "same"), TimelineStep(6, "n2", "other")]
     assert without_repeats(steps) == [TimelineStep(4, "n2", "same"), TimelineStep(6, "n2", "other")]
 
 
-def test_the_switch_and_the_telling() -> None:
+def test_fence_device_events_are_formatted_as_steps() -> None:
     events = [
         {"t": 1, "event": "switch-order", "by": "n2", "action": "off", "plug": "n1"},
         {"t": 2_000_000_000, "event": "switch-order", "by": "n2", "action": "off", "plug": "n1"},

@@ -20,13 +20,13 @@ def test_the_steps_for_two_machines() -> None:
     assert found[0].commands == ("apt-get install ./quorate_*.deb",)
 
 
-def test_only_names_and_addresses_are_put_in() -> None:
+def test_only_names_and_addresses_are_substituted() -> None:
     command = "quorate init --cluster web --node n1=10.0.0.1 --node n2=10.0.0.2 --note n10 10.0.0.100"
     put_in = put(command, {"n1": "a", "n2": "n1", "10.0.0.1": "192.0.2.1", "10.0.0.2": "192.0.2.2"})
     assert put_in == "quorate init --cluster web --node a=192.0.2.1 --node n1=192.0.2.2 --note n10 10.0.0.100"
 
 
-def test_the_laboratory_has_another_power_switch() -> None:
+def test_the_fence_device_is_replaced_by_that_of_the_lab() -> None:
     given = "crm configure primitive off-n2 stonith:fence_ipmilan params ip=10.0.9.2 username=admin lanplus=1 pcmk_host_list=n2"
     assert for_here(given) == "crm configure primitive off-c2 stonith:fence_laboratory params port=c2 pcmk_host_list=c2"
 

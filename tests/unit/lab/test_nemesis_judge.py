@@ -9,7 +9,7 @@ import pytest
 from tests.machines.nemesis.judge import SECOND, Answer, Evidence, Pause, Promise, Rule, Shot, Write, judge
 
 REPAIRED, ENDED = 40, 60
-Span = tuple[str, float, float]  # a node, and from when to when it writes
+Span = tuple[str, float, float]  # a node, with the start and end time of its writes
 
 
 def ns(seconds: float) -> int:
@@ -40,7 +40,7 @@ def broken_rules(
 
 
 def woken(at: float, until: float) -> list[Write]:
-    """Return the writes of n1, which stands still from second 5 until `at`, and of n2, which takes over at second 15."""
+    """Return the writes of n1, which is paused from second 5 until `at`, and of n2, which takes over at second 15."""
     old = [write for write in writes_of(("n1", 0, until)) if not ns(5) < write.at < ns(at)]
     return sorted([*old, *writes_of(("n2", 15, ENDED))], key=lambda write: write.at)
 

@@ -12,7 +12,7 @@ from quorate.lab.watchdog import Watchdog, _Connection
 
 
 class Clock:
-    """The part of an event loop that the watchdog uses, with a time that moves only when the test says so."""
+    """The part of an event loop that the watchdog uses, with a clock that only the test advances."""
 
     def __init__(self) -> None:
         self.now = 0.0

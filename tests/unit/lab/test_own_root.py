@@ -1,4 +1,4 @@
-"""A laboratory without root: the command is run again in a namespace of the user, or says what to type."""
+"""Without root, a lab command re-executes itself in a user namespace, or says what to run."""
 
 from __future__ import annotations
 
@@ -16,12 +16,15 @@ from tests.waiting import until
 
 
 class Ran(Exception):
-    """In place of execvp, which does not return."""
+    """Raised in place of execvp, which does not return."""
 
 
 @pytest.fixture
 def user(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """Somebody without rights, on a machine with the two programs. `tmp_path/unshare` can be replaced."""
+    """Simulate an unprivileged user on a machine with `unshare` and `newuidmap`.
+
+    Tests may replace `tmp_path/unshare`.
+    """
 
     def run(file: str, words: list[str]) -> None:
         raise Ran(*words)
@@ -37,7 +40,7 @@ def user(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
         {str(tmp_path / Path(file).name): option for file, option in own_root.SUBID_FILES.items()},
     )
     monkeypatch.setenv("PATH", str(tmp_path))
-    monkeypatch.setenv(own_root.OWNERS_VARIABLE, "{}")  # `enter` sets it; this way it is removed after the test
+    monkeypatch.setenv(own_root.OWNERS_VARIABLE, "{}")  # set here so that the value is removed after the test
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
     monkeypatch.setattr(os, "execvp", run)
     return tmp_path
@@ -49,8 +52,8 @@ def test_the_same_command_runs_again_as_root_of_a_namespace(user: Path) -> None:
     assert ran.value.args == ("unshare", "--user", "--map-root-user", "--map-auto", "--", *sys.orig_argv)
 
 
-def test_owners_that_the_namespace_hides_are_handed_in(user: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """As nobody's, a directory for the sockets of a database would be closed to it."""
+def test_owners_that_the_namespace_hides_are_passed_in(user: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A database could not use its socket directory if that appeared to belong to `nobody`."""
     (user / "run/database").mkdir(parents=True)
     status = os.stat(user)
     monkeypatch.setattr(own_root, "COPIED_DIRECTORY_GLOBS", (f"{user}/run/*",))
@@ -60,12 +63,12 @@ def test_owners_that_the_namespace_hides_are_handed_in(user: Path, monkeypatch: 
     assert own_root.host_directory_owners() == {f"{user}/run/database": (105, 106)}
 
 
-def test_root_stays_where_it_is(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_root_needs_no_namespace(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(os, "geteuid", lambda: 0)
     assert own_root.enter_user_namespace([]) is None
 
 
-def test_a_system_that_gives_users_no_namespaces_is_named_with_the_way_out(user: Path) -> None:
+def test_a_system_without_user_namespaces_is_reported_with_the_remedy(user: Path) -> None:
     (user / "unshare").write_text("#!/bin/sh\necho 'unshare: unshare failed: Operation not permitted' >&2\nexit 1\n")
     told = own_root.enter_user_namespace([])
     assert told is not None and "Operation not permitted" in told and told.endswith("Type the same as root (sudo).")
@@ -83,7 +86,7 @@ def test_a_missing_range_of_subordinate_ids_is_named_with_a_free_one(user: Path)
 
 
 def test_a_child_that_a_refused_unshare_leaves_holds_nobody_up(user: Path) -> None:
-    """That of util-linux waits for ever for its parent, with the parent's output open."""
+    """The child of util-linux's `unshare` waits forever for its parent, and keeps the parent's output open."""
     sleep = shutil.which("sleep", path=os.defpath)
     (user / "unshare").write_text(f"#!/bin/sh\n{sleep} 1000 &\necho $! >{user}/child\necho no >&2\nexit 1\n")
     assert "does not (no)" in str(own_root.enter_user_namespace([]))

@@ -1,4 +1,4 @@
-"""The laboratory's power switch says of a node what a real one would."""
+"""The lab's fence device reports a node's power state as a real one would."""
 
 from __future__ import annotations
 

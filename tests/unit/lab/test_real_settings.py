@@ -1,4 +1,4 @@
-"""`quorate lab up` makes nodes that behave as real ones do."""
+"""`quorate lab up` creates nodes that behave like real ones."""
 
 from __future__ import annotations
 

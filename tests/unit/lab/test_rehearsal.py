@@ -1,4 +1,4 @@
-"""What a laboratory makes of an administrator's configuration."""
+"""Tests of how an administrator's configuration is adapted for the lab."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def agent(tree: etree._Element, name: str) -> tuple[str | None, ...]:
     return found.get("class"), found.get("provider"), found.get("type")
 
 
-def test_devices_become_the_power_switch_and_services_stand_ins() -> None:
+def test_fence_devices_and_services_are_replaced_by_stand_ins() -> None:
     made = etree.fromstring(adapt_for_lab(CIB, ("a", "b"), real_agents=False))
     assert agent(made, "off") == ("stonith", None, "fence_laboratory")
     given = {pair.get("name"): pair.get("value") for pair in made.findall(".//primitive[@id='off']//nvpair")}
@@ -36,7 +36,7 @@ def test_devices_become_the_power_switch_and_services_stand_ins() -> None:
     assert [node.get("id") for node in made.iter("node")] == ["1", "2", "r"]
 
 
-def test_services_run_themselves_when_asked_for() -> None:
+def test_real_agents_are_kept_on_request() -> None:
     made = etree.fromstring(adapt_for_lab(CIB, ("a", "b"), real_agents=True))
     assert agent(made, "off")[2] == "fence_laboratory"
     assert agent(made, "db") == ("systemd", None, "postgresql")

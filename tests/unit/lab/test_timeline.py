@@ -1,4 +1,4 @@
-"""lab/timeline.py: outages and holders from written records."""
+"""Tests of lab/timeline.py, which derives outages and address holders from recorded events."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def test_attempts_that_end_out_of_order_are_sorted_by_their_end() -> None:
     assert [request.ended_at for request in parse_requests("1 9 ok|a\n2 3 ok|a\n")] == [3, 9]
 
 
-def test_a_holding_ends_by_event_look_boot_or_power_off() -> None:
+def test_a_holding_ends_by_event_poll_boot_or_power_off() -> None:
     text = "1 boot -\n2 up A\n3 seen A\n5 down A\n6 gone A\n7 up B\n8 up A\n20 boot -\n21 seen A\n"
     assert holding_periods("n1", text, "A", [10]) == [
         AddressHolding(begin=2, end=5, node="n1"),

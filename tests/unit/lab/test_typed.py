@@ -1,4 +1,4 @@
-"""The commands that a laboratory tells its user to type."""
+"""Tests of the commands that the lab tells its user to type."""
 
 from __future__ import annotations
 
@@ -12,7 +12,9 @@ from quorate.lab.lab import quorate_command
 from tests import REPO_ROOT
 
 
-def test_a_program_outside_of_the_path_is_named_by_its_place(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_program_outside_of_the_path_is_shown_with_its_full_path(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     program = tmp_path / "quorate"
     program.touch(0o755)
     monkeypatch.setattr(sys, "argv", [str(program)])
@@ -22,8 +24,8 @@ def test_a_program_outside_of_the_path_is_named_by_its_place(tmp_path: Path, mon
     assert quorate_command() == "quorate"
 
 
-def test_the_former_command_means_the_laboratory_that_is_up() -> None:
-    # By its path: once `quorate` is imported, the name `laboratory` leads to `quorate.lab`.
+def test_the_former_command_selects_the_running_lab() -> None:
+    # Load it by path, because once `quorate` is imported, the name `laboratory` resolves to `quorate.lab`.
     arguments = runpy.run_path(str(REPO_ROOT / "packages/editable/laboratory.py"))["arguments"]
     assert arguments(["enter", "n1", "crm_mon", "-1"], ["demo"]) == ["enter", "--name", "demo", "n1", "crm_mon", "-1"]
     assert arguments(["list"], ["demo"]) == ["list"]

@@ -1,4 +1,4 @@
-"""`make test-again`: which tests run a second time."""
+"""Tests of which tests `make test-again` reruns."""
 
 from __future__ import annotations
 
@@ -45,8 +45,8 @@ def test_a_failed_test_runs_again_with_those_that_it_builds_on(tmp_path: Path) -
     assert passed(tmp_path, "-p", "tests.again", CALM="1") == ["first", "second", "flaky"]
 
 
-def test_what_has_failed_under_a_name_that_no_test_has_is_not_left_out(tmp_path: Path) -> None:
-    """A folder that could not be loaded, and a parameter that is another one in each run."""
+def test_a_failure_under_a_name_that_matches_no_test_is_rerun_too(tmp_path: Path) -> None:
+    """Examples are a directory that could not be collected, and a parameter that differs in each run."""
     failed = json.dumps({"folder": True, "test_changing.py::test_changing[17]": True})
     places = {"below": "folder", "changing": ".", "other": "."}
     tests = {f"{place}/test_{name}.py": f"def test_{name}(): pass" for name, place in places.items()}

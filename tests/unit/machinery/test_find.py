@@ -1,4 +1,4 @@
-"""make test-of: which tests belong to a file."""
+"""Tests of how `make test-of` finds the tests of a file."""
 
 from __future__ import annotations
 
@@ -11,5 +11,5 @@ def test_tests_that_use_a_file_through_their_rig_are_its_tests() -> None:
     assert "tests/unit/core/manager/test_options.py" in found  # imports it
 
 
-def test_a_test_is_its_own() -> None:
+def test_a_test_file_is_its_own_test() -> None:
     assert find.tests_of("tests/unit/machinery/test_find.py") == ["tests/unit/machinery/test_find.py"]

@@ -1,4 +1,4 @@
-"""The layout of the tests (docs/testing.md)."""
+"""Checks the layout of the tests (docs/testing.md)."""
 
 from __future__ import annotations
 
@@ -24,7 +24,10 @@ def test_each_directory_of_the_unit_tests_has_its_counterpart() -> None:
 
 
 def imports_a_test_file(source: str) -> bool:
-    """`from MODULE import test_x` counts too, unless MODULE holds tests that several files collect (`*_cases.py`)."""
+    """Return whether the source imports a test file.
+
+    `from MODULE import test_x` counts too, unless MODULE holds tests that several files collect (`*_cases.py`).
+    """
     for module, names, plain in IMPORT.findall(source):
         imported = module if module.endswith("_cases") else f"{module} {COMMENT.sub('', names)} {plain}"
         if re.search(r"\btest_\w+", imported):
@@ -40,6 +43,6 @@ def test_an_import_of_a_test_file_is_recognized() -> None:
 
 
 def test_nothing_imports_from_a_test_file() -> None:
-    """What several test files need belongs in a module beside them."""
+    """Code that several test files need belongs in a helper module next to them."""
     files = sorted((REPO_ROOT / "tests").rglob("*.py"))
     assert [str(file.relative_to(REPO_ROOT)) for file in files if imports_a_test_file(file.read_text())] == []

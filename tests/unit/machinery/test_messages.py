@@ -1,4 +1,4 @@
-"""Finding a message in a text by its code."""
+"""Tests of finding a message in a text by its code."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""How `make test` shares the tests among its processes."""
+"""Tests of how `make test` distributes the tests among its workers."""
 
 from __future__ import annotations
 
@@ -49,8 +49,8 @@ def test_each_process_takes_its_own_kind_first_and_the_longest_of_it(
     assert found == taken
 
 
-def test_what_a_crashed_process_had_ended_is_not_given_away_again() -> None:
-    """Who gets a file without a test to run has nothing to report, so it gets nothing more, and the run never ends."""
+def test_files_that_a_crashed_worker_had_finished_are_not_reassigned() -> None:
+    """A worker that gets a file with no test left reports nothing, so it gets no more work and the run never ends."""
     sharing = Sharing(mock.Mock(getvalue=lambda name: ["popen"]), mock.Mock())
     sharing.assigned_work["crashed"] = {LIVE: {"a": True, "b": True}, OTHER: {"c": True, "d": False}}  # type: ignore[index]
     assert sharing.remove_node("crashed") == "d"  # type: ignore[arg-type]

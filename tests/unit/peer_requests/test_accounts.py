@@ -1,4 +1,4 @@
-"""A user who is gone has no rights, and one of whom nobody can say anything at present keeps those that he had."""
+"""A deleted user has no access, while a user who cannot be looked up right now keeps the previous groups."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from quorate.peer_requests.visitors.judge import CACHE_FALLBACK_NS, LOOKUP_INTER
 
 
 class Directory:
-    """`says`: what it does when it is asked."""
+    """A fake directory service. `says` is called for each lookup."""
 
     def __init__(self) -> None:
         self.asked = 0
@@ -38,7 +38,7 @@ def silent() -> NoReturn:
     raise DirectoryUnavailable
 
 
-def test_who_is_gone_has_no_rights_until_he_is_there_again() -> None:
+def test_a_deleted_user_has_no_access_until_recreated() -> None:
     directory = Directory()
     assert directory.groups() == directory.groups() == ("ops",) and directory.asked == 1
     directory.now += LOOKUP_INTERVAL_NS
@@ -50,7 +50,7 @@ def test_who_is_gone_has_no_rights_until_he_is_there_again() -> None:
     assert directory.groups() == ()
 
 
-def test_a_silent_directory_takes_nothing_from_who_was_known_lately() -> None:
+def test_a_recently_known_user_survives_a_directory_outage() -> None:
     directory = Directory()
     assert directory.groups() == ("ops",)
     directory.says = silent
@@ -84,7 +84,7 @@ def test_a_directory_that_hangs_is_asked_once_and_holds_up_nobody_else(monkeypat
     asyncio.run(run())
 
 
-def test_this_machine_knows_who_has_an_account() -> None:
+def test_local_accounts_are_looked_up() -> None:
     assert "root" in groups_of("root") and name_of(0) == "root"
     for name in ("no-such-user", "a\0b"):
         with pytest.raises(NoSuchUser):

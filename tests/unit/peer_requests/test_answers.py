@@ -1,4 +1,4 @@
-"""What the receiver of answers can get to the manager: a token, and nothing that it could use for itself."""
+"""The answer receiver can pass only a token to the manager, and nothing that it could use for itself."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.waiting import PATIENCE_SECONDS
 
 
 def passed(run: Path, question: bytes) -> tuple[list[protocol.Request], bytes]:
-    """What the manager heard, and what the receiver got."""
+    """Return the requests that reached the manager, and the reply that the receiver got."""
     heard: list[protocol.Request] = []
 
     async def manager(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -39,7 +39,7 @@ def passed(run: Path, question: bytes) -> tuple[list[protocol.Request], bytes]:
 
 
 @pytest.mark.parametrize("kind", [protocol.AnswerGiven, protocol.AnswerQuery])
-def test_a_token_gets_there_without_the_name_of_a_user(
+def test_a_token_is_forwarded_without_the_claimed_user(
     tmp_path: Path, kind: type[protocol.AnswerGiven | protocol.AnswerQuery]
 ) -> None:
     asked = kind(serial=3, token="t", user="root", groups=("haclient",), client="x")
@@ -59,5 +59,5 @@ def test_a_token_gets_there_without_the_name_of_a_user(
         frame(hostile.no_text(protocol.encode(protocol.AnswerGiven(serial=1, token="t")), "token")),
     ],
 )
-def test_no_other_question_is_passed_on(tmp_path: Path, question: bytes) -> None:
+def test_no_other_request_is_forwarded(tmp_path: Path, question: bytes) -> None:
     assert passed(tmp_path, question) == ([], b"")

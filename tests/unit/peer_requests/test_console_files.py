@@ -1,4 +1,6 @@
-"""What the courier gives to the console: certificates of one authority, and who may enter."""
+"""Tests of the files that the peer RPC service provides to the console: certificates from one CA, and the access
+registry.
+"""
 
 from __future__ import annotations
 
@@ -80,7 +82,7 @@ def test_a_certificate_stays_until_it_is_due(tmp_path: Path, monkeypatch: pytest
     assert node.files.refresh() and node.read(AUTHORITY_FILE) != authority
 
 
-def test_the_book_has_tokens_and_closings_and_no_key_of_the_authority(tmp_path: Path) -> None:
+def test_the_registry_has_tokens_and_revocations_but_no_ca_key(tmp_path: Path) -> None:
     node = Node(tmp_path)
     node.files.make_keys()
     token = ApiToken(name="watch", user="anna", scope="read", sha256="00", created_at=1, expires_at=2)
@@ -90,7 +92,7 @@ def test_the_book_has_tokens_and_closings_and_no_key_of_the_authority(tmp_path: 
     assert "PRIVATE" not in node.read(REGISTRY_FILE)
 
 
-def test_the_administrators_certificate_takes_its_place(tmp_path: Path) -> None:
+def test_a_certificate_of_the_administrator_replaces_the_generated_one(tmp_path: Path) -> None:
     own, key = tmp_path / "own.pem", tmp_path / "own.key"
     node = Node(tmp_path, f'listen = "0.0.0.0:7480"\ncertificate = "{own}"\ncertificate_key = "{key}"\n')
     node.files.make_keys()

@@ -1,4 +1,7 @@
-"""What the console gets for its visitors: no more than each of them may do, whatever it says. Behind the courier stands the real core."""
+"""The console gets no more for a user than that user may do, whatever it claims.
+
+The peer RPC service talks to the real core here.
+"""
 
 from __future__ import annotations
 
@@ -96,7 +99,7 @@ def run(standing: Standing, directory: Path, work: Callable[[Courier, LiveCluste
     asyncio.run(inner())
 
 
-def test_the_console_itself_may_look_and_is_shown_no_secrets(tmp_path: Path) -> None:
+def test_the_console_itself_may_read_the_status_without_secrets(tmp_path: Path) -> None:
     standing = cluster(2)
 
     async def work(courier: Courier, found: LiveCluster) -> None:
@@ -116,7 +119,7 @@ def test_the_console_itself_may_look_and_is_shown_no_secrets(tmp_path: Path) -> 
     assert {type(request) for request in standing.asked} == {protocol.StatusQuery}
 
 
-def test_a_request_has_the_rights_of_who_has_proved_who_he_is(tmp_path: Path) -> None:
+def test_a_request_has_the_rights_of_the_authenticated_user(tmp_path: Path) -> None:
     standing = cluster(2)
     patch = b'<diff format="2"><version><source admin_epoch="0" epoch="%d"/><target admin_epoch="0" epoch="%d"/></version>%s</diff>'
 
@@ -173,7 +176,7 @@ ACTS: tuple[ConsoleAction, ...] = (
 )
 
 
-def test_the_scope_operate_permits_each_act_and_nothing_else(tmp_path: Path) -> None:
+def test_the_scope_operate_permits_each_action_and_nothing_else(tmp_path: Path) -> None:
     standing = cluster(2)
     standing.ran("db", "n1", "monitor", rc=1, at=BEGAN + 100, interval_ms=10_000)
 
@@ -230,9 +233,9 @@ def test_the_link_of_an_alert_gives_the_one_answer(tmp_path: Path) -> None:
     run(standing, tmp_path, work)
 
 
-def test_requests_of_one_user_take_no_places_of_another(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_requests_of_one_user_take_no_slots_from_another(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     standing = cluster(2)
-    standing.ran("db", "n2", "start")  # there is something to do: who waits for its end waits
+    standing.ran("db", "n2", "start")  # leave work pending, so that requests that wait for it block
     monkeypatch.setattr("quorate.peer_requests.visitors.console_socket.REQUESTS_MAX", 2)
 
     async def work(courier: Courier, found: LiveCluster) -> None:
@@ -264,8 +267,8 @@ def test_requests_of_one_user_take_no_places_of_another(tmp_path: Path, monkeypa
         (b'<nvpair id="e" name="enable-acl" value="maybe"/>', False),
     ],
 )
-def test_who_has_access_lists_is_known_without_the_other_options(pair: bytes, are_there: bool, tmp_path: Path) -> None:
-    """A limited operator may have filled them with megabytes, and each request of a visitor asks for this."""
+def test_enable_acl_is_read_without_the_other_options(pair: bytes, are_there: bool, tmp_path: Path) -> None:
+    """A restricted operator may have filled the options with megabytes, and every user request makes this query."""
     standing = cluster(2)
     many = b"".join(b'<nvpair id="l-%d" name="batch-limit" value="1"/>' % number for number in range(500))
     standing.flush()
@@ -283,8 +286,8 @@ def test_who_has_access_lists_is_known_without_the_other_options(pair: bytes, ar
     run(standing, tmp_path, work)
 
 
-def test_the_end_of_a_session_is_not_told_to_others(tmp_path: Path) -> None:
-    """All who see the same share a look, in the name of one of them."""
+def test_an_expired_session_does_not_fail_the_requests_of_others(tmp_path: Path) -> None:
+    """Users with the same view share one status query, which is made in the name of one of them."""
 
     async def work(courier: Courier, found: LiveCluster) -> None:
         gone = Principal("root", "read", credential="token that was revoked")
@@ -298,8 +301,8 @@ def test_the_end_of_a_session_is_not_told_to_others(tmp_path: Path) -> None:
     run(cluster(2), tmp_path, work)
 
 
-def test_what_the_console_sends_does_not_fill_the_memory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """One that was taken over could have the machine end other processes."""
+def test_console_requests_cannot_exhaust_memory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A compromised console could otherwise make the kernel kill other processes."""
     standing = cluster(2)
     monkeypatch.setattr("quorate.peer_requests.visitors.console_socket.IN_FLIGHT_BYTES_MAX", 3_000_000)
 

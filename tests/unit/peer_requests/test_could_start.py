@@ -1,4 +1,6 @@
-"""A node answers what it could start: by the cluster's configuration, with its own agents, and without touching the machine."""
+"""A node reports what it could start, using the cluster's configuration and its own agents, without changing the
+machine.
+"""
 
 from __future__ import annotations
 
@@ -73,11 +75,11 @@ def worker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> PeerRequestExecut
     return PeerRequestExecutor(config, SecretStore(tmp_path / "secrets"))
 
 
-def test_a_node_tells_its_facts(worker: PeerRequestExecutor) -> None:
+def test_a_node_reports_its_facts(worker: PeerRequestExecutor) -> None:
     answer = worker.execute_request(CouldStart(services=("goods", "gone"), salt=b"salt"))
     assert answer.problem == ""
     found = decode_readiness(answer.data).services
-    assert found["goods"].is_active and found["goods"].not_inspected == ()  # by the status, n2 has it
+    assert found["goods"].is_active and found["goods"].not_inspected == ()  # the status shows it active on n2
     says = {(fact.kind, fact.name): fact.value for fact in found["goods"].facts}
     assert says["agent", "ocf:Dummy"] == "present" and says["agent-says", "Dummy"] == "0"
     assert {fact.name: fact.value for fact in found["gone"].facts if fact.kind == "agent"} == {"ocf:NoSuchAgent": ""}
@@ -86,7 +88,7 @@ def test_a_node_tells_its_facts(worker: PeerRequestExecutor) -> None:
 def test_the_names_of_a_node_differ_by_nature_although_a_fence_device_has_them(
     worker: PeerRequestExecutor, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Both questions must take out the same."""
+    """Both requests must mask the same names."""
     looks: list[Look] = []
 
     def looked(look: Look) -> Readiness:

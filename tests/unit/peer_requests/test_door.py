@@ -1,4 +1,4 @@
-"""Who gets a link from `quorate console open`, what its command says, and what ends a console that hangs."""
+"""Tests of who gets a link from `quorate console open`, what the command prints, and how a hung console is killed."""
 
 from __future__ import annotations
 
@@ -30,12 +30,12 @@ from tests.waiting import PATIENCE_SECONDS
 PEM = ssl.DER_cert_to_PEM_cert(b"abc")
 TABLE = '[console]\nlisten = "10.0.0.1:7480"\n'
 
-# Older versions of click mix both streams when they are not told otherwise; newer ones do not know the word.
+# Older versions of click merge stdout and stderr by default. Newer ones do not have the parameter.
 RUNNER = CliRunner(**{word: False for word in inspect.signature(CliRunner).parameters if word == "mix_stderr"})
 
 
 def house(directory: Path, table: str = TABLE) -> LoginSocket:
-    """The desk of a node whose console listens."""
+    """Return the login socket of a node whose console is listening."""
     chosen = build.settings(table)
     where = Places(run=directory, state_dir=directory)
     where.console_dir.mkdir(exist_ok=True)
@@ -47,7 +47,7 @@ def house(directory: Path, table: str = TABLE) -> LoginSocket:
 
 
 def opened(directory: Path, *words: str, made: LoginSocket | None = None) -> Result:
-    """The command, and the desk that answers it."""
+    """Run the command against a login socket."""
 
     async def run() -> Result:
         async with await asyncio.start_unix_server((made or house(directory)).on_connection, directory / "door.sock"):
@@ -68,7 +68,7 @@ def be(monkeypatch: pytest.MonkeyPatch, uid: int, *, member: bool) -> None:
     monkeypatch.setattr(login_socket, "_user_name", lambda uid: "anna")
 
 
-def test_root_gets_a_link_for_everybody(node: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_root_gets_a_link_for_any_user(node: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     be(monkeypatch, 0, member=False)
     done = opened(node, "--user", "nobody")
     assert (
@@ -80,7 +80,7 @@ def test_root_gets_a_link_for_everybody(node: Path, monkeypatch: pytest.MonkeyPa
     assert "for nobody" in done.stderr and "BA:78:16:BF" in done.stderr and "/authority.pem" in done.stderr
 
 
-def test_a_member_gets_one_for_himself_and_a_stranger_none(node: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_group_member_gets_only_their_own_link_and_others_none(node: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     be(monkeypatch, 4242, member=True)
     assert "for anna" in opened(node).stderr
     done = opened(node, "--user", "root")
@@ -106,17 +106,17 @@ def test_what_is_not_ready_says_so(node: Path, monkeypatch: pytest.MonkeyPatch) 
     assert done.return_value != 0 and "does not run yet" in done.stderr
 
 
-def test_many_links_of_one_make_none_of_another_void(node: Path) -> None:
+def test_many_links_of_one_user_invalidate_none_of_another(node: Path) -> None:
     judge = Authenticator(Places(run=node, state_dir=node), is_plain_http=False)
     code = judge.create_login_code("root", "configure", "root")
     for _ in range(300):
         judge.create_login_code("rita", "read", "rita")
     assert judge.log_in(code)
     with pytest.raises(ConsoleRequestRefused):
-        judge.check_login_code(code)  # it opens once
+        judge.check_login_code(code)  # a link works only once
 
 
-def test_half_questions_of_one_keep_no_other_out(node: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_partial_requests_of_one_user_lock_out_no_other(node: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     be(monkeypatch, 4242, member=True)
     made = house(node)
 
@@ -138,8 +138,10 @@ def test_half_questions_of_one_keep_no_other_out(node: Path, monkeypatch: pytest
     assert done.return_value == 0 and "for root" in done.stderr
 
 
-def test_a_directory_that_hangs_holds_up_no_work_of_the_courier(node: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Any member can ask for many links meanwhile."""
+def test_a_hung_directory_service_does_not_block_the_peer_rpc_service(
+    node: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Any group member can request many links in the meantime."""
     be(monkeypatch, 4242, member=True)
     answers = threading.Event()
     monkeypatch.setattr(login_socket, "_user_name", lambda uid: "anna" if answers.wait(PATIENCE_SECONDS) else "")
@@ -177,6 +179,6 @@ asyncio.run(hang())
 """
 
 
-def test_a_console_that_hangs_is_ended() -> None:
+def test_a_hung_console_is_killed() -> None:
     done = subprocess.run([sys.executable, "-c", PROGRAM], capture_output=True, text=True, timeout=PATIENCE_SECONDS)
     assert (done.returncode, done.stdout) == (-signal.SIGALRM, "lives\n")

@@ -1,4 +1,4 @@
-"""When an answer is complete: pieces, nodes that go away, nodes that are not there, too much."""
+"""Tests of when a peer request is complete: chunked answers, nodes that leave or are offline, and size limits."""
 
 from __future__ import annotations
 
@@ -28,14 +28,14 @@ def test_a_long_answer_comes_in_pieces(desk: OpenPeerRequests) -> None:
     assert desk.close("k") == {"n2": NodeAnswer(data=data)}
 
 
-def test_an_empty_answer_is_one(desk: OpenPeerRequests) -> None:
+def test_an_answer_without_data_is_complete(desk: OpenPeerRequests) -> None:
     desk.begin("k", ("n1",))
     for piece in split_answer("k", NodeAnswer(problem="no such secret")):
         desk.on_piece("n1", piece)
     assert desk.close("k") == {"n1": NodeAnswer(problem="no such secret")}
 
 
-def test_everybody_is_asked_and_who_is_not_there_is_named(desk: OpenPeerRequests) -> None:
+def test_all_nodes_are_asked_and_absent_ones_are_named(desk: OpenPeerRequests) -> None:
     assert desk.begin("k", None) == ("n1", "n2")
     desk.on_piece("n1", AnswerPiece(id="k", is_last=True, data=b"1"))
     desk.on_view(("n1",))
@@ -47,7 +47,7 @@ def test_everybody_is_asked_and_who_is_not_there_is_named(desk: OpenPeerRequests
     }
 
 
-def test_who_is_late_is_named_and_what_comes_afterwards_is_dropped(desk: OpenPeerRequests) -> None:
+def test_a_late_node_is_named_and_its_answer_is_dropped(desk: OpenPeerRequests) -> None:
     desk.begin("k", ("n1", "n2"))
     desk.on_piece("n2", AnswerPiece(id="k", is_last=False, data=b"half"))
     assert {node: answer.problem for node, answer in desk.close("k").items()} == {
@@ -59,14 +59,14 @@ def test_who_is_late_is_named_and_what_comes_afterwards_is_dropped(desk: OpenPee
     assert not desk.is_complete("k")
 
 
-def test_an_answer_without_end_is_cut(desk: OpenPeerRequests) -> None:
+def test_an_endless_answer_is_cut_off(desk: OpenPeerRequests) -> None:
     desk.begin("k", ("n1",))
     for _ in range(peer_requests.ANSWER_BYTES_MAX // peer_requests.PIECE_BYTES + 1):
         desk.on_piece("n1", AnswerPiece(id="k", is_last=False, data=bytes(peer_requests.PIECE_BYTES)))
     assert desk.close("k")["n1"].problem == "its answer is too long"
 
 
-def test_pieces_of_strangers_do_not_count(desk: OpenPeerRequests) -> None:
+def test_pieces_from_other_nodes_or_requests_are_ignored(desk: OpenPeerRequests) -> None:
     desk.begin("k", ("n1",))
     desk.on_piece("n2", AnswerPiece(id="k", is_last=True))
     desk.on_piece("n1", AnswerPiece(id="other", is_last=True))

@@ -1,4 +1,4 @@
-"""What the courier answers for its node."""
+"""Tests of the requests that the peer RPC service answers for its node."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from quorate.tools.node_files import read_settings
 from .work_helpers import FILE
 
 
-def test_a_file_is_edited_only_if_it_says_something_else_than_it_was_written_from(tmp_path):
+def test_a_file_counts_as_edited_only_if_it_differs_from_what_was_written(tmp_path):
     config, state = tmp_path / "quorate.toml", tmp_path / "state"
     config.write_text(FILE.format(home=tmp_path))
     state.mkdir()

@@ -23,7 +23,7 @@ from quorate.model.store import requests
 from tests import REPO_ROOT
 
 SOURCE = REPO_ROOT / "src/quorate"
-LEFT_OUT = ("core", "model", "simulation", "lab")  # the first three touch no socket; the last makes machines for tests
+LEFT_OUT = ("core", "model", "simulation", "lab")  # the first three use no sockets, and the last creates test machines
 OPENING = re.compile(
     r"\b(listen|listen_for_group|start_server|start_unix_server|create_server|create_unix_server|let_in|PerUserListener|bind|\w*(HTTP|TCP)Server)\("
 )

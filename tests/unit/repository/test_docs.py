@@ -1,4 +1,4 @@
-"""Pages for developers name only files, tests and planted bugs that exist."""
+"""The developer docs name only files, tests and mutants that exist."""
 
 from __future__ import annotations
 
@@ -12,7 +12,9 @@ import pytest
 from quorate.simulation.campaigns.daily.mutants import BUGS
 from quorate.simulation.campaigns.group.mutants import MUTANTS as GROUP_MUTANTS
 from quorate.simulation.campaigns.life.mutants import BUGS as LIFE_BUGS
-from quorate.simulation.campaigns.random_faults import mutants_arbitration, mutants_promises  # they register their own
+
+# Importing them registers their mutants.
+from quorate.simulation.campaigns.random_faults import mutants_arbitration, mutants_promises
 from quorate.simulation.campaigns.random_faults.mutants import MUTANTS
 from quorate.simulation.campaigns.watching.mutants import BUGS as SERVICES_BUGS
 from tests import REPO_ROOT
@@ -24,7 +26,7 @@ BUG = re.compile(r"`([a-z]+(?:-[a-z]+)+)`")
 
 @cache
 def functions(file: Path) -> set[str]:
-    """Their names, of whatever is defined there."""
+    """Return the names of all functions that the file defines."""
     tree = ast.parse(file.read_text())
     return {node.name for node in ast.walk(tree) if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)}
 
@@ -41,7 +43,7 @@ def test_what_is_named_exists(page: str):
     assert not missing
 
 
-def test_planted_bugs_exist_and_each_is_named():
+def test_mutants_exist_and_each_is_named():
     assert mutants_arbitration.thinks_for_ever.__name__.replace("_", "-") in MUTANTS
     assert mutants_promises.wait_too_short.__name__.replace("_", "-") in MUTANTS
     known = set(MUTANTS) | set(BUGS) | set(LIFE_BUGS) | set(SERVICES_BUGS) | {mutant.name for mutant in GROUP_MUTANTS}
@@ -49,7 +51,7 @@ def test_planted_bugs_exist_and_each_is_named():
     named = {bug for row in rows for bug in BUG.findall(row.rsplit("|", 2)[1])}
     assert named <= known, named - known
     assert {*BUGS, *SERVICES_BUGS} <= named, {*BUGS, *SERVICES_BUGS} - named
-    # these guard no row of their own
+    # These mutants have no row of their own.
     assert set(MUTANTS) - named <= {"everybody-is-dc", "fence-without-right"}
 
 

@@ -1,4 +1,4 @@
-"""Names of modules that scripts of an earlier release import still lead to the code."""
+"""Module names that scripts of an earlier release import still resolve."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Input is decoded in one guarded way (`model/decoding`, `cib.parse_fragment`, `kernel`). Code that takes another is found here."""
+"""Input is decoded only through the guarded functions (`model/decoding`, `cib.parse_fragment`, `kernel`).
+
+These tests find code that bypasses them.
+"""
 
 from __future__ import annotations
 
@@ -146,7 +149,7 @@ def sources() -> dict[str, str]:
 
 
 @pytest.mark.parametrize("check", CHECKS)
-def test_no_code_goes_round_the_guard(check: str) -> None:
+def test_no_code_bypasses_the_guard(check: str) -> None:
     is_unguarded, remedy = CHECKS[check]
     found = {name for name, source in sources().items() if is_unguarded(source)}
     assert sorted(found - EXCEPTIONS[check].keys()) == [], remedy
@@ -166,5 +169,5 @@ def test_no_code_goes_round_the_guard(check: str) -> None:
         ("surrogates", "post(os.fsdecode(place))"),
     ],
 )
-def test_a_way_round_would_be_found(check: str, source: str) -> None:
+def test_a_bypass_would_be_found(check: str, source: str) -> None:
     assert CHECKS[check][0](source)

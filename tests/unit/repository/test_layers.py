@@ -32,7 +32,9 @@ LAYERS = layer_numbers()
 
 
 def is_forbidden(package: str, name: str) -> bool:
-    """Whether `package` may not name the module `name`: it is a campaign, or in another package of the same or a higher layer."""
+    """Return whether `package` must not name the module: it is a campaign, or in another package of the same or a
+    higher layer.
+    """
     name = current_name(name) or name
     target = name.split(".")[1]
     if target == package or target not in LAYERS:

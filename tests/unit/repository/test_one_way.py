@@ -1,4 +1,7 @@
-"""The product has one way for each of these jobs (docs/ARCHITECTURE.md): who takes another is found here, or is listed with a reason."""
+"""The product has one implementation of each of these jobs (docs/ARCHITECTURE.md).
+
+Any other one fails here unless it is listed with a reason.
+"""
 
 from __future__ import annotations
 
@@ -12,12 +15,13 @@ import pytest
 from tests import REPO_ROOT
 
 SOURCE = REPO_ROOT / "src/quorate"
+# The first three use no files or sockets, and the last creates test machines.
 LEFT_OUT = (
     "core",
     "model",
     "simulation",
     "lab",
-)  # the first three touch no file or socket; the last makes machines for tests
+)
 NAMES = re.compile(
     r"\.(replace|rename|link|move|fsync|fdatasync|readexactly|to_bytes|decode_answer|AnswerGiven|AnswerQuery)\("
 )
@@ -25,7 +29,11 @@ NAMES = re.compile(
 
 @dataclass(frozen=True)
 class Job:
-    """`sign`: of a call, as `calls` writes it. `example`: a second way. `files`: those that may show the sign, and why."""
+    """A job with one permitted implementation, `way`.
+
+    `sign` matches a call as `calls` formats it. `example` is a second implementation. `files` maps the files that may
+    match to the reason.
+    """
 
     way: str
     sign: str
@@ -116,8 +124,10 @@ JOBS = {
 
 
 def calls(source: str) -> set[str]:
-    """The calls of methods and of modules' functions, each with the number of its arguments: `os.fsync/1`. None in a file without
-    one of `NAMES`: to parse all files would take seconds."""
+    """Return the method and module function calls, each with its argument count, such as `os.fsync/1`.
+
+    Files without one of `NAMES` are skipped, because parsing all files would take seconds.
+    """
     if not NAMES.search(source):
         return set()
     found = (

@@ -1,4 +1,4 @@
-"""The scripts of the Debian package, on a machine in a folder: whose node is stopped, and whose files are deleted."""
+"""Tests of the Debian maintainer scripts on a fake root directory: whose node they stop, and whose files they delete."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ PROGRAM = '#!/bin/sh\necho "${0##*/} $*" >> %s/calls\n'
 
 @pytest.fixture
 def machine(tmp_path: Path) -> Path:
-    """With systemd, and the package's programs."""
+    """Return a fake root directory with systemd and the package's programs."""
     systemctl = PROGRAM % tmp_path + f'case "$*" in *remote) echo 0;; show*) cat {tmp_path}/main-pid;; esac\n'
     programs = dict.fromkeys(("bin/useradd", "usr/lib/quorate/bin/quorate"), PROGRAM % tmp_path)
     for place, text in {"bin/systemctl": systemctl, **programs}.items():
@@ -110,7 +110,7 @@ def test_after_an_upgrade_the_running_node_changes_to_the_new_version(machine: P
 
 
 def test_a_purge_deletes_configuration_and_state(machine: Path) -> None:
-    write(machine, "run/quorate/supervisor.lock", "17\n")  # of a node that has ended
+    write(machine, "run/quorate/supervisor.lock", "17\n")  # left by a node that has exited
     run(machine, "postrm", "purge")
     assert not (machine / "etc/quorate").exists() and not (machine / "var/lib/quorate").exists()
 
@@ -130,7 +130,7 @@ def test_a_purge_keeps_what_another_installation_uses(machine: Path, sign: str) 
     assert (machine / "etc/quorate/quorate.toml").exists() and (machine / "var/lib/quorate/cib").exists()
 
 
-def test_an_installation_names_what_comes_before_its_files(machine: Path) -> None:
+def test_an_installation_names_files_that_shadow_its_own(machine: Path) -> None:
     (machine / "usr/lib/quorate/bin/python3").symlink_to("/bin/true")
     assert run(machine, "postinst", "configure", "").stderr == ""
     write(machine, "usr/local/bin/quorate", "")

@@ -1,5 +1,8 @@
-"""Python is started so that nothing of the directory in which root stands runs (`quorate.model.python`): each start in the tree, and the
-installed commands in a directory where somebody has left a `quorate/__init__.py`."""
+"""Python is always started so that no code from root's current directory runs (`quorate.model.python`).
+
+The tests check each start in the source tree, and run the installed commands in a directory with a planted
+`quorate/__init__.py`.
+"""
 
 from __future__ import annotations
 
@@ -20,6 +23,7 @@ from tests import REPO_ROOT
 from tests.waiting import PATIENCE_SECONDS
 
 BIN = Path(sys.executable).parent
+# Tests start the code that they test.
 ROOMS = (
     "src",
     "agents",
@@ -29,15 +33,15 @@ ROOMS = (
     "tests/machines",
     "bench",
     "examples",
-)  # tests start what they test
+)
+# Not installed: `make` runs these modules from its working directory.
 OF_THE_CHECKOUT = (
     "bench",
     "packages",
     "tests",
-)  # these modules are not installed: `make` takes them from where it stands
-START = re.compile(
-    r"""python[0-9.]*[)}"']*\s+(-\w+)\s+([\w.$({]*)""", re.IGNORECASE
-)  # in the text of a shell, a unit or a Makefile
+)
+# Matches shell scripts, units and Makefiles.
+START = re.compile(r"""python[0-9.]*[)}"']*\s+(-\w+)\s+([\w.$({]*)""", re.IGNORECASE)
 LEAVES_OUT = re.compile(r"-\w*[IP]")
 
 
@@ -54,7 +58,7 @@ def is_python(path: Path, text: str) -> bool:
 
 
 def careless(text: str) -> Iterator[str]:
-    """Each start of a module or of code by its name in what a shell reads."""
+    """Yield each shell line that starts Python with -m or -c without excluding the current directory."""
     for line in text.splitlines():
         for found in START.finditer(line.partition("# ")[0]):
             options, module = found.groups()
@@ -63,10 +67,13 @@ def careless(text: str) -> Iterator[str]:
 
 
 def careless_in_python(source: str) -> Iterator[str]:
-    """The same, and each list or call in which an option that does not leave the directory out comes after the interpreter. What stands
-    in backquotes is a sentence, and a docstring too."""
+    """Yield the careless starts in Python source.
+
+    These are shell lines in strings, and lists or calls in which the option after the interpreter does not exclude the
+    current directory. Docstrings and text in backquotes are ignored.
+    """
     if "python" not in source.lower() and "executable" not in source:
-        return  # to parse all files would take seconds
+        return  # parsing all files would take seconds
     tree = ast.parse(source)
     sentences = {id(node.value) for node in ast.walk(tree) if isinstance(node, ast.Expr)}
     for node in ast.walk(tree):
@@ -83,7 +90,7 @@ def careless_in_python(source: str) -> Iterator[str]:
                 yield ast.unparse(node)
 
 
-def test_every_start_of_python_leaves_the_present_directory_out() -> None:
+def test_every_start_of_python_excludes_the_current_directory() -> None:
     found = {}
     for path in files():
         try:
@@ -99,7 +106,7 @@ def test_every_start_of_python_leaves_the_present_directory_out() -> None:
 
 
 def test_a_careless_start_is_found() -> None:
-    """So the test above cannot pass by looking at nothing."""
+    """This shows that the test above cannot pass by matching nothing."""
     assert list(careless('exec "$here/python3" -m quorate.command run')) and list(
         careless("$(PYTHON) -m quorate.model.options")
     )
@@ -115,7 +122,7 @@ def test_a_careless_start_is_found() -> None:
 
 @pytest.fixture
 def shared(tmp_path: Path) -> Path:
-    """A directory in which others may write, with modules of names that quorate and Python load."""
+    """Return a directory with planted modules whose names quorate and Python import."""
     for name in ("quorate/__init__.py", "sitecustomize.py", "json.py"):
         (tmp_path / name).parent.mkdir(exist_ok=True)
         (tmp_path / name).write_text(f"open({str(tmp_path / 'ran')!r}, 'a').write(__file__)\n")
@@ -126,7 +133,7 @@ def shared(tmp_path: Path) -> Path:
 @pytest.mark.parametrize(
     "words", [["quorate", "--version"], ["crm", "cluster", "invite"], ["crm_mon", "-1"]], ids=" ".join
 )
-def test_nothing_of_the_present_directory_runs(shared: Path, path: str | None, words: list[str]) -> None:
+def test_no_code_from_the_current_directory_runs(shared: Path, path: str | None, words: list[str]) -> None:
     environ = {name: value for name, value in os.environ.items() if not name.startswith(("PYTHON", "QUORATE", "CIB_"))}
     environ |= {
         "QUORATE_CONFIG": str(shared / "none.toml"),
@@ -140,14 +147,14 @@ def test_nothing_of_the_present_directory_runs(shared: Path, path: str | None, w
     assert "Traceback" not in done.stderr and (done.stdout or done.stderr)
 
 
-def test_nor_of_what_the_crm_shell_and_the_laboratory_start(shared: Path) -> None:
+def test_commands_started_by_the_shell_and_the_lab_exclude_the_current_directory(shared: Path) -> None:
     for command in (cluster._quorate_argv("--version", []), python.module("quorate.lab.keeper")):
         subprocess.run(command, cwd=shared, capture_output=True, timeout=PATIENCE_SECONDS)
         assert not (shared / "ran").exists(), command
 
 
 def test_the_launcher_finds_the_version_that_has_the_modules(tmp_path: Path) -> None:
-    """As pip installs for the system's own Python: no interpreter lies beside the commands."""
+    """This is the layout when pip installs for the system Python, with no interpreter next to the commands."""
     (tmp_path / "bin").mkdir()
     (tmp_path / "lib/python3.99/dist-packages/quorate").mkdir(parents=True)
     (tmp_path / "path").mkdir()

@@ -1,4 +1,4 @@
-"""What differs in the RPM packages: which Python they use, and rpm's words for what happens."""
+"""Tests of what is specific to the RPM packages: the choice of Python, and the placeholders in the spec file."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def program(machine: Path, place: str, text: str) -> None:
 
 
 def choose(machine: Path) -> tuple[str, str]:
-    """Which Python quorate uses then, and what was said."""
+    """Run the selection script, and return the chosen Python and the script's stderr."""
     script = build.names()["CHOOSE"].replace("%%", "%")
     script = script.replace("/usr/", f"{machine}/usr/")
     done = subprocess.run(["/bin/sh", "-ec", script], capture_output=True, text=True, check=True)
@@ -45,7 +45,7 @@ def choose(machine: Path) -> tuple[str, str]:
         ({"python3": "3.15", "python3.14": "3.14"}, "/usr/bin/python3.14"),
     ],
 )
-def test_the_python_that_the_package_is_for(machine: Path, installed: dict[str, str], chosen: str) -> None:
+def test_the_matching_python_is_chosen(machine: Path, installed: dict[str, str], chosen: str) -> None:
     for name, version in installed.items():
         program(machine, f"usr/bin/{name}", PYTHON % version)
     assert choose(machine) == (chosen, "")
@@ -61,7 +61,7 @@ def test_a_machine_with_another_python_is_told_in_one_sentence(machine: Path) ->
     program(machine, "usr/lib/quorate/bin/quorate", f"#!{machine}/usr/lib/quorate/bin/python3 -EP\n")
     called = subprocess.run([machine / "usr/lib/quorate/bin/quorate"], capture_output=True, text=True, check=False)
     assert (chosen, called.returncode, called.stderr) == ("no-python", 1, said)
-    program(machine, "usr/bin/python3.11", PYTHON % "3.11")  # as the sentence says
+    program(machine, "usr/bin/python3.11", PYTHON % "3.11")  # as the message advises
     assert choose(machine) == ("/usr/bin/python3.11", "")
 
 

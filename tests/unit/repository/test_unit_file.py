@@ -1,4 +1,4 @@
-"""The unit file for systemd: what must be in it, and, where systemd is installed, that systemd can read it."""
+"""Checks the required settings of the systemd unit and, if systemd is installed, that it can parse the unit."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ UNIT = REPO_ROOT / "systemd" / "quorate.service"
 
 
 def test_services_outlive_the_manager() -> None:
-    """The default would end every service that an agent started with the unit's own processes."""
+    """The default KillMode would kill every service that an agent started along with the unit's own processes."""
     unit = configparser.ConfigParser(strict=False, interpolation=None)
     unit.optionxform = str  # type: ignore[assignment,method-assign]
     unit.read(UNIT)
@@ -27,23 +27,27 @@ def test_services_outlive_the_manager() -> None:
 
 
 def test_the_storage_below_the_services_outlives_them() -> None:
-    """At shutdown systemd ends units in the reverse order: without iscsid no agent can log out, and a stop that fails ends in fencing."""
+    """systemd stops units in reverse order. Without iscsid no agent can log out, and a failed stop leads to fencing."""
     later = [line.partition("=")[2].split() for line in UNIT.read_text().splitlines() if line.startswith("After=")]
     names = {name for given in later for name in given}
     assert {"iscsid.service", "open-iscsi.service"} <= names
-    assert "drbd.service" not in names  # it waits for the other node at boot, and that one may be dead
+    assert "drbd.service" not in names  # it waits at boot for the peer, which may be dead
 
 
 @pytest.mark.parametrize("name", ["quorate", "quorate-remote"])
 def test_what_agents_need_outlives_the_services(name: str) -> None:
-    """The distribution's agents for virtual machines and LVM, and administrators, name it in drop-ins of this target, as for Pacemaker."""
+    """As with Pacemaker, administrators and the distribution's VM and LVM agents declare dependencies in drop-ins of
+    this target.
+    """
     lines = (UNIT.parent / f"{name}.service").read_text().splitlines()
     assert {"Wants=resource-agents-deps.target", "After=resource-agents-deps.target"} <= set(lines)
 
 
 @pytest.mark.parametrize("name", ["quorate", "quorate-remote"])
-def test_no_controller_is_switched_on(name: str) -> None:
-    """`Delegate=yes` would do it. Where the kernel has CONFIG_RT_GROUP_SCHED, the engine then gets no real-time priority."""
+def test_no_cgroup_controller_is_delegated(name: str) -> None:
+    """`Delegate=yes` would enable them, and on a kernel with CONFIG_RT_GROUP_SCHED the engine would get no real-time
+    priority.
+    """
     lines = (UNIT.parent / f"{name}.service").read_text().splitlines()
     assert [line for line in lines if line.startswith("Delegate")] == ["Delegate="]
 

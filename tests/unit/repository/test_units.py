@@ -1,4 +1,4 @@
-"""The unit files: systemd takes them, and they call commands that there are."""
+"""systemd accepts the unit files, and the commands that they call exist."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ each_unit = pytest.mark.parametrize("unit", UNITS, ids=lambda unit: unit.name)
 
 
 def analyze(unit: Path, place: Path, *words: str) -> subprocess.CompletedProcess[str]:
-    """The unit with programs that there are."""
+    """Run systemd-analyze on a copy of the unit that points to the installed programs."""
     programs = Path(sys.executable).parent
     text = re.sub(r"^(Exec\w+=)/usr/sbin/(\S+)", rf"\1{programs}/\2", unit.read_text(), flags=re.MULTILINE)
     (place / unit.name).write_text(text)
@@ -36,7 +36,7 @@ def analyze(unit: Path, place: Path, *words: str) -> subprocess.CompletedProcess
 
 @needs_systemd
 @each_unit
-def test_systemd_takes_the_unit(unit: Path, tmp_path: Path) -> None:
+def test_systemd_accepts_the_unit(unit: Path, tmp_path: Path) -> None:
     done = analyze(unit, tmp_path, "verify", "--man=no")
     assert (done.returncode, done.stderr) == (0, "")
 
@@ -50,9 +50,9 @@ def exposure(unit: Path, place: Path, *words: str) -> subprocess.CompletedProces
 
 @needs_systemd
 @pytest.mark.parametrize("name", ["quorate-arbiter", "quorate-witness"])
-def test_what_serves_strangers_is_confined(name: str, tmp_path: Path) -> None:
+def test_network_facing_services_are_sandboxed(name: str, tmp_path: Path) -> None:
     unit = next(unit for unit in UNITS if unit.stem == name)
-    done = exposure(unit, tmp_path, "--threshold=39")  # tenths
+    done = exposure(unit, tmp_path, "--threshold=39")  # in tenths of the exposure score
     assert done.returncode == 0, done.stdout
     text = unit.read_text()
     assert f"\nUser={name}\nDynamicUser=yes\n" in text
@@ -60,14 +60,14 @@ def test_what_serves_strangers_is_confined(name: str, tmp_path: Path) -> None:
 
 @needs_systemd
 @each_unit
-def test_each_right_that_is_kept_has_its_reason(unit: Path, tmp_path: Path) -> None:
+def test_each_privilege_that_is_kept_has_its_reason(unit: Path, tmp_path: Path) -> None:
     found = json.loads(exposure(unit, tmp_path, "--json=short").stdout)
     kept = {re.split(r"[=/]", each["name"])[0] for each in found if each["set"] is False}
     assert kept and {name for name in kept if f"{name}=" not in unit.read_text()} == set()
 
 
 @pytest.mark.parametrize("check", [arbiter_command.check, witness_command.check], ids=["arbiter", "witness"])
-def test_files_of_root_are_read_by_a_right_that_access_does_not_know(
+def test_config_paths_are_not_checked_with_access(
     check: click.Command, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """access(2) answers without the capabilities of a user other than root; opening the file works."""

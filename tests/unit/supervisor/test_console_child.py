@@ -1,4 +1,6 @@
-"""The supervisor starts the console when quorate.toml says so, also while the node runs, and leaves the others alone."""
+"""The supervisor starts the console when quorate.toml enables it, even at run time, without touching the other
+children.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +33,7 @@ def config(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return path
 
 
-def test_only_the_table_starts_it_and_a_change_counts_at_once(config: Path) -> None:
+def test_only_the_console_table_starts_it_and_a_change_applies_at_once(config: Path) -> None:
     text = config.read_text()
     chosen = Settings.parse(text, str(config))
     log = Log("n1", "supervisor", str(config.with_name("log")))
@@ -55,7 +57,7 @@ def test_only_the_table_starts_it_and_a_change_counts_at_once(config: Path) -> N
     assert "console" not in (rewritten(text) or {"console": 1})
 
 
-def test_a_quorum_disk_does_not_mind(tmp_path: Path) -> None:
+def test_the_console_setting_does_not_affect_the_disk_process(tmp_path: Path) -> None:
     disk = '[[arbiters]]\nname = "d"\nkind = "disk"\noptions = { device = "/dev/null" }\n'
     with_it, without = (Settings.parse(build.settings_toml() + disk + table, "f") for table in (TABLE, ""))
     held = [
@@ -65,7 +67,7 @@ def test_a_quorum_disk_does_not_mind(tmp_path: Path) -> None:
     assert held[0] == held[1]
 
 
-def test_a_quorum_disk_that_is_to_come_is_served_until_the_settings_hold(config: Path) -> None:
+def test_an_incoming_quorum_disk_is_served_until_the_settings_apply(config: Path) -> None:
     chosen = Settings.parse(config.read_text(), str(config))
     log = Log("n1", "supervisor", str(config.with_name("log")))
     renewal = SettingsWatcher(chosen, config, log, EngineSwitch(chosen, config, log), Notifier(None))
@@ -82,5 +84,5 @@ def test_a_quorum_disk_that_is_to_come_is_served_until_the_settings_hold(config:
     )
     store_agreed_settings(config.parent, agreed)
     assert [child.name for child in renewal() or () if child.name.startswith("disk-")] == ["disk-d"]
-    coming.note(config.parent, new)  # by a question that was still open
+    coming.note(config.parent, new)  # as by a request that was still pending
     assert [child.name for child in renewal() or () if child.name.startswith("disk-")] == ["disk-d"]

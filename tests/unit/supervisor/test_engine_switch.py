@@ -1,4 +1,4 @@
-"""Which engine a node is to run: the manager's word, and the way back when nobody agrees on it."""
+"""Tests of which engine a node runs: the manager's request, and the rollback if the cluster does not agree on it."""
 
 from pathlib import Path
 
@@ -52,7 +52,7 @@ def test_an_engine_that_nobody_agrees_on_does_not_stay(config: Path) -> None:
     assert (switch.engine, switch.is_due(201 + AGREEMENT_TIMEOUT_NS), switch.next_engine) == ("heartbeat", False, "")
 
 
-def test_an_engine_stays_as_long_as_the_manager_says_so(config: Path) -> None:
+def test_an_engine_stays_as_long_as_the_manager_requests_it(config: Path) -> None:
     switch = switch_of(config)
     run = places(load_settings(config)).run
     request_engine(run, EngineRequest("corosync", 100))
@@ -63,7 +63,7 @@ def test_an_engine_stays_as_long_as_the_manager_says_so(config: Path) -> None:
     assert switch.is_due(2 * AGREEMENT_TIMEOUT_NS)
 
 
-def test_a_change_ends_with_the_manager_that_knows_of_it(config: Path) -> None:
+def test_a_pending_switch_is_cancelled_when_its_manager_exits(config: Path) -> None:
     switch = switch_of(config)
     request_engine(places(load_settings(config)).run, EngineRequest("corosync", 100))
     assert not switch.is_due(50)

@@ -1,4 +1,6 @@
-"""The supervisor has the listening sockets: a port is never free while a process, or the supervisor itself, is replaced."""
+"""The supervisor owns the listening sockets, so a port is never free while a child or the supervisor itself is
+replaced.
+"""
 
 from __future__ import annotations
 
@@ -47,9 +49,7 @@ def test_a_socket_and_its_name_stay_until_the_address_changes(listeners: Listene
     assert read_socket_id(tmp_path) == "" and listeners.sockets_for(second) == {}
 
 
-def test_a_port_that_another_program_has_is_told_once_and_taken_when_it_is_free(
-    listeners: Listeners, tmp_path: Path
-) -> None:
+def test_a_busy_port_is_logged_once_and_bound_when_it_is_free(listeners: Listeners, tmp_path: Path) -> None:
     with socket.socket() as other:
         other.bind(("127.0.0.1", 0))
         other.listen()
@@ -61,7 +61,7 @@ def test_a_port_that_another_program_has_is_told_once_and_taken_when_it_is_free(
     listeners.close_all_except(())
 
 
-def test_the_next_supervisor_goes_on_with_them(listeners: Listeners, tmp_path: Path) -> None:
+def test_the_next_supervisor_inherits_the_sockets(listeners: Listeners, tmp_path: Path) -> None:
     address = ("127.0.0.1", free_port())
     listeners.bind_missing({CONSOLE_LISTENER: address})
     handed = listeners.sockets_to_hand_over()
@@ -86,7 +86,7 @@ def test_the_port_of_heartbeats_is_kept_for_the_next_engine(listeners: Listeners
     port = free_port()
     first = engine()
     with pytest.raises(LinkError, match="in use by another program"):
-        engine()  # two engines would each hear a part
+        engine()  # two engines would each receive only some of the packets
     listeners.reserve_heartbeat_ports({("127.0.0.5", port)})
     with socket.socket(type=socket.SOCK_DGRAM) as peer:
         peer.bind(("127.0.0.6", port))
@@ -96,7 +96,7 @@ def test_the_port_of_heartbeats_is_kept_for_the_next_engine(listeners: Listeners
             assert os.read(first.fileno(), 99) == b"%d" % number, "the guard takes nothing"
         first.close()
         peer.send(b"x")
-        with pytest.raises(ConnectionRefusedError):  # so a peer notices that the engine is gone
+        with pytest.raises(ConnectionRefusedError):  # this is how a peer notices that the engine is gone
             while True:
                 peer.send(b"x")
     with socket.socket(type=socket.SOCK_DGRAM) as other, pytest.raises(OSError, match="in use"):

@@ -1,4 +1,4 @@
-"""What systemd hears of a node: by a socket as systemd's."""
+"""Tests of a node's sd_notify messages, using a socket like systemd's."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def test_no_child_inherits_the_socket(monkeypatch: pytest.MonkeyPatch) -> None:
     assert "NOTIFY_SOCKET" not in os.environ
 
 
-def test_what_was_not_heard_is_said_again(tmp_path: Path) -> None:
+def test_an_undelivered_notification_is_repeated(tmp_path: Path) -> None:
     notifier = Notifier(str(tmp_path / "later"), ["n1"])
     notifier.report_members(1)
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as late:

@@ -1,4 +1,4 @@
-"""What the supervisor loads before it forks: a fork that imports modules itself shares few memory pages."""
+"""Tests of what the supervisor imports before it forks. A child that imports modules itself shares few memory pages."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from quorate.supervisor import preloading
 from tests import build
 from tests.waiting import PATIENCE_SECONDS
 
-# The tool server, as the supervisor forks it, until it listens. Prints what it has imported itself.
+# Runs the tool server as the supervisor forks it, until it listens, and prints the modules that it imported itself.
 SERVER = """
 import os, sys, threading, time
 from quorate.supervisor import preloading
@@ -47,6 +47,6 @@ def test_the_tool_server_imports_nothing_itself(tmp_path: Path) -> None:
     assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
 
 
-def test_a_console_that_cannot_be_loaded_does_not_end_the_supervisor() -> None:
+def test_a_console_that_cannot_be_loaded_does_not_crash_the_supervisor() -> None:
     preloading.preload_for_one_fork(("quorate.supervisor.preloading", "quorate.no_such_module"))
     assert "quorate.no_such_module" not in sys.modules

@@ -1,4 +1,4 @@
-"""`quorate reload`: what is refused in words before anything changes, and what becomes of a step that fails."""
+"""Tests of `quorate reload`: what it refuses before changing anything, and what happens when a step fails."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ CIB += b"<constraints/></configuration><status/></cib>"
 
 @pytest.fixture
 def config(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """Of a node whose supervisor can be reloaded: this process."""
+    """Return the settings file of a node that can be reloaded. This process poses as its supervisor."""
     monkeypatch.delenv("QUORATE_RUN", raising=False)
     path = tmp_path / "quorate.toml"
     path.write_text(build.settings_toml(SETTINGS, nodes=1, network="127.0.0").format(tmp_path))
@@ -75,9 +75,7 @@ def test_a_sound_installation_can_take_over(config: Path) -> None:
         ("state/cib/cib-1.xml", "<cib/>", "can read none of the stored configurations"),
     ],
 )
-def test_what_the_new_version_cannot_use_is_told_and_nothing_changes(
-    config: Path, place: str, text: str, expected: str
-) -> None:
+def test_unusable_files_are_reported_and_nothing_changes(config: Path, place: str, text: str, expected: str) -> None:
     (config.parent / place).write_text(text)
     told = said(config)
     assert expected in told and "Nothing has changed." in told
@@ -96,9 +94,8 @@ def test_a_supervisor_that_hands_over_something_else_is_not_replaced(config: Pat
 
 def test_a_node_that_is_too_old_and_one_that_does_not_run(config: Path) -> None:
     told = config.parent / "run" / "supervisor"
-    told.write_text(
-        told.read_text().replace(str(os.getpid()), "1")
-    )  # of a former run, whose number another process has
+    # Left by an earlier run, whose PID now belongs to another process.
+    told.write_text(told.read_text().replace(str(os.getpid()), "1"))
     assert "it is older than `quorate reload`" in said(config)
     told.unlink()
     assert "it is older than `quorate reload`. Upgrade this node with maintenance once" in said(config)
@@ -167,9 +164,8 @@ def test_while_the_files_are_gone_the_children_live_on_and_it_is_tried_again(tmp
         assert process.poll() is None
         package.rename(tmp_path / "away")
         package.symlink_to(Path(handover.__file__).parents[2])
-        until(
-            lambda: f"{tmp_path}/none.toml: there is no such file" in (tmp_path / "said").read_text()
-        )  # the whole program is there
+        # The complete program has started.
+        until(lambda: f"{tmp_path}/none.toml: there is no such file" in (tmp_path / "said").read_text())
         os.kill(child, 0)
     finally:
         process.kill()
@@ -177,7 +173,7 @@ def test_while_the_files_are_gone_the_children_live_on_and_it_is_tried_again(tmp
 
 
 class House:
-    """A node whose children are what the test says."""
+    """A node whose child processes the test chooses."""
 
     def __init__(self, place: Path, engine: list[str]) -> None:
         self.processes: list[subprocess.Popen[bytes]] = []
@@ -195,7 +191,7 @@ class House:
         child.pid = made.pid
 
     def reap(self) -> None:
-        """As the supervisor does."""
+        """Reap exited children and restart them as the supervisor does."""
         ended = {made.pid for made in self.processes if made.poll() is not None}
         for child in list(self.children.values()):
             if child.pid in ended:
@@ -228,7 +224,7 @@ def test_an_engine_that_does_not_start_leaves_the_former_one_alone(tmp_path: Pat
         house.close()
 
 
-def test_an_engine_ends_only_when_the_next_one_is_ready(tmp_path: Path) -> None:
+def test_an_engine_stops_only_when_the_next_one_is_ready(tmp_path: Path) -> None:
     program = "import signal, sys, time\nfrom quorate.host import spare\nsignal.pthread_sigmask(signal.SIG_BLOCK, {spare.START_SIGNAL})\n"
     program += "if '--wait' in sys.argv: spare.wait_for_go()\ntime.sleep(600)"
     house = House(tmp_path, [sys.executable, "-c", program])

@@ -1,4 +1,4 @@
-"""The guardian with children of the test's making: restarts, clean departure, a manager that hangs, the end of all."""
+"""Tests of the supervisor with fake children: restarts, clean shutdown, a hung manager, and the supervisor's own death."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ manager_stall_ms = 5000
     network="127.0.0",
 )
 
-# The children write a line when they start and when they are told to stop; `manager` acts as the test says.
+# The children write a line when they start and when they are asked to stop. The test controls how `manager` behaves.
 PROGRAM = '''
 import os, signal, sys, time
 from pathlib import Path
@@ -170,14 +170,14 @@ def alive(process: int) -> bool:
 
 def test_a_killed_manager_is_back_at_once_and_nothing_else_is_touched(house: House) -> None:
     assert supervisor._RESTART_DELAYS_NS[0] == 0
-    house.start("returns once")  # any later pause is an hour
+    house.start("returns once")  # any later restart delay is an hour
     house.all_started()
     os.kill(house.pid("manager started"), signal.SIGKILL)
     house.until(lambda: house.count("manager started") == 2)
     assert house.count("engine started") == house.count("tools started") == 1
 
 
-def test_a_clean_departure_ends_the_manager_first_then_the_engine_says_good_bye(house: House) -> None:
+def test_a_clean_shutdown_stops_the_manager_before_the_engine(house: House) -> None:
     house.start()
     house.all_started()
     assert house.process is not None
@@ -187,7 +187,7 @@ def test_a_clean_departure_ends_the_manager_first_then_the_engine_says_good_bye(
     assert told[0] == "manager told" and sorted(told[1:]) == ["engine told", "watchdog told"]
 
 
-def test_a_manager_that_dies_while_the_node_leaves_is_followed_by_one_that_knows(house: House) -> None:
+def test_a_manager_that_dies_during_shutdown_is_replaced_by_one_that_continues_it(house: House) -> None:
     house.start("dies")
     house.all_started()
     assert house.process is not None
@@ -196,7 +196,7 @@ def test_a_manager_that_dies_while_the_node_leaves_is_followed_by_one_that_knows
     assert house.count("manager started") == house.count("manager told") == 2
 
 
-def test_a_departure_asked_for_between_two_managers_is_the_next_ones(house: House) -> None:
+def test_a_shutdown_request_between_two_managers_goes_to_the_next_one(house: House) -> None:
     house.start("pauses")
     house.all_started()
     assert house.process is not None
@@ -207,7 +207,7 @@ def test_a_departure_asked_for_between_two_managers_is_the_next_ones(house: Hous
     assert house.count("manager started") == 2 and house.count("manager told") == 1
 
 
-def test_a_node_that_was_given_another_name_has_its_manager_started_again_under_it(house: House) -> None:
+def test_the_manager_of_a_renamed_node_restarts_under_the_new_name(house: House) -> None:
     house.start("is renamed")
     house.until(lambda: house.count("renamed manager started") == 1)
     assert (house.count("manager told"), house.count("engine started")) == (0, 1)
@@ -230,14 +230,14 @@ def test_a_manager_that_hangs_is_killed_and_started_again(house: House) -> None:
 
 @pytest.mark.parametrize(("code", "expected"), [(0, 0), (3, 0), (75, 75), (78, 78)])
 def test_the_managers_last_word_is_the_nodes(house: House, code: int, expected: int) -> None:
-    """With 3 services may still run: the others count on the watchdog, so it is not disarmed."""
+    """After exit code 3 services may still be running. The peers rely on the watchdog, so it stays armed."""
     house.start(f"exits {code}")
     assert house.code() == expected
     assert house.count("engine told") == (1 if code in (0, 3) else 0)
     assert house.count("watchdog told") == (1 if code in (0, 78) else 0)
 
 
-def test_a_manager_that_fails_again_and_again_takes_the_node_down_without_good_bye(house: House) -> None:
+def test_a_manager_that_keeps_failing_takes_the_node_down_uncleanly(house: House) -> None:
     house.start("exits 70")
     assert house.code() == 70
     assert house.count("manager started") == 6
@@ -245,7 +245,7 @@ def test_a_manager_that_fails_again_and_again_takes_the_node_down_without_good_b
     assert not alive(house.pid("engine started"))
 
 
-def test_when_the_guardian_is_killed_nothing_is_left(house: House) -> None:
+def test_when_the_supervisor_is_killed_no_child_is_left(house: House) -> None:
     house.start()
     house.all_started()
     assert house.process is not None

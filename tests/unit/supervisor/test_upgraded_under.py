@@ -1,4 +1,4 @@
-"""An upgrade replaces the files under a running node: what its processes need later, they have loaded before."""
+"""An upgrade replaces the files under a running node, so its processes must already have loaded what they need later."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ def test_a_first_decision_loads_no_more_of_this_program() -> None:
     assert (done.stdout, done.stderr) == ("\n", "")
 
 
-def test_what_serves_remote_nodes_is_loaded_where_there_are_some(tmp_path: Path) -> None:
+def test_remote_node_support_is_preloaded_if_there_are_remote_nodes(tmp_path: Path) -> None:
     chosen = Settings.parse(f'state_dir = "{tmp_path}"\n{SETTINGS}', "test")
     (tmp_path / "cib").mkdir()
     (tmp_path / "cib" / "cib-1.xml").write_bytes(CIB)

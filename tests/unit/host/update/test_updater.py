@@ -1,4 +1,4 @@
-"""The updater's tasks, with programs that stand in for the package managers: no real one is on their PATH."""
+"""Tests of the updater's tasks with fake package managers. No real one is on the PATH."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class Machine:
         self.program("systemctl")
 
     def program(self, name: str, cases: str = "") -> None:
-        """`cases`: of a shell, for its arguments."""
+        """Create a fake program. `cases` is the body of a shell `case` on its arguments."""
         path = self.root / "bin" / name
         path.write_text(f'#!/bin/sh\necho "{name} $*" >>{self.root}/calls\ncase "$*" in\n{cases}\nesac\n')
         path.chmod(0o755)
@@ -100,9 +100,7 @@ def test_apt_installs_the_versions_of_the_plan(machine: Machine) -> None:
         ("systemctl", "is-enabled*) exit 1;;", "systemctl enable quorate"),
     ],
 )
-def test_what_is_wrong_is_found_before_a_node_is_emptied(
-    machine: Machine, program: str, cases: str, sentence: str
-) -> None:
+def test_problems_are_found_before_a_node_is_drained(machine: Machine, program: str, cases: str, sentence: str) -> None:
     machine.program("dpkg")
     machine.program("apt-get")
     machine.program(program, cases)
@@ -155,7 +153,7 @@ def test_the_newest_kernel_of_the_same_flavour_must_run_after_the_reboot(machine
     )
 
 
-def test_a_check_that_hangs_is_ended(machine: Machine) -> None:
+def test_a_hung_check_is_killed(machine: Machine) -> None:
     machine.program("check", "*) exec /bin/sleep 600;;")
     assert (
         "did not exit within 1 s"

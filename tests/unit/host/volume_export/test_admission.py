@@ -1,4 +1,4 @@
-"""Who may log in to a volume: a list of clients and CHAP, changed while clients are connected."""
+"""Tests of access control for a volume: the initiator list and CHAP, changed while clients are connected."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def front(tmp_path: Path) -> tuple[FakeSystem, LinuxKernelOperations]:
     return system, LinuxKernelOperations(system, VOLUME, "c1")
 
 
-def test_a_target_is_never_open_to_those_who_are_not_on_the_list(
+def test_a_target_is_never_open_to_unlisted_initiators(
     front: tuple[FakeSystem, LinuxKernelOperations],
 ) -> None:
     system, operations = front
@@ -41,7 +41,7 @@ def test_a_target_is_never_open_to_those_who_are_not_on_the_list(
     assert not system.exists(GROUP)
 
 
-def test_who_is_taken_off_the_list_loses_the_session(
+def test_an_initiator_that_is_removed_from_the_list_loses_its_session(
     front: tuple[FakeSystem, LinuxKernelOperations], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     system, operations = front
@@ -54,10 +54,11 @@ def test_who_is_taken_off_the_list_loses_the_session(
     operations.set_access(InitiatorAccess(clients=(ONE,)))
     assert system.list(f"{GROUP}/acls") == [ONE] and OTHER in forgotten and ONE not in forgotten
     operations.set_access(InitiatorAccess())
-    assert settings(system) == ("1", "0") and system.list(f"{GROUP}/acls") == [ONE]  # else its session would end
+    # Removing the ACL would end its session.
+    assert settings(system) == ("1", "0") and system.list(f"{GROUP}/acls") == [ONE]
 
 
-def test_chap_asks_all_who_come(front: tuple[FakeSystem, LinuxKernelOperations]) -> None:
+def test_chap_applies_to_all_initiators(front: tuple[FakeSystem, LinuxKernelOperations]) -> None:
     system, operations = front
     take(operations, interface.CreateExport())
     operations.set_access(InitiatorAccess(clients=(ONE,), user="web", password="twelve-signs"))

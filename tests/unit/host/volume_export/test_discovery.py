@@ -1,4 +1,4 @@
-"""The list of iSCSI targets, from a target in this process that speaks as LIO does."""
+"""Tests of iSCSI target discovery against an in-process target that behaves like LIO."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ NAMES = [f"iqn.2003-01.org.linux-iscsi:lent-md11-lun.c{number}" for number in (1
 
 
 class Target:
-    """One conversation. `refuses`: the login."""
+    """Serves one discovery session. With `refuses`, it rejects the login."""
 
     def __init__(self, *, refuses: bool = False) -> None:
         self._listener = socket.create_server(("127.0.0.1", 0))
@@ -57,7 +57,7 @@ def target() -> Iterator[Target]:
     found.close()
 
 
-def test_all_targets_are_told(target: Target) -> None:
+def test_all_targets_are_discovered(target: Target) -> None:
     assert discover_targets("127.0.0.1", target.port, "iqn.x:borrower", PATIENCE_SECONDS, PATIENCE_SECONDS) == NAMES
     assert (
         target.heard[:2] == ["InitiatorName=iqn.x:borrower", "SessionType=Discovery"]
@@ -72,7 +72,7 @@ def test_a_login_that_is_refused() -> None:
     refusing.close()
 
 
-def test_nobody_is_there() -> None:
+def test_a_refused_connection_raises_an_error() -> None:
     with socket.socket() as silent, pytest.raises(ConnectionRefusedError):
         silent.bind(("127.0.0.1", 0))
         discover_targets("127.0.0.1", silent.getsockname()[1], "iqn.x:borrower", PATIENCE_SECONDS, PATIENCE_SECONDS)

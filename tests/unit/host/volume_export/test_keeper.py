@@ -1,4 +1,6 @@
-"""The agent and the keeper together, on a kernel made of folders: codes, bad parameters, a keeper that is started again."""
+"""Tests of the agent together with the keeper, on a fake kernel made of directories: exit codes, bad parameters and
+keeper restarts.
+"""
 
 from __future__ import annotations
 
@@ -41,7 +43,7 @@ def test_the_life_of_a_front(node: Node) -> None:  # noqa: F811
     assert not node.keeper.is_alive() and os.listdir(node.run / "fronts") == []
 
 
-def test_a_known_front_needs_one_question_and_most_notifications_none(
+def test_a_known_front_needs_one_request_and_most_notifications_none(
     node: Node,  # noqa: F811
     monkeypatch: pytest.MonkeyPatch,  # noqa: F811
 ) -> None:
@@ -49,13 +51,14 @@ def test_a_known_front_needs_one_question_and_most_notifications_none(
         "quorate.host.volume_export.keeper.IDLE_EXIT_DELAY_NS", PATIENCE_SECONDS * SECOND
     )  # the next action may come late
     node.start_keeper()
-    assert node.agent("monitor", serial="wrong")[0] == 6  # it is asked for in full
+    assert node.agent("monitor", serial="wrong")[0] == 6  # with a changed parameter, the full request is sent
     assert node.agent("start") == (0, "")
     assert node.agent("monitor", serial="wrong") == (0, "")
+    # This notification changes nothing that must be recorded.
     assert node.agent("monitor", CRM_meta_notify_inactive_resource='"') == (
         0,
         "",
-    )  # nothing that would have to be marked
+    )
     told = {
         "CRM_meta_notify_type": "post",
         "CRM_meta_notify_operation": "promote",
@@ -68,7 +71,7 @@ def test_a_known_front_needs_one_question_and_most_notifications_none(
 
 @pytest.mark.parametrize("answer", [b'{"code":1,"reason":"this node stood still"}\n', b""])
 def test_a_promotion_that_was_refused_is_not_asked_for_again(node: Node, answer: bytes) -> None:  # noqa: F811
-    """The second time the keeper would grant it."""
+    """The keeper would grant a second request."""
     actions: list[str] = []
 
     def keeper() -> None:
@@ -87,8 +90,8 @@ def test_a_promotion_that_was_refused_is_not_asked_for_again(node: Node, answer:
     assert actions == ["promote"]
 
 
-def test_the_command_starts_a_keeper_that_ends_by_itself(node: Node) -> None:  # noqa: F811
-    """In the background; a second one finds the first."""
+def test_the_command_starts_a_keeper_that_exits_by_itself(node: Node) -> None:  # noqa: F811
+    """The keeper runs in the background, and a second start finds the first one."""
     environment = {**os.environ, "QUORATE_RUN": str(node.run)}
     for _ in range(2):
         subprocess.run(
@@ -110,11 +113,11 @@ def test_a_keeper_waits_for_the_slow_agent_that_has_started_it(node: Node, monke
     assert not node.keeper.is_alive()
 
 
-def test_a_keeper_does_not_end_before_the_last_agent_has_its_answer(
+def test_a_keeper_does_not_exit_before_the_last_agent_has_its_reply(
     node: Node,  # noqa: F811
     monkeypatch: pytest.MonkeyPatch,  # noqa: F811
 ) -> None:
-    """A stop may take longer than a keeper without a front stays."""
+    """A stop may take longer than the idle timeout of a keeper without fronts."""
     sent: list[object] = []
 
     def encode(value: object) -> bytes:
@@ -135,7 +138,7 @@ def test_a_keeper_does_not_end_before_the_last_agent_has_its_answer(
 
 
 @pytest.mark.parametrize("inner", ["c1:10.1.0.1;../../../../evil:10.1.0.2", "c1:10.1.0.1;..:10.1.0.2"])
-def test_a_nodes_name_leads_nowhere_else(node: Node, tmp_path: Path, inner: str) -> None:  # noqa: F811
+def test_a_node_name_cannot_escape_into_a_path(node: Node, tmp_path: Path, inner: str) -> None:  # noqa: F811
     node.start_keeper()
     code, reason = node.agent("start", inner=inner)
     assert code == 1 and "is not a name that the kernel accepts" in reason
@@ -163,7 +166,7 @@ def test_a_wrong_parameter_is_one_sentence(node: Node, given: dict[str, str], sa
     assert code == 6 and said in reason and "\n" not in reason
 
 
-def test_what_the_clone_needs(node: Node) -> None:  # noqa: F811
+def test_the_clone_requirements_are_validated(node: Node) -> None:  # noqa: F811
     assert node.agent("validate-all", inner="c1:fd00::1;c2:[fd00::2]:3300") == (0, "")
     assert node.agent("validate-all", client_silence="1500ms", hold_limit="20s") == (0, "")
     assert "notify=true" in node.agent("start", CRM_meta_notify="false")[1]

@@ -1,4 +1,4 @@
-"""What device-mapper is asked, byte by byte, and what its answers mean."""
+"""Tests of the exact bytes that are sent to device-mapper, and of how its replies are parsed."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ LINE = "0 1048576 multipath 3 queue_if_no_path queue_mode bio 0 1 1 round-robin 
 
 @pytest.fixture
 def asked(monkeypatch: pytest.MonkeyPatch) -> list[tuple[int, bytes]]:
-    """The kernel gives back what it was sent."""
+    """Record each ioctl. The fake kernel returns the buffer unchanged."""
     found: list[tuple[int, bytes]] = []
 
     def ioctl(file: int, request: int, buffer: bytearray, mutate: bool) -> int:
@@ -41,13 +41,13 @@ def test_a_table_is_loaded_as_one_target(asked: list[tuple[int, bytes]]) -> None
     )
 
 
-def test_requests_are_kept_when_a_device_stands_still(asked: list[tuple[int, bytes]]) -> None:
+def test_suspend_keeps_pending_requests_queued(asked: list[tuple[int, bytes]]) -> None:
     mapper.suspend("a")
     mapper.resume("a")
     assert [int.from_bytes(sent[28:32], "little") for _, sent in asked] == [1 << 1 | 1 << 10 | 1 << 11, 0]
 
 
-def test_the_first_target_is_told_as_dmsetup_does(
+def test_the_first_target_is_formatted_like_dmsetup(
     monkeypatch: pytest.MonkeyPatch, asked: list[tuple[int, bytes]]
 ) -> None:
     mapper.load("a", LINE)
@@ -62,7 +62,10 @@ def test_the_first_target_is_told_as_dmsetup_does(
 
 
 def test_other_threads_run_while_device_mapper_is_asked(asked: list[tuple[int, bytes]]) -> None:
-    """Python lets them only for a buffer of 1024 bytes at most. Else one slow disk makes the keeper think that its node stood still."""
+    """Python releases the GIL only for buffers of up to 1024 bytes.
+
+    Otherwise one slow disk would make the keeper think that its node was paused.
+    """
     mapper.suspend("a")
     mapper.load("a" * 127, LINE.replace("/dev/sdz", f"/dev/mapper/{'v' * 127}"))
     assert [len(sent) <= 1024 for _, sent in asked] == [True, True]

@@ -1,4 +1,6 @@
-"""What the steps do to the kernel: tables, targets, sessions, on two controllers made of folders."""
+"""Tests of what the export steps do to the kernel (tables, targets, sessions), on two fake controllers made of
+directories.
+"""
 
 from __future__ import annotations
 
@@ -93,10 +95,13 @@ def test_a_volume_is_served_and_lent_and_borrowed(pair: tuple[FakeSystem, FakeSy
     assert not second.read_state().exists and other.list(f"{LIO}/iscsi") == []
 
 
-def test_what_the_other_controller_lends_is_looked_at_again_when_it_has_its_volume(
+def test_a_borrowed_device_is_rescanned_once_the_lender_has_its_volume(
     pair: tuple[FakeSystem, FakeSystem],
 ) -> None:
-    """Size and cache are read at the login, and the lender may not have its volume then. It lends nothing before it knows the size."""
+    """Size and cache mode are read at login, when the lender may not have its volume yet.
+
+    It lends nothing before it knows the size.
+    """
     one, other = pair
     first, second = LinuxKernelOperations(one, VOLUME, "c1"), LinuxKernelOperations(other, VOLUME, "c2")
     take(first, interface.CreateExport())
@@ -112,8 +117,11 @@ def test_what_the_other_controller_lends_is_looked_at_again_when_it_has_its_volu
 
 
 def test_nothing_is_read_from_a_lender_before_requests_go_there(pair: tuple[FakeSystem, FakeSystem]) -> None:
-    """The next owner holds what it is sent until it is promoted. A read that waits there would block the logout, and so the stop of this
-    front, for which the promotion waits: a controller that goes into standby would be fenced."""
+    """The next owner queues requests until it is promoted.
+
+    A read queued there would block the logout and hence the stop of this front, which the promotion waits for. A
+    controller that goes into standby would be fenced.
+    """
     one, other = pair
     first, second = LinuxKernelOperations(one, VOLUME, "c1"), LinuxKernelOperations(other, VOLUME, "c2")
     take(first, interface.CreateExport(), interface.LoadTable(table=DeviceMapperTable.QUEUE), interface.LendVolume())
@@ -126,10 +134,10 @@ def test_nothing_is_read_from_a_lender_before_requests_go_there(pair: tuple[Fake
 
 
 @pytest.mark.parametrize("more", ["../../../../evil", "1/../../evil", "1\nnode.startup = automatic", "", "1 -x"])
-def test_what_another_machine_calls_its_target_is_no_path(
+def test_a_discovered_target_name_cannot_escape_into_a_path(
     pair: tuple[FakeSystem, FakeSystem], monkeypatch: pytest.MonkeyPatch, more: str
 ) -> None:
-    """Anybody in the network between the controllers may answer, and iscsiadm's records are called as the target."""
+    """Anybody on the network between the controllers may answer, and iscsiadm names its records after the target."""
     _, other = pair
     told = [VOLUME.lending_target_name("c1") + more]
     monkeypatch.setattr(other, "discover_targets", lambda *asked: told)
@@ -138,7 +146,7 @@ def test_what_another_machine_calls_its_target_is_no_path(
 
 
 def test_a_login_takes_one_command(pair: tuple[FakeSystem, FakeSystem]) -> None:
-    """Clients wait for it."""
+    """Clients are waiting during the login."""
     one, other = pair
     first, second = LinuxKernelOperations(one, VOLUME, "c1"), LinuxKernelOperations(other, VOLUME, "c2")
     take(first, interface.CreateExport(), interface.LendVolume())
@@ -153,14 +161,14 @@ def test_a_login_takes_one_command(pair: tuple[FakeSystem, FakeSystem]) -> None:
     take(second, interface.FindLender(owner="c1"), interface.LogInToLender(owner="c1"))
     take(second, interface.LogOutOfLender(), interface.FindLender(owner="c1"))
     other.broken = ("iscsiadm -m node",)
-    for _ in range(2):  # the second time all is written anew
+    for _ in range(2):  # the second attempt recreates the whole record
         with pytest.raises(ExportStepFailed):
             second.execute(interface.LogInToLender(owner="c1"), lambda: False)
     assert other.log[-1].endswith("-o new")
 
 
 def test_a_node_with_capital_letters_may_borrow(pair: tuple[FakeSystem, FakeSystem]) -> None:
-    """LIO makes an initiator's name lower case before it looks for it."""
+    """LIO converts an initiator's name to lower case before it looks it up."""
     one, _ = pair
     names = {"C1": "10.1.0.1:3261", "Controller-B": "10.1.0.2:3261"}
     volume = Volume(
@@ -182,7 +190,7 @@ def test_each_lending_has_a_name_of_its_own(pair: tuple[FakeSystem, FakeSystem])
     assert len(names) == 3
 
 
-def test_what_waits_stays_where_a_client_was_lost(pair: tuple[FakeSystem, FakeSystem]) -> None:
+def test_requests_stay_queued_if_a_client_was_lost(pair: tuple[FakeSystem, FakeSystem]) -> None:
     one, _ = pair
     first = LinuxKernelOperations(one, VOLUME, "c1")
     one.add_block("dm-5", mapped="vmd11-lun")
@@ -234,7 +242,7 @@ def test_a_keeper_that_died_within_a_change_leaves_no_table_that_nobody_approved
 def test_sessions_that_end_late_count_as_closed(
     pair: tuple[FakeSystem, FakeSystem], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The kernel says that the target is enabled while requests wait, and they wait until the next step."""
+    """The kernel reports the target as enabled while requests are queued, and they stay queued until the next step."""
     one, _ = pair
     first, released = LinuxKernelOperations(one, VOLUME, "c1"), threading.Event()
     take(first, interface.CreateExport(), interface.OpenSessions())
@@ -253,14 +261,14 @@ def test_sessions_that_end_late_count_as_closed(
     assert first.read_state().is_open
 
 
-def test_a_front_that_cannot_be_made_whole_leaves_nothing(pair: tuple[FakeSystem, FakeSystem]) -> None:
+def test_a_failed_export_leaves_nothing_behind(pair: tuple[FakeSystem, FakeSystem]) -> None:
     one, _ = pair
     for broken in ("dmsetup mknodes", "modprobe"):
         one.broken, one.log = (broken,), []
         with pytest.raises(ExportStepFailed, match=broken):
             LinuxKernelOperations(one, VOLUME, "c1").execute(interface.CreateExport(), lambda: False)
         assert one.tables == {}
-    assert not any(line.startswith("dmsetup") for line in one.log)  # a kernel without a module is told first
+    assert not any(line.startswith("dmsetup") for line in one.log)  # a missing kernel module is reported first
 
 
 def test_the_state_of_a_path(pair: tuple[FakeSystem, FakeSystem], monkeypatch: pytest.MonkeyPatch) -> None:
@@ -297,7 +305,7 @@ def test_good_copies_of_a_journal(tmp_path: Path, said: str, copies: int | None)
     system.write("/sys/block/md11/md/degraded", "1\n")
     assert journal.copy_count() == 1
     system.write("/sys/block/md11/md/consistency_policy", "ppl\n")
-    assert journal.copy_count() is None  # md is not asked for the mode: the answer can take as long as its slowest disk
+    assert journal.copy_count() is None  # the mode is not read from md, which can take as long as its slowest disk
 
 
 def test_a_command_that_is_missing_or_fails_is_one_sentence() -> None:

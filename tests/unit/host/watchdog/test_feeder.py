@@ -1,4 +1,4 @@
-"""The feeder keeps its node's promise with whatever watchdog it gets, and says what it cannot keep."""
+"""The feeder keeps its node's self-fencing promise with whatever watchdog it gets, and reports what it cannot keep."""
 
 import errno
 import os
@@ -33,7 +33,7 @@ TERMS = FeederTerms(
 
 
 class Node:
-    """A feeder, and the test's ends of all that it reads and feeds. The node is also the watchdog."""
+    """A feeder, with the test's ends of everything that it reads and feeds. This object also acts as the watchdog."""
 
     name, nowayout_reason = "softdog", ""
 
@@ -68,7 +68,7 @@ class Node:
         self.feeder = Feeder(self.where.run / "watchdog", 15_000, list(watched), self.where, log, self.second * SECOND)
 
     def run(self, seconds, *, is_renewed=True, has_manager=True):
-        """Take a turn each second. Return the second in which the node must self-fence, or None."""
+        """Run one tick per second. Return the second in which the node must self-fence, or None."""
         for self.second in range(self.second + 1, self.second + 1 + seconds):  # noqa: B020
             now = self.second * SECOND
             if has_manager:

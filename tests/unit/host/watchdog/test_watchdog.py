@@ -1,4 +1,4 @@
-"""The process that feeds the watchdog, against a simulated one on a Unix socket; and paths that are no watchdog."""
+"""Tests of the feeder process against a simulated watchdog on a Unix socket, and of paths that are not a watchdog."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ timeout_ms = 2000
 
 
 class Device:
-    """A simulated watchdog: it strikes when it is not fed in time, or closed without V."""
+    """A simulated watchdog that expires if it is not fed in time, or is closed without the magic `V`."""
 
     def __init__(self, path: Path) -> None:
         self.listener = socket.socket(socket.AF_UNIX)
@@ -104,14 +104,15 @@ def device(tmp_path: Path) -> Iterator[Device]:
     made.close()
 
 
-def test_the_others_are_told_when_it_is_not_armed(tmp_path: Path) -> None:
+def test_an_unarmed_watchdog_is_published_to_the_cluster(tmp_path: Path) -> None:
     told: list[str | None] = []
     looking = WatchdogCheck(tmp_path, lambda event: told.append(event.request.value))  # type: ignore[union-attr]
     own = StampWriter(tmp_path / "watchdog.stamp", 0)
     for second in range(1, 30):
         own.stamp(second * SECOND, ARMED if second in (5, 20) else 0)
         looking.check(second * SECOND)
-    # a former manager's word is taken back; 10 s after it was armed last; and when it was armed again
+    # The previous manager's value is withdrawn, set 10 s after the watchdog was last armed, and withdrawn when it is
+    # armed again.
     assert told == [None, "1", None]
     looking.forget()  # the view has changed
     looking.check(31 * SECOND)
@@ -123,7 +124,7 @@ def test_the_others_are_told_when_it_is_not_armed(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("path", "said"), [("/dev/null", "is not a watchdog"), ("file", "is not a watchdog"), ("none", "No such")]
 )
-def test_what_is_no_watchdog(tmp_path: Path, path: str, said: str) -> None:
+def test_a_path_that_is_not_a_watchdog_is_refused(tmp_path: Path, path: str, said: str) -> None:
     (tmp_path / "file").touch()
     with pytest.raises(WatchdogError, match=said):
         open_watchdog(tmp_path / path, 5_000)
@@ -160,7 +161,7 @@ class Process:
         return subprocess.Popen(argv, env=environment)
 
     def until_armed(self, device: Device) -> None:
-        """The manager lives on meanwhile, however long it takes."""
+        """Wait until the watchdog is armed, updating the manager's liveness timestamp for as long as that takes."""
 
         def is_armed() -> bool:
             self.manager.stamp(clock.now())
@@ -182,7 +183,7 @@ def test_the_process_disarms_when_told_to_stop(tmp_path: Path, device: Device) -
         process.popen.wait()
 
 
-def test_the_process_killed_leaves_the_watchdog_to_strike(tmp_path: Path, device: Device) -> None:
+def test_a_killed_feeder_lets_the_watchdog_expire(tmp_path: Path, device: Device) -> None:
     process = Process(tmp_path)
     try:
         process.until_armed(device)
@@ -197,7 +198,7 @@ def test_the_next_process_takes_the_armed_watchdog_over_and_it_is_never_closed(t
     following = process.start(WAIT)
     try:
         process.until_armed(device)
-        process.popen.send_signal(HANDOVER_SIGNAL)  # nobody may be listening yet: it feeds on
+        process.popen.send_signal(HANDOVER_SIGNAL)  # its successor may not be listening yet, so it keeps feeding
         until(lambda: is_ready(following.pid), pause=0.001)
         process.manager.stamp(clock.now())
         process.popen.send_signal(HANDOVER_SIGNAL)
@@ -215,7 +216,7 @@ def test_the_next_process_takes_the_armed_watchdog_over_and_it_is_never_closed(t
             each.wait()
 
 
-def test_where_the_former_feeder_has_ended_the_next_one_arms_the_watchdog(tmp_path: Path, device: Device) -> None:
+def test_the_next_feeder_arms_the_watchdog_if_its_predecessor_has_exited(tmp_path: Path, device: Device) -> None:
     process = Process(tmp_path)
     process.popen.kill()
     process.popen.wait()
@@ -242,7 +243,7 @@ def test_where_the_former_feeder_has_ended_the_next_one_arms_the_watchdog(tmp_pa
         ({"nowayout": "1\n"}, 5_000, "is reset 5 s after quorate is stopped"),
     ],
 )
-def test_what_a_driver_cannot_do_is_told_by_check(
+def test_check_reports_the_limits_of_a_driver(
     files: dict[str, str], timeout_ms: int, said: str, tmp_path: Path
 ) -> None:
     for name, text in (files | {"identity": "iTCO_wdt\n"}).items():
@@ -253,7 +254,7 @@ def test_what_a_driver_cannot_do_is_told_by_check(
     assert all(said in str(each) and "(iTCO_wdt)" in str(each) for each in found)
 
 
-def test_what_a_driver_cannot_do_is_a_code() -> None:
+def test_driver_limits_have_message_codes() -> None:
     known = DriverLimits(min_timeout_s=10, max_timeout_s=20, is_nowayout=True)
     found = [timeout_problem(known, 5_000), timeout_problem(known, 25_000), nowayout_problem(known, 15_000)]
     codes = [what.code for what, _ in map(unpack_remedy, found) if isinstance(what, Sentence)]
@@ -261,16 +262,16 @@ def test_what_a_driver_cannot_do_is_a_code() -> None:
     assert timeout_problem(known, 15_000) == nowayout_problem(DriverLimits(), 15_000) == ""
 
 
-def test_a_driver_that_cannot_do_the_time_is_not_opened(tmp_path: Path) -> None:
+def test_a_driver_that_does_not_support_the_timeout_is_not_opened(tmp_path: Path) -> None:
     with pytest.raises(WatchdogError, match=pattern_of("watchdog.time-short", least_s="10")):
         KernelWatchdog(tmp_path / "none", 5_000, DriverLimits(min_timeout_s=10))
 
 
-def test_a_node_whose_disks_may_be_taken_away_says_when_nothing_looks_for_that(tmp_path: Path) -> None:
+def test_a_node_with_disk_fencing_reports_a_missing_reservation_check(tmp_path: Path) -> None:
     told: list[str | None] = []
     looking = DiskFencingResetCheck(lambda event: told.append(event.request.value), tmp_path)  # type: ignore[union-attr]
     looking.check(0)
-    assert told == []  # no such device: nothing is said
+    assert told == []  # no such fence device: nothing is published
     for agent in ("stonith:fence_ipmilan", "stonith:fence_scsi", "stonith:fence_mpath"):
         looking.add_agent(agent)
     looking.check(1)

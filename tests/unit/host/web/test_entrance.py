@@ -1,4 +1,4 @@
-"""How many connections a server takes, and who loses his place for one more."""
+"""Tests of a server's connection limits, and of which connection is dropped to admit a new one."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ class Door:
         self.kept: list[socket.socket] = []
 
     def come(self, client: str = "", source: str = "127.0.0.1") -> socket.socket:
-        """Somebody connects, and proves that he is `client`."""
+        """Open a connection, and mark it as authenticated if `client` is given."""
         connection = socket.create_connection(self.entrance.getsockname(), source_address=(source, 0))
         accepted, address = self.entrance.accept()
         self.kept += [connection, accepted]
@@ -53,13 +53,13 @@ def door(most: int, each: int = 0) -> Iterator[Door]:
             connection.close()
 
 
-def test_one_address_has_a_bound_of_its_own() -> None:
+def test_each_address_has_its_own_limit() -> None:
     with door(8, 2) as entrance:
         clients = [entrance.come(source=source) for source in ("127.0.0.1", "127.0.0.2", "127.0.0.1", "127.0.0.1")]
         assert [is_open(client) for client in clients] == [False, True, True, True]
 
 
-def test_who_is_known_keeps_his_place_though_strangers_share_his_address() -> None:
+def test_an_authenticated_client_survives_anonymous_ones_from_the_same_address() -> None:
     with door(8, 4) as entrance:
         root = entrance.come("root")
         strangers = [entrance.come() for _ in range(50)]
@@ -68,7 +68,7 @@ def test_who_is_known_keeps_his_place_though_strangers_share_his_address() -> No
         assert [is_open(each) for each in strangers] == [False] * 47 + [True] * 3
 
 
-def test_known_clients_leave_room_for_new_ones_and_the_busiest_gives_it() -> None:
+def test_authenticated_clients_leave_room_for_new_ones_and_the_busiest_is_dropped() -> None:
     with door(8) as entrance:
         root = entrance.come("root")
         busy = [entrance.come("busy") for _ in range(7)]
@@ -79,7 +79,7 @@ def test_known_clients_leave_room_for_new_ones_and_the_busiest_gives_it() -> Non
 
 
 def test_many_addresses_of_one_network_push_nobody_out(monkeypatch: pytest.MonkeyPatch) -> None:
-    """With IPv6 one machine has more than anybody can count."""
+    """With IPv6, one machine has practically unlimited addresses."""
     monkeypatch.setattr(entrances, "network_of", lambda host: host if host == "127.0.0.1" else "2001:db8::")
     with door(8) as entrance:
         honest = entrance.come()
@@ -87,7 +87,7 @@ def test_many_addresses_of_one_network_push_nobody_out(monkeypatch: pytest.Monke
         assert is_open(honest) and [is_open(each) for each in crowd] == [False] * 31 + [True] * 7
 
 
-def test_who_has_asked_keeps_his_place_until_he_is_known() -> None:
+def test_a_connection_with_a_pending_request_is_kept_until_it_is_answered() -> None:
     with door(8, 4) as entrance:
         asking = entrance.come()
         entrance.entrance.on_request_head(asking.getsockname())
@@ -98,7 +98,7 @@ def test_who_has_asked_keeps_his_place_until_he_is_known() -> None:
         assert not is_open(asking)
 
 
-def test_those_who_ask_without_end_push_out_nobody_who_has_just_come() -> None:
+def test_endless_requests_do_not_push_out_a_new_connection() -> None:
     with door(8, 4) as entrance:
         for _ in range(4):
             entrance.entrance.on_request_head(entrance.come().getsockname())
@@ -119,7 +119,7 @@ def test_those_who_ask_without_end_push_out_nobody_who_has_just_come() -> None:
         ("", ""),
     ],
 )
-def test_as_whom_a_stranger_is_counted(address: str, network: str) -> None:
+def test_anonymous_clients_are_counted_by_network(address: str, network: str) -> None:
     assert network_of(address) == network
 
 
@@ -128,7 +128,7 @@ async def page(request: Request) -> Response:
     return PlainTextResponse("hello")
 
 
-def test_who_says_nothing_is_sent_away_and_who_has_asked_stays(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_idle_connection_is_closed_and_one_with_a_request_stays(monkeypatch: pytest.MonkeyPatch) -> None:
     async def main() -> None:
         server = make_server(Starlette(routes=[Route("/", page)]))
         with bind("127.0.0.1", 0, 4) as listening:
@@ -151,12 +151,12 @@ def test_who_says_nothing_is_sent_away_and_who_has_asked_stays(monkeypatch: pyte
 
 
 async def slow_page(request: Request) -> Response:
-    """Who it is becomes known after a while, as by the console's courier."""
+    """Identify the client only after a delay, as the console does when it asks the peer RPC service."""
     await asyncio.sleep(0.1)
     return await page(request)
 
 
-def test_a_flood_that_waits_already_cuts_nobody_before_he_is_read() -> None:
+def test_a_queued_flood_drops_nobody_before_their_request_is_read() -> None:
     async def main() -> None:
         server = make_server(Starlette(routes=[Route("/", slow_page)]))
         with bind("127.0.0.1", 0, 512, 64) as listening, contextlib.ExitStack() as stack:

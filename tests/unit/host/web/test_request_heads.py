@@ -1,4 +1,4 @@
-"""Heads of requests that a proxy and a server could read in different ways: each of our HTTP servers refuses them (RFC 9112)."""
+"""All our HTTP servers reject request heads that a proxy and a server could parse differently (RFC 9112)."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ async def page(request: Request) -> Response:
 
 
 def answered(raw: bytes) -> tuple[int, str]:
-    """By the server that the console, the metrics, the lock service and the witness have."""
+    """Return the status and body of the reply from the server that the console, metrics, lock service and witness use."""
 
     async def main() -> bytes:
         server = make_server(Starlette(routes=[Route("/", page, methods=["GET", "POST"])]))
@@ -64,16 +64,16 @@ def answered(raw: bytes) -> tuple[int, str]:
 
 
 @pytest.mark.parametrize("raw", (REFUSED | REFUSED_HERE).values(), ids=(REFUSED | REFUSED_HERE).keys())
-def test_what_has_two_meanings_is_refused(raw: bytes) -> None:
+def test_an_ambiguous_request_is_refused(raw: bytes) -> None:
     assert answered(raw)[0] == 400
 
 
-def test_it_is_said_what_is_wrong() -> None:
+def test_the_refusal_says_what_is_wrong() -> None:
     assert answered(REFUSED["two-hosts"])[1] == "This request has 2 headers `Host`: send one."
     assert answered(REFUSED["no-host"])[1] == "This request has no header `Host`: HTTP/1.1 wants one."
 
 
-def test_a_whole_address_counts_instead_of_the_header() -> None:
+def test_an_absolute_url_overrides_the_host_header() -> None:
     assert answered(b"GET http://elsewhere.example:81/ HTTP/1.1\r\n" + HOST + b"\r\n") == (
         200,
         "elsewhere.example:81 []",

@@ -1,4 +1,6 @@
-"""What the soak of Patroni reads from the writers' notes: two primaries would be found, and a takeover is none."""
+"""Tests of how the Patroni soak test reads the writers' logs: it detects two primaries, and does not mistake a failover
+for them.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +13,7 @@ def commit(node: str, timeline: int, began: int) -> Commit:
     return Commit(acknowledged=began + 1, began=began, number=began, timeline=timeline, node=node)
 
 
-def test_a_takeover_is_no_second_primary() -> None:
+def test_a_failover_is_not_a_second_primary() -> None:
     assert doubles([commit("n1", 1, 10), commit("n1", 1, 20), commit("n2", 2, 30), commit("n1", 3, 40)]) == []
 
 

@@ -1,4 +1,4 @@
-"""What the client of the storage laboratory says, as verdicts and as the line that ends a demonstration."""
+"""Tests of how the storage lab client's output becomes verdicts and the summary line of a demo."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def test_a_verdict_is_what_the_witness_says() -> None:
     assert (bad.errors, bad.lost, bad.torn, bad.is_good) == (2, 1, 3, False)
 
 
-def test_two_who_may_write_are_never_good() -> None:
+def test_two_possible_writers_are_never_good() -> None:
     verdict = replace(parse(GOOD), rivals=2)
     assert not verdict.is_good and "two controllers might have written, 2 times; pause" in str(verdict)
 

@@ -1,4 +1,6 @@
-"""`quorate apply` with a manager: settings and nodes, clusters that must not be changed, and others who change it at the same time."""
+"""Tests of `quorate apply` against a manager: settings and nodes, clusters that must not be changed, and concurrent
+changes.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +30,10 @@ THREE = (
 
 
 class Manager(FakeManager):
-    """With settings. `presence`: of node2. `before_patch`: what somebody else does at that moment, once."""
+    """A fake manager with settings.
+
+    `presence` is that of node2. `before_patch` is a concurrent change, made once just before the patch.
+    """
 
     def __init__(self, directory: str) -> None:
         super().__init__(directory)
@@ -81,7 +86,7 @@ class Manager(FakeManager):
 
 @pytest.fixture
 def manager(desk: Desk, monkeypatch: pytest.MonkeyPatch, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Manager]:
-    run = str(tmp_path_factory.mktemp("run"))  # the path of a socket is short
+    run = str(tmp_path_factory.mktemp("run"))  # socket paths have a length limit
     monkeypatch.delenv("CIB_file")
     monkeypatch.setenv("QUORATE_RUN", run)
     desk.config.parent.mkdir()
@@ -159,12 +164,12 @@ def test_a_change_is_refused_while_a_node_is_unreachable(desk: Desk, manager: Ma
     assert desk.unchanged(document())["warnings"] == ["node2 is unreachable and may still run services"]
 
 
-def test_a_node_that_is_certainly_off_is_a_warning(desk: Desk, manager: Manager) -> None:
+def test_a_node_that_is_known_to_be_off_gives_a_warning(desk: Desk, manager: Manager) -> None:
     manager.presence = "down"
     assert "node2 is not up; it gets all changes when it starts" in desk.applied(document(settings=SLOWER))["warnings"]
 
 
-def test_half_a_cluster_does_not_even_say_that_all_is_well(desk: Desk, manager: Manager) -> None:
+def test_a_partition_without_quorum_fails_even_the_check(desk: Desk, manager: Manager) -> None:
     manager.presence, manager.is_quorate = "lost", False
     assert (
         desk.refused(SETTINGS, "--check", "--force", code=106)
@@ -184,14 +189,14 @@ def test_a_standby_between_plan_and_change_is_not_lost(desk: Desk, manager: Mana
     assert b'name="standby"' in etree.tostring(manager.cib.configuration) and manager.cib.find_id("web") is not None
 
 
-def test_a_plan_that_has_become_another_one_is_not_carried_out(desk: Desk, manager: Manager) -> None:
+def test_a_plan_that_has_changed_is_not_executed(desk: Desk, manager: Manager) -> None:
     theirs = '<resources><primitive id="server" class="ocf" provider="pacemaker" type="Dummy"/></resources>'
     manager.before_patch = lambda: manager.modify("resources", theirs)
     assert "has changed since the plan was made" in desk.refused(document(), code=103)
     assert manager.cib.find_id("web") is None
 
 
-def test_a_service_that_does_not_start_is_told_after_the_wait(desk: Desk, manager: Manager) -> None:
+def test_a_service_that_does_not_start_is_reported_after_the_wait(desk: Desk, manager: Manager) -> None:
     found = desk.told(document(), "--wait", "5")  # this manager starts nothing
     assert (found["exit_code"], found["changed"]) == (113, True)
     assert found["errors"] == ["address, server did not start; `quorate explain address` says why"]

@@ -1,4 +1,7 @@
-"""Documents with mistakes get one sentence with place and remedy, and documents as people save them are read."""
+"""A document with an error gets one sentence with the location and remedy.
+
+Documents are read however editors save them.
+"""
 
 from __future__ import annotations
 
@@ -75,7 +78,7 @@ def test_a_mistake_is_one_sentence(desk: Desk, right: str, wrong: str, sentence:
         (b"# caf\xe9\n" + WHOLE.encode(), "UTF-8"),
     ],
 )
-def test_what_is_no_document(desk: Desk, text: str | bytes, sentence: str) -> None:
+def test_input_that_is_not_a_document_is_refused(desk: Desk, text: str | bytes, sentence: str) -> None:
     assert sentence in desk.refused(text)
 
 
@@ -84,7 +87,7 @@ def test_a_file_that_is_not_there(desk: Desk) -> None:
     assert done.return_value == 66 and done.stderr.startswith("error: absent.toml cannot be read: No such file")
 
 
-def test_a_name_of_ones_own_is_accepted_once(desk: Desk) -> None:
+def test_a_custom_name_needs_force_only_once(desk: Desk) -> None:
     own = WEB.replace("address server", "address server meta priorities=1")
     assert "did you mean priority?" in desk.refused(document(own))
     desk.applied(document(own), "--force")
@@ -103,7 +106,7 @@ def test_a_name_of_ones_own_is_accepted_once(desk: Desk) -> None:
         json.dumps(tomllib.loads(WHOLE) | {"arbiters": None}).encode(),
     ],
 )
-def test_files_as_people_save_them_say_the_same(desk: Desk, saved: bytes) -> None:
+def test_files_saved_by_different_editors_are_equivalent(desk: Desk, saved: bytes) -> None:
     desk.applied(WHOLE)
     desk.unchanged(saved)
     assert desk.told(saved, "--check", "--local", "--node", "node2")["machine"]["nodes"] == ["node1", "node2"]

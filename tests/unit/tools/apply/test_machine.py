@@ -1,4 +1,4 @@
-"""`quorate apply --local`: the quorate.toml of a new machine, and the keys that a member has for itself."""
+"""Tests of `quorate apply --local`: the quorate.toml of a new machine, and a member's node-local keys."""
 
 from __future__ import annotations
 

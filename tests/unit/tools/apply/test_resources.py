@@ -1,4 +1,4 @@
-"""The resources of a document: what changes, what stays, and what clients would notice."""
+"""Tests of the resources in a document: what changes, what stays, and what clients would notice."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def test_the_first_run_is_one_change_and_the_second_none(desk: Desk) -> None:
     assert 'epoch="6"' in desk.shell.path.read_text()
 
 
-def test_check_tells_the_outage_and_changes_nothing(web: Desk) -> None:
+def test_check_predicts_the_outage_and_changes_nothing(web: Desk) -> None:
     before = web.files()
     done = web.run(document(WEB.replace("10.0.0.100", "10.0.0.101")), "--check")
     assert (done.return_value, web.files()) == (2, before)
@@ -36,7 +36,7 @@ def test_check_tells_the_outage_and_changes_nothing(web: Desk) -> None:
     assert web.run(document(), "--check").return_value == 0
 
 
-def test_the_outage_is_made_of_the_times_that_agents_needed(web: Desk) -> None:
+def test_the_outage_is_computed_from_measured_agent_times(web: Desk) -> None:
     text = web.shell.path.read_text().replace('exec-time="0"', 'exec-time="4000"')
     web.shell.path.write_text(text)
     assert web.told(document(OTHER_STATE), "--check")["outage"]["away_s"] == {
@@ -66,7 +66,7 @@ def test_a_clone_serves_while_one_instance_stays_and_a_database_while_it_is_prom
     assert list(desk.told(document(promotable.replace("node1", "node2")), "--check")["outage"]["away_s"]) == ["db"]
 
 
-def test_nobody_is_asked_in_a_script(desk: Desk) -> None:
+def test_a_script_needs_yes_instead_of_a_prompt(desk: Desk) -> None:
     before = desk.files()
     done = desk.run(document())
     assert (done.return_value, desk.files()) == (64, before) and "--yes confirms it" in done.stderr
@@ -99,7 +99,7 @@ def test_members_stay_in_maintenance_when_their_group_gets_another_name(web: Des
     assert found["kept"] == ["address: maintenance=true", "server: maintenance=true"]
 
 
-def test_a_restart_that_waits_for_the_end_of_a_maintenance_is_told(web: Desk) -> None:
+def test_a_restart_that_waits_for_the_end_of_maintenance_is_reported(web: Desk) -> None:
     web.crm("node maintenance node1")
     found = web.told(document(OTHER_STATE), "--check")
     assert found["summary"] == "Predicted outage: none now; server will be interrupted when the maintenance ends."
@@ -171,7 +171,7 @@ def test_a_group_as_xml(desk: Desk) -> None:
     desk.applied(document(line, "prune = true"))
 
 
-def test_what_is_exported_changes_nothing_and_has_no_state_of_the_moment(web: Desk) -> None:
+def test_an_export_changes_nothing_and_has_no_transient_state(web: Desk) -> None:
     for line in (
         "node standby node2",
         "resource ban web node2",

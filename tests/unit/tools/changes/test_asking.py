@@ -1,4 +1,4 @@
-"""Nodes whose couriers are being started anew, as after each change, are asked again."""
+"""Nodes whose peer RPC service is restarting, as it does after each change, are asked again."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ HERE = peer_requests.NodeAnswer(data=b"x")
 def asked(
     monkeypatch: pytest.MonkeyPatch, *said: peer_requests.PeerAnswers | CommandFailed
 ) -> peer_requests.PeerAnswers:
-    """Each of `said` is one answer; all are needed."""
+    """Ask n1 and n2, with `said` as the successive results, all of which must be consumed."""
     answers = list(said)
 
     def ask_peers(*_: object, **__: object) -> peer_requests.PeerAnswers:
@@ -52,13 +52,13 @@ def asked(
 
 
 @pytest.mark.parametrize("why", [peer_requests.NODE_OFFLINE_PROBLEM, peer_requests.NODE_LEFT_PROBLEM])
-def test_a_node_whose_courier_is_away_is_asked_again(monkeypatch: pytest.MonkeyPatch, why: Sentence) -> None:
+def test_a_node_whose_peer_rpc_service_is_down_is_asked_again(monkeypatch: pytest.MonkeyPatch, why: Sentence) -> None:
     away = peer_requests.PeerAnswers(answers={"n1": HERE, "n2": peer_requests.refusal_answer(why)})
     both = peer_requests.PeerAnswers(answers={"n1": HERE, "n2": HERE})
     assert asked(monkeypatch, away, away, both) == both
 
 
-def test_so_is_this_node_and_what_is_no_passing_trouble_ends_it(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_local_node_is_retried_too_but_a_permanent_error_is_not(monkeypatch: pytest.MonkeyPatch) -> None:
     both = peer_requests.PeerAnswers(answers={"n1": HERE, "n2": HERE})
     assert asked(monkeypatch, CommandFailed(Exit.DISCONNECT, "no courier"), both) == both
     with pytest.raises(CommandFailed, match="be root"):

@@ -1,4 +1,4 @@
-"""The commands that change a running cluster, on one that stands in memory: what they show, ask, propose and refuse."""
+"""Tests of the commands that change a running cluster, on an in-memory one: what they show, ask, propose and refuse."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ CIB = b"""<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.8" epoch="1" 
 
 
 class Standing:
-    """Two nodes, n1 and n2; asked on n1."""
+    """An in-memory cluster of n1 and n2. Commands run on n1."""
 
     def __init__(self, home: Path) -> None:
         text = format_initial_config(
@@ -116,7 +116,7 @@ def cluster(tmp_path, monkeypatch) -> Standing:
 
 
 def quorate(line: str, answer: str | None = None) -> Result:
-    """Standing mode off gives the exit code as the command returned it."""
+    """Run a command. With standalone mode off, the result has the exit code that the command returned."""
     return CliRunner().invoke(command.quorate, line.split(), input=answer, standalone_mode=False)
 
 
@@ -126,7 +126,7 @@ def refused(line: str) -> str:
     return done.stderr
 
 
-def test_a_node_is_added_and_what_follows_is_said(cluster):
+def test_a_node_is_added_and_the_next_steps_are_shown(cluster):
     done = quorate("node add n3 10.0.0.3 --yes --no-invite")
     assert done.return_value == 0
     assert done.stdout.splitlines() == [
@@ -148,7 +148,7 @@ def test_nothing_happens_without_a_yes(cluster):
     assert quorate("set token_ms=1000 --yes").stdout == "Nothing to change: the cluster has these settings.\n"
 
 
-def test_one_objection_ends_it_for_all(cluster):
+def test_one_objection_cancels_the_change_for_all(cluster):
     strange = "link net0: 10.0.0.9 is not an address of this machine"
     cluster.says["n2"] = CheckSettingsResult(
         objections=(strange,), key_fingerprints=("k",), wall_ms=int(time.time() * 1000)
@@ -231,7 +231,7 @@ def test_a_node_leaves_before_it_is_removed(cluster):
         assert words in done.stdout
 
 
-def test_a_node_is_not_stopped_to_be_removed_where_the_others_could_not_remove_it(cluster):
+def test_a_node_is_not_stopped_for_removal_if_the_rest_would_lose_quorum(cluster):
     assert quorate("node add n3 10.0.0.3 --yes --no-invite").return_value == 0
     cluster.up, cluster.did = ["n1", "n3"], []
     told = refused("node remove n3 --stop --yes --force")
@@ -239,7 +239,7 @@ def test_a_node_is_not_stopped_to_be_removed_where_the_others_could_not_remove_i
     assert cluster.did == []
 
 
-def test_a_renamed_node_is_a_stranger_to_a_lock_service(cluster):
+def test_a_renamed_node_is_unknown_to_a_lock_service(cluster):
     line = "arbiter add office lock url=https://lock.example.net:5480 token_file=/etc/quorate/lock-token --yes"
     assert quorate(line).return_value == 0
     cluster.up = ["n1"]
@@ -316,19 +316,19 @@ def test_this_node_leaves_for_good(cluster, monkeypatch):
     assert not cluster.path.exists() and cluster.path.with_name("quorate.toml.left").exists()
 
 
-def test_nobody_is_there_to_see_this_node_out(cluster):
+def test_leaving_needs_another_node_that_is_up(cluster):
     cluster.up = ["n1"]
     assert "no other node is up" in refused("leave --forget --yes")
 
 
-def test_another_node_is_seen_out(cluster, monkeypatch):
+def test_a_leaving_node_is_removed_by_its_peer(cluster, monkeypatch):
     monkeypatch.setattr(leave, "SettingsClient", lambda config: cluster)
     assert leave.remove_leaving_node(cluster.path, "n2") == ""
     assert cluster.did == ["stop n2", "change"] and [node.name for node in cluster.shared_settings.nodes] == ["n1"]
     assert has_message(leave.remove_leaving_node(cluster.path, "n1"), "changes.last-node", node="n1")
 
 
-def test_what_the_other_node_has_against_it_is_told(cluster, monkeypatch):
+def test_an_objection_of_the_peer_is_reported(cluster, monkeypatch):
     answer = peer_requests.NodeAnswer(data=peer_requests.encode("the cluster has no quorum"))
     monkeypatch.setattr(leave_command, "ask_peers", lambda *_, **__: peer_requests.PeerAnswers(answers={"n2": answer}))
     assert refused("leave --forget --yes").endswith("error: n2: the cluster has no quorum\n") and cluster.path.exists()

@@ -1,4 +1,4 @@
-"""What a node says of settings that it does not have yet; on loopback."""
+"""Tests, on loopback, of how a node checks proposed settings before it gets them."""
 
 import os
 import socket
@@ -24,7 +24,7 @@ from tests.ports import free_port
 
 @pytest.fixture
 def home(tmp_path):
-    """n2 of a cluster, with a key."""
+    """Return the directory of node n2, with its settings and a key."""
     key = tmp_path / "authkey"
     key.write_text(authkey.format_key_file([authkey.AuthKey(epoch=1, secret=b"s" * 32)]))
     key.chmod(0o600)
@@ -60,7 +60,7 @@ def present(home) -> AgreedSettings:
 def test_only_what_is_new_here_is_tried(home):
     agreed = present(home)
     port = agreed.links[0].port
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as engine:  # of this very node
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as engine:  # this node's own engine
         engine.bind(("127.0.0.2", port))
         found = check_proposed_settings(home / "quorate.toml", add_node(agreed, "n3", ["127.0.0.3"]))
         assert (found.objections, found.warnings, found.file_settings) == ((), (), agreed)
@@ -82,7 +82,7 @@ def test_only_what_is_new_here_is_tried(home):
     [("AF_INET", "127.0.0.2", "127.0.0.2"), ("AF_INET6", "::1", "::1"), ("AF_INET", "", "127.0.0.2")],
 )
 def test_a_former_port_is_still_this_nodes(home, family, own, address):
-    """After two changes in a row the engine has it open, and no file names it."""
+    """After two changes in a row the engine still has the port open, but no file names it."""
     settings = Settings.parse((home / "quorate.toml").read_text(), "")
     with socket.socket(getattr(socket, family), socket.SOCK_DGRAM) as engine:
         engine.bind((own, 0))
@@ -91,7 +91,7 @@ def test_a_former_port_is_still_this_nodes(home, family, own, address):
         (home / "run").mkdir()
         (home / "run" / "supervisor.lock").write_text(f"{os.getppid()}\n")
         assert is_port_held_by_node(settings, address, port)
-    assert is_port_held_by_node(settings, address, port)  # closed since it was found taken
+    assert is_port_held_by_node(settings, address, port)  # the port was closed after it was found in use
 
 
 def test_an_address_that_is_not_here(home):
@@ -104,7 +104,7 @@ def test_an_address_that_is_not_here(home):
     assert check_proposed_settings(home / "quorate.toml", other).objections == ()
 
 
-def test_a_node_that_goes_has_nothing_against_it(home):
+def test_a_node_that_is_being_removed_has_no_objections(home):
     assert check_proposed_settings(home / "quorate.toml", remove_node(present(home), "n2")).objections == ()
 
 

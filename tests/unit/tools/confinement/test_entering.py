@@ -1,4 +1,7 @@
-"""A process enters its policy only where it can work. The kernel is played here; `make demo-confinement` has real ones."""
+"""A process enters its security policy only if it can work there.
+
+The kernel is faked here; `make demo-confinement` uses real ones.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +14,7 @@ import pytest
 
 from quorate.model.confinement import Need, Unconfined
 
-# In a process of its own: it forks, and must have one thread.
+# This runs in a separate process, because it forks and must be single-threaded.
 PLAYED = """
 import os, sys, threading, time
 from pathlib import Path
@@ -50,7 +53,7 @@ sys.stdout.buffer.write(msgspec.json.encode((bool(entered), told, problems._read
 
 
 def enter(folder: Path, case: str = "", *needs: str) -> tuple[bool, str, Unconfined | None]:
-    """Whether it has entered, what it logs, and what the doctor finds."""
+    """Return whether the process entered the policy, what it logged, and what the doctor finds."""
     done = subprocess.run(
         [sys.executable, "-P", "-c", PLAYED, folder, case, *needs], stdout=subprocess.PIPE, check=True
     )
@@ -63,7 +66,7 @@ def test_it_enters_where_all_is_allowed_and_leaves_no_file(tmp_path: Path) -> No
 
 
 @pytest.mark.parametrize("use", ["read", "state"])
-def test_it_stays_outside_where_a_place_would_be_denied_and_names_it_behind_links(tmp_path: Path, use: str) -> None:
+def test_it_stays_unconfined_if_a_path_would_be_denied_and_names_the_resolved_path(tmp_path: Path, use: str) -> None:
     (tmp_path / "real").mkdir()
     (tmp_path / "elsewhere").symlink_to("real")
     has_entered, told, note = enter(tmp_path, "", f"{use}:{tmp_path}/elsewhere")
@@ -78,7 +81,7 @@ def test_what_fails_without_the_policy_too_is_no_reason(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("case", "error"), [("hangs", "did not finish"), ("dies", "has failed"), ("threads", "several threads")]
 )
-def test_it_stays_outside_when_nothing_can_be_tried(tmp_path: Path, case: str, error: str) -> None:
+def test_it_stays_unconfined_if_the_trial_fails(tmp_path: Path, case: str, error: str) -> None:
     has_entered, told, note = enter(tmp_path, case)
     assert not has_entered and error in told and note is not None and note.why == "failed"
 

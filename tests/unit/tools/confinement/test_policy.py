@@ -1,4 +1,4 @@
-"""What `quorate confinement` does to a machine in a folder, whose tools only write down how they were called."""
+"""Tests of `quorate confinement` on a fake root directory, whose tools only record their calls."""
 
 from __future__ import annotations
 

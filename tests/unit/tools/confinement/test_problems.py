@@ -1,4 +1,4 @@
-"""What the doctor says of processes that are not confined, and of denials."""
+"""Tests of the doctor's findings about unconfined processes and denials."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The fork that runs the fence agents of a confined witness."""
+"""Tests of the forked helper that runs the fence agents of a confined witness."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ asyncio.run(main())
 """
 
 
-def test_it_runs_only_the_configured_agents_and_its_end_confirms_nothing(tmp_path: Path) -> None:
+def test_it_runs_only_the_configured_agents_and_its_death_confirms_nothing(tmp_path: Path) -> None:
     (tmp_path / "fence_parent").write_text(f"#!/bin/sh\necho $PPID > {tmp_path}/parent\n")
     (tmp_path / "fence_parent").chmod(0o755)
     done = subprocess.run(

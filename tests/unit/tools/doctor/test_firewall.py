@@ -1,4 +1,4 @@
-"""The doctor names a port that the firewall closes, with the command that opens it, and no port that may be open."""
+"""The doctor names a port that the firewall blocks, with the command that opens it, and never a port that may be open."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def found(answers: Mapping[str, str], head: str = "") -> list[MachineProblem]:
 
 
 def listed(rules: str, *commands: str) -> dict[str, str]:
-    """As nft lists them, in a network namespace that ends with it."""
+    """Return the rules as nft lists them, using a temporary network namespace."""
     if os.geteuid() != 0 or not shutil.which("nft"):
         pytest.skip("needs root and nft")
     script = " && ".join(("nft -f -", *commands, "nft --json list ruleset"))
@@ -92,7 +92,7 @@ def test_a_port_closed_by_iptables_is_found(rule: str, is_closed: bool) -> None:
     assert bool(found({"iptables-save": f"{UFW}-A ufw-user-input {rule}\n"})) is is_closed
 
 
-def test_firewalld_gets_the_zone_of_the_card() -> None:
+def test_firewalld_gets_the_zone_of_the_interface() -> None:
     zones = {"firewall-cmd": "internal\n  interfaces: eth0\npublic (default)\n  interfaces: eth1\n"}
     (problem,) = found(listed(ZONES % "tcp dport 5405 accept") | zones)
     assert problem.lines == tuple(
@@ -126,5 +126,5 @@ def test_a_port_closed_by_nftables_is_found_and_the_remedy_opens_it(rules: str, 
 @pytest.mark.parametrize(
     "answers", [{}, {"nft": "[1"}, {"nft": '{"nftables": [{"chain": 3}]}'}, {"iptables-save": '-A X "'}]
 )
-def test_nothing_follows_from_what_cannot_be_read(answers: Mapping[str, str]) -> None:
+def test_unreadable_rules_give_no_finding(answers: Mapping[str, str]) -> None:
     assert found(answers) == []

@@ -1,4 +1,4 @@
-"""Where the facts come from, what could not be looked at, what is printed, and how the command ends."""
+"""Tests of `quorate doctor`: where its facts come from, what it could not check, its output and its exit code."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ Run = Callable[..., tuple[int, str, str]]
 
 @pytest.fixture
 def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """Settings of a node that can run on this machine."""
+    """Return a directory with the settings of a node that can run on this machine."""
     places = "".join(f'{name} = "{tmp_path / name}"\n' for name in ("key_file", "state_dir", "run_dir"))
     text = (
         SETTINGS.replace('node = "n1"\n', f'node = "n1"\n{places}', 1)
@@ -39,7 +39,7 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setenv("QUORATE_CONFIG", str(tmp_path / "quorate.toml"))
     monkeypatch.delenv("QUORATE_RUN", raising=False)
     monkeypatch.setattr(os, "uname", lambda: type("Name", (), {"nodename": "n1"}))
-    monkeypatch.setattr(accounts, "missing_accounts", lambda: [])  # whoever this machine has
+    monkeypatch.setattr(accounts, "missing_accounts", lambda: [])  # whichever accounts this machine has
     monkeypatch.setattr(gathering, "local_interfaces", dict)
     monkeypatch.setattr(gathering, "disk_space_problem", lambda *_: None)
     monkeypatch.setattr(gathering.machine, "cgroup_problems", lambda: ())
@@ -110,7 +110,7 @@ def test_a_newcomer_is_led_from_step_to_step(home: Path, quorate: Run) -> None:
 
 
 def test_commands_are_printed_as_they_are_typed(home: Path, quorate: Run) -> None:
-    """Not split at a semicolon, not broken at the end of a line, not written large as a sentence begins."""
+    """Commands are not split at a semicolon, wrapped, or capitalized at the start of a sentence."""
     quorate("keygen")
     (home / "quorate.toml").chmod(0o666)
     _, out, _ = quorate("doctor")
@@ -154,7 +154,7 @@ def test_json_has_what_a_program_needs(home: Path, quorate: Run) -> None:
     assert [(each["code"], each["severity"]) for each in told["findings"]] == [("no-fencing", "unsafe")]
 
 
-def test_settings_that_cannot_be_read_are_no_verdict(home: Path, quorate: Run) -> None:
+def test_unreadable_settings_give_the_verdict_unknown(home: Path, quorate: Run) -> None:
     (home / "quorate.toml").write_text("cluster = ")
     code, out, err = quorate("doctor")
     assert code == 3 and out.startswith("UNKNOWN") and "line 1" in err
@@ -191,7 +191,7 @@ def test_a_node_answers_the_doctor_on_another(home: Path) -> None:
     assert changed.digest == "" and changed.problems and all(problem.is_fatal for problem in changed.problems)
 
 
-def test_the_card_below_a_vlan_is_found() -> None:
+def test_the_interface_below_a_vlan_is_found() -> None:
     def interface(name: str, address: str, kind: str = "", below: str = "") -> dict[str, object]:
         link = {"link": below} if below else {}
         return {
@@ -217,7 +217,7 @@ def test_the_card_below_a_vlan_is_found() -> None:
 def test_what_only_root_may_see_is_no_fault_of_the_node(
     home: Path, quorate: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Monitoring runs as somebody else: that is unknown, not unsafe."""
+    """Monitoring runs as a non-root user, so the result is unknown rather than unsafe."""
     quorate("keygen")
     refused = MachineProblem(
         is_fatal=True, place="/etc/quorate/authkey", said=say("keys.unread", error="Permission denied"), is_refused=True

@@ -1,4 +1,6 @@
-"""`quorate invite` and `quorate join`: what is decided, the conversation over loopback, and both commands as they are typed."""
+"""Tests of `quorate invite` and `quorate join`: their decisions, the protocol over loopback, and both commands end to
+end.
+"""
 
 from __future__ import annotations
 
@@ -45,7 +47,7 @@ PATIENCE = 60.0
 
 
 def text(home: Path, cluster: str = "web", nodes: tuple[str, ...] = ("n1", "n2", "n3")) -> str:
-    """What n1 of a cluster has in its quorate.toml; node N has the address 127.0.0.N."""
+    """Return the quorate.toml of n1. Node N has the address 127.0.0.N."""
     return format_initial_config(
         cluster=cluster,
         local_node="n1",
@@ -92,7 +94,7 @@ def test_the_new_file_differs_in_its_own_lines_only(tmp_path: Path) -> None:
     assert refused.value.said == say("enrolment.no-line-of-node")
 
 
-def test_who_is_not_up_is_invited(tmp_path: Path) -> None:
+def test_nodes_that_are_not_up_are_invited(tmp_path: Path) -> None:
     settings = Settings.parse(text(tmp_path), "quorate.toml")
     assert invite.nodes_to_invite(settings, (), set()) == ["n2", "n3"]
     assert invite.nodes_to_invite(settings, (), {"n1", "n2"}) == ["n3"]
@@ -150,7 +152,7 @@ def test_files_of_another_cluster_are_kept(tmp_path: Path) -> None:
     target, key = tmp_path / "new/quorate.toml", tmp_path / "new/authkey"
     join.write_files(plan(), authkey.format_key_file(KEYS), target)
     assert [stat.S_IMODE(path.stat().st_mode) for path in (target, key)] == [0o644, 0o600]
-    plan()  # the same cluster's may be fetched again
+    plan()  # files of the same cluster may be fetched again
     with pytest.raises(CommandFailed, match="quorate.toml belongs to cluster web: --force") as caught:
         plan(cluster="shop")
     assert caught.value.code == Exit.EXISTS
@@ -195,13 +197,12 @@ def test_a_clock_years_off_is_set_first() -> None:
     join.check_clock(offered, offered.wall_ms + 60_000)
     with pytest.raises(CommandFailed, match="clock is 5 years behind the cluster's; set it"):
         join.check_clock(offered, offered.wall_ms - 5 * 31_556_952_000)
-    join.check_clock(
-        enrolment.InvitationSettings(text="", invited_nodes=(), key_fingerprints=()), 0
-    )  # a version that does not tell
+    # An older version sends no time.
+    join.check_clock(enrolment.InvitationSettings(text="", invited_nodes=(), key_fingerprints=()), 0)
 
 
 class Both:
-    """One invitation on loopback, what it says, and who comes to it."""
+    """One invitation on loopback, with its output and the joining side."""
 
     def __init__(self, home: Path, waiting: list[str], *, seconds: float = PATIENCE) -> None:
         self.home = home
@@ -253,9 +254,8 @@ def test_a_node_fetches_its_files_once(tmp_path: Path) -> None:
         return both
 
     both = asyncio.run(run())
-    assert (
-        both.invitation.is_over and "n2 (127.0.0.2) has its files" in both.said
-    )  # from the address that is configured
+    # From its configured address.
+    assert both.invitation.is_over and "n2 (127.0.0.2) has its files" in both.said
     assert authkey.parse_key_file((tmp_path / "new/authkey").read_text(), "") == KEYS
     assert 'node = "n3"' in (tmp_path / "new/quorate.toml").read_text()
 
@@ -277,7 +277,7 @@ def test_a_code_is_good_for_one_node(tmp_path: Path) -> None:
 
 
 def test_a_code_is_good_at_the_address_of_its_node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Whoever has seen it gets nothing elsewhere; the node itself can have it afterwards."""
+    """Someone who has seen the code gets nothing from another address, and the node can still use it afterwards."""
 
     async def run() -> Both:
         both = Both(tmp_path, ["n2"])
@@ -296,7 +296,7 @@ def test_a_code_is_good_at_the_address_of_its_node(tmp_path: Path, monkeypatch: 
     assert "127.0.0.1: has the code of n2, but is not 127.0.0.2" in asyncio.run(run()).said[0]
 
 
-def test_strangers_who_say_nothing_keep_no_node_out(tmp_path: Path) -> None:
+def test_idle_connections_lock_out_no_node(tmp_path: Path) -> None:
     async def run() -> bool:
         both = Both(tmp_path, ["n2"])
 
@@ -332,7 +332,7 @@ def test_some_wrong_codes_end_the_invitation(tmp_path: Path) -> None:
     assert both.said[0] == "127.0.0.1: wrong code (1 of 5, then the invitation ends)"
 
 
-def test_the_time_is_over(tmp_path: Path) -> None:
+def test_an_invitation_expires(tmp_path: Path) -> None:
     async def run() -> Both:
         both = Both(tmp_path, ["n2"], seconds=0.01)
 
@@ -347,7 +347,9 @@ def test_the_time_is_over(tmp_path: Path) -> None:
     assert asyncio.run(run()).invitation.waiting_nodes == ["n2"]
 
 
-def test_who_says_nothing_is_cut_when_the_invitation_ends(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+def test_an_idle_connection_is_closed_when_the_invitation_ends(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
     async def run() -> bytes:
         both = Both(tmp_path, ["n2"])
         heard: list[bytes] = []
@@ -364,7 +366,7 @@ def test_who_says_nothing_is_cut_when_the_invitation_ends(tmp_path: Path, caplog
     assert asyncio.run(run()) == b"" and not caplog.records
 
 
-def test_what_is_no_conversation_ends_and_gives_nothing(tmp_path: Path) -> None:
+def test_garbage_is_disconnected_and_gets_nothing(tmp_path: Path) -> None:
     async def knock(port: int, data: bytes) -> bytes:
         reader, writer = await asyncio.open_connection("127.0.0.1", port)
         writer.write(data)
@@ -380,7 +382,7 @@ def test_what_is_no_conversation_ends_and_gives_nothing(tmp_path: Path) -> None:
             assert await knock(both.port, b"GET / HTTP/1.1\r\n" + bytes(40)) == b""
             hello = handshake.Initiator(channel.PROTOCOL_ID, handshake.Secret(enrolment.parse_code(CODES["n2"]))).hello
             answer = await knock(both.port, hello + struct.pack(">I", enrolment.REQUEST_BYTES_MAX + 1))
-            assert len(answer) == len(hello)  # the greeting, and then the end
+            assert len(answer) == len(hello)  # only the hello, and then EOF
             await both.fetch("n2")
 
         await both.run(visits)
@@ -391,8 +393,8 @@ def test_what_is_no_conversation_ends_and_gives_nothing(tmp_path: Path) -> None:
     assert both.invitation.wrong_code_count == 0
 
 
-def test_who_does_not_know_the_code_cannot_invite(tmp_path: Path) -> None:
-    """Another program on the address sends back what it hears: nothing of it is read."""
+def test_an_inviter_without_the_code_is_rejected(tmp_path: Path) -> None:
+    """Another program at the address echoes what it receives, and none of it is accepted."""
 
     over = asyncio.Event()
 
@@ -415,8 +417,10 @@ def test_who_does_not_know_the_code_cannot_invite(tmp_path: Path) -> None:
 
 
 def opened_with(code: bytes, joiner: bytes, inviter: bytes) -> bytes:
-    """What the inviting node said in a recorded conversation, for who learns the code later, as far as the code opens it: up to version
-    0.1.0 the keys were made of the code and of two numbers that went in clear."""
+    """Decrypt as much of the inviter's recorded messages as the code alone allows.
+
+    Up to version 0.1.0, the keys were derived from the code and two nonces that were sent in the clear.
+    """
     nonces = inviter[16:48] + joiner[16:48]
     key = AESGCM(HKDF(SHA256(), 32, nonces, b"quorate enrolment 1\0invites").derive(code))
     found, at = b"", 48
@@ -428,7 +432,7 @@ def opened_with(code: bytes, joiner: bytes, inviter: bytes) -> bytes:
     return found
 
 
-def test_a_recorded_invitation_stays_closed_when_its_code_is_known_later(tmp_path: Path) -> None:
+def test_a_recorded_invitation_cannot_be_decrypted_with_the_code_later(tmp_path: Path) -> None:
     async def run() -> tuple[bytes, bytes]:
         both = Both(tmp_path, ["n2"])
         heard, over = {"joiner": b"", "inviter": b""}, asyncio.Event()
@@ -466,14 +470,14 @@ def test_a_recorded_invitation_stays_closed_when_its_code_is_known_later(tmp_pat
     code = enrolment.parse_code(CODES["n2"])
     assert (tmp_path / "new/authkey").exists() and len(inviter) > 500
     assert authkey.format_key_file(KEYS).encode() not in opened_with(code, joiner, inviter)
-    # and nothing is left to open it with: the same code greets with another key each time
+    # Nothing is left to decrypt it with, because each handshake with the same code uses a new key.
     again = handshake.Initiator(channel.PROTOCOL_ID, handshake.Secret(code))
     with pytest.raises(handshake.AuthenticationError):
         again.finish(inviter[: handshake.HELLO_BYTES])
 
 
 def test_an_older_version_gets_no_key_and_both_sides_say_why(tmp_path: Path) -> None:
-    """It greets with its own first bytes, and expects as many back."""
+    """The older version sends its own hello, and expects a reply of the same length."""
 
     async def run() -> tuple[Both, bytes]:
         both = Both(tmp_path, ["n2"])
@@ -484,15 +488,14 @@ def test_an_older_version_gets_no_key_and_both_sides_say_why(tmp_path: Path) -> 
             writer.write(b"quorate-enrol-1\n" + bytes(32))
             answers.append(await reader.read())
             writer.close()
-            await both.fetch("n2")  # the code is as good as before
+            await both.fetch("n2")  # the code is still valid
 
         await both.run(visits)
         return both, answers[0]
 
     both, answer = asyncio.run(run())
-    assert len(answer) == 48 and not answer.startswith(
-        b"quorate-enrol-1\n"
-    )  # "it does not use this version's invitation protocol of this version does"
+    # The older version then reports that the invitation protocol differs.
+    assert len(answer) == 48 and not answer.startswith(b"quorate-enrol-1\n")
     assert (
         "its quorate is older" in both.said[0]
         and "Install this version there" in both.said[0]
@@ -501,7 +504,7 @@ def test_an_older_version_gets_no_key_and_both_sides_say_why(tmp_path: Path) -> 
 
 
 def test_an_older_version_that_invites_is_not_asked_for_the_key(tmp_path: Path) -> None:
-    """It ends the connection when it has read as much as it knows."""
+    """The older version closes the connection after reading a hello of the length that it knows."""
 
     async def older(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.readexactly(48)
@@ -520,7 +523,7 @@ def test_an_older_version_that_invites_is_not_asked_for_the_key(tmp_path: Path) 
     assert not (tmp_path / "new").exists()
 
 
-def test_what_the_new_node_has_against_it_is_said_on_both_sides(tmp_path: Path) -> None:
+def test_an_objection_of_the_joining_node_is_shown_on_both_sides(tmp_path: Path) -> None:
     async def run() -> Both:
         both = Both(tmp_path, ["n2"])
 
@@ -528,7 +531,7 @@ def test_what_the_new_node_has_against_it_is_said_on_both_sides(tmp_path: Path) 
             for wrong in ("n9", "ü" * 2000):
                 with pytest.raises(CommandFailed, match=f"{wrong} is not a node"):
                     await both.fetch(wrong, CODES["n2"])
-            await both.fetch("n2")  # the code is as good as before
+            await both.fetch("n2")  # the code is still valid
 
         await both.run(visits)
         return both
@@ -538,7 +541,7 @@ def test_what_the_new_node_has_against_it_is_said_on_both_sides(tmp_path: Path) 
     assert "has not taken the files: n9 is not a node" in said[0] and "has not taken the files: üü" in said[1]
 
 
-def test_files_that_could_not_be_written_are_said_on_both_sides(tmp_path: Path) -> None:
+def test_a_write_error_is_shown_on_both_sides(tmp_path: Path) -> None:
     (tmp_path / "new/authkey").mkdir(parents=True)
 
     async def run() -> Both:
@@ -572,7 +575,7 @@ def quorate(home: Path, *arguments: str, **more: Any) -> Iterator[subprocess.Pop
         try:
             yield process
         finally:
-            process.kill()  # one that a failed test leaves behind would be waited for without end
+            process.kill()  # otherwise a failed test would wait for the process forever
 
 
 def line_to_type(inviting: subprocess.Popen[str]) -> list[str]:
@@ -609,7 +612,7 @@ def test_a_second_node_by_two_commands(tmp_path: Path) -> None:
 
 
 def test_the_code_comes_from_standard_input_or_a_terminal_that_does_not_show_it(tmp_path: Path) -> None:
-    """And `quorate invite` at a terminal does not print it in a line to type."""
+    """At a terminal, `quorate invite` also keeps the code out of the command line that it prints."""
     old = tmp_path / "old"
     old.mkdir()
     (old / "quorate.toml").write_text(text(tmp_path))
@@ -648,9 +651,8 @@ def test_the_code_comes_from_standard_input_or_a_terminal_that_does_not_show_it(
                 with quorate(
                     new, "join", "--port", port, "127.0.0.1", *places, stdin=keyboard, start_new_session=True
                 ) as joining:
-                    assert (
-                        joining.stdout is not None and joining.stdout.read(5) == "Code:"
-                    )  # what is typed earlier is thrown away
+                    # Input typed before the prompt is discarded.
+                    assert joining.stdout is not None and joining.stdout.read(5) == "Code:"
                     os.write(person, f"{code}\n".encode())
                     told, _ = joining.communicate(timeout=PATIENCE)
                 os.set_blocking(person, False)
@@ -680,7 +682,7 @@ def test_an_invitation_is_withdrawn_by_ctrl_c(tmp_path: Path) -> None:
     assert inviting.returncode == 1 and "withdrawn, and n3 did not get its files" in said and "Traceback" not in said
 
 
-def test_join_without_a_line_says_where_it_comes_from(
+def test_join_without_arguments_points_to_invite(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(sys, "stdin", io.StringIO())

@@ -1,4 +1,4 @@
-"""`quorate explain` and `quorate dot`: each cause is named by what it is, and what would move a resource was tried."""
+"""Tests of `quorate explain` and `quorate dot`: each cause is named correctly, and each suggested change was simulated."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ def test_failures_and_their_clean_up() -> None:
     assert cleaned.target_nodes == ("n1",) and cleaned.remedy == "crm_resource --cleanup -r a -N n1"
 
 
-def test_a_failure_is_told_also_where_nothing_follows_from_it() -> None:
+def test_a_failure_is_shown_even_if_it_has_no_effect() -> None:
     failed = history("a", 1, "stop", rc=1, reason="umount: /data: target is busy")
     view, _ = asked(scenario(primitive("a"), status={1: failed}), "a")
     said = [text.format_cause(one) for one in (*view.blocked, *view.failures)]
@@ -165,8 +165,8 @@ def test_what_waits_for_a_stopped_resource_comes_with_its_start_and_with_nothing
 
 
 @pytest.mark.parametrize("name", ["b$(id)", "b;id", "b`id`", "b&gt;x"])
-def test_no_command_is_told_of_which_a_shell_would_run_a_part(name: str) -> None:
-    """The configuration may be a stranger's, and its ids any text."""
+def test_no_command_is_suggested_that_would_allow_shell_injection(name: str) -> None:
+    """The configuration may be untrusted, and its IDs can be any text."""
     order = f'<rsc_order id="o" first="{name}" then="a"/>'
     _, moves = asked(scenario(primitive(name, STOPPED) + primitive("a"), order), "a")
     assert [(move.kind, move.remedy) for move in moves if move.kind == "meta"] == [("meta", None)]
@@ -230,7 +230,7 @@ PING = (
 DATABASE = f'<clone id="c">{meta("c", promotable="true")}{primitive("db")}</clone>'
 
 
-def test_the_attribute_is_named_that_a_rule_looks_at() -> None:
+def test_the_attribute_that_a_rule_tests_is_named() -> None:
     said = told(
         scenario(primitive("a"), PING, status={1: attributes(1, pingd="0"), 2: attributes(2, pingd="1000")}), "a"
     )
@@ -259,7 +259,7 @@ def test_the_capacity_that_is_short_is_named() -> None:
     )
 
 
-def test_a_promotion_score_that_nobody_has_is_named_for_the_clone_and_for_who_depends_on_it() -> None:
+def test_a_missing_promotion_score_is_named_for_the_clone_and_its_dependents() -> None:
     root = scenario(
         DATABASE + primitive("a"),
         '<rsc_colocation id="with" rsc="a" with-rsc="c" with-rsc-role="Promoted" score="INFINITY"/>',
@@ -317,7 +317,7 @@ def test_no_start_is_promised_while_the_cluster_waits() -> None:
         "! WAITING FOR n2. Start it"
     )
     lost = protocol.WaitReason(code="fencing", text="n9 was lost and is not fenced")
-    assert "will be Started" in told(scenario(primitive("a")), "a", (lost,))  # it never ran there
+    assert "will be Started" in told(scenario(primitive("a")), "a", (lost,))  # the resource never ran on that node
 
 
 def test_unmanaged_is_what_blocks() -> None:

@@ -1,4 +1,4 @@
-"""`quorate explain` without a name: how all resources stand, what is wrong first."""
+"""`quorate explain` without a name gives the state of all resources, with problems first."""
 
 from __future__ import annotations
 
@@ -84,7 +84,7 @@ def test_what_matters_most_comes_first(name: str, lines: list[str]) -> None:
     assert [line for line in told if not line.startswith("`quorate explain NAME`")] == lines
 
 
-def test_a_node_that_is_here_and_rests_is_the_cause_and_not_one_that_is_away() -> None:
+def test_an_online_standby_node_is_the_cause_rather_than_an_offline_one() -> None:
     state = cluster(up("power"), standby=(2, 3), away={1: "down"}, **ONE)
     assert (
         "app    does not run: node n2 is in standby (standby)"
@@ -92,7 +92,7 @@ def test_a_node_that_is_here_and_rests_is_the_cause_and_not_one_that_is_away() -
     )
 
 
-def test_who_may_not_read_the_status_is_told_so_and_nothing_else() -> None:
+def test_a_user_who_may_not_read_the_status_is_told_only_that() -> None:
     state = cluster(up("power"), **ONE)
     root = state.cib.root
     root.remove(next(root.iterchildren("status")))

@@ -1,4 +1,4 @@
-"""`quorate explain` names what stops a resource, also where that is another one, and a change that brings it back."""
+"""`quorate explain` names what stops a resource, even if that is another resource, and a change that brings it back."""
 
 from __future__ import annotations
 
@@ -99,7 +99,7 @@ def test_what_needs_a_failed_resource_gets_its_cleanup_and_keeps_its_constraint(
     assert remedies(root, "web") == [(f"crm_resource --cleanup -r store -N n{n}", (f"n{n}",)) for n in (1, 2)]
 
 
-def test_nobody_is_blamed_for_an_option_that_nobody_has_set() -> None:
+def test_an_option_that_nobody_has_set_is_not_blamed() -> None:
     root = scenario(primitive("a"))
     option = root.find(".//nvpair[@name='fencing-enabled']")
     assert option is not None
@@ -109,7 +109,7 @@ def test_nobody_is_blamed_for_an_option_that_nobody_has_set() -> None:
     assert "if there were a fence device -> n1" in said
 
 
-def test_one_failure_that_counts_for_all_nodes_is_told_as_one() -> None:
+def test_a_failure_that_affects_all_nodes_is_shown_once() -> None:
     said = told(scenario(primitive("a"), status={2: failed(2, "a", rc=6)}), "a")
     assert "does not run: a_start_0 failed on n2: rc=6 it says why (this counts for all nodes)\n" in said
 
@@ -136,7 +136,7 @@ def test_a_failure_that_comes_again_names_its_cause_first(rc: int, first: str) -
     assert f"What would change where a is:\n  * {first} -> n1\n" in told(root, "a")
 
 
-def test_what_the_cluster_tries_again_by_itself_says_when() -> None:
+def test_an_automatic_retry_is_shown_with_its_time() -> None:
     timeout = meta("a", failure_timeout="300s")
     root = scenario(primitive("a", timeout), status={1: failed(1, "a"), 2: failed(2, "a")})
     for node, at in (("1", NOW - 60), ("2", NOW - 50)):
@@ -153,7 +153,7 @@ def test_the_command_that_lifts_a_ban_is_named() -> None:
     assert "somebody has set this ban: ask why before you lift it: crm_resource --clear -r a\n" in said
 
 
-def test_of_a_lost_node_nobody_says_that_something_runs_there() -> None:
+def test_nothing_is_reported_as_running_on_a_lost_node() -> None:
     root = scenario(
         primitive("a") + '<primitive id="power" class="stonith" type="fence_x"/>',
         status={2: histories(2, a=("stop", 1, 0))},
@@ -165,8 +165,8 @@ def test_of_a_lost_node_nobody_says_that_something_runs_there() -> None:
         state.set(name, value)
     said = command.format_explanation(root, NOW, "a", None, False)
     assert said.startswith("a: was Started on n2, which is lost; will be Started on n1\n")
-    assert "--cleanup" not in said  # nobody there can say whether it still runs
-    assert "were higher by" not in said and "put in standby" not in said  # no wish helps before the fencing
+    assert "--cleanup" not in said  # the lost node cannot report whether it still runs
+    assert "were higher by" not in said and "put in standby" not in said  # no preference helps before the fencing
 
 
 def test_a_connection_that_waits_before_it_is_tried_again_says_so() -> None:

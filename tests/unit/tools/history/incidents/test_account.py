@@ -1,4 +1,6 @@
-"""The account of incidents: what belongs together, what was not served for how long, and what is over."""
+"""Tests of incident reports: which facts belong together, which services were unavailable for how long, and what is
+over.
+"""
 
 from __future__ import annotations
 
@@ -21,12 +23,12 @@ def told(one: Incident) -> str:
 
 
 def away(one: Incident) -> list[tuple[str, float, float | None]]:
-    """(resource, since, until) in seconds, from the first sign on."""
+    """Return (resource, noticed, until) of each interruption, with times in seconds."""
     return [(each.resource, each.noticed / SECOND, each.until and each.until / SECOND) for each in one.interruptions]
 
 
 def test_each_interruption_counts_and_not_the_time_between_them() -> None:
-    """A node is emptied, and takes its service back eight seconds later."""
+    """A node is drained, and takes its service back eight seconds later."""
     moves = [*done(0.1, "stop", "n1", took_s=0.1), *done(0.2, "start", "n2", took_s=0.1)]
     home = [*done(8.1, "stop", "n2", took_s=0.1), *done(8.2, "start", "n1", took_s=0.1)]
     (one,) = group_into_incidents(
@@ -42,8 +44,11 @@ def test_a_clone_serves_as_long_as_one_instance_runs() -> None:
     assert one.interruptions == () and "Unavailable" not in told(one)
 
 
-def test_what_ran_on_a_node_that_is_fenced_before_it_is_missed_was_away() -> None:
-    """A stop has failed, and the device is fast. The loss of the node makes a new plan, and the old one's request is never answered."""
+def test_services_of_a_node_fenced_before_its_loss_is_seen_were_unavailable() -> None:
+    """A stop has failed and the fence device is fast.
+
+    The node's loss triggers a new transition, so the old one's fencing request is never answered.
+    """
     first = [
         runs(("fs", "n3"), ("pgsql", "n3")),
         dies(0, "n3", "pgsql"),
@@ -101,7 +106,7 @@ def test_the_last_answer_of_a_service_is_that_of_its_monitor() -> None:
     assert "Unavailable: web for 3.0 to 13.0 s" in told(one)
 
 
-def test_a_service_that_somebody_stops_is_not_missed() -> None:
+def test_a_deliberate_stop_is_not_an_incident() -> None:
     stopped = fact(0.5, FactKind.CONFIGURATION, configuration=runs(("a", "n1")).configuration)
     known = [runs(("a", "n1"), ("web", "n1")), typed(0, "crm resource stop web"), stopped]
     assert group_into_incidents([*known, *done(1, "stop", "n1")]) == []
@@ -117,7 +122,7 @@ def test_the_services_of_a_node_whose_manager_is_started_again_run_on() -> None:
 
 
 def _attempts(*seconds: int) -> list[Fact]:
-    """Of a device that does not work."""
+    """Return failed fencing attempts at the given times."""
     asked = [
         fact(
             at,
@@ -147,7 +152,7 @@ def test_an_outage_is_not_over_and_further_attempts_belong_to_it() -> None:
 
 
 def test_what_a_person_has_confirmed_was_not_fenced() -> None:
-    """After 70 s: the wait belongs to the incident."""
+    """The confirmation comes after 70 s, and the wait belongs to the incident."""
     known = [runs(("goods", "n2")), fact(0, FactKind.NODE_LOST, node="n2"), *_attempts(1)]
     (one,) = group_into_incidents(
         [*known, fact(70, FactKind.CONFIRMED_OFF, node="n2", actor="manual"), *done(70.1, "start", "n1", "goods")]
@@ -157,7 +162,7 @@ def test_what_a_person_has_confirmed_was_not_fenced() -> None:
     assert "a person has confirmed that n2 is off" in said and "was fenced" not in said and "IS FENCED" not in said
 
 
-def test_the_wait_for_a_persons_word_belongs_to_the_incident() -> None:
+def test_the_wait_for_a_manual_decision_belongs_to_the_incident() -> None:
     word = fact(69, FactKind.FAILOVER_DECISION, node="n2", actor="anna", reason_text="now")
     lapsed = fact(69.1, FactKind.WAIT_EXPIRED, node="n2", reason_text="anna has said so")
     (one,) = group_into_incidents(
@@ -194,8 +199,8 @@ def test_a_service_that_nobody_can_start_is_down_until_somebody_can() -> None:
     assert away(one) == [("web", 0, 502)] and "root@n1 typed: crm configure edit" in told(one)
 
 
-def test_what_agents_write_keeps_no_incident_open_and_is_not_told() -> None:
-    """A service dies, and again half a minute later. Its agent writes an attribute every five seconds."""
+def test_attributes_written_by_agents_keep_no_incident_open_and_are_not_shown() -> None:
+    """A service crashes twice, half a minute apart. Its agent writes an attribute every five seconds."""
     written = [
         fact(at + 0.5, FactKind.ATTRIBUTE, operation="data-status", node="n1", reason_text="data-status is LATEST")
         for at in range(-60, 60, 5)
@@ -216,7 +221,7 @@ def test_an_attribute_that_moved_a_service_is_its_cause() -> None:
     )
 
 
-def test_a_service_that_runs_on_two_nodes_is_told_so() -> None:
+def test_a_service_that_runs_on_two_nodes_is_reported_as_such() -> None:
     found = [
         fact(at, FactKind.MONITOR_RESULT, node=node, resource="svc", operation="monitor", rc=0)
         for at, node in ((0, "n1"), (0.1, "n2"))
@@ -232,8 +237,11 @@ def test_a_service_that_runs_on_two_nodes_is_told_so() -> None:
     assert told(one).endswith("In short: svc was found running on n1 and n2 at once, then svc runs on n1")
 
 
-def test_in_short_has_something_behind_it() -> None:
-    """All cluster processes of n1 were killed, and there is no fencing. The service runs on there, and is started elsewhere."""
+def test_the_summary_line_is_never_empty() -> None:
+    """All cluster processes on n1 were killed and there is no fencing.
+
+    The service keeps running there and is also started elsewhere.
+    """
     lapsed = [
         fact(85, FactKind.WAIT_EXPIRED, node="n1", is_alive=True, reason_text="x"),
         fact(85.1, FactKind.WAIT_EXPIRED, node="n1", reason_text="stonith-disabled"),
@@ -270,8 +278,8 @@ def test_a_first_start_is_no_incident() -> None:
     assert group_into_incidents([typed(0, "crm configure primitive web"), *done(1, "start", "n2")]) == []
 
 
-def test_what_is_under_way_keeps_an_incident_open() -> None:
-    """A stop that takes a minute until its time is over."""
+def test_a_pending_action_keeps_an_incident_open() -> None:
+    """A stop runs for a minute until it times out."""
     stop = begun(1, "stop", "n1")
     facts = [
         dies(0, "n1"),
@@ -316,7 +324,7 @@ def test_a_node_that_is_lost_soon_after_a_change_is_an_incident_of_its_own() -> 
 
 
 def test_a_failed_stop_follows_from_the_last_command_and_not_from_earlier_ones() -> None:
-    """Which may have changed two things."""
+    """The last command may have made two changes."""
     failed = fact(5, FactKind.ACTION_FAILED, operation="stop", node="n1", resource="web")
     moves = [typed(at, "crm resource move web") for at in (4, 4.1)]
     (one,) = group_into_incidents([typed(0, "crm configure primitive web"), *moves, failed])
@@ -337,7 +345,7 @@ def test_a_long_command_is_cut() -> None:
     assert max(map(len, format_incident(one, "n1"))) < 300
 
 
-def test_a_wait_that_ended_early_is_not_told() -> None:
+def test_a_wait_that_ended_early_is_not_shown() -> None:
     fencing = fact(
         1,
         FactKind.FENCING_REQUESTED,

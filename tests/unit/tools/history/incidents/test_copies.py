@@ -1,4 +1,4 @@
-"""A service that was found running on two nodes is told wherever people look, until somebody has cleaned up."""
+"""A service that was found active on two nodes is reported in every tool until somebody cleans it up."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ ENDED = {2: {"#found-twice-app": f"{AT} n1 n2"}}
 
 
 def after() -> State:
-    """Both were stopped, and one was started."""
+    """Return the cluster after both instances were stopped and one was started."""
     here, there = history("app", ran("app", "start", at=AT + 5)), history("app", ran("app", "stop", at=AT + 3))
     return cluster(up("power") + here, there, resources=APP + POWER, attributes=ENDED)
 
@@ -67,7 +67,7 @@ def test_a_probe_shows_it_when_the_service_answers_elsewhere(
     assert detect_multiple_active(cib, found, ("n2",), AT) is None, "n1 is lost"
 
 
-def test_the_dc_writes_it_down_until_somebody_cleans_up() -> None:
+def test_the_dc_records_it_until_somebody_cleans_up() -> None:
     rig = ControllerRig(cib_with(resources=APP))
     rig.all_online()
     for node, key in (("n1", "1:1:7:u"), ("n2", "2:1:7:u")):
@@ -89,7 +89,10 @@ def test_the_dc_writes_it_down_until_somebody_cleans_up() -> None:
 
 
 def test_it_outlives_the_restart_of_one_node() -> None:
-    """A node loses its transient attributes then. What an earlier version wrote on one node alone counts too."""
+    """A restart drops the node's transient attributes.
+
+    A record that an earlier version wrote on only one node counts too.
+    """
     one = cluster("", "", resources=APP, attributes=ENDED)
     both = cluster("", "", resources=APP, attributes={1: {"#found-twice-app": f"{AT + 9} n1 n2"}, **ENDED})
     assert [

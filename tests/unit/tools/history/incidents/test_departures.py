@@ -1,4 +1,4 @@
-"""An incident says what made a node leave, and which action it was running."""
+"""An incident says why a node left, and which action it was running."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ AGENT = StopSignal(name="SIGTERM", pid=812, process="Filesystem")
         ({}, ""),
     ],
 )
-def test_only_a_command_is_a_person(fields: dict[str, object], how: str) -> None:
+def test_only_a_command_is_attributed_to_a_person(fields: dict[str, object], how: str) -> None:
     leaves = facts_of_entry(10 * SECOND, ShutdownAsked(node="n1", at=10, **fields))
     lines = account(runs(("web", "n1")), *leaves, *done(11, "stop", "n1"), *done(12, "start", "n2"))
     assert lines[2].endswith(f"n1 is to be stopped{how}")
