@@ -1,5 +1,4 @@
-"""What a user may read and write, with a configuration in a file: CIB_user, cibadmin --user and --show-access; and
-CIB_file=-."""
+"""Tests of ACLs on a CIB file (CIB_user, cibadmin --user and --show-access), and of CIB_file=-."""
 
 from __future__ import annotations
 
@@ -76,7 +75,7 @@ def test_access_is_shown(file: File) -> None:
     assert file.run("cibadmin", "-Q", "--show-access", "--user", "root")[0] == 78
 
 
-def test_a_search_that_no_node_does_is_told_and_hides_all(file: File) -> None:
+def test_a_slow_acl_xpath_is_reported_and_hides_everything(file: File) -> None:
     file.path.write_text(CIB.replace("//acls", "//acls/.."))
     code, _, said = file.run("crm_verify", "-V", "-x", str(file.path))
     assert code == 78 and "r3: '//acls/..' in an ACL may be slow on every node" in said
@@ -84,7 +83,7 @@ def test_a_search_that_no_node_does_is_told_and_hides_all(file: File) -> None:
 
 
 class Asked:
-    """A way to a manager that remembers what it was asked."""
+    """A fake manager connection that records its requests."""
 
     client = user = ""
 

@@ -1,4 +1,7 @@
-"""What stock resource agents look for in the commands' output, with their own text searches in a shell of their own."""
+"""Stock resource agents must find what they expect in the commands' output.
+
+The tests run the agents' own text filters in a shell.
+"""
 
 from __future__ import annotations
 
@@ -69,7 +72,7 @@ def test_an_instance_is_promoted_only_when_its_promotion_is_done(manager: FakeMa
 
 
 def test_the_configuration_may_come_through_a_pipe_without_a_schema() -> None:
-    """As ocf-shellfuncs hands it over for an agent in a container."""
+    """ocf-shellfuncs passes the CIB in this way for an agent in a container."""
     reader, writer = os.pipe()
     with open(writer, "w") as pipe:
         pipe.write(CLUSTER.format(operations=PROMOTED).replace("pacemaker-3.9", "none"))
@@ -84,7 +87,7 @@ def test_the_configuration_may_come_through_a_pipe_without_a_schema() -> None:
 @pytest.mark.parametrize(
     ("task", "role"), [("start", "Starting"), ("promote", "Promoting"), ("demote", "Demoting"), ("stop", "Stopping")]
 )
-def test_the_role_tells_what_is_under_way(manager: FakeManager, task: str, role: str) -> None:
+def test_the_role_shows_a_pending_operation(manager: FakeManager, task: str, role: str) -> None:
     with_operations(manager, UNDER_WAY.format(task=task))
     document = ask(manager, "crm_mon", "--output-as=xml")
     assert (
@@ -102,7 +105,7 @@ def test_a_warning_with_a_percent_sign_hides_nothing_from_a_shells_printf(manage
 
 
 def test_values_are_cut_out_of_the_configuration_line_by_line(manager: FakeManager) -> None:
-    """The cluster agent of RabbitMQ."""
+    """The RabbitMQ cluster agent does this."""
     with_operations(manager, "")
     found = ask(manager, "cibadmin", "-Q", "--xpath", "//node_state[@crmd='online']//nvpair[@name='rmq-cookie']")
     assert search(found, 'grep rmq-cookie | sed -n -e "s/^.*value=.\\(.*\\)\\".*$/\\1/p"') == (0, "a b\nc\n")
@@ -133,15 +136,15 @@ def test_the_agent_of_the_dlm_sees_that_fencing_is_under_way(manager: FakeManage
         )
 
 
-def test_the_last_word_of_an_operation_under_way(manager: FakeManager) -> None:
-    """The agents for Azure's events take it from each line."""
+def test_a_listed_operation_ends_with_its_state(manager: FakeManager) -> None:
+    """The Azure events agents read the last word of each line."""
     with_operations(manager, PROMOTED + UNDER_WAY.format(task="promote"))
     lines = ask(manager, "crm_resource", "--list-operations", "-N", "n1").rstrip("\n").split("\n")
     assert sorted(line.split()[-1] for line in lines) == ["complete", "pending"]
 
 
 def test_members_and_attributes_as_words(manager: FakeManager) -> None:
-    """The agents of Db2, RabbitMQ, OpenStack and MariaDB."""
+    """The Db2, RabbitMQ, OpenStack and MariaDB agents parse this output."""
     ask(manager, "attrd_updater", "-n", "ports", "-U", "net:7,other:8")
     answer = ask(manager, "attrd_updater", "--query", "-n", "ports", "-N", "node1")
     assert search(answer, 'awk -F= \'{gsub("\\"","");print $NF}\'')[1] == "net:7,other:8\n"
@@ -155,7 +158,7 @@ def test_members_and_attributes_as_words(manager: FakeManager) -> None:
 
 
 def test_without_a_cluster_the_message_says_not_connected(tmp_path: Path) -> None:
-    """The agents of Xen and libvirt leave utilization alone then."""
+    """The Xen and libvirt agents then skip updating utilization."""
     call, _, err = capturing_invocation(
         "crm_resource", "-Q", "-r", "vm", "-z", "-g", "cpu", environ={"QUORATE_RUN": str(tmp_path)}
     )

@@ -1,4 +1,6 @@
-"""Mistakes in a CIB: each is told with its place and what to do, with Pacemaker's exit code, and starts nothing that it should not."""
+"""Each error in a CIB is reported with its location, a remedy and Pacemaker's exit code, and starts nothing that it
+should not.
+"""
 
 from __future__ import annotations
 
@@ -171,7 +173,7 @@ MISTAKES = {
 
 
 @pytest.mark.parametrize("name", MISTAKES)
-def test_a_mistake_is_told_with_its_place(name: str) -> None:
+def test_an_error_is_reported_with_its_location(name: str) -> None:
     text, told = MISTAKES[name]
     code, lines = verify(text, "-V")
     assert code == 78 and told in lines
@@ -198,7 +200,8 @@ def starts(text: str) -> dict[str, str | None]:
     done: set[int] = set()
     found: dict[str, str | None] = {}
     waiting = list(graph.synapses)
-    while ready := [synapse for synapse in waiting if set(synapse.inputs) <= done]:  # what can ever be reached
+    # Collect the actions that can ever run.
+    while ready := [synapse for synapse in waiting if set(synapse.inputs) <= done]:
         for synapse in ready:
             waiting.remove(synapse)
             done |= {action.id for action in synapse.actions}
@@ -207,13 +210,13 @@ def starts(text: str) -> dict[str, str | None]:
 
 
 def test_a_rule_with_a_bad_date_means_nothing() -> None:
-    """As in Pacemaker: nobody's service stops for a date that was written as at home."""
+    """As in Pacemaker, a date in a local format does not stop a service."""
     assert starts(two_nodes(A, rule("-INFINITY", SOMEDAY))) == {"a": "n1"}
     assert starts(two_nodes(A, rule("INFINITY", SOMEDAY))) == {"a": "n1"}
 
 
-def test_a_number_of_instances_that_is_none_starts_none() -> None:
-    """As with Pacemaker."""
+def test_an_invalid_clone_max_starts_no_instance() -> None:
+    """Pacemaker behaves in the same way."""
     number = '<clone id="c"><meta_attributes id="m"><nvpair id="n" name="clone-max" value="all"/></meta_attributes>'
     assert starts(two_nodes(f"{number}{A}</clone>")) == {}
 

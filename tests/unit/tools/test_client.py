@@ -1,4 +1,4 @@
-"""The connection to the manager: missing daemon, refusals, lost answers."""
+"""Tests of the connection to the manager: a missing daemon, refusals and lost replies."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def test_without_a_manager_the_exit_code_is_102(tmp_path: Path) -> None:
 
 def test_a_manager_that_is_being_started_again_is_waited_for(tmp_path: Path) -> None:
     with FakeManager(str(tmp_path)):
-        pass  # it leaves its socket behind, as a killed one does
+        pass  # it leaves its socket behind, like a killed manager
     path = tmp_path / "manager.sock"
     backend = LiveBackend(str(tmp_path), client="test")
     answers: list[bytes | None] = []
@@ -57,7 +57,7 @@ def test_a_manager_that_is_being_started_again_is_waited_for(tmp_path: Path) -> 
 
 
 def test_a_command_outlives_a_manager_that_ends(tmp_path: Path) -> None:
-    """Commands have SIGPIPE's default, for `crm_mon | head`; a closed connection must not raise it."""
+    """Commands keep the default SIGPIPE action for `crm_mon | head`, so a closed connection must not raise that signal."""
     code = """
 import signal, socket, sys
 from quorate.model.messages import protocol

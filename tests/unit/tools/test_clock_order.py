@@ -1,4 +1,4 @@
-"""The later change counts, also if the clock was fast at the earlier one."""
+"""The later change wins, even if the clock was fast during the earlier one."""
 
 from __future__ import annotations
 

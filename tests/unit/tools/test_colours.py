@@ -1,4 +1,4 @@
-"""Colours and keys at a terminal, and that nobody else sees them. A pseudo-terminal plays the terminal."""
+"""Tests of colours and keys on a pseudo-terminal, and that other output has no colours."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ STYLE = re.compile(r"\033\[([\d;]*)m(.*?)\033\[0m")
 
 
 def styled(line: str, rules: object = _COLOUR_RULES) -> tuple[str, str] | None:
-    """What is painted, and how."""
+    """Return the first coloured text and its style, or None."""
     painted = colourize(line, rules)  # type: ignore[arg-type]
     assert re.sub(r"\033\[[\d;]*m", "", painted) == line
     found = STYLE.search(painted)
@@ -140,7 +140,7 @@ def test_what_programs_read_has_no_colours(words: tuple[str, ...], tmp_path: Pat
     assert "\033" not in out.getvalue() + (file.read_text() if file.exists() else "")
 
 
-def test_crm_can_be_told_to_be_plain(tmp_path: Path) -> None:
+def test_crm_has_a_plain_display_option(tmp_path: Path) -> None:
     with FakeManager(str(tmp_path)):
         call, out, _ = capturing_invocation(
             "crm", "-D", "plain", "status", environ={"QUORATE_RUN": str(tmp_path), "TERM": "xterm"}
@@ -157,7 +157,7 @@ def test_each_key_switches_its_part_and_back() -> None:
         assert (key.is_on(shown), set(shown.sections), shown.fence_level) != first
         for _ in range(1 if key.letter != "m" else 3):
             options.on_key(shown, key.letter)
-        if key.letter not in "tm":  # these bring sections that stay
+        if key.letter not in "tm":  # these keys add sections that stay
             assert (key.is_on(shown), shown.sections) == first[:2]
     assert not options.on_key(DisplayOptions(), "x")
 
@@ -170,7 +170,7 @@ def test_times_come_with_the_operations_and_go_with_them() -> None:
     assert not shown.show_timing and not shown.has_section("operations")
 
 
-def test_what_has_no_room_is_counted() -> None:
+def test_lines_that_do_not_fit_are_counted() -> None:
     assert truncate_to_screen(["a", "b", "c"], 80, 3) == ["a", "b", "c"]
     assert truncate_to_screen(["a", "b" * 100, "c", "d"], 80, 4) == [
         "a",
@@ -181,7 +181,7 @@ def test_what_has_no_room_is_counted() -> None:
 
 
 class Terminal:
-    """What a person sees and types."""
+    """The user's side of a pseudo-terminal."""
 
     def __init__(self, master: int) -> None:
         self._master = master
@@ -200,7 +200,7 @@ class Terminal:
         os.write(self._master, letter.encode())
 
     def wait_for(self, text: str) -> str:
-        """All since the last time."""
+        """Wait for `text`, and return all output since the previous call."""
         while text not in self.seen:
             ready, _, _ = select.select([self._master], [], [], PATIENCE_SECONDS)
             assert ready, self.seen

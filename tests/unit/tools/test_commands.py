@@ -1,4 +1,7 @@
-"""Commands on a CIB in a file: what they change, print and return. Shapes are those of Pacemaker's own commands."""
+"""Tests of commands on a CIB file: what they change, print and return.
+
+The formats are those of Pacemaker's commands.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +43,7 @@ def test_patch_from_standard_input(shell: Shell) -> None:
 
 
 def test_a_patch_without_versions_is_for_a_configuration_that_others_have_changed(shell: Shell) -> None:
-    """`pcs cluster cib-push FILE diff-against=FILE`."""
+    """`pcs cluster cib-push FILE diff-against=FILE` works in this way."""
     original = shell.ok("cibadmin", "-Q")
     (shell.path.parent / "a.xml").write_text(original)
     changed = original.replace('type="Stateful"', 'type="Stateful" description="new"').replace(
@@ -228,7 +231,7 @@ def test_crm_resource_runs_agents_by_hand(shell: Shell, tmp_path: Path) -> None:
 
 
 def test_crm_resource_shows_the_digest_that_pacemaker_records(shell: Shell) -> None:
-    """The md5 that Pacemaker records for a resource without parameters."""
+    """This is the MD5 digest that Pacemaker records for a resource without parameters."""
     assert shell.ok("crm_resource", "-r", "r1", "--digests", "-N", "node1").startswith(
         "f2317cad3d54cec5d7d7aa7d0bf35cf8 (all parameters)\n"
     )
@@ -290,7 +293,7 @@ def test_crm_ticket_grants_only_by_force_and_unknown_names_exit_with_105(shell: 
 
 
 def test_a_ticket_takes_all_orders_of_one_call(shell: Shell) -> None:
-    """As booth gives them: the ticket with its owner, its expiry and its term."""
+    """booth sets the ticket together with its owner, expiry and term."""
 
     def state() -> dict[str, str]:
         found = etree.fromstring(shell.path.read_bytes()).find("status/tickets/ticket_state")
@@ -341,12 +344,13 @@ def test_crm_shadow_exits_with_the_code_of_each_step(shell: Shell, tmp_path: Pat
         assert pacemaker_commands.execute(call) == code, err.getvalue()
 
 
+# These have the options of crmsh and Corosync.
 OWN_MANNERS = (
     "crm",
     "corosync-cfgtool",
     "corosync-cmapctl",
     "corosync-quorumtool",
-)  # options as crmsh and Corosync have them
+)
 
 
 @pytest.mark.parametrize("name", sorted(name for name in COMPAT_COMMANDS if name not in OWN_MANNERS))
@@ -358,7 +362,7 @@ def test_every_command_has_help_and_version(shell: Shell, name: str) -> None:
 
 
 def test_an_instance_is_moved_by_the_name_of_its_configuration(shell: Shell) -> None:
-    """`r4:0` is no id that a constraint could have."""
+    """`r4:0` is not an ID that a constraint could refer to."""
     shell.ok("crm_resource", "-r", "r4", "--ban", "--node", "node2", "--lifetime", "PT5M")
     assert 'id="cli-ban-r4-on-node2"' in shell.text
 

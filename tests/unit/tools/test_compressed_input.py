@@ -1,4 +1,4 @@
-"""A compressed scheduler input where a configuration is expected: it is read, whatever its name, and never written over."""
+"""A compressed scheduler input is accepted as a configuration whatever its name, and is never overwritten."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def test_it_is_not_changed(saved: Path, words: tuple[str, ...]) -> None:
     assert saved.read_bytes() == before
 
 
-def test_one_that_is_cut_short(saved: Path) -> None:
+def test_a_truncated_input_gives_a_clean_error(saved: Path) -> None:
     saved.write_bytes(saved.read_bytes()[:90])
     code, _, err = run(saved, "cibadmin", "-Q")
     assert code != 0 and "damaged or truncated" in err and len(err.splitlines()) == 1

@@ -81,7 +81,7 @@ def test_links_of_root_and_of_the_kernel_are_followed(tmp_path: Path) -> None:
 
 @pytest.fixture
 def ocf_environ(script: Path, tmp_path: Path) -> dict[str, str]:
-    """An environment in which the user's script is the agent ocf:vendor:App."""
+    """Return an environment in which the user's script is the agent ocf:vendor:App."""
     (tmp_path / "resource.d/vendor").mkdir(parents=True)
     script.rename(tmp_path / "resource.d/vendor/App")
     return {"OCF_ROOT": str(tmp_path)}

@@ -1,4 +1,4 @@
-"""The first lines of `crm_mon` and `quorate status`: what is down, and what the next lost node would take down."""
+"""Tests of the headlines of `crm_mon` and `quorate status`: what is down, and what the next node loss would take down."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ from .fake_manager import CIB, FakeManager
             "a node is lost with its services",
             ("n2 is offline. If one more node is lost, the cluster loses quorum and stops all services",),
         ),
-        # the manager tells what is waited for
+        # the manager reports what it is waiting for
         (
             "this partition has no quorum",
             ("n2 is lost. It is unknown whether web still runs there. This began 1 minute ago",),

@@ -1,4 +1,4 @@
-"""What a user may not see does not count as stopped: commands that say what runs, for somebody whom access lists keep from the status."""
+"""Resources that ACLs hide from a user are not reported as stopped by the commands that show what runs."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def test_parameters_can_be_read_all_the_same(place: Path) -> None:
     assert pacemaker_commands.execute(call) == 0 and 'id="web"' in out.getvalue(), err.getvalue()
 
 
-def test_crm_mon_begins_with_it(place: Path) -> None:
+def test_crm_mon_begins_with_the_acl_notice(place: Path) -> None:
     assert crm_mon(place, "-1").startswith(f"!! {TOLD}")
     assert crm_mon(place, "--simple-status").startswith(f"CLUSTER WARN: {TOLD}")
 
@@ -60,7 +60,7 @@ def test_explain_does_not_say_that_it_is_stopped(place: Path) -> None:
 
 
 def test_a_node_that_has_not_joined_yet_hides_nothing(manager: FakeManager, place: Path) -> None:
-    """A script asks right after the start, as root."""
+    """A script may ask as root right after the node starts."""
     manager.is_joined = False
     call, out, err = capturing_invocation("crm_resource", "--list", environ={"QUORATE_RUN": str(place), "TZ": "UTC"})
     assert pacemaker_commands.execute(call) == 0 and "web" in out.getvalue() and TOLD not in err.getvalue()

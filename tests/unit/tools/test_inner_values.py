@@ -1,4 +1,4 @@
-"""Meta attributes of groups, clones and bundles: what is asked for counts for all that is inside."""
+"""A meta attribute that is set on a group, clone or bundle applies to everything inside it."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ DUMMY = "ocf:heartbeat:Dummy"
 
 
 def started(id: str) -> str:
-    """A primitive with a target role of its own."""
+    """Return a primitive with its own target role."""
     role = f'<meta_attributes id="{id}-m"><nvpair id="{id}-m-v" name="target-role" value="Started"/></meta_attributes>'
     return primitive(id, role, DUMMY)
 
@@ -54,7 +54,7 @@ def run(cib: Path, name: str, *args: str) -> tuple[int, str, str]:
 
 
 def values(cib: Path, attribute: str) -> dict[str, str | None]:
-    """What each primitive goes by."""
+    """Return the effective value of the attribute for each primitive."""
     ws = unpack(etree.parse(str(cib)).getroot(), 1_700_000_000)
     wanted = " ".join(NAMES.values()).split()
     return {name: rsc.meta.get(attribute) for rsc in ws.all_resources if (name := rsc.id.partition(":")[0]) in wanted}
@@ -84,7 +84,7 @@ def test_what_is_deleted_is_gone_inside_too(cib: Path, resource: str) -> None:
     assert b"is-managed" not in cib.read_bytes()
 
 
-def test_force_and_a_named_set_are_for_the_one_alone(cib: Path) -> None:
+def test_force_and_a_named_set_change_only_the_resource_itself(cib: Path) -> None:
     for words in (["--force"], ["-s", "web-x"]):
         assert run(cib, "crm_resource", "-r", "web", "-m", "-p", "target-role", "-v", "Stopped", *words)[0] == 0
         assert values(cib, "target-role")["vip"] == "Started"
@@ -98,8 +98,8 @@ def test_of_two_values_none_is_guessed_and_nothing_is_changed(cib: Path) -> None
     assert values(cib, "target-role")["vip"] == "Started"
 
 
-def test_a_value_that_does_not_count_is_no_success(cib: Path) -> None:
-    """It stands in a set whose rule does not hold."""
+def test_a_value_that_has_no_effect_is_an_error(cib: Path) -> None:
+    """The value is in a set whose rule does not apply."""
     rule = '<rule id="r" score="0"><date_expression id="d" operation="lt" end="2001-01-01"/></rule>'
     old = f'<meta_attributes id="web-old">{rule}<nvpair id="web-old-v" name="target-role" value="Started"/></meta_attributes>'
     cib.write_text(cib.read_text().replace('<group id="web">', f'<group id="web">{old}'))
@@ -117,8 +117,10 @@ def test_groups_that_go_with_it_are_changed_whole(cib: Path) -> None:
     assert {found[name] for name in ("p1", *NAMES["web"].split())} == {"Stopped"}
 
 
-def test_what_is_left_alone_is_told(cib: Path) -> None:
-    """A stop of what is not managed is kept for later: nobody should think that the service has stopped."""
+def test_a_stop_without_effect_is_reported(cib: Path) -> None:
+    """The stop of an unmanaged resource is only stored for later, so the user must not think that the service has
+    stopped.
+    """
     history = """<status><node_state id="1" uname="n1" in_ccm="true" crmd="online" join="member" expected="member">
         <transient_attributes id="1"/><lrm id="1"><lrm_resources><lrm_resource id="srv" class="ocf" provider="heartbeat" type="Dummy">
         <lrm_rsc_op id="srv_last_0" operation="start" call-id="1" rc-code="0" op-status="0" interval="0"
@@ -143,7 +145,7 @@ def test_what_is_left_alone_is_told(cib: Path) -> None:
 
 
 def test_the_values_of_a_clone_and_of_what_is_inside_are_listed_before_one_is_changed(cib: Path) -> None:
-    """As Pacemaker 3.0.0 lists them."""
+    """The format is that of Pacemaker 3.0.0."""
     assert run(cib, "crm_resource", "-r", "c2", "-m", "-p", "priority", "-v", "1")[1].startswith("Set 'c2' option: id=")
     assert run(cib, "crm_resource", "-r", "p2", "-m", "-p", "priority", "-v", "2", "--force")[1].startswith(
         "Set 'p2' option: id="

@@ -1,4 +1,4 @@
-"""Input that no cluster could take is refused before it is read to its end, or looked at."""
+"""Input that is too large for any cluster is refused before it is read to the end or parsed."""
 
 from __future__ import annotations
 

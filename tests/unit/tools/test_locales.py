@@ -1,4 +1,4 @@
-"""What commands write and read whatever the locale, and characters that nobody can see among their arguments."""
+"""Commands read and write UTF-8 in any locale, and point out invisible characters in their arguments."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def test_what_is_saved_is_utf8_in_every_locale(words: tuple[str, ...], tmp_path:
     assert "für 主库" in done.stdout.decode("utf-8")
 
 
-def test_a_refused_command_names_what_nobody_can_see(tmp_path: Path):
+def test_a_refused_command_names_invisible_characters(tmp_path: Path):
     (tmp_path / "cib.xml").write_text(CIB)
     call, _, err = capturing_invocation(
         "crm_resource", "--resource\u00a0a", "--locate", environ={"CIB_file": str(tmp_path / "cib.xml")}
@@ -54,7 +54,7 @@ def test_xml_with_invisible_characters_is_named(tmp_path: Path):
     assert pacemaker_commands.execute(call) == 78 and "nobody can see no-break space (U+00A0) in it" in err.getvalue()
 
 
-def test_quorate_writes_utf8_and_names_what_nobody_can_see():
+def test_quorate_writes_utf8_and_names_invisible_characters():
     program = "import click; from quorate.cli.wrapper import run_and_exit; run_and_exit(click.command()(lambda: click.echo('für 主库')))"
     environment = {"PYTHONIOENCODING": "latin-1", "PATH": "/usr/bin:/bin"}
     done = subprocess.run([sys.executable, "-Pc", program], env=environment, capture_output=True, check=False)

@@ -1,4 +1,4 @@
-"""What the history keeps of a command line: no secret, wherever it stands."""
+"""The command line that the history stores contains no secret, in any position."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A question about one resource gets the same answer from the narrowed CIB as from the whole."""
+"""A query about one resource gets the same answer from the narrowed CIB as from the whole."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ CIB = (
 @pytest.mark.parametrize(
     "name", ["single", "group", "first", "second", "clone", "member", "member:0", "far", "borrows"]
 )
-def test_a_narrowed_cib_gives_the_same_places(name: str) -> None:
+def test_a_narrowed_cib_gives_the_same_locations(name: str) -> None:
     found = places(CIB.encode(), name, narrowed=True)
     assert found == places(CIB.encode(), name, narrowed=False)
     assert bool(found) == (name != "borrows")
@@ -58,7 +58,7 @@ def test_the_others_are_left_out() -> None:
 
 
 @pytest.mark.parametrize("name", ["nosuch", "borrows"])
-def test_the_whole_stays_where_something_else_may_bear_on_it(name: str) -> None:
+def test_the_cib_is_not_narrowed_if_other_resources_may_matter(name: str) -> None:
     root = etree.fromstring(CIB)
     assert not resource_request.narrow_cib(root, name)
     assert etree.tostring(root) == etree.tostring(etree.fromstring(CIB))

@@ -1,4 +1,4 @@
-"""--list-options: by it pcs and others know which options there are, and which values they take."""
+"""Tests of --list-options, from which pcs and other tools learn the options and their values."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def test_the_xml_describes_every_option_as_metadata_of_an_agent(
 def test_all_that_is_accepted_is_listed() -> None:
     root = etree.fromstring(listed("crm_attribute", "--list-options=cluster", "--output-as=xml"))
     words = root.xpath('//parameter[@name="no-quorum-policy"]/content/option/@value')
-    assert {"freeze", "suicide"} <= set(words)  # the second is an old word for fence
+    assert {"freeze", "suicide"} <= set(words)  # "suicide" is an old name for "fence"
     without_effect = root.find('.//parameter[@name="load-threshold"]')
     assert without_effect is not None and without_effect.find("deprecated") is not None
 
@@ -50,7 +50,7 @@ def test_clones_have_options_that_primitives_have_not() -> None:
     assert "clone-max" not in listed("crm_resource", "--list-options=primitive", "--all")
 
 
-def test_advanced_options_are_told_when_asked_for() -> None:
+def test_advanced_options_are_listed_on_request() -> None:
     short, long = (
         listed("crm_attribute", "--list-options=cluster"),
         listed("crm_attribute", "--list-options=cluster", "--all"),

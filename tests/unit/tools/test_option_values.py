@@ -1,4 +1,4 @@
-"""A cluster option that is misspelt is refused by the shell; crm_attribute sets it, as the peer's does, with a warning."""
+"""The shell refuses a misspelt cluster option. crm_attribute sets it, as Pacemaker's does, with a warning."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def path(tmp_path: Path) -> Path:
 @pytest.mark.parametrize(
     ("name", "value"), [("stonith-enabled", "ture"), ("no-quorum-policy", "frezee"), ("dc-deadtime", "soon")]
 )
-def test_crm_attribute_sets_what_is_no_value_and_says_what_counts(path: Path, name: str, value: str) -> None:
+def test_crm_attribute_sets_an_invalid_value_and_says_what_applies(path: Path, name: str, value: str) -> None:
     code, told = attribute(path, name, value)
     assert code == 0 and f"{name}='{value}'" in told and has_message(told, "values.default-holds")
     assert f'value="{value}"' in path.read_text()
@@ -69,15 +69,14 @@ def test_crm_verify_names_a_misspelt_meta_attribute(name: str, value: str, told:
     assert told in verify(two_nodes(a_with(name, value)), "-V")[1]
 
 
-def test_crm_mon_says_it_on_top(tmp_path: Path) -> None:
+def test_crm_mon_shows_an_invalid_value_at_the_top(tmp_path: Path) -> None:
     resources = a_with("is-managed", "ture")
     with FakeManager(str(tmp_path)) as manager:
         manager.cib = Cib.parse(two_nodes(resources, options=option("no-quorum-policy", "frezee")).encode())
         call, out, _ = capturing_invocation("crm_mon", "-1", environ={"QUORATE_RUN": str(tmp_path), "TZ": "UTC"})
         assert execute(call) == 0
-    shown = [
-        line for line in out.getvalue().splitlines() if "NOT A VALID VALUE" in line
-    ]  # what is down stands above it
+    # Resources that are down are listed above it.
+    shown = [line for line in out.getvalue().splitlines() if "NOT A VALID VALUE" in line]
     assert shown[0].startswith("!! NOT A VALID VALUE: no-quorum-policy='frezee'") and has_message(
         shown[0], "values.default-holds", default="stop"
     )
@@ -111,8 +110,8 @@ def test_the_shell_refuses_a_misspelt_option(path: Path) -> None:
     assert path.read_bytes() == before
 
 
-def test_a_misspelt_meta_attribute_is_set_and_told(path: Path) -> None:
-    """As Pacemaker's commands take it; what it counts as is said at once."""
+def test_a_misspelt_meta_attribute_is_set_with_a_warning(path: Path) -> None:
+    """Pacemaker's commands accept it too. The value that applies instead is reported at once."""
     told = "resource a: is-managed='ture': must be true or false; it counts as false"
     environ = {"CIB_file": str(path)}
     call, _, err = capturing_invocation(
@@ -127,7 +126,7 @@ def test_a_misspelt_meta_attribute_is_set_and_told(path: Path) -> None:
     assert "resource c: interleave='yse': must be true or false; it counts as false" in out.getvalue() + err.getvalue()
 
 
-def test_an_option_that_another_name_overrules_is_told(path: Path) -> None:
+def test_an_option_that_another_name_overrides_is_reported(path: Path) -> None:
     assert attribute(path, "fencing-enabled", "false") == (0, "")
     code, told = attribute(path, "stonith-enabled", "true")
     assert code == 0 and has_message(
@@ -156,7 +155,7 @@ def test_a_misspelt_option_gets_a_suggestion(path: Path) -> None:
         ("crm_attribute -t crm_config -n batch-limit -v 1,000", "batch-limit='1,000' counts as 1:"),
     ],
 )
-def test_what_counts_otherwise_than_it_looks_is_told_by_each_command(path: Path, words: str, told: str) -> None:
+def test_each_command_warns_of_a_misleading_value(path: Path, words: str, told: str) -> None:
     call, _, err = capturing_invocation(*words.split(), environ={"CIB_file": str(path)})
     assert execute(call) == 0 and told in err.getvalue()
     assert bool(err.getvalue()) == bool(told)

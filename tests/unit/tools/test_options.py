@@ -1,4 +1,4 @@
-"""Option tables: forms of options, help, mistakes."""
+"""Tests of option tables: option syntax, help and errors."""
 
 from __future__ import annotations
 

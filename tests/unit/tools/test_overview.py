@@ -1,4 +1,4 @@
-"""quorate status and links."""
+"""Tests of `quorate status` and `quorate links`."""
 
 from __future__ import annotations
 

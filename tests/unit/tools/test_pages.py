@@ -1,4 +1,4 @@
-"""Man pages and completions hold every command and option, and are those that the tables make."""
+"""The man pages and completions cover every command and option, and match what the option tables generate."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def test_every_command_has_a_page_and_completions() -> None:
 
 
 def test_what_is_installed_is_what_the_tables_make() -> None:
-    """`make docs` writes them."""
+    """`make docs` regenerates the files."""
     assert {path: (SHARE / path).read_text() for path in FILES} == FILES
     kinds = ("man", "bash-completion", "zsh", "fish")
     there = [path for kind in kinds for path in (SHARE / kind).rglob("*") if path.is_file()]

@@ -1,4 +1,4 @@
-"""Sentences in lines: what somebody may copy stays whole."""
+"""Text wrapping never breaks a command that somebody may copy."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A secret that all nodes are to keep, while the view changes."""
+"""Tests of storing a secret on all nodes while the membership changes."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def impatient(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_a_node_whose_answer_was_lost_is_asked_again_for_the_same() -> None:
-    """It has kept the secret, and went away before it could say so."""
+    """The node stored the secret, but left before it could reply."""
     asked = []
 
     def ask(_: object, work: courier.PeerTask, nodes: tuple[str, ...] | None) -> PeerAnswers:
@@ -56,7 +56,7 @@ def test_the_answer_of_this_node_can_be_lost_too() -> None:
 @pytest.mark.parametrize(
     "reason", [refusal_answer(courier.NODE_OFFLINE_PROBLEM), NodeAnswer(problem="the disk is full")]
 )
-def test_what_will_not_change_is_told_at_once(reason: NodeAnswer) -> None:
+def test_a_permanent_error_is_returned_at_once(reason: NodeAnswer) -> None:
     asked = []
 
     def ask(*words: object) -> PeerAnswers:

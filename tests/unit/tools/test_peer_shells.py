@@ -1,4 +1,4 @@
-"""What unmodified crmsh and pcs need of the commands, where it is not what one would think of."""
+"""Tests of the non-obvious behaviour that unmodified crmsh and pcs need from the commands."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ CIB = """<cib crm_feature_set="3.20.1" validate-with="pacemaker-3.9" epoch="1" n
 
 
 def test_a_file_is_changed_in_place_so_that_an_open_descriptor_sees_it(tmp_path: Path) -> None:
-    """pcs gives a temporary file and reads on through its own descriptor."""
+    """pcs passes a temporary file and keeps reading it through its own descriptor."""
     path = tmp_path / "cib.xml"
     path.write_text(CIB % "")
     with open(path) as reader:
@@ -37,7 +37,7 @@ def test_a_file_is_changed_in_place_so_that_an_open_descriptor_sees_it(tmp_path:
 
 
 def test_a_configuration_alone_does_not_make_nodes_unclean(tmp_path: Path) -> None:
-    """crmsh checks what it is about to commit without the status."""
+    """crmsh verifies a pending commit without the status section."""
     for status, code, said in (("", 0, ""), ("<status/>", 78, "node1 is unclean")):
         call, out, err = capturing_invocation(
             "crm_verify", "--verbose", "-p", environ={"TZ": "UTC"}, stdin=(CIB % status).encode(), cwd=str(tmp_path)

@@ -1,4 +1,4 @@
-"""Who copies a command out of a message, at night, gets what the message promises."""
+"""Every command that a message or the docs suggest must be valid when copied."""
 
 from __future__ import annotations
 
@@ -16,25 +16,25 @@ def wrong(command: str) -> str:
         parse_command(command)
     except (CommandFailed, LanguageError, ValueError) as error:
         return str(error)
-    except Exception as error:  # click's, of its own classes
+    except Exception as error:  # click raises its own exception classes
         return getattr(error, "message", None) or str(error)
     return ""
 
 
-def test_every_printed_command_is_one() -> None:
+def test_every_printed_command_is_valid() -> None:
     found = printed()
-    assert len({each.text for each in found}) > 120  # the search finds them
+    assert len({each.text for each in found}) > 120  # make sure that the search finds them
     assert [
         f"{each.place}: `{each.text}`: {why}" for each in found if each.text not in NAMED and (why := wrong(each.text))
     ] == []
 
 
-def test_every_documented_command_is_one() -> None:
+def test_every_documented_command_is_valid() -> None:
     root = SOURCE.parents[1]
     found = [each for page in [root / "README.md", *sorted((root / "docs").glob("*.md"))] for each in documented(page)]
     assert len(found) > 300
     mistakes = [(each.place, each.text, wrong(each.text)) for each in found]
-    passed = ("Missing", "File ")  # a page may name a command without its words, and a file that only its reader has
+    passed = ("Missing", "File ")  # a page may omit a command's arguments, or name a file that only its reader has
     assert [one for one in mistakes if one[2] and not one[2].startswith(passed)] == []
 
 
@@ -57,5 +57,5 @@ def test_a_takeover_takes_its_words_in_either_order(words: list[str]) -> None:
         "quorate node remove",
     ],
 )
-def test_what_would_not_work_is_seen(command: str) -> None:
+def test_an_invalid_command_is_detected(command: str) -> None:
     assert wrong(command)

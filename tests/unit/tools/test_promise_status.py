@@ -1,4 +1,4 @@
-"""The nodes' promises to self-fence in crm_mon and `quorate status`."""
+"""Tests of how crm_mon and `quorate status` show the nodes' promises to self-fence."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Words that a schema no longer has, or that mean nothing where they stand: refused or told, as Pacemaker does."""
+"""Settings that a schema has dropped, or that have no meaning where they are, are refused or reported as in Pacemaker."""
 
 from __future__ import annotations
 
@@ -15,7 +15,10 @@ from tests.build import meta, op, operations, primitive
 def one_node(
     *, options: str = "", node: str = "", inside: str = "", constraints: str = "", schema: str = "pacemaker-3.9"
 ) -> str:
-    """With the resources `a` and `b`. `node`: more attributes of the node. `inside`: what `a` contains."""
+    """Return a CIB with resources `a` and `b`.
+
+    `node` has more attributes for the node, and `inside` the content of `a`.
+    """
     return build.cib_xml(
         primitive("a", inside) + primitive("b"),
         constraints,
@@ -48,7 +51,7 @@ def option(name: str, value: str) -> str:
         (one_node(constraints='<rsc_order id="d" first="a" then="b" score="INFINITY"/>'), "use kind=Mandatory"),
     ],
 )
-def test_it_is_told_with_the_peers_code(text: str, said: str) -> None:
+def test_an_obsolete_setting_gives_the_exit_code_of_pacemaker(text: str, said: str) -> None:
     call, _, err = capturing_invocation("crm_verify", "-V", "--xml-text", text)
     assert execute(call) == 78 and said in err.getvalue()
 
@@ -64,7 +67,7 @@ def test_it_is_told_with_the_peers_code(text: str, said: str) -> None:
         one_node(constraints='<rsc_order id="d" first="a" then="b" score="0" kind="Optional"/>'),
     ],
 )
-def test_what_is_right_or_was_so_then_is_not(text: str) -> None:
+def test_settings_that_are_valid_for_their_schema_are_accepted(text: str) -> None:
     assert list(find_obsolete_settings(etree.fromstring(text))) == []
 
 

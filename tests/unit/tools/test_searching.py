@@ -1,4 +1,4 @@
-"""Searches that may take long: in a process of their own, and not for ever."""
+"""Searches that may be slow run in a separate process, with a time limit."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def test_the_tool_server_gives_them_a_process(args: list[str], is_long: bool) ->
     assert pacemaker_commands.is_cpu_heavy("cibadmin", args) is is_long
 
 
-def test_a_search_ends_with_its_time() -> None:
+def test_a_search_ends_at_its_timeout() -> None:
     done = threading.Event()
     with pytest.raises(CommandFailed) as failure:
         run_with_timeout(done.wait, 0.05)

@@ -1,4 +1,4 @@
-"""Tool server and thin client: a call's way there and back."""
+"""Tests of a call's round trip between the thin client and the tool server."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ CLIENT = REPO_ROOT / "scripts" / "quorate-command"
 
 @pytest.fixture(params=["perl", "python"], autouse=True)
 def client(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> str:
-    """The thin client has two bodies."""
+    """Select the Perl or the Python implementation of the thin client."""
     if request.param == "python":
         monkeypatch.setenv("QUORATE_PLAIN", "1")
     elif not os.access("/usr/bin/perl", os.X_OK):
@@ -89,7 +89,7 @@ def test_arguments_directory_output_and_code_pass_through(server: ToolServer) ->
     assert result.returncode == 7
 
 
-def test_both_clients_tell_the_same(server: ToolServer, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_both_clients_send_the_same_call(server: ToolServer, monkeypatch: pytest.MonkeyPatch) -> None:
     for name, value in {
         "OCF_RESKEY_x": "a=b\nc",
         "LC_ALL": "no_SUCH.locale",
@@ -126,7 +126,7 @@ def test_the_configuration_says_where_the_server_is(
 
 
 def run_line(server: ToolServer, line: str, **more: str) -> subprocess.CompletedProcess[bytes]:
-    """`$0` in this line of shell is the client."""
+    """Run a shell line in which `$0` is the client."""
     link = Path(server.directory) / "crm_node"
     link.symlink_to(CLIENT)
     environ = {
@@ -151,12 +151,12 @@ def run_line(server: ToolServer, line: str, **more: str) -> subprocess.Completed
     [("<&-", b"crm_node -p\n"), (">&-", b""), ("2>&-", b"crm_node -p\n"), ("<&- >&-", b""), ("<&- >&- 2>&-", b"")],
 )
 def test_a_closed_stream_is_an_empty_one(server: ToolServer, closed: str, output: bytes) -> None:
-    """Else the connection to the server takes its number."""
+    """Otherwise the connection to the server would get the stream's descriptor number."""
     result = run_line(server, f'"$0" -p {closed}')
     assert (result.returncode, result.stdout) == (7, output)
 
 
-def test_a_full_disk_is_told(server: ToolServer) -> None:
+def test_a_full_disk_is_reported(server: ToolServer) -> None:
     result = run_line(server, '"$0" -n >/dev/full')
     assert (result.returncode, result.stderr) == (102, b"crm_node: cannot write the output: No space left on device\n")
 
@@ -181,8 +181,8 @@ def test_input_that_cannot_be_read_to_its_end_is_not_used(server: ToolServer) ->
     assert result.stderr.endswith(b"crm_node: cannot read standard input: Resource temporarily unavailable\n")
 
 
-def test_who_ignores_ctrl_c_is_not_ended_by_it(server: ToolServer) -> None:
-    """As the jobs that a script starts with `&`."""
+def test_a_caller_that_ignores_ctrl_c_is_not_killed_by_it(server: ToolServer) -> None:
+    """Background jobs that a script starts with `&` ignore SIGINT."""
     link = Path(server.directory) / "crm_node"
     link.symlink_to(CLIENT)
     with subprocess.Popen(
@@ -211,7 +211,7 @@ def test_the_directory_of_the_caller_may_be_gone(server: ToolServer, is_served: 
 def test_after_an_upgrade_callers_run_the_new_version(
     server: ToolServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """What the server would import for a command is of another version than what it has."""
+    """The modules that the server would import for a command no longer match those that it has loaded."""
     python = tmp_path / "python"
     python.write_text('#!/bin/sh\necho "new version: $*"\n')
     python.chmod(0o755)
@@ -231,8 +231,8 @@ def test_standard_input_is_fetched_when_wanted(server: ToolServer) -> None:
     assert result.stdout == b"crm_node -p\n" + b"<xml/>" * 50_000
 
 
-def test_who_has_called_before_the_server_ends_gets_an_answer(tmp_path: Path) -> None:
-    """As in a reload, which puts another process in its place."""
+def test_a_call_in_progress_is_answered_before_the_server_exits(tmp_path: Path) -> None:
+    """This happens in a reload, which replaces the server process."""
     called, goes_on = threading.Event(), threading.Event()
 
     def slow(call: Invocation) -> int:
@@ -267,7 +267,7 @@ def test_calls_do_not_mix(server: ToolServer) -> None:
     def one(number: int) -> None:
         results[number] = run(server, str(number)).stdout
 
-    run(server)  # makes the link
+    run(server)  # creates the symlink
     threads = [threading.Thread(target=one, args=(n,)) for n in range(8)]
     for thread in threads:
         thread.start()
@@ -350,7 +350,7 @@ def test_every_command_has_its_link() -> None:
         ("crm", ["res", "status"], False),
     ],
 )
-def test_what_owns_the_screen_runs_at_the_caller(name: str, args: list[str], local: bool) -> None:
+def test_full_screen_commands_run_in_the_caller(name: str, args: list[str], local: bool) -> None:
     assert pacemaker_commands.needs_caller_process(name, args, True) is local
 
 
@@ -407,8 +407,10 @@ def test_words_that_are_not_utf_8(tmp_path: Path) -> None:
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="being somebody else needs root")
-def test_who_is_not_served_cannot_take_the_places_of_those_who_are(server: ToolServer) -> None:
-    """Each connection holds one of CALLS_MAX places until it has said what it wants: agents would wait behind strangers."""
+def test_unauthorized_users_cannot_take_connection_slots(server: ToolServer) -> None:
+    """Each connection holds one of CALLS_MAX slots until it sends its request, so agents would wait behind unauthorized
+    users.
+    """
     for each in (Path(server.directory), *Path(server.directory).parents):
         if not each.stat().st_mode & 0o001:
             each.chmod(each.stat().st_mode | 0o011)
@@ -459,13 +461,13 @@ def test_long_calls_have_processes_of_their_own(server_with_aside: ToolServer) -
 def test_a_long_call_ends_with_its_caller(server_with_aside: ToolServer) -> None:
     directory = Path(server_with_aside.directory)
     os.mkfifo(directory / "endless")
-    run(server_with_aside)  # makes the link
+    run(server_with_aside)  # creates the symlink
     with subprocess.Popen(
         [str(directory / "crm_node"), "--long", "--endless"],
         env={**os.environ, "QUORATE_RUN": str(directory)},
         stdout=subprocess.DEVNULL,
     ) as caller:
-        process = int((directory / "endless").read_text())  # waits for it
+        process = int((directory / "endless").read_text())  # blocks until the process has started
         watch = os.pidfd_open(process)
         caller.kill()
     with select.epoll() as poll:

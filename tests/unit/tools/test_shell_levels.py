@@ -1,4 +1,4 @@
-"""The levels ra, cluster, history, options, site and corosync of the shell, on a configuration in a file."""
+"""Tests of the shell's levels ra, cluster, history, options, site and corosync, on a CIB file."""
 
 from __future__ import annotations
 
@@ -91,7 +91,7 @@ def test_agents_are_listed_and_described(place: Place) -> None:
         (("validate", "ocf:test:Good", "size=2"), "size must be 1"),
     ],
 )
-def test_what_is_no_agent_or_parameter_is_named(place: Place, words: tuple[str, ...], said: str) -> None:
+def test_an_unknown_agent_or_parameter_is_named(place: Place, words: tuple[str, ...], said: str) -> None:
     code, out, err = place.crm("ra", *words)
     assert (code, out) == (1, "")
     assert said in err

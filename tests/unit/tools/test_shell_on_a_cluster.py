@@ -1,4 +1,4 @@
-"""The shell on a live cluster: what runs is not taken out in passing, and nothing is asked where nobody expects a question."""
+"""On a live cluster, the shell does not remove running resources as a side effect, and does not prompt unexpectedly."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def resources(manager: FakeManager) -> list[str]:
 
 
 def crm(manager: FakeManager, *words: str, stdin: bytes = b"", at_terminal: bool = False) -> tuple[int, str, str]:
-    agents = Path(manager.directory) / "ocf"  # the test's own: not what this machine has installed
+    agents = Path(manager.directory) / "ocf"  # the test's own agents, not those installed on this machine
     if not agents.exists():
         install_agents(agents)
     environ = {"QUORATE_RUN": manager.directory, "OCF_ROOT": str(agents)}
@@ -42,7 +42,7 @@ def crm(manager: FakeManager, *words: str, stdin: bytes = b"", at_terminal: bool
 @pytest.mark.parametrize(
     "words", [("erase",), ("load", "replace", "-"), ("load", "push", "-"), ("filter", "sed /web/d"), ("delete", "web")]
 )
-def test_what_runs_is_not_taken_out_in_passing(manager: FakeManager, words: tuple[str, ...]) -> None:
+def test_running_resources_are_not_removed_as_a_side_effect(manager: FakeManager, words: tuple[str, ...]) -> None:
     code, _, said = crm(manager, "configure", *words, stdin=OTHERS)
     assert code == 1 and "web is running on node1; stop it first: crm resource stop web" in said
     assert resources(manager) == ["web"]
@@ -56,7 +56,7 @@ def test_one_object_that_is_deleted_by_force(manager: FakeManager) -> None:
 
 
 def test_a_command_at_a_terminal_commits_without_a_question(manager: FakeManager) -> None:
-    """Pasted lines: a question would swallow the next one."""
+    """When lines are pasted, a prompt would swallow the next one."""
     assert crm(manager, "configure", "property", "maintenance-mode=true", at_terminal=True)[0] == 0
     assert b'name="maintenance-mode"' in manager.cib.serialize()
 
@@ -64,7 +64,7 @@ def test_a_command_at_a_terminal_commits_without_a_question(manager: FakeManager
 def test_levels_may_be_shortened(manager: FakeManager) -> None:
     assert "web" in crm(manager, "res", "status")[1]
     assert "primitive web" in crm(manager, "conf", "show", "web")[1]
-    assert "there is no such command" in crm(manager, "co", "show")[2]  # configure or corosync
+    assert "there is no such command" in crm(manager, "co", "show")[2]  # ambiguous: configure or corosync
 
 
 def test_a_fail_count_is_set_to_nothing_but_0(manager: FakeManager) -> None:
@@ -80,8 +80,11 @@ def test_options_of_crm_mon_are_taken(manager: FakeManager) -> None:
 
 
 class Rivals(FakeManager):
-    """Somebody else is faster: as often as `rivals` says, another resource is created just before a change arrives. And the
-    status always changes meanwhile."""
+    """A manager with concurrent changes.
+
+    The status changes before every request to change the CIB. Before the next `rivals` of them, another resource is
+    created as well.
+    """
 
     rivals = 0
     updates = 0
@@ -137,8 +140,8 @@ def test_a_change_undoes_none_that_came_in_between(
     assert after == [manager.cib.serialize()]
 
 
-def test_the_same_change_at_once_is_one(manager: FakeManager, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A script on all nodes."""
+def test_the_same_concurrent_change_is_not_a_conflict(manager: FakeManager, monkeypatch: pytest.MonkeyPatch) -> None:
+    """This happens when a script runs on all nodes."""
     commit = StagedCib.commit
 
     def late(staged: StagedCib, **how: bool) -> None:

@@ -1,4 +1,6 @@
-"""`crm cluster remove`: crmsh's words for `quorate node remove`, and its exit codes. What `crm_node --remove` leaves."""
+"""Tests of `crm cluster remove`, crmsh's form of `quorate node remove`, with its exit codes, and of what `crm_node
+--remove` leaves.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +28,7 @@ def manager(tmp_path: Path) -> Iterator[FakeManager]:
 
 @pytest.fixture
 def typed(monkeypatch: pytest.MonkeyPatch) -> list[list[str]]:
-    """What is run for it; it succeeds for node2 only."""
+    """Record the quorate commands that the shell runs. They succeed only for node2."""
     lines: list[list[str]] = []
 
     def run(argv: list[str], **_: object) -> subprocess.CompletedProcess[str]:
@@ -44,7 +46,7 @@ def crm(manager: FakeManager, line: str, *, command: str = "crm") -> tuple[int, 
     return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 
 
-def test_a_script_must_mean_it_when_the_node_is_up(manager: FakeManager, typed: list[list[str]]) -> None:
+def test_a_script_must_pass_yes_when_the_node_is_up(manager: FakeManager, typed: list[list[str]]) -> None:
     assert crm(manager, "cluster remove node2") == (
         1,
         "",
@@ -56,13 +58,13 @@ def test_a_script_must_mean_it_when_the_node_is_up(manager: FakeManager, typed: 
 @pytest.mark.parametrize(
     "line", ["cluster remove node2 --yes", "cluster remove -y -c node2", "cluster delete -q -y node2"]
 )
-def test_crmshs_ways_to_say_it(manager: FakeManager, typed: list[list[str]], line: str) -> None:
+def test_the_crmsh_spellings_are_accepted(manager: FakeManager, typed: list[list[str]], line: str) -> None:
     code, out, err = crm(manager, line)
     assert (code, err) == (0, "WARNING: one is left\n") and out.endswith(SAID)
     assert typed == [["node", "remove", "node2", "--stop", "--yes"]]
 
 
-def test_a_refusal_is_told_in_the_shells_words(manager: FakeManager, typed: list[list[str]]) -> None:
+def test_a_refusal_is_shown_in_the_format_of_the_shell(manager: FakeManager, typed: list[list[str]]) -> None:
     code, _, err = crm(manager, "-F cluster remove node1 node2")
     assert (code, err) == (1, "ERROR: node1 is this very node\n")
     assert typed == [["node", "remove", "node1", "--stop", "--yes", "--force"]]
@@ -74,14 +76,14 @@ def test_one_that_only_the_configuration_knows_is_forgotten(manager: FakeManager
     assert typed == []
 
 
-def test_who_removes_a_node_from_the_configuration_only_hears_that_it_has_a_vote(manager: FakeManager) -> None:
-    """As Pacemaker's command, which leaves the node list alone."""
+def test_removing_a_node_only_from_the_cib_warns_that_it_keeps_its_vote(manager: FakeManager) -> None:
+    """Like Pacemaker's command, it leaves the node list alone."""
     said = "node2 still has its vote; to remove it permanently: quorate node remove node2\n"
     assert crm(manager, "--remove node2", command="crm_node") == (0, "", said)
     assert crm(manager, "--remove remote1", command="crm_node") == (0, "", "")
 
 
-def test_what_it_does_not_know(manager: FakeManager, typed: list[list[str]]) -> None:
+def test_unsupported_forms_are_refused(manager: FakeManager, typed: list[list[str]]) -> None:
     assert "quorate arbiter remove" in crm(manager, "cluster remove --qdevice")[2]
     for line in ("cluster remove", "cluster remove node2 --purge"):
         assert crm(manager, line)[0] == 1

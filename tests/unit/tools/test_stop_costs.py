@@ -1,4 +1,4 @@
-"""Stopping nodes: the harmless case is as it always was, the others are told, asked, or want --force."""
+"""Stopping nodes needs no confirmation when it is harmless. Otherwise the command warns, asks, or requires --force."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from .fake_manager import FakeManager
 
 
 class Manager(FakeManager):
-    """Its nodes leave when they are asked to, are seen to be gone, and come back."""
+    """A fake manager whose nodes leave on request, are seen as gone, and come back."""
 
     arbiters: tuple[protocol.ArbiterState, ...] = ()
     won: tuple[tuple[str, WonKeysReport], ...] = ()
@@ -76,7 +76,7 @@ def test_a_script_that_stops_one_node_is_asked_nothing(manager: Manager) -> None
     said = "INFO: node1 is asked to hand over its resources and leave\n"
     assert run(manager, "crm", "cluster", "stop", "node1") == (0, said, "")
     assert manager.stopped() == ["node1"]
-    assert isinstance(manager.asked[-1], protocol.StatusQuery)  # it waits
+    assert isinstance(manager.asked[-1], protocol.StatusQuery)  # the command waits
 
 
 def test_all_nodes_cost_the_services(manager: Manager, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -93,7 +93,7 @@ def test_all_nodes_cost_the_services(manager: Manager, monkeypatch: pytest.Monke
 
 
 def test_quorate_stop_says_it_too(manager: Manager, capsys: pytest.CaptureFixture[str]) -> None:
-    for number in (2, 3, 4):  # nobody else can run it
+    for number in (2, 3, 4):  # no other node can run it
         ban = f'<rsc_location id="b{number}" rsc="web" node="node{number}" score="-INFINITY"/>'.encode()
         change = protocol.CibChange(serial=0, request="", kind="create", section="constraints", xml=ban)
         assert manager._work(change).rc == 0  # type: ignore[union-attr]
@@ -147,8 +147,8 @@ def test_an_arbiter_is_asked_before_a_node_goes_where_quorum_rests_on_it(
     assert manager.stopped() == ["node2", "node2"] * answers
 
 
-def test_standby_is_told_and_done(manager: Manager, monkeypatch: pytest.MonkeyPatch) -> None:
-    """As with Pacemaker a script need not answer; whoever sits at a terminal may think again."""
+def test_standby_warns_and_proceeds(manager: Manager, monkeypatch: pytest.MonkeyPatch) -> None:
+    """As with Pacemaker, a script is not prompted. A user at a terminal gets a chance to cancel."""
     assert run(manager, "crm_standby", "-N", "node2", "-v", "on") == (0, "", "")
     answer_with(monkeypatch, "n")
     code, _, said = run(manager, "crm_standby", "-N", "node1", "-v", "on", answer="n")

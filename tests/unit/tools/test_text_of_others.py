@@ -1,5 +1,7 @@
-"""Text that others have written, in the output of every command: it forges no line and does nothing to a terminal. What programs read
-keeps it as it was written."""
+"""In the output of every command, untrusted text cannot forge lines or control the terminal.
+
+Machine-readable output keeps it unchanged.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +31,8 @@ from tests.unit.tools.monitor.monitor_helpers import history, lrm, state, two_no
 from .fake_manager import FakeManager
 
 FORGED = "  * db\t(ocf:heartbeat:Dummy):\t Started n9"
-HOSTILE = f"x\n{FORGED}\n\x9b31m\u202egnirts\u2028\x85primitive db Dummy"  # lines; a colour; a text that runs backwards
+# Line breaks, a colour code, and right-to-left text.
+HOSTILE = f"x\n{FORGED}\n\x9b31m\u202egnirts\u2028\x85primitive db Dummy"
 XML = HOSTILE.replace("\n", "&#10;").replace("\t", "&#9;")
 
 RESOURCES = f"""<primitive id="a" class="ocf" provider="pacemaker" type="Dummy" description="{XML}">
@@ -119,12 +122,12 @@ def forges(text: str) -> bool:
 
 
 def without_documents(text: str) -> str:
-    """XML for programs may hold every character."""
+    """Return the text without XML documents, which may contain any character."""
     return "" if text.startswith("<") else text.partition("Resource XML:\n")[0]
 
 
 @pytest.mark.parametrize("command", FOR_PEOPLE)
-def test_no_command_shows_lines_or_signs_that_others_made(file: Path, command: str) -> None:
+def test_no_command_prints_forged_lines_or_control_characters(file: Path, command: str) -> None:
     texts = (*shown(file, command), *shown(file, command, at_a_terminal=True))
     assert any(texts), "it says something"
     assert not any(forges(without_documents(text)) for text in texts)
@@ -184,7 +187,7 @@ def test_a_listing_that_is_loaded_again_says_the_same(file: Path, tmp_path: Path
     assert descriptions[0] == descriptions[1] and HOSTILE in descriptions[0]
 
 
-def test_what_a_manager_tells_forges_nothing(tmp_path: Path) -> None:
+def test_text_from_a_manager_forges_nothing(tmp_path: Path) -> None:
     fence = protocol.FenceRecord(
         id="f",
         target="node2",
@@ -268,7 +271,7 @@ def streams() -> Iterator[tuple[bool, io.TextIOWrapper]]:
         yield is_terminal, stream
 
 
-def test_every_subcommand_of_quorate_writes_to_a_stream_that_looks(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_every_subcommand_of_quorate_writes_to_an_escaping_stream(monkeypatch: pytest.MonkeyPatch) -> None:
     @click.command()
     def command() -> None:
         click.echo(f"\x1b[31mred\x1b[0m {HOSTILE}")
@@ -288,7 +291,7 @@ def test_every_subcommand_of_quorate_writes_to_a_stream_that_looks(monkeypatch: 
         )
 
 
-def test_what_is_written_out() -> None:
+def test_which_characters_are_escaped() -> None:
     assert escape_one_line("Grüße, 東京, שלום\tü") == "Grüße, 東京, שלום\tü"
     assert escape_one_line("a\nb\rc\x1b[2J\x9b\u202e") == r"a\nb\rc\x1b[2J\x9b\u202e"
     assert escape_lines("a\n\x00b") == "a\n\\x00b"

@@ -45,7 +45,7 @@ def run(file: Path, zone: str, *words: str) -> tuple[int, str]:
         ("night", "Asia/Shanghai", "2026-12-20 12:00", False),
         ("night", "Europe/Berlin", "2026-12-20 05:59:59", True),
         ("night", "Europe/Berlin", "2026-12-20 06:00", False),
-        ("night", "Europe/Berlin", "2026-12-20 03:00Z", True),  # what is written is what the clock on the wall shows
+        ("night", "Europe/Berlin", "2026-12-20 03:00Z", True),  # a date is read as local wall-clock time
         ("evening", "Asia/Shanghai", "2026-12-20 13:00Z", True),
         ("evening", "UTC", "2026-12-20 13:00Z", False),
         ("evening", "America/New_York", "2026-12-21 01:30Z", True),
@@ -60,7 +60,7 @@ def test_rules_hold_by_the_callers_clock(directory: Path, rule: str, zone: str, 
 
 
 def test_the_present_is_local_too(directory: Path) -> None:
-    """Wherever it is night the rule holds, and nowhere else."""
+    """The rule applies in exactly one of two time zones that are twelve hours apart."""
     text = (directory / "night").read_text().replace('years="2026" hours="0-5"', 'hours="0-11"')
     (directory / "now").write_text(text)
     stopped = [

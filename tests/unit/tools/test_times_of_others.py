@@ -1,4 +1,6 @@
-"""Who may write a time into the status section keeps nobody from reading it: a ticket, or a result of a remote node."""
+"""A timestamp in the status section, from a ticket or a remote node's result, cannot keep others from reading the
+status.
+"""
 
 from __future__ import annotations
 

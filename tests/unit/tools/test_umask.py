@@ -61,8 +61,8 @@ def test_the_first_files_of_a_node(tmp_path: Path, umask: int) -> None:
 
 
 @pytest.mark.parametrize("umask", UMASKS)
-def test_a_daemon_makes_its_places_as_they_should_be(tmp_path: Path, umask: int) -> None:
-    """It ends there: it has no key."""
+def test_a_daemon_creates_its_directories_with_the_right_modes(tmp_path: Path, umask: int) -> None:
+    """The daemon exits right after that, because it has no key."""
     head = f'state_dir = "{tmp_path}/var/lib"\nrun_dir = "{tmp_path}/run/q"\nkey_file = "{tmp_path}/none"\n'
     (tmp_path / "quorate.toml").write_text(build.settings_toml(head))
     ended = run(umask, "quorate.command", "run", "--config", str(tmp_path / "quorate.toml"))
@@ -153,7 +153,7 @@ def test_which_calls_write_files(words: str, writes: bool) -> None:
     assert pacemaker_commands.writes_file(name, args) is writes
 
 
-def test_who_may_write_what_names_roots_commands(tmp_path: Path) -> None:
+def test_other_writers_of_a_file_that_names_root_commands_are_described(tmp_path: Path) -> None:
     path = tmp_path / "quorate.toml"
     path.write_text("")
     for mode, said in (

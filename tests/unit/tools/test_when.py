@@ -1,4 +1,4 @@
-"""Times as people write them."""
+"""Tests of parsing times as people write them."""
 
 from __future__ import annotations
 
@@ -59,6 +59,6 @@ def test_a_moment_is_read_in_each_spelling(text: str, back: int) -> None:
 
 
 @pytest.mark.parametrize("bad", ["2026-13-01", "25:00", "", "yesterday 25:00", "someday", "99999999999h"])
-def test_what_is_no_time_is_told_with_the_forms_that_are(bad: str) -> None:
+def test_an_invalid_time_is_reported_with_the_valid_forms(bad: str) -> None:
     with pytest.raises(ValueError, match="is not a valid time: write .* yesterday 18:00"):
         parse_time(bad, NOON)

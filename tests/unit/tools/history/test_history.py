@@ -1,4 +1,4 @@
-"""`quorate history`: entries from what the storage thread has written, differences, restoring, forks."""
+"""Tests of `quorate history`: entries read from the storage thread's files, diffs, restoring and forks."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ NOON = 1_795_262_400  # 2026-11-21 12:00:00 UTC
 
 
 class Node:
-    """What the manager of one node does to its disk."""
+    """Writes the history files as the manager of one node does."""
 
     def __init__(self, state: Path) -> None:
         state.mkdir()
@@ -85,7 +85,7 @@ class Node:
 
 
 def changed(xml: str, section: str = "resources") -> entries.Change:
-    """By another node."""
+    """Return a change that was made on another node."""
     return entries.Change(
         request=xml,
         origin="n2",
@@ -134,8 +134,8 @@ def test_each_change_is_listed_with_time_author_command_and_difference(node: Nod
     assert OLDEST_NOTE in out
 
 
-def test_what_an_agent_may_have_written_has_no_person(node: Node) -> None:
-    """`crm_attribute`, as the agents of databases call it."""
+def test_a_change_that_an_agent_may_have_made_names_no_user(node: Node) -> None:
+    """Database agents call `crm_attribute` in this way."""
     pair = '<nvpair id="a-1" name="{}" value="1"/>'
     for number, name in enumerate(("data-status", "standby"), 1):
         xml = (
@@ -162,7 +162,7 @@ def test_a_report_has_the_changes_of_its_time(node: Node) -> None:
     assert "+ primitive b" in text and "primitive a" not in text and "primitive c" not in text and "hush" not in text
 
 
-def test_a_time_means_what_was_in_force_then(node: Node) -> None:
+def test_a_time_selects_the_configuration_in_force_then(node: Node) -> None:
     for name in ("a", "b", "c"):
         node.change(dummy(name))
     book = ConfigurationHistory(node.state / "history")
@@ -182,7 +182,7 @@ def failed(*words: str) -> str:
     return result.stderr
 
 
-def test_what_happened_while_the_node_was_away_is_one_entry(node: Node) -> None:
+def test_changes_made_while_the_node_was_offline_are_one_entry(node: Node) -> None:
     node.change(dummy("a"))
     assert apply_stored_change(node.cib, changed(dummy("b"))) == ""
     node.behind = lineages.with_change(node.behind, Position(1_000_000, 2), "x")
@@ -194,7 +194,7 @@ def test_what_happened_while_the_node_was_away_is_one_entry(node: Node) -> None:
     assert len(ConfigurationHistory(node.state / "history").latest_changes(5)) == 3
 
 
-def test_entries_go_on_over_files(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_entries_continue_across_files(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("quorate.host.manager.history.HISTORY_FILE_BYTES", 1)
     for number in range(6):
         node.change(dummy(f"r{number}"), whole=number % 2 == 0)
@@ -206,7 +206,7 @@ def test_entries_go_on_over_files(node: Node, monkeypatch: pytest.MonkeyPatch) -
     assert [entry.number for entry in book.entries] == [str(number) for number in range(7)]
 
 
-def test_damage_costs_the_differences_up_to_the_next_whole_configuration(node: Node) -> None:
+def test_damage_loses_the_diffs_up_to_the_next_snapshot(node: Node) -> None:
     for name in ("a", "b", "c"):
         node.change(dummy(name))
     (path,) = (node.state / "history").iterdir()
@@ -249,7 +249,7 @@ def test_restoring_leaves_nodes_votes_and_status_as_they_are(node: Node) -> None
     assert len(staged.new_cib.status) == 1
 
 
-def test_one_section_comes_back_alone_and_what_the_cluster_would_refuse_is_told(node: Node) -> None:
+def test_a_single_section_is_restored_and_an_invalid_result_is_reported(node: Node) -> None:
     node.change(dummy("a"))
     past = node.cib.copy()
     node.change("<resources/>", "resources")
@@ -264,7 +264,7 @@ def test_one_section_comes_back_alone_and_what_the_cluster_would_refuse_is_told(
     assert restore.stage_change(node.cib, restore.with_past_configuration(node.cib, node.cib), NOON) is None
 
 
-def test_the_clusters_settings_are_told_in_words_and_never_restored(node: Node) -> None:
+def test_cluster_settings_are_described_but_never_restored(node: Node) -> None:
     first = AgreedSettings(
         cluster="web",
         nodes=(Member(name="n1", id=1),),
@@ -291,7 +291,7 @@ def test_the_clusters_settings_are_told_in_words_and_never_restored(node: Node) 
     assert restore.stage_change(node.cib, restore.with_past_configuration(node.cib, docs[1]), NOON) is None
 
 
-def test_a_forks_changes_come_back_beside_what_came_since(node: Node) -> None:
+def test_changes_of_a_fork_are_merged_with_later_ones(node: Node) -> None:
     node.change(dummy("common"))
     base = node.cib.copy()
     fork, present = base.copy(), base.copy()
@@ -302,7 +302,7 @@ def test_a_forks_changes_come_back_beside_what_came_since(node: Node) -> None:
     assert {each.get("id") for each in staged.new_cib.configuration.iter("primitive")} == {"common", "mine", "theirs"}
 
 
-def test_a_loss_is_told_until_somebody_has_looked(node: Node) -> None:
+def test_a_loss_is_reported_until_it_is_reviewed(node: Node) -> None:
     node.change(dummy("common"))
     fork = node.cib.copy()
     assert apply_stored_change(fork, changed(dummy("mine"))) == ""

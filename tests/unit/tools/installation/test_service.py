@@ -1,4 +1,6 @@
-"""What `quorate init` and `quorate join` tell to type next starts a service where there is one, not a program in somebody's terminal."""
+"""The next step that `quorate init` and `quorate join` print starts a service where there is one, not a foreground
+process.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`quorate setup` on the image of a machine: what it links, leaves alone and takes away."""
+"""Tests of `quorate setup` on a machine image: what it links, leaves alone and removes."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ PREFIX = Path("/opt/quorate")
 
 @pytest.fixture
 def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """With an installation in /opt/quorate."""
+    """Return a machine image with an installation in /opt/quorate."""
     monkeypatch.setattr(command, "installation_prefix", lambda: PREFIX)
     files = {
         "bin/quorate": 0o755,
@@ -51,7 +51,7 @@ def setup(machine: Path, *words: str) -> str:
 
 
 def placed(machine: Path) -> dict[str, str]:
-    """What lies outside of the installation: links with where they lead, files with their last line."""
+    """Return the files outside the installation, with the target of each link and the last line of each regular file."""
     found = {}
     for directory, _, names in os.walk(machine):
         for path in (Path(directory, name) for name in names):
@@ -76,7 +76,7 @@ PLACED = {
 }
 
 
-def test_all_is_put_in_place_once_and_taken_away(machine: Path) -> None:
+def test_everything_is_installed_once_and_can_be_removed(machine: Path) -> None:
     assert "would make in /usr/sbin: quorate crm_mon fence_serial" in setup(machine, "--dry-run")
     assert placed(machine) == {}
     assert "made in /usr/sbin: quorate crm_mon fence_serial" in setup(machine)
@@ -110,7 +110,7 @@ def test_rpm_names_the_package_that_has_a_file(
     assert sorted(notes) == ["note: another program has quorate", "note: the package pacemaker-cli has crm_mon"]
 
 
-def test_a_read_only_usr_is_told_before_anything_is_changed(
+def test_a_read_only_usr_is_reported_before_anything_is_changed(
     machine: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     (machine / "usr").mkdir()
@@ -156,7 +156,7 @@ def test_a_service_has_the_group_that_serial_lines_have_here(machine: Path, grou
     )
 
 
-def test_what_others_have_is_theirs(machine: Path) -> None:
+def test_files_of_other_packages_are_left_alone(machine: Path) -> None:
     theirs = {"/usr/sbin/crm_mon": "Pacemaker's", "/etc/systemd/system/quorate.service": "by hand"}
     for place, text in theirs.items():
         (machine / place[1:]).parent.mkdir(parents=True)
@@ -168,7 +168,10 @@ def test_what_others_have_is_theirs(machine: Path) -> None:
 
 
 def test_the_package_has_no_file_that_pacemakers_may_have(machine: Path) -> None:
-    """dpkg refuses a package with a file of another one. `quorate setup` links these where the name is free."""
+    """dpkg refuses a package that contains another package's file.
+
+    `quorate setup` links these where the name is free.
+    """
     remote = machine / "opt/quorate/share/quorate/ocf/resource.d/pacemaker/remote"
     remote.parent.mkdir(parents=True)
     remote.touch(0o755)
@@ -215,14 +218,16 @@ def test_programs_that_tools_call_in_the_directory_of_the_daemons_are_there(
 
 
 def accounts(machine: Path) -> dict[str, list[str]]:
-    """Names with the other fields, of users and groups."""
+    """Return the remaining passwd and group fields by user or group name."""
     lines = "".join((machine / "etc" / name).read_text() for name in ("passwd", "group")).splitlines()
     return {fields[0]: fields[2:] for fields in (line.split(":") for line in lines)}
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can make users")
 def test_the_users_and_the_group_that_the_docs_name_are_made(machine: Path) -> None:
-    """On a machine that never had Pacemaker `usermod -a -G haclient USER` failed, and the receiver of answers stayed root."""
+    """Without them, `usermod -a -G haclient USER` fails on a machine that never had Pacemaker, and the answer receiver
+    stays root.
+    """
     (machine / "etc").mkdir()
     (machine / "etc/passwd").write_text("root:x:0:0::/root:/bin/sh\n")
     (machine / "etc/group").write_text("root:x:0:\n")
@@ -256,7 +261,7 @@ NEEDRESTART = REPO_ROOT / "packages/needrestart"
 
 @pytest.mark.parametrize("unit", sorted(each.name for each in (NEEDRESTART.parents[1] / "systemd").iterdir()))
 def test_needrestart_moves_no_service(unit: str) -> None:
-    """After an update of libc or OpenSSL it restarts each unit, unless there is a program of the unit's name."""
+    """After an update of libc or OpenSSL, needrestart restarts each unit unless there is a script with the unit's name."""
     program = NEEDRESTART / unit
     assert os.access(program, os.X_OK)
     if unit in ("quorate.service", "quorate-remote.service"):

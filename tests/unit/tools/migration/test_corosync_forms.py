@@ -1,4 +1,4 @@
-"""corosync.conf in the forms that it has had, as people save it: what becomes of it here, and what is said."""
+"""Tests of importing corosync.conf in its historical formats: the resulting settings, and the notes that are printed."""
 
 from __future__ import annotations
 
@@ -91,7 +91,7 @@ def test_a_usual_corosync_conf_is_imported() -> None:
     assert in_words(only.consequence, "chinese").startswith("1000 毫秒后发现节点丢失")
 
 
-def test_every_node_gets_the_same_but_for_its_name() -> None:
+def test_every_node_gets_the_same_settings_except_for_its_name() -> None:
     assert take(PLAIN).settings.digest() == take(PLAIN, node="n2").settings.digest()
 
 
@@ -109,7 +109,7 @@ def test_all_options_of_quorum() -> None:
     assert codes(quorum) >= {"migration.expected-votes", "migration.no-downscale"}
 
 
-def test_what_means_nothing_is_left_out_and_told() -> None:
+def test_meaningless_options_are_dropped_and_reported() -> None:
     assert "migration.two-node-of-many" in codes(take(three("two_node: 1")))
     assert "migration.last-man-of-two" in codes(
         take(PLAIN.replace("two_node: 1", "two_node: 1\n last_man_standing: 1"))
@@ -119,7 +119,7 @@ def test_what_means_nothing_is_left_out_and_told() -> None:
 @pytest.mark.parametrize(
     ("text", "chosen", "told"),
     [
-        # two_node gives way, but has switched wait_for_all on
+        # two_node is overridden, but has already enabled wait_for_all
         (
             PLAIN.replace("two_node: 1", "two_node: 1\n auto_tie_breaker: 1"),
             (False, True, False, True),
@@ -143,9 +143,7 @@ def test_what_means_nothing_is_left_out_and_told() -> None:
         ),
     ],
 )
-def test_of_options_that_exclude_each_other_the_one_counts_that_corosync_keeps(
-    text: str, chosen: tuple[bool, ...], told: set[str]
-) -> None:
+def test_conflicting_options_are_resolved_as_corosync_does(text: str, chosen: tuple[bool, ...], told: set[str]) -> None:
     found = take(text)
     quorum = found.settings.quorum
     assert (quorum.two_node, quorum.wait_for_all, quorum.last_man_standing, quorum.auto_tie_breaker) == chosen
@@ -181,8 +179,8 @@ def test_a_time_that_somebody_chose_is_kept() -> None:
     assert take(PLAIN.replace("secauth: on", "token: 90000")).settings.token_ms == 30_000
 
 
-def test_names_that_hosts_have() -> None:
-    """pcs and crmsh write them; older files have no `name` at all."""
+def test_host_names_are_resolved_to_addresses() -> None:
+    """pcs and crmsh write host names as ring addresses, and older files have no `name` at all."""
     text = PLAIN.replace("ring0_addr: 10.0.0.1", "ring0_addr: n1").replace(
         "ring0_addr: 10.0.0.2", "ring0_addr: n2.example.net"
     )
@@ -212,7 +210,7 @@ totem {
 
 
 def test_corosync_1_with_multicast() -> None:
-    """Nobody is listed: the CIB knows the nodes, and their ids are made of their addresses (in either order of the bytes)."""
+    """The file lists no nodes. The CIB has them, with IDs derived from their addresses in either byte order."""
     names = {"1084783175": "n1", "1215998144": "n2", "3": "n3"}
     found = take(MULTICAST.replace("MEMBERS", ""), names)
     assert addresses(found) == [{"n1": "192.168.122.71", "n2": "192.168.122.72", "n3": "10.0.0.3"}]
@@ -245,7 +243,7 @@ def test_corosync_1_with_members_in_the_interface() -> None:
         (PLAIN.replace("secauth: on", "token: 3s"), "no-times"),
     ],
 )
-def test_what_cannot_be_taken_over_is_one_sentence_with_its_file(text: str, code: str) -> None:
+def test_an_import_error_is_one_sentence_with_its_file(text: str, code: str) -> None:
     with pytest.raises(MigrationError) as raised:
         take(text)
     assert problem_of(raised.value).code == f"migration.{code}"
@@ -253,7 +251,7 @@ def test_what_cannot_be_taken_over_is_one_sentence_with_its_file(text: str, code
 
 
 def problem_of(error: SaidError) -> Sentence:
-    """Without its place."""
+    """Return the problem without its location."""
     assert isinstance(error.said, Sentence)
     problem = error.said.fields["problem"]
     assert isinstance(problem, Sentence)
@@ -282,7 +280,7 @@ def test_nodes_that_are_not_named_are_asked_for(text: str, node: str, said: str)
     assert str(raised.value) == said
 
 
-def test_a_name_that_cannot_be_one_here() -> None:
+def test_an_invalid_cluster_name_is_adjusted() -> None:
     found = take(PLAIN.replace("cluster_name: shop", "cluster_name: my shop!"))
     assert found.settings.cluster == "my-shop" and "migration.other-name" in codes(found)
 
@@ -312,12 +310,12 @@ def test_a_ring_whose_addresses_are_not_known_is_named() -> None:
 @pytest.mark.parametrize(
     "network", ["bindnetaddr: 10.7.0.0", "member {\n memberaddr: 10.7.0.1\n }\n member {\n memberaddr: 10.7.0.2\n }"]
 )
-def test_an_address_that_is_not_the_rings_is_told(network: str) -> None:
+def test_an_address_outside_the_network_of_the_ring_is_reported(network: str) -> None:
     found = take(RINGS.replace("bindnetaddr: 10.0.0.0", network), {"1": "n1", "2": "n2"})
     assert "10.0.0.1 of n1 is perhaps not the address that Corosync uses (10.7.0." in said(found)
 
 
-def test_two_node_is_named_only_where_it_stands() -> None:
+def test_two_node_is_mentioned_only_if_it_is_set() -> None:
     device = "device {\n model: net\n net {\n host: 10.0.0.9\n }\n }"
     assert "Remove two_node" not in take(three(device)).text
     assert "Remove two_node" in take(PLAIN.replace("two_node: 1", device)).text

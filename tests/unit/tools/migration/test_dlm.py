@@ -1,4 +1,4 @@
-"""The DLM and what needs it is named by `quorate import`, and refused by a running cluster."""
+"""The DLM and resources that need it are reported by `quorate import`, and refused by a running cluster."""
 
 from __future__ import annotations
 

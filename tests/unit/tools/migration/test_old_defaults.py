@@ -1,4 +1,4 @@
-"""Defaults among the cluster options, as configurations of Pacemaker 1 have them: they keep their meaning."""
+"""Resource and operation defaults that Pacemaker 1 stored as cluster options keep their meaning."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ def test_a_default_at_its_new_place_counts():
     assert "resource-stickiness" not in old_defaults(document(defaults=newer).root)["rsc_defaults"]
 
 
-def test_an_import_takes_them_to_their_new_place():
+def test_an_import_moves_them_to_their_new_section():
     made = build_first_cib(document(), MEMBERS, cluster="web", version="1", engine="heartbeat")
     assert written(made) == MEANT
     assert made.configuration.find("crm_config//nvpair[@name='is_managed_default']") is None
@@ -64,7 +64,7 @@ def test_an_import_takes_them_to_their_new_place():
 
 
 @pytest.mark.parametrize("words", [("cibadmin", "--upgrade", "--force"), ("crm", "configure", "upgrade")])
-def test_an_upgrade_takes_them_to_their_new_place(words: tuple[str, ...], tmp_path: Path):
+def test_an_upgrade_moves_them_to_their_new_section(words: tuple[str, ...], tmp_path: Path):
     file = tmp_path / "cib.xml"
     file.write_bytes(document().serialize())
     call, _, err = capturing_invocation(*words, environ={"CIB_file": str(file)})

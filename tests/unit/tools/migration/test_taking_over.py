@@ -1,4 +1,4 @@
-"""`quorate import` as it is typed: what it reads, says, writes and takes back."""
+"""End-to-end tests of `quorate import`: what it reads, prints, writes and undoes."""
 
 from __future__ import annotations
 
@@ -51,12 +51,12 @@ MEMBERS = tuple(ImportedNode(name=f"n{n}", id=n, former_id=str(n), votes=1, addr
 
 @pytest.fixture(autouse=True)
 def nothing_runs(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Whatever this machine has installed."""
+    """Report no running processes, whatever this machine has installed."""
     monkeypatch.setattr(old_cluster, "is_process_running", lambda program: False)
 
 
 class Place:
-    """A node's directories; `n` as it calls itself."""
+    """The old cluster's files, and a directory for each node."""
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
@@ -67,7 +67,7 @@ class Place:
         (directory / "cib.xml").write_bytes(b"\xef\xbb\xbf" + cib.serialize(pretty=True).replace(b"\n", b"\r\n"))
 
     def run(self, *words: str, node: str = "n1") -> Result:
-        """In directories of its own: what quorate.toml names by default is this machine's."""
+        """Run the command with temporary directories, because the default paths in quorate.toml are this machine's."""
         own = self.directory / node
         given = (
             {"--corosync-conf": "corosync.conf", "--cib": "cib.xml"}
@@ -126,7 +126,7 @@ def test_a_dry_run_shows_all_and_changes_nothing(place: Place) -> None:
     assert place.files() == before
 
 
-def test_it_may_be_done_again_and_is_taken_back(place: Place) -> None:
+def test_an_import_can_be_repeated_and_undone(place: Place) -> None:
     own = place.directory / "n1"
     own.mkdir()
     (own / "quorate.toml").write_text("# mine\n")
@@ -153,7 +153,7 @@ def test_a_node_in_capitals_is_the_one_of_the_configuration(place: Place) -> Non
     assert [node.name for node in place.settings().nodes] == ["n1", "n2"]
 
 
-def test_a_date_that_means_another_day_is_told(place: Place) -> None:
+def test_a_date_that_is_interpreted_differently_is_reported(place: Place) -> None:
     cib = Cib.parse((place.directory / "cib.xml").read_bytes()[3:])
     rule = '<rule id="r" score="-INFINITY"><date_expression id="autumn" operation="gt" start="2026-09"/></rule>'
     section = cib.section("constraints")
@@ -196,7 +196,7 @@ def test_a_file_that_is_too_long_is_called_so(place: Place) -> None:
     assert done.return_value != 0 and "long.conf is longer than 1024 KiB" in done.output
 
 
-def test_pacemaker_that_manages_its_services_is_not_ended(place: Place, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_pacemaker_is_not_stopped_while_it_manages_services(place: Place, monkeypatch: pytest.MonkeyPatch) -> None:
     assert place.run().return_value == 0
     cib = Cib.parse((place.directory / "cib.xml").read_bytes()[3:])
     monkeypatch.setattr(old_cluster, "running_cib", lambda: cib)
@@ -204,14 +204,14 @@ def test_pacemaker_that_manages_its_services_is_not_ended(place: Place, monkeypa
     assert done.return_value == 107 and "run `quorate import hold` first" in done.output
 
 
-def test_nothing_is_ended_under_a_running_dlm(place: Place, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_nothing_is_stopped_under_a_running_dlm(place: Place, monkeypatch: pytest.MonkeyPatch) -> None:
     assert place.run().return_value == 0
     monkeypatch.setattr(old_cluster, "is_process_running", lambda program: program == "dlm_controld")
     done = place.run("switch")
     assert done.return_value == 107 and "the DLM runs here" in done.output
 
 
-def test_what_is_not_here_is_told() -> None:
+def test_what_cannot_be_imported_is_reported() -> None:
     cib = running(("web", "n1"), ("db", "n4"), have_watchdog="true")
     resources = cib.section("resources")
     assert resources is not None

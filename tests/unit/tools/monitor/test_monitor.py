@@ -1,4 +1,4 @@
-"""What a status shows: sections, remarks, filters, words; on small CIBs and a manager of its own."""
+"""Tests of the status display (sections, remarks, filters and wording), on small CIBs and a fake manager."""
 
 from __future__ import annotations
 
@@ -70,7 +70,7 @@ def test_a_bundle_names_each_remark_by_itself_and_leaves_disabled_to_its_replica
 
 
 @pytest.mark.parametrize(("schemas", "told"), [(None, "true"), ((8, 24), None), ((24, 28), "true")])
-def test_maintenance_stands_in_the_document_where_the_installed_schema_knows_it(
+def test_maintenance_is_in_the_xml_only_if_the_installed_schema_has_it(
     schemas: tuple[int, ...] | None, told: str | None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     place = tmp_path / "api"
@@ -97,10 +97,10 @@ def test_maintenance_stands_in_the_document_where_the_installed_schema_knows_it(
     ("newest", "has_removed", "has_fencing"),
     [(None, False, False), (29, False, False), (41, True, False), (42, True, True)],
 )
-def test_what_later_schemas_demand_is_there_and_earlier_ones_are_spared(
+def test_the_xml_matches_the_installed_schema_version(
     newest: int | None, has_removed: bool, has_fencing: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """pcs refuses the whole document for one attribute too many or too few."""
+    """pcs rejects the whole document if one attribute is extra or missing."""
     if newest is not None:
         (tmp_path / f"crm_mon-2.{newest}.rng").touch()
         (tmp_path / "resources-2.4.rng").touch()
@@ -232,12 +232,11 @@ def test_a_tag_stands_for_its_nodes_by_name_and_by_id() -> None:
     out = show(data, only_node="odd")
     assert "  * Online: [ node1 ]\n" in out and "Started node1\n" in out
     assert "Node List" not in show(data, only_node="nobody")
-    assert "Node List:\n" in show(
-        data, only_node="node2", by_node=True, brief=True
-    )  # there is one, with nothing to tell
+    # The node exists but has nothing to show.
+    assert "Node List:\n" in show(data, only_node="node2", by_node=True, brief=True)
 
 
-def test_members_of_several_versions_are_told() -> None:
+def test_mixed_feature_sets_are_reported() -> None:
     def version(number: int, text: str) -> str:
         pair = f'<nvpair id="v{number}" name="#feature-set" value="{text}"/>'
         attributes = f'<instance_attributes id="s{number}">{pair}</instance_attributes>'
@@ -323,7 +322,7 @@ def test_the_later_of_two_fencings_within_one_second_is_first(tmp_path: Path) ->
     ]
 
 
-# of `node` in Pacemaker's nodes-2.24.rng to nodes-2.41.rng
+# The attributes of `node` in Pacemaker's nodes-2.24.rng to nodes-2.41.rng.
 NODE_ATTRIBUTES = {
     "name",
     "id",
@@ -429,7 +428,7 @@ def test_times_and_results_only_where_they_are_wanted(tmp_path: Path) -> None:
     assert "STONITH" not in offline(tmp_path / "cib.xml", document, "-1", "--exclude=all", "--include=summary")
 
 
-def test_failures_of_a_node_that_is_away_are_not_listed(tmp_path: Path) -> None:
+def test_failures_of_an_offline_node_are_not_listed(tmp_path: Path) -> None:
     dummy = '<primitive id="r1" class="ocf" provider="pacemaker" type="Dummy"/>'
     failed = lrm("1", ("r1", history("r1", "monitor", rc=1, interval=10_000)))
     for online in (True, False):

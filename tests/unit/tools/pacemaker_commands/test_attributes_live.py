@@ -1,4 +1,4 @@
-"""Transient attributes through the manager: agents' ways of calling."""
+"""Tests of transient attributes on a live cluster, using the commands as agents call them."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def test_an_agents_promotion_score(manager: FakeManager) -> None:
     assert run(manager, "crm_attribute", "--promotion=db", "-G", "-q")[0] == 105
 
 
-def test_one_question_for_one_update(manager: FakeManager) -> None:
+def test_one_update_makes_one_request(manager: FakeManager) -> None:
     run(manager, "attrd_updater", "-n", "pingd", "-B", "1000", "-d", "5s", "-N", "node2")
     assert len(manager.asked) == 1
     request = sets(manager)[0]
@@ -83,7 +83,7 @@ def test_the_node_an_agent_runs_for(manager: FakeManager) -> None:
     ],
 )
 def test_nodes_in_xml_are_as_pacemaker_has_them(manager: FakeManager, words: str, answer: str) -> None:
-    """Source: Pacemaker's xml/api/crm_node-2.32.rng."""
+    """The expected output follows Pacemaker's xml/api/crm_node-2.32.rng."""
     code, out, err = run(manager, "crm_node", *words.split(), "--output-as=xml")
     root = etree.fromstring(out)
     root[0].tail = None
@@ -93,7 +93,7 @@ def test_nodes_in_xml_are_as_pacemaker_has_them(manager: FakeManager, words: str
     assert (root.get("api-version"), root.find("status").get("code")) == ("2.32", "0")
 
 
-def test_a_failure_in_xml_stands_in_the_document(manager: FakeManager) -> None:
+def test_a_failure_is_reported_inside_the_xml_document(manager: FakeManager) -> None:
     code, out, err = run(manager, "crm_node", "-N", "9", "--output-as=xml")
     assert (code, err) == (68, "") and "<error>Node is not known to cluster</error>" in out
     code, out, err = run(manager, "crm_node", "-N", "0", "--output-as=xml")
@@ -114,7 +114,7 @@ def test_crm_node_and_crmadmin_show_nodes_and_controllers(manager: FakeManager) 
 
 
 def test_the_state_of_another_nodes_controller_is_asked_of_it(manager: FakeManager) -> None:
-    """Shells wait until it says S_IDLE: a DC that is busy must not be called idle by its neighbour."""
+    """Shells wait for S_IDLE, so another node must not report a busy DC as idle."""
     manager.dc = "node2"
     assert run(manager, "crmadmin", "-S", "node2")[1] == "Controller on node2 in state S_IDLE: ok\n"
     manager.refuse["wait-idle"] = protocol.Reply(serial=0, rc=124, message="the cluster is not idle yet")

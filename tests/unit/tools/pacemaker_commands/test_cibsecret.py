@@ -1,4 +1,4 @@
-"""cibsecret: the CIB and the files change in an order that never leaves a parameter without its value."""
+"""cibsecret changes the CIB and the files in an order that never leaves a parameter without its value."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def test_set_get_check_delete(nodes: Nodes) -> None:
     assert nodes.run("get", "f", "password")[0] == 105
 
 
-def test_the_files_have_it_before_the_cib_asks_for_it(nodes: Nodes) -> None:
+def test_the_files_get_a_secret_before_the_cib_refers_to_it(nodes: Nodes) -> None:
     assert nodes.run("stash", "f", "key")[0] == 0
     assert nodes.seen == ["plain"] * 3 and nodes.parameter("key") == "lrm://"
     nodes.seen.clear()
@@ -87,7 +87,7 @@ def test_bad_input_changes_nothing(nodes: Nodes, words: tuple[str, ...], code: i
     assert not any(store.all_secrets() for store in nodes.stores.values())
 
 
-def test_without_a_cluster_the_peers_code(nodes: Nodes) -> None:
+def test_without_a_cluster_the_exit_code_is_that_of_pacemaker(nodes: Nodes) -> None:
     nodes.down = {"n1"}
     for words in (
         ("set", "f", "password", "v"),

@@ -1,4 +1,4 @@
-"""What `crm_resource --cleanup` asks the cluster for."""
+"""Tests of the requests that `crm_resource --cleanup` sends to the cluster."""
 
 from __future__ import annotations
 
@@ -41,11 +41,13 @@ def asked(directory: Path, rc: bytes, *words: str) -> list[tuple[str | None, str
         (("-C", "-r", "web", "-n", "start"), False),
     ],
 )
-def test_where_a_monitor_goes_on_failing_all_is_forgotten(tmp_path: Path, words: tuple[str, ...], whole: bool) -> None:
+def test_the_whole_history_is_cleared_where_a_monitor_keeps_failing(
+    tmp_path: Path, words: tuple[str, ...], whole: bool
+) -> None:
     found = asked(tmp_path, b"7", *words)
     assert (("web", "node1", False) in found) == whole
     assert [each[2] for each in found] == [*([False] if whole else []), True]
 
 
-def test_a_monitor_that_is_well_goes_on(tmp_path: Path) -> None:
+def test_a_healthy_monitor_keeps_running(tmp_path: Path) -> None:
     assert asked(tmp_path, b"0", "-C", "-r", "web") == [("web", None, True)]

@@ -1,4 +1,4 @@
-"""What programs read from the commands: the result document of Pacemaker 3, exit codes of several answers, a CIB from a pipe."""
+"""Tests of what programs rely on: Pacemaker 3's XML results, exit codes for multiple results, and a CIB from a pipe."""
 
 from __future__ import annotations
 
@@ -58,9 +58,7 @@ def test_the_document_says_why_nothing_is_known_of_a_rule(rule: str, code: int, 
 
 
 @pytest.mark.parametrize(("given", "told"), [("oops", "string: oops"), ("-", "from STDIN")])
-def test_the_document_has_the_known_sentence_and_the_place_of_the_mistake_stands_beside_it(
-    given: str, told: str
-) -> None:
+def test_a_parse_error_has_pacemakers_message_in_xml_and_the_location_on_stderr(given: str, told: str) -> None:
     code, out, err = run("crm_rule", "-c", "-r", "over", "-X", given, "--output-as=xml", cib="oops")
     assert (code, errors(etree.fromstring(out))) == (65, [f"crm_rule: Couldn't parse input {told}"])
     assert "line 1: not well-formed XML" in err
@@ -92,7 +90,7 @@ CONSTRAINTS = '<constraints><rsc_location id="q" rsc="p" node="n1" score="1"/></
 
 
 @pytest.mark.parametrize("words", [("-p", "-X", "<constraints/>"), ("-X", "<constraints/>", "-p")])
-def test_a_text_counts_before_standard_input(tmp_path: Path, words: tuple[str, ...]) -> None:
+def test_xml_text_takes_precedence_over_standard_input(tmp_path: Path, words: tuple[str, ...]) -> None:
     file = tmp_path / "cib.xml"
     file.write_text(CIB % '<primitive id="p" class="ocf" provider="heartbeat" type="Dummy"/>')
     call, _, err = capturing_invocation(
@@ -118,11 +116,11 @@ def test_cibadmin_without_a_command_asks_for_the_configuration() -> None:
         ("crm_mon", "-1", "--interval=abc"),
     ],
 )
-def test_a_time_that_is_none_is_refused_by_every_command(words: tuple[str, ...]) -> None:
+def test_an_invalid_time_is_refused_by_every_command(words: tuple[str, ...]) -> None:
     code, _, err = run(*words)
     assert code == 64 and has_message(err, "values.no-time", text="abc")
 
 
 @pytest.mark.parametrize("words", [("crm_error", "-r", "--", "-1040"), ("crm_error", "-X", "114")])
-def test_results_of_today_are_known(words: tuple[str, ...]) -> None:
+def test_current_result_codes_are_known(words: tuple[str, ...]) -> None:
     assert run(*words)[1] == "DC is not yet elected\n"

@@ -1,5 +1,8 @@
-"""corosync-quorumtool, -cfgtool and -cmapctl for the embedded engine, and who answers at all. The shapes are held against
-the real commands in tests/cluster/test_corosync_tools.py."""
+"""Tests of corosync-quorumtool, -cfgtool and -cmapctl on the embedded engine, and of when the real commands run
+instead.
+
+tests/cluster/test_corosync_tools.py compares the output formats with the real commands.
+"""
 
 from __future__ import annotations
 
@@ -69,7 +72,7 @@ def manager(tmp_path: Path) -> Iterator[FakeManager]:
         yield made
 
 
-def test_quorum_is_told_as_corosync_tells_it(node: Node, manager: FakeManager) -> None:
+def test_quorum_is_shown_in_the_format_of_corosync(node: Node, manager: FakeManager) -> None:
     code, out, _ = node.run("corosync-quorumtool", "-s")
     assert code == 0
     lines = out.splitlines()
@@ -87,7 +90,7 @@ def test_quorum_is_told_as_corosync_tells_it(node: Node, manager: FakeManager) -
     )
 
 
-def test_links_are_told_as_corosync_tells_them(node: Node, manager: FakeManager) -> None:
+def test_links_are_shown_in_the_format_of_corosync(node: Node, manager: FakeManager) -> None:
     assert node.run("corosync-cfgtool", "-s") == (
         0,
         "Local node ID 1, transport heartbeat\nLINK ID 0 udp\n\taddr\t= 192.0.2.1\n\tstatus:\n"
@@ -106,7 +109,7 @@ def test_links_are_told_as_corosync_tells_them(node: Node, manager: FakeManager)
     assert node.run("corosync-cfgtool", "-a", "9")[0] == 1
 
 
-def test_keys_are_told_as_cmap_tells_them(node: Node, manager: FakeManager) -> None:
+def test_keys_are_shown_in_the_format_of_cmap(node: Node, manager: FakeManager) -> None:
     assert node.run("corosync-cmapctl", "-g", "totem.cluster_name")[1] == "totem.cluster_name (str) = test\n"
     assert node.run("corosync-cmapctl", "-q", "-g", "nodelist.node.1.nodeid")[1] == "2\n"
     code, out, err = node.run("corosync-cmapctl", "-g", "totem.token", "nope", "totem.version")
@@ -173,8 +176,8 @@ def test_a_script_of_the_same_name_is_not_the_real_command(tmp_path: Path) -> No
     )
 
 
-def test_a_real_command_that_watches_takes_the_callers_place(node: Node) -> None:
-    """`-m` and `-t` show what changes until they are ended: nothing of it may be kept back, and it has no time limit."""
+def test_a_real_command_that_watches_replaces_the_calling_process(node: Node) -> None:
+    """`-m` and `-t` show changes until they are interrupted, so their output must not be buffered or time-limited."""
     real = node.place / "real"
     real.write_text('#!/bin/sh\necho "real $*"; exit 2\n')
     real.chmod(0o755)

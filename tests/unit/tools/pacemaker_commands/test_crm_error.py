@@ -1,4 +1,4 @@
-"""crm_error: exit codes, return codes and the numbers of the older functions."""
+"""Tests of crm_error: exit codes, return codes and legacy error numbers."""
 
 from __future__ import annotations
 

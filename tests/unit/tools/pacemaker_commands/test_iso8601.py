@@ -1,4 +1,4 @@
-"""iso8601: what the recorded runs of the peer's command print, in Berlin's zone."""
+"""iso8601 prints the same as recorded runs of Pacemaker's command in the Europe/Berlin time zone."""
 
 from __future__ import annotations
 
@@ -39,14 +39,14 @@ def run(*args: str) -> tuple[int, str, str]:
         (("-D", "P1Y2M3DT4H5M6S"), "Duration:    1 year  2 months  3 days 14706 seconds (4 hours 5 minutes 6 seconds)"),
     ],
 )
-def test_as_the_peer_prints_it(args: tuple[str, ...], expected: str) -> None:
+def test_the_output_matches_that_of_pacemaker(args: tuple[str, ...], expected: str) -> None:
     assert run(*args) == (0, expected + "\n", "")
 
 
 @pytest.mark.parametrize(
     "args", [("-d", "junk"), ("-d", "2024-02-30"), ("-D", "junk"), ("-p", "junk"), ("-p", "P1D/P2D")]
 )
-def test_what_is_none_of_these_is_said(args: tuple[str, str]) -> None:
+def test_invalid_input_is_reported(args: tuple[str, str]) -> None:
     code, out, error = run(*args)
     assert (code, out) == (2, "") and "Invalid" in error and args[1] in error
 
@@ -59,20 +59,18 @@ def test_what_is_none_of_these_is_said(args: tuple[str, str]) -> None:
         ("2024-03-31", "P-1M", "2024-02-29 00:00:00Z", "2024-02-29 00:00:00Z"),
     ],
 )
-def test_a_duration_is_counted_and_its_end_told_where_the_start_was_written(
-    date: str, span: str, end: str, utc: str
-) -> None:
+def test_the_end_of_a_duration_is_shown_in_the_zone_of_its_start(date: str, span: str, end: str, utc: str) -> None:
     code, out, _ = run("-d", date, "-D", span, "-E", utc)
     assert code == 0 and out.endswith(f"Duration ends at: {end}\n")
 
 
 @pytest.mark.parametrize("zone", ["+24:00", "-00:60", "+2"])
-def test_what_is_no_offset_of_a_zone(zone: str) -> None:
+def test_an_invalid_zone_offset_is_refused(zone: str) -> None:
     assert run("-p", f"2024-03-01 00:30 {zone}/P1M")[:2] == (2, "")
 
 
 @pytest.mark.parametrize("span", ["P99999Y", "P-3000Y", "P9999999999999D", "PT9999999999999999999S"])
-def test_the_calendar_ends(span: str) -> None:
+def test_years_beyond_the_calendar_are_refused(span: str) -> None:
     code, _, error = run("-d", "2024-03-01", "-D", span)
     assert code == 2 and "years are 1 to 9999" in error
 

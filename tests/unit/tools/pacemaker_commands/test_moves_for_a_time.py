@@ -1,4 +1,4 @@
-"""crm_resource --ban and --move with --lifetime and --promoted: only the role moves."""
+"""With --promoted, crm_resource --ban and --move move only the role, with or without --lifetime."""
 
 from __future__ import annotations
 
@@ -14,7 +14,10 @@ LATER = 1_800_000_100
 
 
 def planned(shell: Shell, now: int) -> set[tuple[str, str | None]]:
-    """What happens to the replicas in time. The scores for a promotion are equal."""
+    """Return the actions that the scheduler plans for the replicas at the time `now`.
+
+    The promotion scores are equal.
+    """
     root = etree.fromstring(shell.path.read_bytes())
     options = (
         '<cluster_property_set id="o"><nvpair id="o-1" name="stonith-enabled" value="false"/></cluster_property_set>'

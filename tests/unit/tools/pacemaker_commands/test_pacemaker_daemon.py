@@ -1,4 +1,4 @@
-"""What pcs and crmsh ask of Pacemaker's daemons, by the names of these."""
+"""Tests of what pcs and crmsh request from Pacemaker's daemons by running them under their names."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from quorate.model.options import CLUSTER_OPTIONS, FENCING_OPTIONS
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import PACEMAKER_DAEMONS, capturing_invocation
 
-TYPES = {"boolean", "string", "integer", "percentage", "time", "select"}  # of the schema with which pcs checks it
+TYPES = {"boolean", "string", "integer", "percentage", "time", "select"}  # from the schema that pcs validates against
 
 
 def parameters(daemon: str) -> dict[str, etree._Element]:
@@ -31,7 +31,7 @@ def test_the_form_is_one_that_pcs_accepts(daemon: str) -> None:
         assert (content.get("type") == "select") == bool(content.findall("option"))
 
 
-def test_each_option_is_told_by_one_daemon() -> None:
+def test_each_option_is_listed_by_one_daemon() -> None:
     told = [name for daemon in PACEMAKER_DAEMONS if daemon != "pacemaker-fenced" for name in parameters(daemon)]
     assert len(told) == len(set(told))
     assert {each.name for each in CLUSTER_OPTIONS} <= set(told)
@@ -45,7 +45,7 @@ def test_the_version_stands_where_crmsh_looks_for_it() -> None:
     assert out.getvalue().split()[2][0].isdigit()
 
 
-def test_who_would_start_a_daemon_is_told_what_to_start() -> None:
+def test_starting_a_daemon_by_hand_points_to_the_service() -> None:
     call, out, err = capturing_invocation("pacemaker-controld")
     assert pacemaker_commands.execute(call) == 64
     assert "systemctl start quorate" in err.getvalue() and not out.getvalue()

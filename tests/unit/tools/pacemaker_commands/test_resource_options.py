@@ -1,4 +1,6 @@
-"""crm_resource of Pacemaker 3: attributes of elements, instances of clones, loops of colocations, health, digests."""
+"""Tests of Pacemaker 3's crm_resource options: element attributes, clone instances, colocation loops, health and
+digests.
+"""
 
 from __future__ import annotations
 

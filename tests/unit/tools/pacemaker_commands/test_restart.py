@@ -1,4 +1,4 @@
-"""crm_resource --restart: it waits for its resource only, says when that does not come, and never leaves it stopped."""
+"""crm_resource --restart waits only for its own resource, reports a timeout, and never leaves the resource stopped."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ STOP = b""" <lrm_rsc_op id="web_last_0" operation_key="web_stop_0" operation="st
 
 
 class Busy(FakeManager):
-    """Never idle (with `idle`: always); the resource stops and starts as it is told, unless `stuck`."""
+    """A manager that is never idle, or always with `idle`. Its resource stops and starts on request, unless `stuck`."""
 
     def __init__(self, directory: str, *, idle: bool = False, stuck: bool = False) -> None:
         super().__init__(directory)
@@ -63,7 +63,7 @@ def test_others_that_are_busy_do_not_keep_it_down(tmp_path: Path) -> None:
 
 
 def test_a_clones_primitive_is_all_of_its_instances() -> None:
-    """Instance 0 alone has stopped: the others would never be restarted if the target role were taken back now."""
+    """Only instance 0 has stopped. The others would never be restarted if the target role were restored now."""
     status = "".join(
         f'<node_state id="{n}" uname="n{n}" in_ccm="true" crmd="online" join="member" expected="member"><lrm id="{n}"><lrm_resources>'
         f'<lrm_resource id="web" type="Dummy" class="ocf" provider="pacemaker"><lrm_rsc_op id="web_last_0" operation_key="web_{done}_0" '
@@ -86,7 +86,7 @@ def test_a_clones_primitive_is_all_of_its_instances() -> None:
 
 
 def test_what_somebody_else_is_stopping_is_left_to_them(tmp_path: Path) -> None:
-    """Another restart, perhaps: put back as it was "before", its target role would keep the resource down for good."""
+    """It may be another restart. Restoring the target role seen now would keep the resource stopped permanently."""
     with Busy(str(tmp_path), idle=True, stuck=True) as manager:
         assert run(manager, "crm_resource", "-r", "web", "--meta", "-p", "target-role", "-v", "Stopped")[0] == 0
         changes = sum(isinstance(request, protocol.CibChange) for request in manager.asked)
@@ -96,7 +96,7 @@ def test_what_somebody_else_is_stopping_is_left_to_them(tmp_path: Path) -> None:
 
 
 def test_an_agent_may_ask_for_its_promotion_later(tmp_path: Path) -> None:
-    """Its score comes with a monitor; until then the cluster has nothing to do."""
+    """The promotion score arrives with a later monitor, and until then the cluster is idle."""
     with Busy(str(tmp_path), idle=True) as manager:
         manager.running, promoted = copy.deepcopy(manager.running), manager.running
         assert promoted is not None
@@ -116,7 +116,9 @@ def test_an_agent_may_ask_for_its_promotion_later(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("idle", "words"), [(True, ()), (False, ("--timeout=1ms",))])
-def test_what_does_not_stop_is_told_and_is_no_success(tmp_path: Path, idle: bool, words: tuple[str, ...]) -> None:
+def test_a_resource_that_does_not_stop_gives_a_timeout_error(
+    tmp_path: Path, idle: bool, words: tuple[str, ...]
+) -> None:
     with Busy(str(tmp_path), idle=idle, stuck=True) as manager:
         code, _, told = run(manager, "crm_resource", "--restart", "-r", "web", *words)
         assert code == 124 and "web has not stopped" in told and "quorate explain web" in told
@@ -124,12 +126,11 @@ def test_what_does_not_stop_is_told_and_is_no_success(tmp_path: Path, idle: bool
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP, signal.SIGINT])
-def test_whoever_ends_it_finds_the_resource_as_it_was(tmp_path: Path, number: signal.Signals) -> None:
+def test_an_interrupted_restart_restores_the_target_role(tmp_path: Path, number: signal.Signals) -> None:
     with Busy(str(tmp_path), stuck=True) as manager:
         words = [sys.executable, "-m", "quorate.tools.pacemaker_commands", "crm_resource", "--restart", "-r", "web"]
-        heeds = partial(
-            signal.signal, number, signal.SIG_DFL
-        )  # whoever runs the tests in the background may have it ignored
+        # The signal may be ignored if the tests run in the background.
+        heeds = partial(signal.signal, number, signal.SIG_DFL)
         with subprocess.Popen(words, env={**os.environ, "QUORATE_RUN": manager.directory}, preexec_fn=heeds) as command:
             try:
                 assert manager.waited.wait(60) and manager.role == "Stopped"

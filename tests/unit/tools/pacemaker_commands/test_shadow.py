@@ -1,4 +1,4 @@
-"""Shadow configurations: where they lie, what counts when CIB_file is given too, and what crm_shadow prints."""
+"""Tests of shadow CIBs: where they are stored, which wins if CIB_file is set too, and what crm_shadow prints."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def test_a_shadow_that_is_not_there_is_named(sandbox: Sandbox) -> None:
 
 
 @pytest.mark.parametrize("name", ["../evil", "/tmp/evil", "a/../../evil", "..", ".hidden", "x" * 250])
-def test_a_shadow_lies_among_the_shadows(sandbox: Sandbox, name: str) -> None:
+def test_a_shadow_name_cannot_escape_the_shadow_directory(sandbox: Sandbox, name: str) -> None:
     for words in (("--create", name), ("--delete", name, "--force"), ("--create-empty", name, "--force")):
         code, _, error = sandbox.run("crm_shadow", "--batch", *words)
         assert code == 64 and "cannot be the name of a shadow configuration" in error
@@ -104,7 +104,8 @@ def test_shadows_lie_where_pacemaker_keeps_them_and_older_ones_are_found(
     assert sandbox.run("crm", "cib", "list")[1].split() == ["new", "old"]
     assert sandbox.run("crm_shadow", "--file", CIB_shadow="old")[1].strip() == str(before / "shadow.old")
     assert sandbox.run("crm_shadow", "--batch", "--create", "old")[0] == 73
-    monkeypatch.setattr(backends.os, "geteuid", lambda: 2**31)  # nobody's id: the home directory counts
+    # A UID without an account, so the home directory is used.
+    monkeypatch.setattr(backends.os, "geteuid", lambda: 2**31)
     assert sandbox.run("crm_shadow", "--file", CIB_shadow="mine")[1].strip() == str(tmp_path / ".cib" / "shadow.mine")
 
 

@@ -1,4 +1,6 @@
-"""stonith_admin: devices asked by hand, the history and its cleanup, and what belongs into the configuration instead."""
+"""Tests of stonith_admin: manual device queries, the history and its cleanup, and options that belong in the
+configuration.
+"""
 
 from __future__ import annotations
 
@@ -178,12 +180,12 @@ def test_tolerance_delay_and_tag_are_passed_on(manager: FakeManager) -> None:
         ("--confirm", "node1", "node2"),
     ],
 )
-def test_what_is_not_clear_fences_nobody(manager: FakeManager, words: tuple[str, ...]) -> None:
+def test_an_ambiguous_command_fences_nobody(manager: FakeManager, words: tuple[str, ...]) -> None:
     code, _, err = run(manager, *words)
     assert code == 64 and "nothing was done" in err and not manager.asked
 
 
-def test_a_takeover_is_told_step_by_step() -> None:
+def test_a_failover_is_shown_step_by_step() -> None:
     from quorate.tools.shell.levels.history import format_failover
 
     starts = [

@@ -1,4 +1,4 @@
-"""Reports: what is hidden, what belongs to the time asked for, one time line of all nodes, the archive."""
+"""Tests of cluster reports: masking, the requested time range, the merged log of all nodes, and the archive."""
 
 from __future__ import annotations
 
@@ -100,7 +100,7 @@ def test_secrets_in_text_are_masked(given: str, shown: str) -> None:
         "<x>password: hush</x>",
     ],
 )
-def test_one_rule_for_all_places(held: str) -> None:
+def test_masking_is_the_same_in_all_formats(held: str) -> None:
     masks = SecretMasker()
     document = f"<!-- passwd=hush --><cib><a>{held}</a></cib>".encode()
     for shown in (
@@ -112,7 +112,7 @@ def test_one_rule_for_all_places(held: str) -> None:
     assert sum(masks.counts.values()) == 6
 
 
-def test_names_of_the_clusters_own_are_shown() -> None:
+def test_built_in_names_are_not_masked() -> None:
     codes = {*SENTENCES}
     attributes = {name for shape in GRAMMAR_BY_TAG.values() for name in shape.attributes}
     options = {*CLUSTER_OPTIONS_BY_NAME, *RESOURCE_OPTIONS_BY_NAME, *FENCING_OPTIONS_BY_NAME}
@@ -121,7 +121,7 @@ def test_names_of_the_clusters_own_are_shown() -> None:
 
 @pytest.mark.parametrize("passwd", ["hush", "changed"])
 def test_a_masked_input_leads_to_the_same_decision(passwd: str) -> None:
-    """What a report has of the scheduler's inputs is for `crm_simulate`. Whether a secret was changed, it cannot say."""
+    """A report's scheduler inputs are meant for `crm_simulate`. They cannot show whether a secret was changed."""
     given = {"ip": "10.0.0.1", "passwd": "hush"}
     everything, public = parameters_digest(given), secure_digest(given, ["passwd"])
     digests = f'op-digest="{everything}" op-restart-digest="{everything}" op-secure-params=" passwd " op-secure-digest="{public}"'
@@ -141,7 +141,7 @@ def test_a_masked_input_leads_to_the_same_decision(passwd: str) -> None:
 
 
 @pytest.mark.parametrize("pattern", ["(", "*", "x" * 300])
-def test_a_mask_that_is_none_is_refused(pattern: str) -> None:
+def test_an_invalid_mask_is_refused(pattern: str) -> None:
     with pytest.raises(MaskError, match="regular expression|characters"):
         SecretMasker([pattern])
 
@@ -220,7 +220,7 @@ def test_differences_between_nodes_and_what_is_missing_stand_out() -> None:
     assert b"n3" in files["n3/MISSING.txt"]
 
 
-def test_what_was_masked_is_told_by_name_and_number() -> None:
+def test_masked_values_are_summarized_by_name_and_count() -> None:
     nodes = {"n1": {"masked.txt": b"passwd 3\npass phrase 1\n"}, "n2": {"masked.txt": b"passwd 2\n"}}
     assert crm_report.format_masked_summary(nodes) == "Masked values: pass phrase (1), passwd (5)"
     assert (
@@ -262,7 +262,7 @@ def test_without_a_cluster_it_is_what_this_node_has(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["../../evil", "/evil", "pengine/../../evil", "", "a//b", "x\0"])
-def test_what_a_node_sends_lies_in_the_report(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str) -> None:
+def test_files_from_a_node_stay_inside_the_report(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str) -> None:
     node(tmp_path)
     sent = {"n1": {"cib.xml": b"<a/>", "pengine/pe-input-1.bz2": b"x"}, "n2": {name: b"evil", "cib.xml": b"<a/>"}}
     answers = {each: peer_requests.NodeAnswer(data=msgspec.msgpack.encode(parts)) for each, parts in sent.items()}

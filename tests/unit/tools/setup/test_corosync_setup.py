@@ -1,4 +1,4 @@
-"""`quorate init --engine corosync` and what `quorate check` says of Corosync's file and key."""
+"""Tests of `quorate init --engine corosync`, and of how `quorate check` judges Corosync's configuration file and key."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def test_file_and_key_are_written_and_fit(place: Path) -> None:
     assert done.return_value == 0, done.output
     assert (place / "authkey").stat().st_mode & 0o777 == 0o400
     assert (place / "authkey").stat().st_size == 256
-    owner = [each for each in errors(place) if "chown" not in each]  # whoever runs the tests owns them
+    owner = [each for each in errors(place) if "chown" not in each]  # the user who runs the tests owns them
     assert owner == []
 
 
@@ -122,7 +122,8 @@ def test_times_of_an_earlier_version_are_corrected_before_corosync_starts(
     former = good.replace("_interval: 200", "_interval: 50").replace("_timeout: 700", "_timeout: 250")
     conf.write_text(former)
     monkeypatch.setattr(locations, "is_corosync_running", lambda: runs)
-    monkeypatch.setattr(corosync_process, "key_file_problem", lambda key: "")  # whoever runs the tests owns it
+    # The user who runs the tests owns the key.
+    monkeypatch.setattr(corosync_process, "key_file_problem", lambda key: "")
     corosync_process.check_configuration(settings)
     warnings = [found.message_code for found in examine_corosync(settings) if not found.is_fatal]
     if runs:
@@ -151,7 +152,7 @@ def test_corosync_finds_the_directories_that_only_its_unit_makes(
 
 
 @pytest.mark.parametrize("answer", ["", "Could not reload", "read-only"])
-def test_a_running_corosync_gets_better_times_and_nothing_hangs_on_it(
+def test_a_running_corosync_gets_corrected_timeouts_and_a_refusal_is_harmless(
     place: Path, monkeypatch: pytest.MonkeyPatch, answer: str
 ) -> None:
     write(place)
@@ -169,10 +170,13 @@ def test_a_running_corosync_gets_better_times_and_nothing_hangs_on_it(
 
 
 @pytest.mark.parametrize("answer", ["", "not now"])
-def test_a_link_to_corosyncs_file_stays_one_and_its_rights_stay(
+def test_a_symlinked_corosync_conf_keeps_its_link_and_mode(
     place: Path, monkeypatch: pytest.MonkeyPatch, answer: str
 ) -> None:
-    """Some keep the files of /etc elsewhere. A change there must reach what they keep, also one that waits for the next start."""
+    """Some sites keep the files of /etc elsewhere.
+
+    A change must reach the link's target, even if it waits for the next start.
+    """
     write(place)
     settings = Settings.parse((place / "quorate.toml").read_text(), "quorate.toml")
     link, conf = place / "corosync.conf", place / "kept" / "ours.conf"

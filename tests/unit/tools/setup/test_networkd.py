@@ -1,4 +1,4 @@
-"""Floating addresses and systemd-networkd: who is told to keep them."""
+"""Tests of the advice to make systemd-networkd keep virtual IPs (floating IPs)."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ NAME = "10-netplan-eth0.network"
 
 @pytest.fixture
 def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """An Ubuntu whose eth0 is netplan's."""
+    """Return a fake Ubuntu root directory in which netplan manages eth0."""
     monkeypatch.setattr(networkd, "ROOT", tmp_path)
     write(tmp_path, "run/systemd/netif/links/1", "ADMIN_STATE=unmanaged\n")
     write(tmp_path, "run/systemd/netif/links/2", STATE.format(state="configured", name=NAME))
@@ -28,7 +28,7 @@ def write(machine: Path, place: str, text: str) -> None:
     (machine / place).write_text(text)
 
 
-def test_the_commands_of_the_finding_mend_it(machine: Path) -> None:
+def test_the_commands_of_the_finding_fix_it(machine: Path) -> None:
     (found,) = networkd.examine_networkd()
     assert NAME in str(found) and not found.is_fatal
     for line in found.lines:
@@ -38,12 +38,12 @@ def test_the_commands_of_the_finding_mend_it(machine: Path) -> None:
 
 
 @pytest.mark.parametrize(("word", "is_told"), [("yes", False), ("static", False), ("dhcp", True), ("no", True)])
-def test_the_last_word_counts(machine: Path, word: str, is_told: bool) -> None:
+def test_the_last_drop_in_wins(machine: Path, word: str, is_told: bool) -> None:
     write(machine, f"etc/systemd/network/{NAME}.d/a.conf", "[Network]\nKeepConfiguration=static\n")
     write(machine, f"usr/lib/systemd/network/{NAME}.d/b.conf", f"[Network]\nKeepConfiguration = {word}\n")
     assert bool(list(networkd.examine_networkd())) is is_told
 
 
-def test_a_machine_without_networkd_is_told_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_machine_without_networkd_has_no_finding(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(networkd, "ROOT", tmp_path)
     assert list(networkd.examine_networkd()) == []

@@ -1,4 +1,4 @@
-"""`quorate keygen`, `init`, `check`: what they write, what they find, how they end."""
+"""Tests of `quorate keygen`, `init` and `check`: what they write, what they find, and their exit codes."""
 
 from __future__ import annotations
 
@@ -105,7 +105,7 @@ def test_init_writes_what_check_accepts(home: Path, capsys: pytest.CaptureFixtur
     assert "node n1 (id 1) of cluster demo" in capsys.readouterr().out
 
 
-def test_init_without_words_shows_how_it_is_used(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_init_without_arguments_shows_its_usage(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert quorate("init") == 64
     told = capsys.readouterr().err
     assert "name the cluster and each node" in told
@@ -158,7 +158,7 @@ def test_check_without_a_file(home: Path, capsys: pytest.CaptureFixture[str]) ->
     assert "there is no such file" in findings(home, capsys)
 
 
-def test_check_tells_every_mistake(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_check_reports_every_error(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (home / "quorate.toml").write_text("tokn_ms = 3\nnode = 4\n")
     text = findings(home, capsys)
     assert "line 1: tokn_ms" in text and "line 2: node" in text
@@ -255,7 +255,7 @@ def test_check_of_who_may_write_the_file_and_what_it_names(home: Path, capsys: p
 def test_check_of_users_and_groups(
     home: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Of those whom this node's processes and the administrator need."""
+    """These are the accounts that the node's processes and the administrator need."""
     init(home)
     quorate("keygen")
     monkeypatch.setattr(accounts, "missing_accounts", lambda: list(accounts.ACCOUNTS))
@@ -314,7 +314,7 @@ def test_keygen_rotates_and_finishes(home: Path, capsys: pytest.CaptureFixture[s
 def test_the_change_of_a_key_is_not_finished_before_the_running_node_has_it(
     home: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The file with both keys would be gone, and the other nodes could be given no file that they accept."""
+    """The file with both keys would be gone, leaving no file that the other nodes accept."""
     init(home, "--port", str(free_port()))
     quorate("keygen")
     quorate("keygen", "--rotate")
@@ -332,7 +332,7 @@ def test_the_change_of_a_key_is_not_finished_before_the_running_node_has_it(
     told = protocol.StatusReply(serial=1, key_epoch=2, nodes_with_old_key=("n2", "n3"), nodes=nodes)
     assert quorate("keygen", "--finish") == 75
     said = capsys.readouterr().err
-    assert "n2" in said and "n3" not in said  # who is away needs the file later, and is not waited for
+    assert "n2" in said and "n3" not in said  # an offline node needs the file later, and is not waited for
     assert (home / "authkey").read_text() == both
     told = protocol.StatusReply(serial=1, key_epoch=2, nodes_with_old_key=("n3",), nodes=nodes)
     assert quorate("keygen", "--finish") == 0
@@ -355,10 +355,10 @@ def test_check_takes_the_file_as_the_other_commands_do(home: Path) -> None:
 
 
 def test_keygen_on_corosync_says_whose_key_counts(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    """A key that nothing reads would look like one that protects."""
+    """An unused key would look as if it protected the cluster."""
     init(home, "--engine", "corosync", "--corosync-conf", str(home / "corosync" / "corosync.conf"))
     for option in ((), ("--rotate",)):
         assert quorate("keygen", *option) == 64
         assert "corosync-keygen" in capsys.readouterr().err
     assert not (home / "authkey").exists()
-    assert quorate("keygen", str(home / "another")) == 0  # named: for a cluster to be
+    assert quorate("keygen", str(home / "another")) == 0  # an explicit path is allowed, for a future cluster

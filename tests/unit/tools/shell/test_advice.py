@@ -1,4 +1,4 @@
-"""Old spellings are understood and today's are named; what is dangerous is said."""
+"""The shell accepts old syntax and shows the current form, and warns of dangerous settings."""
 
 from __future__ import annotations
 
@@ -47,32 +47,33 @@ def test_what_needs_the_dlm_is_warned_of(shell: Shell) -> None:
     )
 
 
-def test_a_risk_is_told_when_it_is_taken_and_not_with_each_later_option(shell: Shell) -> None:
+def test_a_risk_is_reported_once_and_not_with_each_later_option(shell: Shell) -> None:
     assert "data can be lost" in shell.run("configure", "property", "no-quorum-policy=ignore").err
     assert shell.run("configure", "property", "cluster-delay=30s").err == ""
 
 
-def test_a_note_of_the_whole_configuration_is_told_by_the_commit_that_makes_it_true(shell: Shell) -> None:
+def test_a_global_note_is_shown_only_by_the_commit_that_causes_it(shell: Shell) -> None:
     old = "restart-type=restart is deprecated"
     assert old in shell.run("configure", "primitive", "x", "Dummy", "meta", "restart-type=restart").err
     assert old not in shell.run("configure", "primitive", "y", "Dummy").err
     assert old in shell.run("configure", "verify").err
 
 
-def test_an_address_that_would_not_start_is_said_at_the_commit(shell: Shell) -> None:
+def test_an_address_that_would_not_start_is_reported_at_the_commit(shell: Shell) -> None:
     done = shell.configure("primitive v IPaddr2 ip=1.2.3.4", "clone c v meta globally-unique=true clone-max=2")
     assert done.code == 0 and "WARNING: c: v cannot be shared" in done.out
 
 
-def test_a_service_that_nobody_monitors_is_told_once(shell: Shell) -> None:
+def test_an_unmonitored_service_is_reported_once(shell: Shell) -> None:
     told = "x has no monitor: if the service fails while its node stays up, the cluster does not notice (`crm configure monitor x 20s:30s`)"
     assert told in shell.run("configure", "primitive", "x", "Dummy").err
     assert "no monitor" not in shell.run("configure", "primitive", "y", "Dummy", "op", "monitor", "interval=10s").err
     assert "no monitor" not in shell.run("resource", "param", "x", "set", "fake", "b").err
-    assert "no monitor" not in shell.configure("primitive z Dummy", "clone c z").err  # its other instances serve
+    # A clone's other instances keep serving.
+    assert "no monitor" not in shell.configure("primitive z Dummy", "clone c z").err
 
 
-def test_a_database_whose_data_stays_behind_is_told_at_the_commit(shell: Shell) -> None:
+def test_a_database_whose_data_does_not_move_with_it_is_reported(shell: Shell) -> None:
     told, monitored = "db is a database, and its data does not move with it", "op monitor interval=10s"
     assert told in shell.run("configure", "primitive", "db", "pgsql", *monitored.split()).err
     done = shell.configure(f"primitive db pgsql {monitored}", "group dbs db")
@@ -106,7 +107,7 @@ def test_a_lifetime_makes_a_move_expire(shell: Shell) -> None:
     assert done.find("constraints/rsc_location[@id='cli-prefer-a']/rule/date_expression") is not None
 
 
-def test_an_abbreviation_is_told(shell: Shell) -> None:
+def test_an_abbreviation_is_expanded_with_a_note(shell: Shell) -> None:
     done = shell.run("configure", "sho", "g")
     assert (done.code, done.out) == (0, "group g m1 m2\n")
     assert "sho is read as show" in done.err

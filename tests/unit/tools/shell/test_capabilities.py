@@ -1,4 +1,4 @@
-"""What an agent does not have is said before the commit, not found out by a service that is down."""
+"""An action that an agent lacks is reported before the commit, rather than discovered through an outage."""
 
 from __future__ import annotations
 

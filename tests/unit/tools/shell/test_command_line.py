@@ -1,4 +1,4 @@
-"""The options in front of the shell's first word."""
+"""Tests of the options that precede the shell's first command word."""
 
 from quorate.tools.shell.main import parse_command_line
 

@@ -1,4 +1,4 @@
-"""The level configure on a configuration in a file."""
+"""Tests of the shell's `configure` level on a CIB file."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def test_a_failed_line_is_named_and_the_others_go_on(shell: Shell) -> None:
     assert done.find("resources/primitive[@id='y']") is not None
 
 
-def test_a_commit_that_was_overtaken_is_refused(shell: Shell) -> None:
+def test_a_commit_that_conflicts_with_a_concurrent_one_is_refused(shell: Shell) -> None:
     from quorate.tools.invocation import capturing_invocation
     from quorate.tools.shell.navigator import Navigator
     from quorate.tools.shell.session import Session
@@ -110,7 +110,7 @@ def test_bad_input_changes_nothing(shell: Shell, line: str, complaint: str) -> N
     [
         ("date gt 24.12.2026", "'24.12.2026' is not a date; write 2026-12-24"),
         ("date lt 12/24/2026", "write 2026-12-24"),
-        ("date lt 01/02/2026", "write YYYY-MM-DD"),  # the first of February, or the second of January
+        ("date lt 01/02/2026", "write YYYY-MM-DD"),  # ambiguous: 1 February or 2 January
         ("date spec hours=9-late", "'9-late' is not a range"),
     ],
 )
@@ -120,8 +120,8 @@ def test_a_rule_that_cannot_be_read_is_refused_where_it_is_typed(shell: Shell, l
     assert shell.configure("location holiday a rule -inf: date gt 2026-12-24 and date lt 2026-12-26").code == 0
 
 
-def test_a_node_is_who_its_name_says(shell: Shell) -> None:
-    """A saved configuration has the ids of the cluster that it was saved from."""
+def test_a_node_is_identified_by_its_name(shell: Shell) -> None:
+    """A saved configuration has the node IDs of the cluster that it was saved from."""
     done = shell.configure("node 1: node2 attributes standby=on")
     assert (
         done.code == 1 and "the node node2 has the id 2 here, and 1 is node1" in done.err and "standby" not in done.text
@@ -161,7 +161,7 @@ def test_renaming_goes_everywhere(shell: Shell) -> None:
 
 
 def test_the_old_name_of_what_was_renamed_is_free_again(shell: Shell) -> None:
-    """With all that is made of it: the ids of its parts, and what a move leaves."""
+    """This includes all IDs derived from it: those of its children, and the constraint that a move leaves."""
     assert shell.run("resource", "meta", "a", "set", "priority", "3").code == 0
     assert shell.run("resource", "move", "a", "node2").code == 0
     assert shell.configure("rename a z", "primitive a Dummy").code == 0
@@ -216,7 +216,7 @@ def test_what_show_has_hidden_comes_back_as_it_was(shell: Shell, tmp_path: Path,
         assert {"10.0.0.5", "/etc/x.key", "secret", "abc", "another"} <= {*values} and "******" not in values
 
 
-def test_a_hidden_value_of_another_cluster_is_told(shell: Shell) -> None:
+def test_a_masked_value_from_another_cluster_is_reported(shell: Shell) -> None:
     done = shell.configure('alert duty /bin/true attributes password="******"')
     assert "duty: password is ******" in done.out and done.code == 0
 
@@ -304,7 +304,8 @@ def test_a_time_out_is_set_where_nobody_has_written_the_operation(shell: Shell) 
     done = shell.configure("primitive x Dummy", "set x.stop.timeout 90s")
     op = done.find("resources/primitive[@id='x']/operations/op[@name='stop']")
     assert (op.get("interval"), op.get("timeout")) == ("0", "90s")
-    assert shell.configure("primitive x Dummy", "set x.monitor.timeout 90s").code != 0  # how often is not said
+    # The monitor's interval is unknown.
+    assert shell.configure("primitive x Dummy", "set x.monitor.timeout 90s").code != 0
 
 
 def test_diff_shows_the_pending_change_and_verify_accepts_it(shell: Shell) -> None:
@@ -321,7 +322,7 @@ def test_default_timeouts_are_the_agents(shell: Shell) -> None:
     ]
 
 
-def test_timeouts_below_the_agents_advice_are_said(shell: Shell) -> None:
+def test_timeouts_below_the_advice_of_the_agent_give_a_warning(shell: Shell) -> None:
     done = shell.run("configure", "primitive", "x", "Dummy", "op", "start", "timeout=5s")
     assert done.code == 0
     assert "WARNING: x: specified timeout 5s for start is smaller than the advised 20s" in done.out
@@ -336,7 +337,7 @@ def test_assist_makes_a_template_and_a_weak_bond(shell: Shell) -> None:
 
 def test_a_template_is_checked_like_any_other_change(shell: Shell) -> None:
     done = shell.run("configure", "template", "apply", "virtual-ip", "id=v", "ip=10.0.0.9", "netmask=24")
-    assert done.code == 1  # the test's agent has no cidr_netmask: refused as any other
+    assert done.code == 1  # refused like any other change, because the test's agent has no cidr_netmask
     assert "cidr_netmask" in done.err and done.text == CIB
     assert "needs ip=" in shell.run("configure", "template", "apply", "virtual-ip", "id=v", "netmask=24").err
 
@@ -389,7 +390,7 @@ def test_a_comment_of_several_lines_stays_a_comment(tmp_path: Path) -> None:
     assert shell.run("configure", "show", "a").out == "# one\n# two\nprimitive a Dummy\n"
 
 
-def test_sets_side_by_side_are_told_apart(shell: Shell) -> None:
+def test_adjacent_sets_are_kept_separate(shell: Shell) -> None:
     line = "colocation c inf: ( a b sequential=true ) m1 m2"
     done = shell.configure(line, "show c")
     assert line in done.out.splitlines()
@@ -420,7 +421,7 @@ def test_the_line_to_blame_is_named_at_the_commit(shell: Shell) -> None:
         ("order c Mandatory: a b g", "g", "order c Mandatory: a b"),
     ],
 )
-def test_resource_sets_are_mended(shell: Shell, line: str, gone: str, left: str) -> None:
+def test_resource_sets_are_updated_after_a_deletion(shell: Shell, line: str, gone: str, left: str) -> None:
     done = shell.configure(line, f"delete {gone}", "show type:colocation type:order type:location")
     assert [each for each in done.out.splitlines() if each.split()[1:2] == ["c"]] == ([left] if left else [])
 
@@ -439,7 +440,7 @@ def test_a_clone_goes_with_its_group(shell: Shell) -> None:
     assert done.configuration.find("resources/clone") is None
 
 
-def test_a_time_that_is_none_is_told(shell: Shell) -> None:
+def test_an_invalid_time_is_reported(shell: Shell) -> None:
     done = shell.run("configure", "primitive", "x", "Dummy", "op", "monitor", "interval=banana")
     assert done.code == 0 and "interval=banana of monitor is not a valid time" in done.out
 
@@ -521,7 +522,7 @@ def test_xml_as_editors_save_it(shell: Shell) -> None:
     assert shell.run("configure", "load", "xml", "update", "f").find("tags/tag[@id='t']") is not None
 
 
-def test_what_is_no_text_is_refused_with_the_cause(shell: Shell) -> None:
+def test_undecodable_input_is_refused_with_the_cause(shell: Shell) -> None:
     for data, cause in (
         ("primitive x Dummy\n".encode("utf-16-le"), "f: is UTF-16 without a byte order mark; save the file as UTF-8"),
         ("primitive x Dummy fake=ö\n".encode("latin-1"), "line 1: primitive: a character is not UTF-8"),

@@ -1,4 +1,6 @@
-"""The option `failover-time` in the shell and the commands: its values, and what becomes of a new cluster's `auto`."""
+"""Tests of the `failover-time` option in the shell and the commands: its values, and when a new cluster's `auto` is
+kept.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The time for a script grows with its lines: what a line needs to know of the configuration is looked up, not searched for."""
+"""The time for a script grows linearly with its length, because each line uses lookups rather than searches."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from tests.counting import growth
 
 from .shells import CIB, Shell
 
-LINEAR = 5.5  # times the work for four times as many lines; with the square it would be near 16
+LINEAR = 5.5  # the work factor for four times as many lines; quadratic growth would be near 16
 
 
 def alone(count: int) -> list[str]:
@@ -19,7 +19,7 @@ def alone(count: int) -> list[str]:
 
 
 def grouped(count: int) -> list[str]:
-    """Constraints that stand before a group has its members pass to it."""
+    """Return a script whose constraints come before the groups, so that each group inherits them."""
     resources = [
         f"primitive {name}{n} ocf:heartbeat:Dummy op monitor interval=10s" for name in "rs" for n in range(count)
     ]
@@ -43,5 +43,5 @@ def test_the_work_for_a_script_grows_linearly(shell: Shell, lines: Callable[[int
         done = shell.run(*words)
         assert done.code == 0, done.err
 
-    work(2)()  # what is imported once does not count
+    work(2)()  # warm up, so that imports do not count
     assert growth(work, 25) < LINEAR

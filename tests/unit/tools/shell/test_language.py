@@ -1,4 +1,4 @@
-"""Lines of the configuration language to elements, and back to the same lines."""
+"""Tests of parsing the configuration language into XML elements, and of rendering them back to the same lines."""
 
 from __future__ import annotations
 
@@ -180,7 +180,7 @@ def test_other_spellings_are_shown_in_the_usual_one(line: str, same: str) -> Non
         ("frobnicate x", "does not begin a configuration object"),
     ],
 )
-def test_what_is_wrong_is_said(line: str, complaint: str) -> None:
+def test_syntax_errors_are_reported(line: str, complaint: str) -> None:
     with pytest.raises(LanguageError, match=complaint):
         element_of(line)
 
@@ -222,7 +222,7 @@ def test_an_id_that_is_taken_gets_a_number() -> None:
     assert element[0].get("id") == "l-rule-0"
 
 
-def test_names_that_cannot_be_ids_are_bent() -> None:
+def test_names_that_cannot_be_ids_are_sanitized() -> None:
     element = element_of("node n attributes #health-x=red")
     assign_ids(element, {"n"})
     assert element[0][0].get("id") == "n-instance_attributes-_health-x"

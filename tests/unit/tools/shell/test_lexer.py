@@ -41,7 +41,7 @@ def test_an_argument_with_blanks_was_quoted_already() -> None:
 
 
 def test_an_xpath_keeps_its_quotation_marks_on_a_command_line() -> None:
-    """The shell takes the outer ones, whether they stand around all or behind the colon."""
+    """The outer quotes are removed, whether they enclose the whole argument or only the part after the colon."""
     path = "xpath://nvpair[@name='passwd']"
     for argument in (path, "xpath:\"//nvpair[@name='passwd']\"", "'xpath://nvpair[@name=\"passwd\"]'"):
         assert tokenize_arguments(["deny", argument])[1].replace('"', "'") == path
@@ -63,7 +63,7 @@ def test_typographic_quotes_are_read_as_quotes(text: str, plain: str) -> None:
     assert normalize_typography(text) == (plain, "typographic quotation marks were read as plain ones")
 
 
-def test_an_apostrophe_in_a_word_is_none() -> None:
+def test_an_apostrophe_inside_a_word_is_not_a_quote() -> None:
     assert normalize_typography("fake=it’s") == ("fake=it’s", "")
 
 

@@ -1,4 +1,4 @@
-"""Levels, options of the command line, help, completion."""
+"""Tests of the shell's levels, command line options, help and completion."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def test_every_command_has_a_summary_and_an_example() -> None:
             assert command.example or command.hidden, (name, command.name)
 
 
-def test_names_of_a_level_are_told_apart() -> None:
+def test_names_within_a_level_are_unique() -> None:
     for name in levels.MODULE_BY_LEVEL:
         seen: set[str] = set()
         for command in levels.load_level(name).commands:

@@ -1,4 +1,4 @@
-"""What people mistype: it is refused or told, with what they may have meant."""
+"""Typing errors are refused or warned about, with a suggestion of what was meant."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ def test_what_does_not_exist_is_refused_with_a_suggestion(shell: Shell, line: st
         ("primitive x Dummy meta migration-threshold=3x", "migration-threshold='3x' counts as 3:"),
     ],
 )
-def test_what_counts_otherwise_than_it_looks_is_told(shell: Shell, line: str, warning: str) -> None:
+def test_a_misleading_value_gives_a_warning(shell: Shell, line: str, warning: str) -> None:
     done = shell.configure(line)
     assert done.code == 0, done.err
     assert warning in done.out
@@ -64,13 +64,13 @@ def test_what_counts_otherwise_than_it_looks_is_told(shell: Shell, line: str, wa
         "rsc_defaults resource-stickiness=INFINITY",
     ],
 )
-def test_what_is_right_is_not_told(shell: Shell, line: str) -> None:
+def test_correct_input_gives_no_warning(shell: Shell, line: str) -> None:
     done = shell.configure(line)
     assert (done.code, done.err) == (0, "")
     assert "WARNING" not in done.out
 
 
-def test_an_address_that_another_resource_has_is_told(shell: Shell) -> None:
+def test_a_duplicate_address_gives_a_warning(shell: Shell) -> None:
     assert "WARNING" not in shell.configure("primitive v IPaddr2 ip=1.2.3.4 op monitor interval=10s").out
     told = "w: v has ip=1.2.3.4 too, and loses it when w stops"
     assert told in shell.configure("primitive w IPaddr2 ip=1.2.3.4 op monitor interval=10s").out
@@ -90,7 +90,7 @@ def test_an_address_that_another_resource_has_is_told(shell: Shell) -> None:
         (("configure", "group", "g", "a"), "modgroup g add MEMBER"),
     ],
 )
-def test_who_types_what_is_no_command_is_told_the_command(shell: Shell, words: tuple[str, ...], way: str) -> None:
+def test_an_unknown_command_points_to_the_right_one(shell: Shell, words: tuple[str, ...], way: str) -> None:
     shell.run("configure", "group", "g", "a")
     assert way in shell.run(*words).err
 
@@ -107,14 +107,13 @@ def test_a_no_break_space_parts_words(shell: Shell) -> None:
     assert done.find("resources/primitive[@id='vip']//nvpair[@name='ip']").get("value") == "10.0.0.5"
 
 
-def test_a_service_that_may_run_nowhere_is_told_at_the_commit(shell: Shell) -> None:
+def test_a_service_that_may_run_nowhere_is_reported_at_the_commit(shell: Shell) -> None:
     assert "may run on no node" not in shell.configure("location off1 b -inf: node1").out
     done = shell.configure("location off2 b rule -inf: #uname eq node2")
     assert done.code == 0 and "WARNING: b may run on no node: off1, off2 forbid them all" in done.out
     assert "may run on no node" not in shell.configure("location home2 a 5: node2").out
-    assert (
-        "may run on no node" not in shell.configure("location reach a rule -inf: not_defined pingd").out
-    )  # it will be
+    # The attribute will be defined later.
+    assert "may run on no node" not in shell.configure("location reach a rule -inf: not_defined pingd").out
     assert "may run on no node" in shell.configure("location none a rule -inf: #uname ne node9").out
 
 

@@ -1,4 +1,7 @@
-"""crm_simulate's options: events, artifacts, and text and XML of the same decision. Wording as crm_simulate 2.1 has it."""
+"""Tests of crm_simulate's options: injected events, output files, and text and XML output.
+
+The wording follows crm_simulate 2.1.
+"""
 
 from __future__ import annotations
 
@@ -44,7 +47,7 @@ def part(text: str, title: str) -> list[str]:
     return [row.strip() for row in rows if row.startswith("  *")]
 
 
-def test_events_are_told_after_the_status_and_in_their_order(tmp_path: Path) -> None:
+def test_events_are_listed_after_the_status_and_in_order(tmp_path: Path) -> None:
     text = run(tmp_path, "-R", "-i", "a_monitor_10000@n2=7", "-d", "n1", "-q", "1", "-w", "true", "-b", "T")
     assert text.index("Online: [ n1 n2 ]") < text.index("Performing Requested Modifications:")
     assert part(text, "Performing Requested Modifications") == [
@@ -58,7 +61,7 @@ def test_events_are_told_after_the_status_and_in_their_order(tmp_path: Path) -> 
     ]
 
 
-def test_the_simulated_time_is_told_again_after_changes(tmp_path: Path) -> None:
+def test_the_simulated_time_is_shown_again_after_changes(tmp_path: Path) -> None:
     told = "Using the original execution date of"
     assert [run(tmp_path, "-R", *args).count(told) for args in ((), ("-d", "n1"))] == [1, 2]
 
@@ -188,7 +191,7 @@ def test_the_actions_are_shown_as_json(tmp_path: Path) -> None:
     assert any(action["key"] == "a_start_0" and action["node"] == "n1" for action in values["actions"])
 
 
-def test_profile_times_the_files_of_a_folder(tmp_path: Path) -> None:
+def test_profile_times_the_files_of_a_directory(tmp_path: Path) -> None:
     run(tmp_path, "-Q")
     call, out, err = capturing_invocation("crm_simulate", "--profile", str(tmp_path), "-N", "2")
     assert (
@@ -210,5 +213,5 @@ def test_profile_times_the_files_of_a_folder(tmp_path: Path) -> None:
         (("--profile", "/", "-N", "x"), 64, "--repeat"),
     ],
 )
-def test_what_cannot_be_done_is_said(tmp_path: Path, args: tuple[str, ...], code: int, told: str) -> None:
+def test_invalid_requests_are_reported(tmp_path: Path, args: tuple[str, ...], code: int, told: str) -> None:
     assert told in run(tmp_path, *args, code=code)

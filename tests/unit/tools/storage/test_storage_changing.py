@@ -1,4 +1,4 @@
-"""What storage administrators do in the years after: disks, volumes and sets change while clients work. The commands are noted, not run."""
+"""Tests of changing disks, volumes and sets while clients keep working. The commands are recorded, not run."""
 
 from __future__ import annotations
 
@@ -36,8 +36,8 @@ def test_a_failed_disk_is_replaced(site: Site) -> None:  # noqa: F811
     assert site.done == [f"mdadm /dev/md11 --remove {OLD}", f"mdadm /dev/md11 --add {NEW}"]
 
 
-def test_the_way_back_takes_the_disk_that_was_replaced(site: Site) -> None:  # noqa: F811
-    """md keeps it as a broken one."""
+def test_undoing_a_replacement_reuses_the_old_disk(site: Site) -> None:  # noqa: F811
+    """md still lists the old disk as faulty."""
     site.md("dev-sdd/state", "faulty,want_replacement")
     assert call("replace", "md11", OLD, NEW, "--yes").return_value == 0
     assert site.done == [
@@ -45,7 +45,7 @@ def test_the_way_back_takes_the_disk_that_was_replaced(site: Site) -> None:  # n
     ]
 
 
-def test_what_was_done_is_taken_back(site: Site) -> None:  # noqa: F811
+def test_a_failed_change_is_rolled_back(site: Site) -> None:  # noqa: F811
     site.broken = "mdadm /dev/md11 --replace"
     done = call("replace", "md11", OLD, NEW, "--yes")
     assert done.return_value == Exit.ERROR and "the earlier steps were rolled back" in done.stderr
@@ -65,13 +65,13 @@ def test_an_array_with_a_partial_parity_log_grows_without_it(site: Site) -> None
     ]
 
 
-def test_a_step_without_a_way_back_leaves_the_rest_to_people(site: Site) -> None:  # noqa: F811
+def test_an_irreversible_step_leaves_the_rest_to_the_administrator(site: Site) -> None:  # noqa: F811
     site.broken = "mdadm --grow /dev/md11 --consistency-policy=ppl"
     done = call("grow", "md11", NEW, "--yes")
     assert "what is left to do: on the controller that serves md11: quorate storage grow md11" in done.stderr
 
 
-def test_growing_that_was_cut_off_is_ended_by_the_same_command(site: Site) -> None:  # noqa: F811
+def test_an_interrupted_grow_is_finished_by_the_same_command(site: Site) -> None:  # noqa: F811
     for about, value in {"consistency_policy": "resync", "sync_action": "reshape", "reshape_position": "2048"}.items():
         site.md(about, value)
     assert "still growing" in call("grow", "md11", NEW, "--yes").stderr and site.done == []
@@ -115,8 +115,8 @@ def test_a_set_is_deleted_when_it_has_stopped(site: Site) -> None:  # noqa: F811
     assert site.sets() == {} and b"md11" not in site.manager.cib.serialize().partition(b"<status")[0]
 
 
-def test_what_is_only_kept_apart_or_likes_to_be_near_stays_when_a_set_is_deleted(site: Site) -> None:  # noqa: F811
-    """Constraints without the score INFINITY bind nothing to the set: a second one that is kept away from it goes on."""
+def test_loosely_related_resources_stay_when_a_set_is_deleted(site: Site) -> None:  # noqa: F811
+    """Only a score of INFINITY binds a resource to the set. A second set that is kept away from it keeps running."""
     with_more = site.manager.cib.serialize().replace(
         b"</constraints>",
         b"".join(
@@ -184,12 +184,12 @@ def test_bad_input_changes_nothing(site: Site, words: tuple[str, ...], sentence:
     before = site.manager.cib.serialize()
     try:
         said = call(*words, "--yes").stderr
-    except Exception as error:  # of click
+    except Exception as error:  # an exception of click
         said = str(error)
     assert sentence in said and site.done == [] and site.manager.cib.serialize() == before
 
 
-def test_it_is_typed_where_the_set_is(site: Site) -> None:  # noqa: F811
+def test_a_command_must_run_on_the_controller_that_has_the_set(site: Site) -> None:  # noqa: F811
     site.here = B
     done = call("spare", "md11", NEW, "--yes")
     assert f"md11 is on {A}, and this is {B}: type the command there" in done.stderr and site.done == []

@@ -1,4 +1,7 @@
-"""Who may use the volumes of a set, and volumes with files that come and go while clients work. The commands are noted, not run."""
+"""Tests of client access to a set's volumes, and of adding and removing file volumes while clients work.
+
+The commands are recorded, not run.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +36,7 @@ def test_a_list_of_clients_is_made_shown_and_taken_back(site: Site) -> None:  # 
     assert given(site, "front-md11", "clients") is None
 
 
-def test_a_password_is_on_the_nodes_before_the_configuration_says_so(
+def test_a_password_reaches_the_nodes_before_the_configuration_refers_to_it(
     site: Site,  # noqa: F811
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -83,7 +86,7 @@ def test_a_lost_controller_may_still_serve_files(
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,  # noqa: F811
 ) -> None:
-    """Until it is fenced."""
+    """This holds until the controller is fenced."""
     pair = Controllers(tmp_path / "cib.xml")
     pair.file.write_bytes((with_files / "cib.xml").read_bytes())
     monkeypatch.setenv("CIB_file", str(pair.file))
@@ -117,17 +120,17 @@ def test_files_are_for_one_network(files: Site) -> None:  # noqa: F811
     [
         (("clients", "md11", "10.0.0.5"), "is not an iSCSI name"),
         (("password", "md11"), "give the user's name"),
-        (("password", "md11", ""), "give the user's name"),  # of a variable that is not set
+        (("password", "md11", ""), "give the user's name"),  # as from an unset shell variable
         (("password", "md11", "a b"), "cannot be the name for CHAP"),
     ],
 )
-def test_what_cannot_be_changes_nothing(site: Site, words: tuple[str, ...], sentence: str) -> None:  # noqa: F811
+def test_invalid_arguments_change_nothing(site: Site, words: tuple[str, ...], sentence: str) -> None:  # noqa: F811
     before = site.manager.cib.serialize()
     done = call(*words, "--yes")
     assert done.return_value == Exit.USAGE and sentence in done.stderr and site.manager.cib.serialize() == before
 
 
 @pytest.mark.parametrize("network", ["10.0.0.300", "10.0.1.1/24", "a b", "--all"])
-def test_no_network_changes_nothing(files: Site, network: str) -> None:  # noqa: F811
+def test_an_invalid_network_changes_nothing(files: Site, network: str) -> None:  # noqa: F811
     before = files.manager.cib.serialize()
     assert call("clients", "md11", network, "--yes").return_value and files.manager.cib.serialize() == before

@@ -1,4 +1,4 @@
-"""`quorate storage create`: what it writes, and what it refuses without a change."""
+"""Tests of `quorate storage create`: what it writes, and what it refuses without changing anything."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def test_one_command_writes_all_that_a_set_needs(pair: Controllers) -> None:
 def test_it_shows_the_change_and_what_the_cluster_would_do_and_asks_before_it_changes_anything(
     pair: Controllers,
 ) -> None:
-    for words, code in ((("--dry-run",), 0), ((), 1)):  # nobody is there to answer
+    for words, code in ((("--dry-run",), 0), ((), 1)):  # nobody answers the prompt
         done = call("create", "md11", *ISCSI, *words)
         assert done.return_value == code
         assert "+ clone cache-md11 front-md11" in done.output and "lvcreate --name lun --size 500G vmd11" in done.output
@@ -149,7 +149,7 @@ def test_drbd_has_its_address_where_the_set_is(pair: Controllers) -> None:
 
 
 def advised_seconds(root: str, primitive: etree._Element) -> dict[str, int]:
-    """By the agent's own metadata."""
+    """Return the timeout that the agent's metadata advises for each action."""
     agent = Path(root, "resource.d", primitive.get("provider", ""), primitive.get("type", ""))
     told = subprocess.run([agent, "meta-data"], capture_output=True, check=True, timeout=PATIENCE_SECONDS).stdout
     return {
@@ -159,7 +159,7 @@ def advised_seconds(root: str, primitive: etree._Element) -> dict[str, int]:
 
 @pytest.mark.parametrize("export", [each.value for each in ExportProtocol])
 def test_each_step_has_the_time_that_its_agent_advises(pair: Controllers, export: str) -> None:
-    """A stop that is cut off too early is a reason for fencing."""
+    """A stop that times out too early gets the node fenced."""
     words = () if export == "iscsi" else ("--address", "10.0.0.11/24")
     done = call(
         "create",
@@ -189,7 +189,9 @@ def test_each_step_has_the_time_that_its_agent_advises(pair: Controllers, export
 
 
 def test_the_commands_for_empty_disks_are_complete(pair: Controllers) -> None:
-    """A mirrored journal can be written on its primary side alone; and a group that udev activates keeps the array from being stopped."""
+    """A mirrored journal is writable only on its primary, and a volume group that udev activates keeps the array from
+    stopping.
+    """
     disks = ("--disks", DISKS, "--volume", "lun:500G", "--home", A, "--export", "iscsi")
     for journal, mirror in (("/dev/drbd11", "minor-11"), ("/dev/drbd/by-res/cache/0", "cache")):
         typed = [
@@ -212,7 +214,7 @@ def test_the_commands_for_empty_disks_are_complete(pair: Controllers) -> None:
 
 
 def test_a_raid_5_is_made_so_that_it_survives_a_crash_without_a_disk(pair: Controllers) -> None:
-    """The kernel starts none that lacks a disk and was being written to, unless it knows which parity is old."""
+    """The kernel does not start a dirty, degraded array unless it knows which parity is stale."""
     rest = ("--volume", "lun:500G", "--home", A, "--export", "iscsi", "--dry-run")
     assert " --consistency-policy=ppl " in call("create", "md11", "--disks", DISKS, *rest).output
     assert " --bitmap=internal " in call("create", "md11", "--disks", ",".join(DISKS.split(",")[:2]), *rest).output
@@ -334,7 +336,7 @@ def asked(*disks: str, journal: str = "", port: str = "san1") -> CreateSetReques
         (asked("a", "b", port="san9"), "this controller has no port san9; it has san1"),
     ],
 )
-def test_disks_and_ports_of_this_controller_are_looked_at(
+def test_disks_and_ports_of_this_controller_are_checked(
     tmp_path: Path, wanted: CreateSetRequest, sentence: str
 ) -> None:
     machine = Machine(tmp_path)

@@ -1,4 +1,4 @@
-"""`quorate storage status` and `give-back`: what is said, what is refused, and that no constraint stays behind."""
+"""Tests of `quorate storage status` and `give-back`: what they print, what they refuse, and that no constraint is left."""
 
 from __future__ import annotations
 
@@ -32,7 +32,10 @@ JOURNAL = "/dev/drbd11"
 
 @pytest.fixture(scope="module")
 def prepared(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A folder with the agents, and a CIB in which md11 was taken over because a port had failed; the port is back."""
+    """Return a directory with the agents and a CIB in which md11 was taken over after a port failure.
+
+    The port is back.
+    """
     place = tmp_path_factory.mktemp("away")
     found = Controllers(place / "cib.xml")
     found.file.write_text(BARE)
@@ -63,7 +66,7 @@ def prepared(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture
 def away(prepared: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Controllers:
-    """A copy of what is prepared."""
+    """Return controllers on a copy of the prepared CIB."""
     found = Controllers(tmp_path / "cib.xml")
     found.file.write_bytes((prepared / "cib.xml").read_bytes())
     monkeypatch.setenv("OCF_ROOT", str(prepared / "ocf"))
@@ -73,7 +76,7 @@ def away(prepared: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Con
 
 @pytest.fixture
 def cluster(away: Controllers, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[LivingManager]:
-    """The same, running."""
+    """Yield a live manager with the prepared CIB."""
     monkeypatch.delenv("CIB_file")
     monkeypatch.setenv("QUORATE_RUN", str(tmp_path))
     with LivingManager(str(tmp_path)) as manager:
@@ -148,7 +151,7 @@ def test_a_set_goes_home_and_no_constraint_stays(cluster: LivingManager) -> None
     assert (again.return_value, again.output) == (0, "Nothing to do: md11 is at home\n")
 
 
-def test_a_start_that_fails_at_home_is_told_and_the_set_serves_on(cluster: LivingManager) -> None:
+def test_a_start_that_fails_at_home_is_reported_and_the_set_keeps_serving(cluster: LivingManager) -> None:
     cluster.failures = (InjectedFailure("md11_start_0", A, 1),)
     done = call("give-back", "md11")
     assert done.return_value == Exit.ERROR
@@ -167,7 +170,7 @@ def standby(cib: Cib) -> None:
 
 
 def looked(cib: Cib, node: str, resource: str, reason: str) -> None:
-    """Its last monitor there says that something is wrong."""
+    """Make the resource's last monitor on the node report a degraded state."""
     for state in cib.root.iter("node_state"):
         for each in state.iter("lrm_rsc_op") if state.get("uname") == node else ():
             if each.get("interval") != "0" and (each.get("id") or "").startswith(f"{resource}_monitor"):
@@ -185,7 +188,7 @@ def degraded(cib: Cib) -> None:
     )
 
 
-def test_metrics_tell_what_status_does(away: Controllers) -> None:
+def test_metrics_match_the_status(away: Controllers) -> None:
     def rows(cib: Cib) -> list[str]:
         sheet = MetricSamples()
         metrics.add_storage_samples(sheet, "shop", unpack(cib.root, NOW))
@@ -209,8 +212,8 @@ def test_metrics_tell_what_status_does(away: Controllers) -> None:
     assert rows(Cib.parse(away.file.read_bytes())) == []  # nothing is known until it is fenced
 
 
-def test_a_worry_ends_when_the_monitor_says_so(cluster: LivingManager) -> None:
-    """The last failure stays on record, and stands before what the same monitor says since."""
+def test_a_warning_ends_when_the_monitor_recovers(cluster: LivingManager) -> None:
+    """The last failure stays in the history, ahead of the same monitor's later result."""
     for each in list(cluster.cib.root.iter("lrm_rsc_op")):
         if each.get("id") == "md11_monitor_10000":
             failure = copy.copy(each)
@@ -295,7 +298,7 @@ def test_a_former_move_gives_way_and_a_ban_does_not(cluster: LivingManager) -> N
     assert b"cli-" not in cluster.cib.serialize() and f"md11  on {A}, its home" in call("status").output
 
 
-def test_words_that_name_nothing(cluster: LivingManager) -> None:
+def test_unknown_or_conflicting_arguments_are_refused(cluster: LivingManager) -> None:
     unknown = call("give-back", "md99")
     assert (unknown.return_value, unknown.stderr) == (
         Exit.NOSUCH,
@@ -305,10 +308,10 @@ def test_words_that_name_nothing(cluster: LivingManager) -> None:
         assert call("give-back", *words).return_value == Exit.USAGE
 
 
-def test_a_new_set_on_a_running_cluster_is_looked_at_by_its_agent(
+def test_a_new_set_on_a_running_cluster_is_validated_by_its_agent(
     cluster: LivingManager, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """What is wrong with the disks is said in the agent's words."""
+    """Problems with the disks are reported in the agent's words."""
     monkeypatch.setenv("OCF_ROOT", install(tmp_path / "ocf"))
     machine = Machine(tmp_path / "machine")
     machine.disk("sda", "a")

@@ -1,4 +1,4 @@
-"""Storage sets as `quorate storage create` of release 0.1.0 has made them: they start, move, are taken over, and can be changed."""
+"""Storage sets made by `quorate storage create` of release 0.1.0 still start, move, are taken over, and can be changed."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ colocation nas-where-md21 inf: nas-md21 md21
 
 
 def type_in(lines: str) -> None:
-    """Into the crm shell."""
+    """Run the lines in the crm shell and commit them."""
     session = Session(invocation_from_process("crm", []))
     for line in filter(None, lines.splitlines()):
         session.staged.create(shlex.split(line))
@@ -132,8 +132,8 @@ def test_they_can_be_changed(running: Site) -> None:
     assert call("delete", "md11", "--yes").return_value == 0
 
 
-def test_files_that_clients_keep_in_use_are_stopped_only_when_that_can_end(running: Site) -> None:
-    """The doctor's own commands make it possible."""
+def test_a_set_with_exports_in_use_is_deleted_only_if_its_stop_can_succeed(running: Site) -> None:
+    """The commands that the doctor suggests make the stop possible."""
     before = running.manager.cib.serialize()
     refused = call("delete", "md21", "--yes")
     assert refused.return_value == Exit.UNSAFE and "the controller would be fenced" in refused.stderr

@@ -1,4 +1,7 @@
-"""A set gets another name: one change of the configuration, after which clients find what they know. It comes back if it does not start."""
+"""A set is renamed in one configuration change, and clients keep the names that they know.
+
+The rename is undone if the set does not start.
+"""
 
 from __future__ import annotations
 
@@ -30,10 +33,11 @@ def test_a_set_is_renamed_and_clients_know_it_as_before(site: Site) -> None:  # 
     assert site.sets() == {"md12": ["lun"]} and "target-role" not in configuration(site)
     assert (given(site, "md12", "set"), given(site, "md12", "former")) == ("md12", "md11")
     assert (given(site, "front-md12", "set"), given(site, "front-md12", "known_as")) == ("md12", "md11-lun")
+    # The two values that were just checked.
     assert set(re.findall(r'"([^"]*md11[^"]*)"', configuration(site))) == {
         "md11",
         "md11-lun",
-    }  # the two that were just looked at
+    }
 
     assert call("rename", "md12", "md11", "--yes").return_value == 0
     assert site.sets() == {"md11": ["lun"]} and given(site, "front-md11", "known_as") is None
@@ -70,7 +74,7 @@ def test_names_that_clients_know_are_not_given_again(site: Site) -> None:  # noq
         ("md13", "another array that is called md13"),
     ],
 )
-def test_a_name_that_cannot_be_changes_nothing(site: Site, new: str, sentence: str) -> None:  # noqa: F811
+def test_an_invalid_name_changes_nothing(site: Site, new: str, sentence: str) -> None:  # noqa: F811
     file = site.machine.root / "sys/block/md13/md/array_state"
     file.parent.mkdir(parents=True)
     file.write_text("clean\n")
@@ -78,6 +82,6 @@ def test_a_name_that_cannot_be_changes_nothing(site: Site, new: str, sentence: s
     assert sentence in call("rename", "md11", new, "--yes").stderr and site.manager.cib.serialize() == before
 
 
-def test_a_set_that_is_not_whole_keeps_its_name(site: Site) -> None:  # noqa: F811
+def test_a_degraded_set_keeps_its_name(site: Site) -> None:  # noqa: F811
     site.md("sync_action", "reshape")
     assert "lacks a disk, or md repairs it" in call("rename", "md11", "md12", "--yes").stderr

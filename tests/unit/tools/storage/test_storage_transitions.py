@@ -1,4 +1,6 @@
-"""What the scheduler makes of a configuration that `quorate storage create` has written: scenarios D2, D3 and D4."""
+"""Tests of the scheduler's transitions for a configuration written by `quorate storage create`: scenarios D2, D3 and
+D4.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +15,7 @@ from tests.unit.tools.storage.controllers import BARE, DISKS, A, B, Controllers,
 
 @pytest.fixture(scope="module")
 def prepared(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A folder with the agents, and a CIB in which each controller has a set of its own; nothing runs yet."""
+    """Return a directory with the agents and a CIB in which each controller has its own set. Nothing runs yet."""
     place = tmp_path_factory.mktemp("new")
     (place / "cib.xml").write_text(BARE)
     with pytest.MonkeyPatch.context() as patch:
@@ -40,7 +42,7 @@ def prepared(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture
 def new(prepared: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Controllers:
-    """A copy of what is prepared."""
+    """Return controllers on a copy of the prepared CIB."""
     found = Controllers(tmp_path / "cib.xml")
     found.file.write_bytes((prepared / "cib.xml").read_bytes())
     monkeypatch.setenv("CIB_file", str(found.file))
@@ -50,7 +52,7 @@ def new(prepared: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Cont
 
 @pytest.fixture
 def pair(new: Controllers) -> Controllers:
-    """Both serve."""
+    """Return controllers that each serve their own set."""
     for node in (A, B):
         new.port(node, "1")
     new.settle()
@@ -61,7 +63,7 @@ def pair(new: Controllers) -> Controllers:
     return new
 
 
-def test_a_set_starts_at_home_whichever_controller_has_looked_at_its_ports_first(new: Controllers) -> None:
+def test_a_set_starts_at_home_whichever_controller_reports_its_ports_first(new: Controllers) -> None:
     new.port(B, "1")
     new.settle()
     new.port(A, "1")
@@ -79,7 +81,10 @@ def test_a_set_starts_where_its_port_has_a_link_and_anywhere_if_none_has(new: Co
 
 
 def test_a_failed_port_moves_the_sets_that_need_it_and_the_right_to_write_is_given_up_first(pair: Controllers) -> None:
-    """D3: the fronts are told before they are demoted, so that they hold; both sides are never promoted at once."""
+    """Scenario D3: the fronts are notified before the demote, so that they queue requests.
+
+    Both are never promoted at once.
+    """
     pair.port(A, "0")
     done = pair.settle()
     assert in_order(
@@ -91,14 +96,15 @@ def test_a_failed_port_moves_the_sets_that_need_it_and_the_right_to_write_is_giv
         f"front-md11 promote {B}",
     )
     assert done.index(f"front-md11 notify {A}") < done.index(f"front-md11 demote {A}")
-    assert f"front-md11 notify {A}" in done[done.index(f"front-md11 promote {B}") :]  # who attaches as the remote side
+    # So that it attaches as the remote side.
+    assert f"front-md11 notify {A}" in done[done.index(f"front-md11 promote {B}") :]
     assert not [act for act in done if act.startswith(("md21", "c1", "c2", "fence", "front-md21"))]
     pair.port(A, "1")
     assert pair.settle() == [] and pair.where("md11") == [B]  # nothing moves when the port is back
 
 
 def test_a_dead_controllers_disks_are_claimed_after_its_fencing_and_before_its_sets_start(pair: Controllers) -> None:
-    """D2, twice: the sets that it has taken over count as its own."""
+    """Scenario D2, twice: the sets that a controller has taken over count as its own."""
     pair.event("node-fail", A)
     done = pair.settle()
     assert in_order(done, f"fence {A}", f"c1 start {B}", f"md11 start {B}", f"front-md11 promote {B}")
@@ -117,8 +123,8 @@ def test_a_dead_controllers_disks_are_claimed_after_its_fencing_and_before_its_s
         assert in_order(done, f"fence {B}", f"c2 start {A}", f"{name} start {A}", f"front-{name} promote {A}")
 
 
-def test_a_set_that_is_asked_home_goes_as_it_came(pair: Controllers) -> None:
-    """D4. The constraint of the move is taken out afterwards, and the set stays."""
+def test_a_give_back_uses_the_same_order_as_a_takeover(pair: Controllers) -> None:
+    """Scenario D4: the move's constraint is removed afterwards, and the set stays."""
     pair.port(A, "0")
     pair.settle()
     pair.port(A, "1")

@@ -1,4 +1,4 @@
-"""`quorate claim` with a store that the test plays: exit codes, sentences, and a command that is ended when its claim is lost."""
+"""Tests of `quorate claim` against a fake store: exit codes, messages, and stopping a command whose claim is lost."""
 
 from __future__ import annotations
 
@@ -42,16 +42,16 @@ def run(*words: str) -> tuple[int, str]:
     return done.return_value, done.output
 
 
-def test_this_node_has_it(store: Played) -> None:
+def test_a_claim_held_by_this_node_exits_with_0(store: Played) -> None:
     assert run("backup") == (0, "")
 
 
-def test_another_node_has_it(store: Played) -> None:
+def test_a_claim_held_by_another_node_exits_with_1(store: Played) -> None:
     store.answer = lambda request: rq.ClaimStatus("backup", "n2", is_held_by_requester=False)
     assert run("backup") == (1, "n2 has the claim backup\n")
 
 
-def test_it_cannot_be_decided_now(store: Played) -> None:
+def test_an_undecided_claim_exits_with_75(store: Played) -> None:
     store.answer = lambda request: rq.UnavailableReply("not-off", subject="n2")
     code, said = run("backup")
     assert code == 75 and said.startswith("error: the store waits until n2 is known to be off")
@@ -90,7 +90,7 @@ def test_a_program_has_the_claim_within_a_block(store: Played) -> None:
 
 
 def test_a_claim_is_given_back_to_the_next_process_of_the_store(store: Played) -> None:
-    """Else nobody would ever get it again."""
+    """Otherwise nobody could ever get the claim again."""
     with claims.claim("backup") as held:
         assert held
         store.breaks_off = True
@@ -109,14 +109,12 @@ def test_a_claim_is_given_back_after_a_long_fencing(store: Played, monkeypatch: 
 
 
 def test_the_claim_of_a_command_that_was_ended_is_given_back(store: Played) -> None:
-    """A store that has started again still has it."""
+    """A restarted store still has the claim."""
     store.answer = lambda request: rq.ClaimStatus("backup", "n1", is_held_by_requester=len(store.asked) < 2)
     assert run("backup", "--", "sleep", "60")[0] == 75 and isinstance(store.asked[-1], rq.ReleaseClaimRequest)
 
 
-def test_who_waits_until_a_claim_is_given_back_is_told_and_may_end_it(
-    store: Played, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_delayed_release_is_reported_and_can_be_interrupted(store: Played, monkeypatch: pytest.MonkeyPatch) -> None:
     """The exit code stays that of the command."""
     monkeypatch.setattr(holding, "BRIEF_OUTAGE_SECONDS", 0.0)
     monkeypatch.setattr(holding, "RETRY_PAUSE_SECONDS", 0.011)
@@ -172,7 +170,7 @@ def test_a_command_reads_from_the_terminal(store: Played) -> None:
     os.close(end)
     os.write(terminal, b"secret\n")
     said = b""
-    with contextlib.suppress(OSError):  # the end of a terminal
+    with contextlib.suppress(OSError):  # raised when the terminal closes
         while b"got secret" not in said and select.select([terminal], [], [], 60)[0]:
             said += os.read(terminal, 1024)
     process.kill()

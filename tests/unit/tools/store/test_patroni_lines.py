@@ -1,4 +1,4 @@
-"""quorate store status --patroni: the lines, and what is wrong with them."""
+"""Tests of `quorate store status --patroni`: the configuration lines that it prints, and the problems that it reports."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def test_a_wrong_place_or_user_is_refused(line: str, words: str) -> None:
         with_store(line)
 
 
-def test_it_is_said_who_else_has_the_port(tmp_path: Path) -> None:
+def test_another_program_on_the_port_is_reported(tmp_path: Path) -> None:
     class Etcd(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
             self.send_response(200)

@@ -1,4 +1,4 @@
-"""A backup of the store: what is in the file, what a restore does, and what is refused."""
+"""Tests of store backups: the file's contents, what a restore does, and what is refused."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ LEASE = Lease(7, 5000, "n1", "b1")
 
 
 class Store:
-    """Answers from a table of its own, as a store with one client does."""
+    """A fake store that answers from its own table, like a store with a single client."""
 
     def __init__(self) -> None:
         self.table = KeyTable(StoreSnapshot())
@@ -62,7 +62,7 @@ def test_a_restore_brings_back_what_was_saved_and_leaves_what_programs_hold() ->
     assert store.table.revision == before + 1 and store.table.rows[b"leader"].lease == 7
 
 
-def test_a_large_backup_comes_in_parts_and_changes_all_at_one_stroke() -> None:
+def test_a_large_backup_is_sent_in_parts_and_applied_atomically() -> None:
     store = Store()
     values = {b"%04d" % number: bytes(1000) for number in range(200)}
     backups.restore_values(store, values)  # type: ignore[arg-type]

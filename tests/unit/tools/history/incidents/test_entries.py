@@ -1,4 +1,4 @@
-"""What entries of the log say that has happened."""
+"""Tests of the incident facts that are derived from log entries."""
 
 from __future__ import annotations
 
@@ -20,8 +20,8 @@ def attribute(name: str) -> bytes:
     return f'<nodes><node id="1"><instance_attributes id="nodes-1">{pair}</instance_attributes></node></nodes>'.encode()
 
 
-def test_what_an_agent_writes_down_is_nobodys_command() -> None:
-    """As those of PostgreSQL and RabbitMQ do."""
+def test_an_attribute_written_by_an_agent_is_not_a_user_command() -> None:
+    """The PostgreSQL and RabbitMQ agents write such attributes."""
     (found,) = change(attribute("data-status"), "crm_attribute -l forever -N n1 -n data-status -v LATEST")
     assert (found.kind, found.node, found.reason_text, found.actor) == (
         FactKind.ATTRIBUTE,
@@ -42,7 +42,7 @@ def test_what_an_agent_writes_down_is_nobodys_command() -> None:
         b"no xml",
     ],
 )
-def test_an_order_is_told_with_who_gave_it(xml: bytes) -> None:
+def test_a_command_is_reported_with_its_user(xml: bytes) -> None:
     (found,) = change(xml, "crm node standby n1")
     assert (found.kind, found.actor, found.reason_text) == (FactKind.COMMAND, "root@n1", "crm node standby n1")
 
@@ -70,14 +70,14 @@ def result(rc: int, target: int, interval_ms: int = 0, operation: str = "monitor
 @pytest.mark.parametrize(
     ("rc", "target", "interval_ms", "kind"),
     [
-        (0, 7, 0, FactKind.MONITOR_RESULT),  # a probe finds that it runs
+        (0, 7, 0, FactKind.MONITOR_RESULT),  # a probe finds the resource running
         (7, 7, 0, FactKind.MONITOR_RESULT),
-        (7, 0, 0, FactKind.ACTION_FAILED),  # it was to run
+        (7, 0, 0, FactKind.ACTION_FAILED),  # it was expected to run
         (1, 7, 0, FactKind.ACTION_FAILED),
         (0, 0, 10_000, FactKind.MONITOR_RESULT),
-        (190, 0, 10_000, FactKind.MONITOR_RESULT),  # degraded: it runs
+        (190, 0, 10_000, FactKind.MONITOR_RESULT),  # degraded, but running
         (7, 0, 10_000, FactKind.ACTION_FAILED),
-        (0, 8, 10_000, FactKind.ACTION_FAILED),  # it was to be promoted
+        (0, 8, 10_000, FactKind.ACTION_FAILED),  # it was expected to be promoted
     ],
 )
 def test_a_monitor_that_finds_something_has_not_failed(rc: int, target: int, interval_ms: int, kind: FactKind) -> None:
@@ -85,7 +85,7 @@ def test_a_monitor_that_finds_something_has_not_failed(rc: int, target: int, int
     assert found.kind is kind
 
 
-def test_a_monitor_that_fails_knows_when_it_had_the_last_answer() -> None:
+def test_a_failed_monitor_records_the_last_healthy_time() -> None:
     (found,) = result(7, 0, 10_000)
     assert found.last_healthy_at == 49_900_000_000
 
@@ -94,7 +94,7 @@ def test_a_monitor_that_fails_knows_when_it_had_the_last_answer() -> None:
     ("by_hand", "confirmed", "kind"),
     [(True, True, FactKind.CONFIRMED_OFF), (False, True, FactKind.FENCED), (False, False, FactKind.FENCING_FAILED)],
 )
-def test_a_persons_word_is_no_fencing(by_hand: bool, confirmed: bool, kind: FactKind) -> None:
+def test_a_manual_confirmation_is_not_a_fencing(by_hand: bool, confirmed: bool, kind: FactKind) -> None:
     message = entries.FenceResult(
         id="f",
         target="n2",
