@@ -109,11 +109,15 @@ def test_each_agent_has_help_and_refuses_to_run_outside_the_cluster(agent: str):
 
 
 def test_every_event_is_bad_except_a_recovery(alerting: ModuleType):
-    told = {(row.kind, row.task): not row.clears_subject for row in RULES_BY_CODE.values()}
-    told |= {("takeover", "decided"): False, ("takeover", "decided-now"): False, ("takeover", "question"): True}
-    told |= {("quorum", "lost"): True, ("quorum", "gained"): False, ("fencing-owed", "settled"): False}
-    told |= {("split-brain", "split-brain"): True, ("test", "test"): False, ("attribute", ""): False}
-    assert {each: alerting.is_bad({"kind": each[0], "task": each[1]}) for each in told} == told
+    is_bad_by_event = {(row.kind, row.task): not row.clears_subject for row in RULES_BY_CODE.values()}
+    is_bad_by_event |= {
+        ("takeover", "decided"): False,
+        ("takeover", "decided-now"): False,
+        ("takeover", "question"): True,
+    }
+    is_bad_by_event |= {("quorum", "lost"): True, ("quorum", "gained"): False, ("fencing-owed", "settled"): False}
+    is_bad_by_event |= {("split-brain", "split-brain"): True, ("test", "test"): False, ("attribute", ""): False}
+    assert {key: alerting.is_bad({"kind": key[0], "task": key[1]}) for key in is_bad_by_event} == is_bad_by_event
     assert [alerting.is_bad({"kind": "node", "desc": desc}) for desc in ("lost", "member")] == [True, False]
 
 
@@ -261,10 +265,10 @@ def test_a_post_is_signed_with_a_timestamp_and_describes_the_event(tmp_path: Pat
     expected = hmac.new(b"s3cret", parts["t"].encode() + b"." + body, hashlib.sha256).hexdigest()
     assert hmac.compare_digest(parts["v1"], expected)
     assert abs(int(parts["t"]) - time.time()) < 60
-    said = json.loads(body)
-    assert said["id"] == headers["quorate-event"] == "takeover:n2:b:0"
-    assert said["answers"]["no"] == {"token": "NO", "url": "https://ops/answer?t=NO"}
-    assert said["event"]["node"] == "n2" and said["trouble"] is True
+    payload = json.loads(body)
+    assert payload["id"] == headers["quorate-event"] == "takeover:n2:b:0"
+    assert payload["answers"]["no"] == {"token": "NO", "url": "https://ops/answer?t=NO"}
+    assert payload["event"]["node"] == "n2" and payload["trouble"] is True
 
 
 @pytest.mark.parametrize(("status", "code"), [(200, 0), (204, 0), (302, 69), (404, 69), (429, 75), (503, 75)])

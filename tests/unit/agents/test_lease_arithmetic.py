@@ -82,12 +82,12 @@ def test_renewal_attempts_match_a_step_by_step_count():
     for lease, interval, timeout, stop in itertools.product(
         (2_000, 5_000, 8_000), (300, 1_000), (200, 1_000, 1_500), (0, 2_000)
     ):
-        made = plan(lease_ms=lease, interval_ms=interval, timeout_ms=timeout, stop_ms=stop, reaction_ms=0)
-        begun, count = interval, 0
-        while begun + timeout <= made.give_up_ms:
+        lease_plan = plan(lease_ms=lease, interval_ms=interval, timeout_ms=timeout, stop_ms=stop, reaction_ms=0)
+        start_ms, count = interval, 0
+        while start_ms + timeout <= lease_plan.give_up_ms:
             count += 1
-            begun += max(interval, timeout)
-        assert made.renewal_attempts == count
+            start_ms += max(interval, timeout)
+        assert lease_plan.renewal_attempts == count
 
 
 def test_the_doctor_knows_the_agents_defaults(agent: ModuleType, monkeypatch: pytest.MonkeyPatch):
@@ -113,8 +113,8 @@ def test_the_agent_computes_the_same_values(agent: ModuleType, monkeypatch: pyte
         }
         for name, value in fields.items():
             monkeypatch.setenv(f"OCF_RESKEY_{agent_name(name)}", str(value))
-        made = plan(**fields)
-        if made.renewal_attempts == 0:
+        lease_plan = plan(**fields)
+        if lease_plan.renewal_attempts == 0:
             with pytest.raises(agent.Failure) as failure:
                 agent.Configuration()
             assert (
@@ -123,8 +123,8 @@ def test_the_agent_computes_the_same_values(agent: ModuleType, monkeypatch: pyte
                 .split("; make")[1]
                 .split(" or more")[0]
                 .split()[-1]
-                in told(made)[0]
+                in told(lease_plan)[0]
             )
         else:
             read = agent.Configuration()
-            assert (read.usable_ms, read.give_up_ms) == (made.usable_ms, made.give_up_ms)
+            assert (read.usable_ms, read.give_up_ms) == (lease_plan.usable_ms, lease_plan.give_up_ms)

@@ -228,7 +228,7 @@ def asleep(storage: Storage, monkeypatch: pytest.MonkeyPatch, what: Callable[[],
     monkeypatch.setattr(module, "time", waiting)
 
 
-def test_a_disk_that_comes_late_is_waited_for(storage: Storage, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_late_disk_is_waited_for(storage: Storage, monkeypatch: pytest.MonkeyPatch) -> None:
     """Starting without the disk would force a rebuild of the array."""
     storage.c1.unplug(1)
     asleep(storage, monkeypatch, lambda: storage.c1.plug(1))
@@ -249,7 +249,7 @@ def test_a_disk_that_the_array_lost_before_is_not_waited_for(storage: Storage, m
 def test_a_disk_is_replaced_while_the_set_runs(storage: Storage) -> None:
     c1 = storage.c1
     storage(c1, "start")
-    disks = " ".join(c1.disk(each) for each in (0, 1, 3))
+    disks = " ".join(c1.disk(disk_number) for disk_number in (0, 1, 3))
     assert storage(c1, "reload-agent", disks=disks) == (0, "")
     assert not storage.shelf.disks[3].may_write("c2")
     assert storage(c1, "stop", disks=disks) == (0, "")

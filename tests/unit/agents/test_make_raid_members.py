@@ -25,7 +25,7 @@ def replaced(storage: Storage) -> Storage:
 
 
 def members(storage: Storage) -> set[str]:
-    return {each.name.removeprefix("dev-") for each in storage.c2.md(".").glob("dev-*")}
+    return {member_dir.name.removeprefix("dev-") for member_dir in storage.c2.md(".").glob("dev-*")}
 
 
 def test_a_start_takes_the_disks_that_the_array_has(replaced: Storage) -> None:
@@ -145,12 +145,12 @@ def dead(storage: Storage) -> Storage:
 
 
 def test_an_aborted_scsi_command_is_retried(dead: Storage, monkeypatch: pytest.MonkeyPatch) -> None:
-    disk, told = dead.modules["scsi_reservations"].Disk, []
+    disk, injected = dead.modules["scsi_reservations"].Disk, []
     claim = disk.claim
 
     def claimed(*words: object) -> object:
-        if not told:
-            told.append(dead.shelf.disks[0].change(told={"c2": [ABORTED]}))
+        if not injected:
+            injected.append(dead.shelf.disks[0].change(told={"c2": [ABORTED]}))
         return claim(*words)
 
     dead.shelf.disks[1].change(told={"c2": [ABORTED] * 2})
@@ -170,13 +170,13 @@ def test_a_disk_that_responds_late_does_not_fail_the_set(dead: Storage) -> None:
 
 def test_the_recovery_command_is_reported_with_its_risk(storage: Storage) -> None:
     storage.starts_programs = True
-    told = (
+    mdadm_error = (
         "mdadm: /dev/md11 assembled from 2 drives - not enough to start the array while not clean - consider --force."
     )
-    (storage.c1.root / "bin/mdadm").write_text(f"#!/bin/sh\necho '{told}' >&2; exit 1\n")
+    (storage.c1.root / "bin/mdadm").write_text(f"#!/bin/sh\necho '{mdadm_error}' >&2; exit 1\n")
     storage.c1.unplug(1)
     code, reason = storage(storage.c1, "start")
-    array, disks = f"{storage.c1.root}/dev/md11", " ".join(f"{storage.c1.root}/dev/sd{each}" for each in "ac")
+    array, disks = f"{storage.c1.root}/dev/md11", " ".join(f"{storage.c1.root}/dev/sd{letter}" for letter in "ac")
     assert code == 1 and "may be damaged" in reason
     assert (
         f"mdadm --assemble --run --force {array} {disks} && mdadm --stop {array}; then crm resource cleanup md11"

@@ -44,7 +44,7 @@ def test_the_agent_does_not_advise_forcing_an_array(storage: Storage) -> None:
     assert code == 1 and "stale journal device, --force would lose data" in reason
 
 
-def test_what_a_failed_start_cannot_undo_is_left_to_the_stop(storage: Storage) -> None:
+def test_a_failed_rollback_is_left_to_the_stop(storage: Storage) -> None:
     """The reservation is released last, because no other host may write while the array exists."""
     storage.c2.breaks("vgchange .*--activate y", "mdadm --stop")
     code, reason = storage(storage.c2, "start")
@@ -286,14 +286,14 @@ def run(action: str, tmp_path: Path, **parameters: str) -> subprocess.CompletedP
     )
 
 
-def test_a_machine_that_is_no_controller(tmp_path: Path) -> None:
-    given = {"set": "md4711", "disks": "/dev/disk/by-id/no-1 /dev/disk/by-id/no-2", "journal": "/dev/drbd4711"}
-    assert run("monitor", tmp_path, **given).returncode == 7
-    stopped = run("stop", tmp_path, **given)
+def test_the_agent_runs_on_a_machine_that_is_not_a_controller(tmp_path: Path) -> None:
+    parameters = {"set": "md4711", "disks": "/dev/disk/by-id/no-1 /dev/disk/by-id/no-2", "journal": "/dev/drbd4711"}
+    assert run("monitor", tmp_path, **parameters).returncode == 7
+    stopped = run("stop", tmp_path, **parameters)
     assert (stopped.returncode, stopped.stderr) == (0, "")
-    started = run("start", tmp_path, **given)
+    started = run("start", tmp_path, **parameters)
     assert started.returncode == 1 and "are the shelf and its cables in order?" in started.stderr
-    assert [each.name for each in tmp_path.iterdir()] == ["compiled"]
+    assert [entry.name for entry in tmp_path.iterdir()] == ["compiled"]
 
 
 def test_a_truncated_pyc_file_does_no_harm(tmp_path: Path) -> None:
@@ -310,7 +310,7 @@ def test_metadata_names_its_actions_and_parameters(tmp_path: Path) -> None:
     root = ElementTree.fromstring(run("meta-data", tmp_path).stdout)
     actions = {action.get("name") for action in root.iter("action")}
     assert actions == {"start", "stop", "monitor", "reload-agent", "meta-data", "validate-all"}
-    assert {each.get("name"): each.get("reloadable") for each in root.iter("parameter")} == {
+    assert {item.get("name"): item.get("reloadable") for item in root.iter("parameter")} == {
         "set": None,
         "disks": "1",
         "journal": None,
@@ -318,7 +318,7 @@ def test_metadata_names_its_actions_and_parameters(tmp_path: Path) -> None:
         "controller": None,
     }
     assert run("nonsense", tmp_path).returncode == 3
-    assert os.access(AGENT, os.X_OK) and not any(os.access(each, os.X_OK) for each in AGENT.parent.glob("*.py"))
+    assert os.access(AGENT, os.X_OK) and not any(os.access(item, os.X_OK) for item in AGENT.parent.glob("*.py"))
 
 
 def test_the_distributions_agents_of_the_same_provider_come_first(rig: AgentRig) -> None:
@@ -326,9 +326,9 @@ def test_the_distributions_agents_of_the_same_provider_come_first(rig: AgentRig)
     own = AGENT.parents[1]
     settings = msgspec.structs.replace(rig.settings, resource_directories=(own,))
     theirs = rig.program("ocf/resource.d/heartbeat/IPaddr2", "")
-    assert [each.name for each in sorted(AGENT.parent.iterdir()) if each.is_file() and os.access(each, os.X_OK)] == [
-        "makeRAID"
-    ]
+    assert [
+        entry.name for entry in sorted(AGENT.parent.iterdir()) if entry.is_file() and os.access(entry, os.X_OK)
+    ] == ["makeRAID"]
     assert find(settings, "ocf", "heartbeat", "IPaddr2") == str(theirs)
     assert find(settings, "ocf", "heartbeat", "makeRAID") == str(AGENT)
     another = rig.program("ocf/resource.d/heartbeat/makeRAID", "")

@@ -46,8 +46,8 @@ class Port:
         raise self.agent.Failure(1, "the manager is busy")
 
     def news(self) -> list[str]:
-        found, self.told = self.told, []
-        return found
+        updates, self.told = self.told, []
+        return updates
 
 
 @pytest.fixture
@@ -129,7 +129,7 @@ def test_a_refused_attribute_update_fails_neither_monitor_nor_stop(
     assert port("monitor") == 7
 
 
-def test_a_full_disk_is_no_reason_to_stop(
+def test_a_full_disk_does_not_fail_the_monitor(
     port: Port, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """Restarting a port deletes its attribute, which moves the storage sets."""

@@ -40,8 +40,8 @@ class Server:
     def __init__(self, root: Path, agent: ModuleType, patch: pytest.MonkeyPatch) -> None:
         self.root, self.agent, self._patch = root, agent, patch
         self.calls, self.files = list[str](), root / "files"
-        for each in (self.files, root / "nfsd/clients"):
-            each.mkdir(parents=True)
+        for directory in (self.files, root / "nfsd/clients"):
+            directory.mkdir(parents=True)
         (root / "nfsd/threads").write_text("16\n")
         self.database = sqlite3.connect(root / "main.sqlite")
         with self.database:
@@ -151,7 +151,7 @@ def test_locks_outlive_the_volume_that_was_named_first(server: Server) -> None:
 
 
 @pytest.mark.parametrize("action", ["monitor", "stop"])
-def test_a_file_system_that_cannot_be_written_is_no_harm_to_the_others(
+def test_an_unwritable_file_system_does_not_affect_the_others(
     server: Server, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], action: str
 ) -> None:
     other = server.root / "other"
@@ -177,7 +177,7 @@ def test_a_file_system_that_cannot_be_written_is_no_harm_to_the_others(
     )
 
 
-def test_a_file_system_that_gives_no_answer_is_no_harm_to_the_others(server: Server) -> None:
+def test_an_unresponsive_file_system_does_not_affect_the_others(server: Server) -> None:
     server("start")
     server.client(1, "desk", server.files.stat().st_dev)
     assert server("monitor", directories=f"{server.root}/gone {server.files}") == 0
@@ -210,9 +210,7 @@ def test_a_fifo_or_link_in_place_of_the_record_is_not_read(server: Server) -> No
     assert server("monitor") == 0 and record.read_text() == b"new".hex() + "\n" and other.read_text() == b"desk".hex()
 
 
-def test_clients_that_cannot_be_recorded_are_no_reason_to_fail(
-    server: Server, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_a_failure_to_record_clients_is_not_fatal(server: Server, capsys: pytest.CaptureFixture[str]) -> None:
     (server.files / ".nfs-clients").write_text(b"desk".hex())
     (server.root / "main.sqlite").write_bytes(b"no database" * 100)
     assert server("start") == 0 and "do not get their locks back" in capsys.readouterr().err
@@ -240,7 +238,7 @@ def test_metadata_lists_the_parameters_and_unknown_actions_are_unimplemented(
 ) -> None:
     assert server("meta-data") == 0
     root = ElementTree.fromstring(capsys.readouterr().out)
-    assert {each.get("name") for each in root.iter("parameter")} == {"directories", "server", "grace"}
+    assert {parameter.get("name") for parameter in root.iter("parameter")} == {"directories", "server", "grace"}
     assert server("nonsense") == 3
 
 
@@ -315,25 +313,25 @@ def test_clients_are_tickled_once_their_server_address_is_up(server: Server, mon
     """
     own, others = "10.0.0.12,2049,10.0.0.5,700", [f"10.0.0.11,2049,10.0.0.6,{port}" for port in range(5000)]
     (server.files / ".nfs-connections").write_text("\n".join([own, *others, "host.example,1,host.example,2", "1,2"]))
-    asked, tickled = list[str](), list[str]()
+    checked, tickled = list[str](), list[str]()
 
     def is_here(address: str) -> bool:
-        asked.append(address)
-        return asked.count("10.0.0.12") > 20 and address == "10.0.0.12"
+        checked.append(address)
+        return checked.count("10.0.0.12") > 20 and address == "10.0.0.12"
 
     monkeypatch.setattr(server.agent, "is_here", is_here)
     monkeypatch.setattr(server.agent, "tickle", lambda connection: tickled.append(connection) or True)
-    monkeypatch.setattr(server.agent, "now", lambda: asked.count("10.0.0.11"))
+    monkeypatch.setattr(server.agent, "now", lambda: checked.count("10.0.0.11"))
     assert server("start") == 0
     (waking,) = server.background
     waking()
     assert (
-        Counter(asked) == {"10.0.0.12": 20 + server.agent.TICKLES, "10.0.0.11": 90}
+        Counter(checked) == {"10.0.0.12": 20 + server.agent.TICKLES, "10.0.0.11": 90}
         and tickled == [own] * server.agent.TICKLES
     )
     assert server("stop") == 0
     waking()
-    assert len(asked) == 110 + server.agent.TICKLES, "a set that has left calls nobody"
+    assert len(checked) == 110 + server.agent.TICKLES, "a set that has left calls nobody"
 
 
 def test_an_invalid_connection_entry_is_not_tickled(server: Server) -> None:
@@ -388,4 +386,4 @@ def test_a_directory_in_place_of_a_record_is_moved_aside(server: Server, name: s
     server.client(1, "desk", server.files.stat().st_dev)
     assert server("start") == server("stop") == 0
     assert (server.files / ".nfs-clients").read_text() == f"{b'desk'.hex()}\n"
-    assert [each.read_text() for each in server.files.glob(f"{name}.aside-*/letter")] == ["mine"]
+    assert [file.read_text() for file in server.files.glob(f"{name}.aside-*/letter")] == ["mine"]

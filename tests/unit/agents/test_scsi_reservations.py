@@ -55,12 +55,12 @@ def test_two_resources_of_one_controller_take_a_dead_ones_disk(
     """The claim and the set preempt concurrently, and the later one finds the work already done."""
     storage.shelf.disks[0].change(keys={"c2": 2}, holder="c2", type=5)
     with scsi.Disk(storage.c1.disk(0)) as disk, scsi.Disk(storage.c1.disk(0)) as same:
-        look = disk.holder
-        answers = iter([look()])
+        read_holder = disk.holder
+        answers = iter([read_holder()])
         same.claim(1, {2})
-        monkeypatch.setattr(disk, "holder", lambda: next(answers, None) or look())
+        monkeypatch.setattr(disk, "holder", lambda: next(answers, None) or read_holder())
         disk.claim(1, {2})
-        assert look() == 1
+        assert read_holder() == 1
     assert storage.shelf.disks[0].load()["keys"] == {"c1": 1}
 
 

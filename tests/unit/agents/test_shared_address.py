@@ -93,10 +93,10 @@ def test_a_stop_succeeds_after_a_start_that_found_no_interface(
     agent: ModuleType, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     """A failed stop would get the node fenced."""
-    asked: list[str] = []
+    programs: list[str] = []
 
     def run(argv: list[str], data: str | None = None, may_fail: bool = False) -> subprocess.CompletedProcess[str]:
-        asked.append(argv[0])
+        programs.append(argv[0])
         return subprocess.CompletedProcess(
             argv, 0, '[{"ifname": "lo", "addr_info": [{"local": "127.0.0.1", "prefixlen": 8}]}]', ""
         )
@@ -109,7 +109,7 @@ def test_a_stop_succeeds_after_a_start_that_found_no_interface(
     monkeypatch.setattr(agent, "State", lambda configuration: state)
     with state.file:
         assert agent.stop(agent.Configuration(stopping=True)) == 0
-    assert asked
+    assert programs
 
 
 def run(*args: str, **parameters: str) -> subprocess.CompletedProcess[str]:

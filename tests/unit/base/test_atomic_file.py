@@ -37,7 +37,7 @@ def test_a_symlink_planted_by_another_user_is_not_followed(tmp_path: Path) -> No
     for name in ("status.html", f".new-status.html.{threading.get_native_id()}"):
         (page / name).symlink_to(others)
     atomic_file.write(page / "status.html", b"all well", 0o644)
-    assert others.read_text() == "kept" and [each.name for each in page.iterdir()] == ["status.html"]
+    assert others.read_text() == "kept" and [entry.name for entry in page.iterdir()] == ["status.html"]
     assert (page / "status.html").read_text() == "all well"
 
 
@@ -126,10 +126,10 @@ def test_a_partly_created_file_is_removed(tmp_path: Path, monkeypatch) -> None:
 
 def test_stale_temporary_files_are_removed_and_active_ones_stay(tmp_path: Path) -> None:
     left, busy, other = (tmp_path / name for name in (".new-a[1].77", ".new-a[1].78", ".new-a1.79"))
-    for each in (left, busy, other):
-        each.write_text("half")
-        assert atomic_file.is_unfinished(each.name)
-    for each in (left, other):
-        os.utime(each, (time.time() - 7200,) * 2)
+    for file in (left, busy, other):
+        file.write_text("half")
+        assert atomic_file.is_unfinished(file.name)
+    for file in (left, other):
+        os.utime(file, (time.time() - 7200,) * 2)
     atomic_file.write(tmp_path / "a[1]", b"whole", 0o600)
-    assert {each.name for each in tmp_path.iterdir()} == {"a[1]", busy.name, other.name}
+    assert {file.name for file in tmp_path.iterdir()} == {"a[1]", busy.name, other.name}

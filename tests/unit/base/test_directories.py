@@ -45,7 +45,7 @@ def rights(path: Path) -> int:
 def test_a_missing_directory_is_created_with_the_right_mode(tmp_path: Path, umask: int) -> None:
     directories.own(tmp_path / "var/lib/quorate", 0o750)
     directories.make(tmp_path / "shadows", 0o750)
-    assert [rights(tmp_path / each) for each in ("var", "var/lib", "var/lib/quorate", "shadows")] == [
+    assert [rights(tmp_path / name) for name in ("var", "var/lib", "var/lib/quorate", "shadows")] == [
         0o755,
         0o755,
         0o750,
@@ -129,7 +129,7 @@ def test_a_lab_of_another_user_is_not_entered(tmp_path: Path) -> None:
 
 
 def test_no_module_creates_directories_in_another_way() -> None:
-    found = []
+    violations = []
     for path in sorted(SOURCE.rglob("*.py")):
         name = str(path.relative_to(SOURCE))
         if name == "base/directories.py" or name in OTHERS or name.split("/")[0] in OTHERS:
@@ -139,5 +139,5 @@ def test_no_module_creates_directories_in_another_way() -> None:
             continue  # parsing all files would take seconds
         for node in ast.walk(ast.parse(text)):
             if isinstance(node, ast.Attribute) and node.attr in ("mkdir", "makedirs"):
-                found.append(f"{name}:{node.lineno}")
-    assert found == [], "use quorate.base.directories"
+                violations.append(f"{name}:{node.lineno}")
+    assert violations == [], "use quorate.base.directories"

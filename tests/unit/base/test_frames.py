@@ -25,12 +25,12 @@ def test_frames_come_out_whole_however_they_were_cut() -> None:
         assert got == [b"one", b"", b"three" * 100]
 
 
-def test_a_frame_above_the_bound_is_refused_before_it_is_read() -> None:
+def test_an_oversized_frame_is_refused_before_it_is_read() -> None:
     with pytest.raises(frames.FrameTooLong):
         frames.FrameReader(10).feed(frames.frame(b"x" * 11)[:4])
 
 
-def test_what_does_not_fit_waits_and_comes_in_order() -> None:
+def test_data_that_does_not_fit_is_buffered_and_sent_in_order() -> None:
     ours, theirs = pair()
     with ours, theirs:
         writer, reader = frames.FrameWriter(64 << 20), frames.FrameReader(32 << 20)

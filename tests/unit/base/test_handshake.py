@@ -18,8 +18,8 @@ CODE, OTHER = Secret(b"k" * 28), Secret(b"m" * 28)
 
 def pair() -> tuple[SessionCipher, SessionCipher]:
     caller = Initiator(LANGUAGE, CODE)
-    reply, found, there = respond(LANGUAGE, caller.hello, [OTHER, CODE])
-    assert found == CODE
+    reply, matched, there = respond(LANGUAGE, caller.hello, [OTHER, CODE])
+    assert matched == CODE
     return caller.finish(reply), there
 
 

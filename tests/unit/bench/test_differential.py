@@ -86,7 +86,7 @@ def test_a_crash_must_be_counted_early_with_events_and_only_there() -> None:
         assert violations(both, both, is_harmless=False, is_fatal=True) == ["events made no difference"]
 
 
-def test_what_was_not_tried_does_not_pass() -> None:
+def test_a_case_that_was_not_tried_does_not_pass() -> None:
     assert violations(NotTried("no start"), DOWN, is_harmless=False) == ["not tried with events: no start"]
     assert violations(UNHARMED, NotTried("too slow"), is_harmless=False) == ["not tried with polling: too slow"]
 
@@ -127,14 +127,16 @@ def test_a_node_is_banned_when_the_fail_count_reaches_the_threshold(
 def test_each_disturbance_is_in_one_round_and_shares_no_service_there() -> None:
     names = [service.name for service in SERVICES]
     rounds = group_into_rounds(DISTURBANCES, names)
-    assert sorted(member.name for members in rounds for member in members) == sorted(each.name for each in DISTURBANCES)
+    assert sorted(member.name for members in rounds for member in members) == sorted(
+        disturbance.name for disturbance in DISTURBANCES
+    )
     assert all(sum(member.applies_to(name) for member in members) <= 1 for members in rounds for name in names)
 
 
 def test_only_selects_services_and_disturbances_and_refuses_unknown_words() -> None:
     services, disturbances = select(["nginx", "package", "crash"])
     assert [service.name for service in services] == ["nginx"]
-    assert [each.name for each in disturbances] == ["package-0.5", "package-2", "package-10", "crash"]
+    assert [disturbance.name for disturbance in disturbances] == ["package-0.5", "package-2", "package-10", "crash"]
     with pytest.raises(ValueError, match="no service or disturbance ngnix"):
         select(["ngnix"])
 

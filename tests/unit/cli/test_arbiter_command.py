@@ -49,16 +49,16 @@ def test_exit_codes_are_the_verdict_and_the_first_line_the_reason(tmp_path: Path
 def test_arguments_reach_it_without_a_shell_and_the_environment_is_its_own(tmp_path: Path) -> None:
     os.environ["SECRET_OF_THE_MANAGER"] = "x"
     try:
-        said = asked(tmp_path, 'echo "$1 $QUORATE_NODE $QUORATE_MEMBERS [$SECRET_OF_THE_MANAGER]"').detail
+        detail = asked(tmp_path, 'echo "$1 $QUORATE_NODE $QUORATE_MEMBERS [$SECRET_OF_THE_MANAGER]"').detail
     finally:
         del os.environ["SECRET_OF_THE_MANAGER"]
-    assert said.endswith(": two words n1 n1 []")
+    assert detail.endswith(": two words n1 n1 []")
 
 
 def test_output_is_bounded_and_without_control_characters(tmp_path: Path) -> None:
-    said = asked(tmp_path, r"printf '\033[31m'; head -c 3000000 /dev/zero | tr '\0' x; exit 1")
-    assert said.verdict is Verdict.OBJECTS
-    assert len(said.detail) < 400 and "\033" not in said.detail
+    detail = asked(tmp_path, r"printf '\033[31m'; head -c 3000000 /dev/zero | tr '\0' x; exit 1")
+    assert detail.verdict is Verdict.OBJECTS
+    assert len(detail.detail) < 400 and "\033" not in detail.detail
 
 
 def test_a_hung_command_is_killed_with_its_children_and_counts_as_silent(tmp_path: Path) -> None:

@@ -89,9 +89,9 @@ def test_it_says_what_would_not_fit(file: Path) -> None:
 
 def test_json_lists_the_services_and_the_losses_that_do_not_fit(file: Path) -> None:
     code, text = asked("--json")
-    told = json.loads(text)
-    assert code == 1 and [each["lost"] for each in told["too_full"]] == ["n2", "n1"]
-    assert told["nodes"][0]["services"] == [
+    data = json.loads(text)
+    assert code == 1 and [entry["lost"] for entry in data["too_full"]] == ["n2", "n1"]
+    assert data["nodes"][0]["services"] == [
         {"name": "app", "memory_mib": 20 * GIB, "peak_mib": 30 * GIB, "processors": 1.5}
     ]
 
@@ -100,12 +100,12 @@ def test_utilization_is_filled_on_request(file: Path) -> None:
     code, text = asked("--fill")
     assert code == 0 and "These values change nothing yet" in text
     cib = Cib.parse(file.read_bytes())
-    found = {
+    memory = {
         holder.get("uname") or holder.get("id"): pair.get("value")
         for holder in cib.configuration.iter("node", "primitive")
         for pair in holder.iterfind("utilization/nvpair[@name='memory']")
     }
-    assert found == {"n1": str(60 * GIB), "n2": str(60 * GIB), "app": str(30 * GIB), "db": str(37 * GIB)}
+    assert memory == {"n1": str(60 * GIB), "n2": str(60 * GIB), "app": str(30 * GIB), "db": str(37 * GIB)}
 
 
 def test_without_a_cluster_it_exits_with_102(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -157,10 +157,10 @@ def test_logout_ends_the_session_for_copies_of_its_cookie_too(house: House) -> N
 
 
 def test_a_write_error_is_logged_and_the_session_still_ends(tmp_path: Path) -> None:
-    told: list[str] = []
-    left = RevokedSessions(0, tmp_path / "none" / "left", told.append)
+    messages: list[str] = []
+    left = RevokedSessions(0, tmp_path / "none" / "left", messages.append)
     left.add("a", 10, 0)
-    assert "a" in left and len(told) == 1 and "No such file" in told[0]
+    assert "a" in left and len(messages) == 1 and "No such file" in messages[0]
 
 
 def test_a_modified_cookie_is_rejected(house: House) -> None:

@@ -37,62 +37,62 @@ def cib_of(standing: Standing) -> Cib:
 
 def constraints(standing: Standing) -> list[str]:
     section = cib_of(standing).section("constraints")
-    return [] if section is None else [str(each.get("id")) for each in section]
+    return [] if section is None else [str(element.get("id")) for element in section]
 
 
 def test_a_move_shows_its_effects_and_then_does_them(tmp_path: Path) -> None:
-    standing = cluster(2)
+    backend = cluster(2)
 
     async def work(found: LiveCluster) -> None:
         effects = await post(found, "/resources/web/move?dry_run=true", {"node": "n2"})
-        assert effects.status == 200 and constraints(standing) == []
-        told = effects.json
-        assert [each["text"] for each in told["actions"]] == ["Move web (n1 -> n2)"]
-        assert told["stopped_s"] == {"web": 1.7} and told["text"]["text"] == "web is unavailable for about 1.7 s"
-        assert told["leaves"][0]["text"] == "The constraint cli-prefer-web stays until it is cleared"
-        assert any(line.startswith("+ location cli-prefer-web web") for line in told["difference"])
+        assert effects.status == 200 and constraints(backend) == []
+        preview = effects.json
+        assert [action["text"] for action in preview["actions"]] == ["Move web (n1 -> n2)"]
+        assert preview["stopped_s"] == {"web": 1.7} and preview["text"]["text"] == "web is unavailable for about 1.7 s"
+        assert preview["leaves"][0]["text"] == "The constraint cli-prefer-web stays until it is cleared"
+        assert any(line.startswith("+ location cli-prefer-web web") for line in preview["difference"])
         done = await post(found, "/resources/web/move", {"node": "n2"}, if_match=effects.headers["etag"])
-        assert done.status == 200 and constraints(standing) == ["cli-prefer-web"]
+        assert done.status == 200 and constraints(backend) == ["cli-prefer-web"]
         cleared = await post(found, "/resources/web/clear")
-        assert cleared.status == 200 and constraints(standing) == []
+        assert cleared.status == 200 and constraints(backend) == []
 
-    run(standing, tmp_path, work)
+    run(backend, tmp_path, work)
 
 
 def test_nodes_may_be_named_in_capitals(tmp_path: Path) -> None:
-    standing = cluster(2)
+    backend = cluster(2)
 
     async def work(found: LiveCluster) -> None:
         assert (await asked(app(found, OPERATOR), "GET", "/api/v1/nodes/N2")).json["name"] == "n2"
         assert (await post(found, "/resources/web/move", {"node": "N2"})).status == 200
-        section = cib_of(standing).section("constraints")
-        assert section is not None and [each.get("node") for each in section] == ["n2"]
+        section = cib_of(backend).section("constraints")
+        assert section is not None and [element.get("node") for element in section] == ["n2"]
         effects = await post(found, "/nodes/N2/fence?dry_run=true", {"confirm": "N2"})
         assert effects.status == 200
         wrong = await post(found, "/nodes/N9/standby")
         assert wrong.status == 404 and wrong.json["detail"] == "There is no node N9"
 
-    run(standing, tmp_path, work)
+    run(backend, tmp_path, work)
 
 
 def test_an_action_is_refused_when_its_effects_have_changed(tmp_path: Path) -> None:
-    standing = cluster(2)
+    backend = cluster(2)
 
     async def work(found: LiveCluster) -> None:
         effects = await post(found, "/resources/web/move?dry_run=1", {"node": "n2"})
-        standing.change(
+        backend.change(
             b'<constraints><rsc_colocation id="l" rsc="db" with-rsc="web" score="INFINITY"/></constraints>',
             "constraints",
         )
         refused = await post(found, "/resources/web/move", {"node": "n2"}, if_match=effects.headers["etag"])
-        assert refused.status == 412 and refused.json["code"] == "old" and constraints(standing) == ["l"]
+        assert refused.status == 412 and refused.json["code"] == "old" and constraints(backend) == ["l"]
 
-    run(standing, tmp_path, work)
+    run(backend, tmp_path, work)
 
 
 def test_unrelated_changes_do_not_block_an_action(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """This also holds if the configuration changes while the action is in flight."""
-    standing = cluster(2)
+    backend = cluster(2)
     patch = RequestSubmitter.apply_patch
     beside = [
         b'<rsc_location id="m" rsc="db" node="n1" score="5"/>',
@@ -101,32 +101,30 @@ def test_unrelated_changes_do_not_block_an_action(tmp_path: Path, monkeypatch: p
 
     async def overtaken(doing: RequestSubmitter, *given: Any) -> None:
         if beside:
-            standing.change(b"<constraints>%s</constraints>" % beside.pop(), "constraints")
+            backend.change(b"<constraints>%s</constraints>" % beside.pop(), "constraints")
         await patch(doing, *given)
 
     async def work(found: LiveCluster) -> None:
         effects = await post(found, "/resources/web/move?dry_run=1", {"node": "n2"})
-        standing.ran("db", "n1", "monitor", rc=7, interval_ms=10_000)
-        standing.change(
-            b'<constraints><rsc_location id="k" rsc="db" node="n2" score="5"/></constraints>', "constraints"
-        )
+        backend.ran("db", "n1", "monitor", rc=7, interval_ms=10_000)
+        backend.change(b'<constraints><rsc_location id="k" rsc="db" node="n2" score="5"/></constraints>', "constraints")
         monkeypatch.setattr(RequestSubmitter, "apply_patch", overtaken)
         done = await post(
             found, "/resources/web/move", {"node": "n2"}, if_match=effects.headers["etag"], idempotency_key="k"
         )
-        assert done.status == 200 and constraints(standing) == ["k", "l", "m", "cli-prefer-web"], done.text
-        async with live(standing, tmp_path / "again") as restarted:
+        assert done.status == 200 and constraints(backend) == ["k", "l", "m", "cli-prefer-web"], done.text
+        async with live(backend, tmp_path / "again") as restarted:
             assert (await post(restarted, "/resources/web/move", {"node": "n2"}, idempotency_key="k")).status == 200
 
     (tmp_path / "again").mkdir()
-    run(standing, tmp_path, work)
+    run(backend, tmp_path, work)
 
 
 def test_an_idempotency_key_applies_an_action_once(tmp_path: Path) -> None:
-    standing = cluster(2)
+    backend = cluster(2)
 
     def changes() -> int:
-        return sum(isinstance(request, protocol.CibChange) for request in standing.asked)
+        return sum(isinstance(request, protocol.CibChange) for request in backend.asked)
 
     async def work(found: LiveCluster) -> None:
         both = await asyncio.gather(*(post(found, "/nodes/n2/standby", idempotency_key="k") for _ in range(3)))
@@ -138,12 +136,12 @@ def test_an_idempotency_key_applies_an_action_once(tmp_path: Path) -> None:
         other = await post(found, "/nodes/n2/standby", {"on": False}, idempotency_key="k")
         assert other.status == 422 and other.json["code"] == "key-used" and changes() == 1
         async with live(
-            standing, tmp_path / "again"
+            backend, tmp_path / "again"
         ) as restarted:  # the console's memory is gone, but the manager knows the key
             assert (await post(restarted, "/nodes/n2/standby", idempotency_key="k")).status == 200 and changes() == 1
 
     (tmp_path / "again").mkdir()
-    run(standing, tmp_path, work)
+    run(backend, tmp_path, work)
 
 
 @pytest.mark.parametrize(
@@ -170,11 +168,11 @@ def test_an_idempotency_key_applies_an_action_once(tmp_path: Path) -> None:
         ),
     ],
 )
-def test_each_act_does_what_its_command_does(tmp_path: Path, path: str, body: Any, expected: str) -> None:
-    standing = cluster(2)
-    answer = run(standing, tmp_path, lambda found: post(found, path, body))
+def test_each_action_matches_its_command(tmp_path: Path, path: str, body: Any, expected: str) -> None:
+    backend = cluster(2)
+    answer = run(backend, tmp_path, lambda found: post(found, path, body))
     assert answer.status == 200, answer.text
-    assert cib_of(standing).root.xpath(expected)
+    assert cib_of(backend).root.xpath(expected)
 
 
 @pytest.mark.parametrize(
@@ -195,8 +193,8 @@ def test_each_act_does_what_its_command_does(tmp_path: Path, path: str, body: An
 def test_a_preview_stays_valid_for_a_minute(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, path: str, body: Any
 ) -> None:
-    standing = cluster(2)
-    standing.ran("db", "n1", "monitor", rc=1)
+    backend = cluster(2)
+    backend.ran("db", "n1", "monitor", rc=1)
 
     async def work(found: LiveCluster) -> Answer:
         effects = await post(found, f"{path}?dry_run=true", body)
@@ -204,12 +202,12 @@ def test_a_preview_stays_valid_for_a_minute(
         monkeypatch.setattr(actions, "local_now", lambda: LocalTime(now + 60, now.zone))
         return await post(found, path, body, if_match=effects.headers["etag"])
 
-    answer = run(standing, tmp_path, work)
+    answer = run(backend, tmp_path, work)
     assert answer.status == 200, answer.text
 
 
 def test_back_from_standby_and_maintenance(tmp_path: Path) -> None:
-    standing = cluster(2)
+    backend = cluster(2)
 
     async def work(found: LiveCluster) -> None:
         for path in ("/nodes/n2/standby", "/nodes/n2/maintenance", "/maintenance"):
@@ -218,7 +216,7 @@ def test_back_from_standby_and_maintenance(tmp_path: Path) -> None:
         status = await found.status(ROOT)
         assert not status.is_maintenance and not any(node.is_standby or node.is_maintenance for node in status.nodes)
 
-    run(standing, tmp_path, work)
+    run(backend, tmp_path, work)
 
 
 def test_maintenance_of_the_cluster_does_not_end_for_one_service(tmp_path: Path) -> None:
@@ -233,8 +231,8 @@ def test_maintenance_of_the_cluster_does_not_end_for_one_service(tmp_path: Path)
 
 
 def test_a_cleanup_forgets_the_failure(tmp_path: Path) -> None:
-    standing = cluster(2)
-    standing.ran("web", "n1", "monitor", rc=1, at=1_700_000_100, reason="no answer; password=s3cret")
+    backend = cluster(2)
+    backend.ran("web", "n1", "monitor", rc=1, at=1_700_000_100, reason="no answer; password=s3cret")
 
     async def work(found: LiveCluster) -> None:
         (failure,) = (await found.status(ROOT)).resources[0].failures
@@ -243,17 +241,17 @@ def test_a_cleanup_forgets_the_failure(tmp_path: Path) -> None:
         assert (await post(found, "/resources/web/cleanup")).status == 200
         assert (await found.status(ROOT)).resources[0].failures == ()
 
-    run(standing, tmp_path, work)
+    run(backend, tmp_path, work)
 
 
 def test_a_retry_completes_an_interrupted_two_step_action(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    standing = cluster(2)
-    standing.ran("web", "n1", "monitor", rc=1, at=1_700_000_100, interval_ms=10_000)
-    standing.ran("web", "n2", rc=1)
+    backend = cluster(2)
+    backend.ran("web", "n1", "monitor", rc=1, at=1_700_000_100, interval_ms=10_000)
+    backend.ran("web", "n2", rc=1)
     send, lost = RequestSubmitter.send, RequestRefused(504, "indeterminate", "The connection was lost")
 
     async def only_one(self: RequestSubmitter, id: str, request: protocol.Request, who: VisibleStatus) -> None:
-        if any(isinstance(each, protocol.ClearHistory) for each in standing.asked):
+        if any(isinstance(sent, protocol.ClearHistory) for sent in backend.asked):
             raise lost
         await send(self, id, request, who)
 
@@ -263,15 +261,15 @@ def test_a_retry_completes_an_interrupted_two_step_action(tmp_path: Path, monkey
             assert (await post(found, "/resources/web/cleanup", idempotency_key="k")).status == 504
         assert (await post(found, "/resources/web/cleanup", idempotency_key="k")).status == 200
 
-    run(standing, tmp_path, work)
-    cleared = [request.failures_only for request in standing.asked if isinstance(request, protocol.ClearHistory)]
+    run(backend, tmp_path, work)
+    cleared = [request.failures_only for request in backend.asked if isinstance(request, protocol.ClearHistory)]
     assert cleared == [False, True]
 
 
 def test_a_fencing_whose_answer_was_lost_is_known_by_its_key(tmp_path: Path) -> None:
-    standing = cluster(2)
+    backend = cluster(2)
     id = digest((OPERATOR.user, OPERATOR.incident, "k"))
-    asked = entries.FenceRequest(
+    fence_request = entries.FenceRequest(
         id=id,
         target="n2",
         boot_id="b-n2",
@@ -288,21 +286,21 @@ def test_a_fencing_whose_answer_was_lost_is_known_by_its_key(tmp_path: Path) -> 
     result = entries.FenceResult(
         id=id, target="n2", boot_id="b-n2", action="off", executor="n1", device="d", confirmed=True, at=2
     )
-    standing.nodes.managers["n1"].state.fences[id] = FenceState(request=asked, result=result)
+    backend.nodes.managers["n1"].state.fences[id] = FenceState(request=fence_request, result=result)
     body = {"action": "off", "confirm": "n2"}
 
     async def work(found: LiveCluster) -> None:
         assert (await post(found, "/nodes/n2/fence", body, idempotency_key="k", if_match='"before"')).status == 200
         assert (await post(found, "/nodes/n2/fence", body, idempotency_key="other", if_match='"before"')).status == 412
 
-    run(standing, tmp_path, work)
-    assert len(standing.nodes.managers["n1"].state.fences) == 1
+    run(backend, tmp_path, work)
+    assert len(backend.nodes.managers["n1"].state.fences) == 1
 
 
 def test_a_question_is_answered_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(visible_status, "local_now", lambda: LocalTime(BEGAN + 60, UTC))
-    standing = cluster(3, PERSON)
-    standing.nodes.views((1, 2), (3,))
+    backend = cluster(3, PERSON)
+    backend.nodes.views((1, 2), (3,))
 
     async def work(found: LiveCluster) -> None:
         (question,) = (await found.status(ROOT)).questions
@@ -324,7 +322,7 @@ def test_a_question_is_answered_once(tmp_path: Path, monkeypatch: pytest.MonkeyP
             mark.at >= BEGAN for mark in marks
         )
 
-    run(standing, tmp_path, work)
+    run(backend, tmp_path, work)
 
 
 def device(*nodes: str) -> bytes:
@@ -335,26 +333,26 @@ def device(*nodes: str) -> bytes:
 def test_effects_of_powering_off_a_node_and_of_confirming_a_lost_one(
     tmp_path: Path,
 ) -> None:
-    standing = cluster(3)
-    standing.nodes.views((1, 2), (3,))
-    standing.flush()
-    standing.change(device("n1", "n2", "n3"), "resources")
-    standing.ran("web", "n1", "stop")
-    standing.ran("web", "n3")
+    backend = cluster(3)
+    backend.nodes.views((1, 2), (3,))
+    backend.flush()
+    backend.change(device("n1", "n2", "n3"), "resources")
+    backend.ran("web", "n1", "stop")
+    backend.ran("web", "n3")
 
     async def text(found: LiveCluster, path: str) -> tuple[str, list[str]]:
-        told = (await post(found, f"{path}?dry_run=true", {"confirm": ""})).json
-        return told["text"]["text"], list(told["stopped_s"])
+        preview = (await post(found, f"{path}?dry_run=true", {"confirm": ""})).json
+        return preview["text"]["text"], list(preview["stopped_s"])
 
     async def work(found: LiveCluster) -> None:
-        said, away = await text(found, "/nodes/n1/fence")
-        assert said == "db stops until n1 is back" and away == []  # n2 alone has no quorum
-        standing.ran("db", "n1", "stop", at=BEGAN + 1)
-        standing.ran("db", "n3", at=BEGAN + 2)
-        standing.flush()
+        summary, away = await text(found, "/nodes/n1/fence")
+        assert summary == "db stops until n1 is back" and away == []  # n2 alone has no quorum
+        backend.ran("db", "n1", "stop", at=BEGAN + 1)
+        backend.ran("db", "n3", at=BEGAN + 2)
+        backend.flush()
         assert await text(found, "/nodes/n3/confirm") == ("web and db start", [])
 
-    run(standing, tmp_path, work)
+    run(backend, tmp_path, work)
 
 
 FENCED = b"""<crm_config><cluster_property_set id="o"><nvpair id="s" name="stonith-enabled" value="true"/></cluster_property_set>
@@ -382,25 +380,25 @@ def test_effects_of_a_forced_reboot(
     tmp_path: Path, action: str, changes: Any, lost: tuple[int, ...], said: str
 ) -> None:
     """The preview shows a loss of quorum, services failing back after the boot, and that no device can fence the node."""
-    standing = cluster(3)
+    backend = cluster(3)
     for xml, section in ((device("n1", "n2", "n3"), "resources"), *changes):
-        standing.flush()  # so that each change gets its own ID
-        standing.change(xml, section)
+        backend.flush()  # so that each change gets its own ID
+        backend.change(xml, section)
     if lost:
-        standing.nodes.views((1, 2), lost)
-    told = run(
-        standing, tmp_path, lambda found: post(found, "/nodes/n1/fence?dry_run=true", {"confirm": "", "action": action})
+        backend.nodes.views((1, 2), lost)
+    preview = run(
+        backend, tmp_path, lambda found: post(found, "/nodes/n1/fence?dry_run=true", {"confirm": "", "action": action})
     ).json
-    assert told["text"]["text"] == said
-    problems = [each["text"] for each in told["findings"]]
+    assert preview["text"]["text"] == said
+    problems = [finding["text"] for finding in preview["findings"]]
     assert [text.startswith("No device can fence n1, so this would fail") for text in problems] == [True] * (
         len(changes) == 2
     )
 
 
 def test_an_irreversible_action_requires_typing_the_name(tmp_path: Path) -> None:
-    standing = cluster(3, PERSON)
-    standing.nodes.views((1, 2), (3,))
+    backend = cluster(3, PERSON)
+    backend.nodes.views((1, 2), (3,))
 
     async def work(found: LiveCluster) -> None:
         shown = await post(found, "/nodes/n3/confirm?dry_run=true", {"confirm": ""})
@@ -411,7 +409,7 @@ def test_an_irreversible_action_requires_typing_the_name(tmp_path: Path) -> None
         assert (await post(found, "/nodes/n3/confirm", {"confirm": "n3"})).status == 200
         assert {node.name: node.state for node in (await found.status(ROOT)).nodes}["n3"] == "off"
 
-    run(standing, tmp_path, work)
+    run(backend, tmp_path, work)
 
 
 @pytest.mark.parametrize(
@@ -435,14 +433,14 @@ def test_an_irreversible_action_requires_typing_the_name(tmp_path: Path) -> None
     ],
 )
 def test_bad_input_is_answered_and_does_nothing(tmp_path: Path, path: str, body: Any, status: int, code: str) -> None:
-    standing = cluster(2)
-    answer = run(standing, tmp_path, lambda found: post(found, path, body))
+    backend = cluster(2)
+    answer = run(backend, tmp_path, lambda found: post(found, path, body))
     assert (answer.status, answer.json["code"]) == (status, code), answer.text
-    assert not any(isinstance(request, protocol.CibChange) for request in standing.asked)
+    assert not any(isinstance(request, protocol.CibChange) for request in backend.asked)
 
 
 def test_acls_restrict_actions_too(tmp_path: Path) -> None:
-    standing = cluster(2)
+    backend = cluster(2)
 
     async def work(found: LiveCluster) -> None:
         for who in (Principal(user="guest", scope="operate"), Principal(user="mover", scope="operate")):
@@ -450,152 +448,153 @@ def test_acls_restrict_actions_too(tmp_path: Path) -> None:
             assert (await post(found, "/nodes/n2/standby", who=who)).status == 403
         mover = Principal(user="mover", scope="operate")
         assert (await post(found, "/resources/web/move", {"node": "n2"}, who=mover)).status == 200
-        assert constraints(standing) == ["cli-prefer-web"]
+        assert constraints(backend) == ["cli-prefer-web"]
         assert (await post(found, "/resources/web/clear", who=Principal(user="mover"))).json["code"] == "scope"
 
-    run(standing, tmp_path, work)
+    run(backend, tmp_path, work)
 
 
 def test_a_configuration_is_staged_and_then_applied(tmp_path: Path) -> None:
-    standing = cluster(2)
+    backend = cluster(2)
 
     async def work(found: LiveCluster) -> None:
-        given = (await asked(app(found), "GET", "/api/v1/configuration")).body
-        assert (await post(found, "/changes", given, ROOT)).json["code"] == "exists"
+        document = (await asked(app(found), "GET", "/api/v1/configuration")).body
+        assert (await post(found, "/changes", document, ROOT)).json["code"] == "exists"
         mail = b'<primitive id="mail" class="ocf" provider="pacemaker" type="Dummy"/>'
-        wanted = given.replace(b'<primitive id="db"', mail + b'<primitive id="db"')
+        wanted = document.replace(b'<primitive id="db"', mail + b'<primitive id="db"')
         assert (await post(found, "/changes", wanted, OPERATOR)).status == 403
         change = await post(found, "/changes", wanted, ROOT)
-        assert change.status == 201 and [each["text"] for each in change.json["effects"]["actions"]] == [
+        assert change.status == 201 and [action["text"] for action in change.json["effects"]["actions"]] == [
             "Start mail (n2)"
         ]
         path = change.headers["location"].removeprefix("/api/v1")
         assert not (await asked(app(found), "GET", f"/api/v1{path}")).json["is_stale"]
         assert (await asked(app(found), "GET", f"/api/v1{path}/effects")).headers["etag"] == change.headers["etag"]
         assert (await post(found, f"{path}/commit", who=ROOT, if_match=change.headers["etag"])).status == 200
-        assert cib_of(standing).find_id("mail") is not None
-        secret = cib_of(standing).find_id("web-p")
+        assert cib_of(backend).find_id("mail") is not None
+        secret = cib_of(backend).find_id("web-p")
         # The secret was masked in the downloaded configuration.
         assert secret is not None and secret.get("value") == "s3cret"
         assert (await asked(app(found), "GET", f"/api/v1{path}")).status == 404
 
-    run(standing, tmp_path, work)
+    run(backend, tmp_path, work)
 
 
 def test_secrets_inside_values_are_preserved_and_never_shown(tmp_path: Path) -> None:
-    standing = cluster(2)
-    standing.flush()
+    backend = cluster(2)
+    backend.flush()
     pairs = b'<nvpair id="db-o" name="options" value="user=x,password=hunter2"/><nvpair id="db-c" name="run" value="x --token hunter3"/>'
     db = (
         b'<primitive id="db"><!-- password=hunter4 --><instance_attributes id="db-i">%s</instance_attributes></primitive>'
         % pairs
     )
-    standing.change(b"<resources>%s</resources>" % db, "resources")
+    backend.change(b"<resources>%s</resources>" % db, "resources")
 
     async def work(found: LiveCluster) -> None:
-        given = (await asked(app(found), "GET", "/api/v1/configuration")).body
-        assert b"hunter" not in given and (await post(found, "/changes", given, ROOT)).json["code"] == "exists"
-        change = await post(found, "/changes", given.replace(b"user=x", b"user=y"), ROOT)
+        document = (await asked(app(found), "GET", "/api/v1/configuration")).body
+        assert b"hunter" not in document and (await post(found, "/changes", document, ROOT)).json["code"] == "exists"
+        change = await post(found, "/changes", document.replace(b"user=x", b"user=y"), ROOT)
         assert "user=y" in change.text and "hunter" not in change.text
         assert (await post(found, f"/changes/{change.json['id']}/commit", who=ROOT)).status == 200
-        left = cib_of(standing).serialize()
+        left = cib_of(backend).serialize()
         assert b"user=y,password=hunter2" in left and b"--token hunter3" in left and b"hunter4" in left
-        elsewhere = given.replace(b'id="web-p" name="passwd"', b'id="web-p" name="note"')
+        elsewhere = document.replace(b'id="web-p" name="passwd"', b'id="web-p" name="note"')
         elsewhere = elsewhere.replace(b"password=******", b"note=******")
         change = await post(found, "/changes", elsewhere, ROOT)
         assert "note=" in change.text and "s3cret" not in change.text and "hunter" not in change.text
         change = await post(
-            found, "/changes", given.replace(b'"passwd" value="******"', b'"passwd" value="hunter5"'), ROOT
+            found, "/changes", document.replace(b'"passwd" value="******"', b'"passwd" value="hunter5"'), ROOT
         )
         assert '+     params passwd="******"' in change.json["effects"]["difference"] and "hunter" not in change.text
 
-    run(standing, tmp_path, work)
+    run(backend, tmp_path, work)
 
 
 def test_a_user_with_partial_access_can_act_and_sees_nothing_else(tmp_path: Path) -> None:
-    standing = cluster(2)
-    standing.flush()
+    backend = cluster(2)
+    backend.flush()
     permissions = (
         b'kind="write" xpath="//constraints"',
         b'kind="write" xpath="//nodes"',
         b'kind="read" reference="web"',
     )
-    role = b"".join(b'<acl_permission id="p%d" %s/>' % each for each in enumerate(permissions))
-    standing.change(
+    role = b"".join(b'<acl_permission id="p%d" %s/>' % item for item in enumerate(permissions))
+    backend.change(
         b'<acls><acl_role id="part">%s</acl_role><acl_target id="anna"><role id="part"/></acl_target></acls>' % role,
         "acls",
     )
 
     async def work(found: LiveCluster) -> None:
         anna = Principal("anna", "configure")
-        given = await found.configuration(anna)
-        assert (await post(found, "/changes", given, anna)).json["code"] == "exists"
+        document = await found.configuration(anna)
+        assert (await post(found, "/changes", document, anna)).json["code"] == "exists"
         near = b'<constraints><rsc_location id="near" rsc="web" node="n2" score="5"/></constraints>'
-        staged = await post(found, "/changes", given.replace(b"<constraints/>", near), anna)
+        staged = await post(found, "/changes", document.replace(b"<constraints/>", near), anna)
         assert staged.status == 201 and staged.json["effects"]["difference"] == ["+ location near web 5: n2"], (
             staged.text
         )
         shown = await post(found, "/nodes/n1/standby?dry_run=true", who=anna)
-        assert [each["text"] for each in shown.json["actions"]] == ["Move web (n1 -> n2)"] and [
+        assert [item["text"] for item in shown.json["actions"]] == ["Move web (n1 -> n2)"] and [
             *shown.json["stopped_s"]
         ] == ["web"]
-        assert [each["code"] for each in shown.json["findings"]] == ["effects.unseen"]
-        standing.ran("db", "n2")
+        assert [item["code"] for item in shown.json["findings"]] == ["effects.unseen"]
+        backend.ran("db", "n2")
         shown = await post(found, "/nodes/n2/standby?dry_run=true", who=anna)  # db moves, but this user may not see it
         assert shown.json["actions"] == [] and shown.json["text"]["code"] == "effects.none-seen"
         assert (await post(found, "/resources/web/move", {"node": "n2"}, anna)).status == 200
 
-    run(standing, tmp_path, work)
-    assert constraints(standing) == ["cli-prefer-web"]
+    run(backend, tmp_path, work)
+    assert constraints(backend) == ["cli-prefer-web"]
 
 
 def test_the_user_is_recorded_without_acls_too(tmp_path: Path) -> None:
-    standing = cluster(2)
-    standing.flush()
+    backend = cluster(2)
+    backend.flush()
     off = b'<cluster_property_set id="o"><nvpair id="e" name="enable-acl" value="false"/></cluster_property_set>'
-    standing.change(b"<crm_config>%s</crm_config>" % off, "crm_config")
+    backend.change(b"<crm_config>%s</crm_config>" % off, "crm_config")
     assert (
-        run(standing, tmp_path, lambda found: post(found, "/nodes/n2/standby", who=Principal("anna", "operate"))).status
+        run(backend, tmp_path, lambda found: post(found, "/nodes/n2/standby", who=Principal("anna", "operate"))).status
         == 200
     )
-    assert cib_of(standing).root.get("update-user") == "anna"
+    assert cib_of(backend).root.get("update-user") == "anna"
 
 
 def test_an_outdated_change_is_not_committed(tmp_path: Path) -> None:
-    standing = cluster(2)
+    backend = cluster(2)
 
     async def work(found: LiveCluster) -> None:
-        given = (await found.configuration(ROOT)).replace(b'id="db" class', b'id="db" description="x" class')
-        change = await found.stage_change(ROOT, given)
-        standing.change(
-            b'<constraints><rsc_location id="l" rsc="db" node="n2" score="5"/></constraints>', "constraints"
-        )
+        document = (await found.configuration(ROOT)).replace(b'id="db" class', b'id="db" description="x" class')
+        change = await found.stage_change(ROOT, document)
+        backend.change(b'<constraints><rsc_location id="l" rsc="db" node="n2" score="5"/></constraints>', "constraints")
         assert (await found.staged_change(ROOT, change.id)).is_stale
         refused = await post(found, f"/changes/{change.id}/commit", who=ROOT)
         assert refused.status == 412 and refused.json["rc"] == 103
         assert (await asked(app(found), "DELETE", f"/api/v1/changes/{change.id}")).status == 204
-        for given in (
+        for document in (
             b"no xml",
             b"<a/>",
             b"<cib/>",
             b'<configuration><resources><primitive id="x"/></resources></configuration>',
         ):
-            answer = await post(found, "/changes", given, ROOT)
+            answer = await post(found, "/changes", document, ROOT)
             assert answer.status == 422 and "--only" not in answer.text, answer.text
 
-    run(standing, tmp_path, work)
+    run(backend, tmp_path, work)
 
 
 def test_a_staged_change_includes_the_findings_of_the_doctor(tmp_path: Path) -> None:
-    standing = cluster(2)
+    backend = cluster(2)
 
     async def work() -> None:
-        async with live(standing, tmp_path, settings=initial_settings(["n1", "n2"])) as found:
-            given = await found.configuration(ROOT)
+        async with live(backend, tmp_path, settings=initial_settings(["n1", "n2"])) as live_cluster:
+            document = await live_cluster.configuration(ROOT)
             mail = b'<primitive id="mail" class="ocf" provider="pacemaker" type="Dummy"/><primitive id="db"'
-            change = await found.stage_change(ROOT, given.replace(b'<primitive id="db"', mail))
-            assert [each.code for each in change.effects.findings] == ["doctor.no-monitor", "doctor.no-stickiness"]
-            assert all("mail" in each.text for each in change.effects.findings)
+            change = await live_cluster.stage_change(ROOT, document.replace(b'<primitive id="db"', mail))
+            assert [finding.code for finding in change.effects.findings] == [
+                "doctor.no-monitor",
+                "doctor.no-stickiness",
+            ]
+            assert all("mail" in finding.text for finding in change.effects.findings)
 
     asyncio.run(work())
 

@@ -114,7 +114,7 @@ def test_a_failed_resource_has_its_own_incident(house: House) -> None:
 def test_invalid_links_open_nothing(house: House) -> None:
     link = house.link(node="n2")
     changed = link[:-1] + ("0" if link[-1] != "0" else "1")
-    assert [house.get(each).status for each in (changed, "/duty", "/duty?t=.", "/duty?t=%C3%A9")] == [403] * 4
+    assert [house.get(address).status for address in (changed, "/duty", "/duty?t=.", "/duty?t=%C3%A9")] == [403] * 4
     assert house.get(house.link(node="n4")).status == 404
     house.now = AT + DAY
     assert house.get(link).status == 410
@@ -130,7 +130,7 @@ def test_alerts_without_an_incident_or_a_console_have_no_link(house: House) -> N
 
 
 def test_an_answer_is_given_by_its_button(house: House, monkeypatch: pytest.MonkeyPatch) -> None:
-    asked: list[str] = []
+    tokens: list[str] = []
     replies = iter(
         [protocol.Reply(serial=1), protocol.Reply(serial=1, rc=4, message="It was used.", data={"code": "used"}), None]
     )
@@ -140,20 +140,20 @@ def test_an_answer_is_given_by_its_button(house: House, monkeypatch: pytest.Monk
     ) -> protocol.Reply | None:
         if isinstance(question, protocol.AnswerQuery):
             return protocol.Reply(serial=1, data={"word": "now", "target": "n2"})
-        asked.append(question.token)
+        tokens.append(question.token)
         return next(replies)
 
     monkeypatch.setattr(answering, "ask", manager)
     address = house.links.url(TOKEN).removeprefix("https://n1:7480")
     answer = house.get(address)
-    assert answer.status == 200 and "Fail over now: n2" in answer.text and not asked
-    assert (found := re.search(r'name="t" value="([^"]+)"', answer.text)) and found[1] == TOKEN
-    said = [
+    assert answer.status == 200 and "Fail over now: n2" in answer.text and not tokens
+    assert (match := re.search(r'name="t" value="([^"]+)"', answer.text)) and match[1] == TOKEN
+    responses = [
         ask(house.app, "POST", "/answer", headers={"accept": "application/json"}, body=f"t={TOKEN}".encode())
         for _ in range(3)
     ]
-    assert [each.status for each in said] == [200, 409, 503] and asked == [TOKEN] * 3
-    assert said[1].json == {"status": 409, "message": "It was used."}
+    assert [response.status for response in responses] == [200, 409, 503] and tokens == [TOKEN] * 3
+    assert responses[1].json == {"status": 409, "message": "It was used."}
     assert house.get("/answer?t=x").status == 400
 
 
@@ -164,4 +164,4 @@ def test_unsigned_text_is_not_shown(house: House, monkeypatch: pytest.MonkeyPatc
     refused, unknown = (house.get(f"/answer?t={forged}") for _ in range(2))
     assert refused.status == 403 and "Nobody has signed this." in refused.text and "<button" not in refused.text
     assert unknown.status == 200 and "Send this answer" in unknown.text, "the manager is silent"
-    assert not any("ring" in each.text or "broken" in each.text for each in (refused, unknown))
+    assert not any("ring" in response.text or "broken" in response.text for response in (refused, unknown))

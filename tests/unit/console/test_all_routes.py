@@ -44,9 +44,9 @@ def console(tmp_path_factory: pytest.TempPathFactory) -> tuple[Guard, str]:
     place = tmp_path_factory.mktemp("run")
     courier = Courier(place, lambda: 1_000)
     courier.say(Book(key="k" * 64, tokens=(ANNA,)))
-    made = Console(CHOSEN, courier.where, Log("n1", "console", str(place / "log")))
-    made.authenticator.ask = courier.ask
-    return made.build_application(list(ROUTES)), courier.cookie(made.authenticator, "root")
+    instance = Console(CHOSEN, courier.where, Log("n1", "console", str(place / "log")))
+    instance.authenticator.ask = courier.ask
+    return instance.build_application(list(ROUTES)), courier.cookie(instance.authenticator, "root")
 
 
 def test_there_are_pages_an_api_and_metrics() -> None:

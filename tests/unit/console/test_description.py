@@ -57,7 +57,7 @@ def test_the_openapi_description_is_served(tmp_path: Path) -> None:
 )
 def test_each_role_at_each_route(tmp_path: Path, who: Principal) -> None:
     """The roles are root with each scope, a user with read ACLs, a user without ACLs, and an anonymous client."""
-    standing = cluster(2)
+    backend = cluster(2)
 
     async def work(found: LiveCluster) -> None:
         for row in ENDPOINTS:
@@ -69,8 +69,8 @@ def test_each_role_at_each_route(tmp_path: Path, who: Principal) -> None:
             assert (answer.status == 403) == (not _may(who, row.scope, row.path)), (row.method, row.path, answer.text)
             assert answer.status < 500
 
-    run(standing, tmp_path, work)
-    assert not any(isinstance(request, protocol.CibChange | protocol.FenceNodeRequest) for request in standing.asked)
+    run(backend, tmp_path, work)
+    assert not any(isinstance(request, protocol.CibChange | protocol.FenceNodeRequest) for request in backend.asked)
 
 
 def _may(who: Principal, scope: Scope, path: str) -> bool:

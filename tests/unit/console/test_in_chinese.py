@@ -56,9 +56,9 @@ class Seen(StandIn):
         self.proof = proof
 
     async def explain_placement(self, who: Principal, resource: str) -> Why:
-        found = explain_placement(self.look, resource)
-        assert found is not None
-        return found
+        explanation = explain_placement(self.look, resource)
+        assert explanation is not None
+        return explanation
 
     async def incident_timeline(self, who: Principal, name: str) -> TimeLine:
         return next(
@@ -74,8 +74,8 @@ class Seen(StandIn):
 def english(tree: etree._Element) -> Iterator[str]:
     for element in tree.xpath("//title | //main//*[not(self::code)][not(ancestor-or-self::code)]"):
         for text in (element.text, *(child.tail for child in element)):
-            if text and (found := ENGLISH.search(text.replace(AGENTS, ""))):
-                yield found[0]
+            if text and (match := ENGLISH.search(text.replace(AGENTS, ""))):
+                yield match[0]
 
 
 def read_all(cluster: Seen) -> list[str]:
@@ -83,10 +83,10 @@ def read_all(cluster: Seen) -> list[str]:
     known = cluster.status_now
     paths = [
         "/",
-        *(f"/incidents/{each.id}" for each in known.incidents),
-        *(f"/nodes/{each.name}" for each in known.nodes),
+        *(f"/incidents/{item.id}" for item in known.incidents),
+        *(f"/nodes/{item.name}" for item in known.nodes),
     ]
-    paths += [f"/resources/{each.id}" for top in known.resources for each in (top, *top.children)]
+    paths += [f"/resources/{item.id}" for top in known.resources for item in (top, *top.children)]
     return [f"{path}: {text}" for path in paths for text in english(page(cluster, path, headers=CHINESE))]
 
 
@@ -121,8 +121,8 @@ def failed(said: LocalizedText, rc: int = 1, op_status: int = 0) -> str:
     ],
 )
 def test_an_agent_that_has_failed(event: AgentExited) -> None:
-    rc, op_status, said = exit_outcome(event, REQUEST)
-    assert read_all(Seen(reply(failed(said, rc, op_status), node(2)))) == []
+    rc, op_status, sentence = exit_outcome(event, REQUEST)
+    assert read_all(Seen(reply(failed(sentence, rc, op_status), node(2)))) == []
 
 
 FAILED_THERE = say("reasons.stop-failed-why", resource="ip", why=say("reasons.exit-code-why", code="1", why=AGENTS))
@@ -152,11 +152,11 @@ RESULTS = (
 
 
 def fenced(cause: Sentence, result: Sentence | None = None) -> FenceRecord:
-    told = replace(FENCED, cause=in_words(cause), said_cause=cause)
+    fence = replace(FENCED, cause=in_words(cause), said_cause=cause)
     return (
-        told
+        fence
         if result is None
-        else replace(told, state="failed", device="", reason=in_words(result), said_reason=result)
+        else replace(fence, state="failed", device="", reason=in_words(result), said_reason=result)
     )
 
 
@@ -176,8 +176,8 @@ def test_a_fencing_that_fails(result: Sentence) -> None:
 
 def test_an_arbiter_that_postpones_a_failover() -> None:
     """The arbiter's state carries the message code, so that any front end can translate it."""
-    said = say("manager.postpones", nodes=("n2",))
-    waits = ArbiterState(name="person", kind="manual", granted=False, detail=in_words(said), said=said)
+    sentence = say("manager.postpones", nodes=("n2",))
+    waits = ArbiterState(name="person", kind="manual", granted=False, detail=in_words(sentence), said=sentence)
     seen = replace(reply(RUNNING, node(2, state=LOST), presences=("online", "lost")), arbiters=(waits,))
     assert read_all(Seen(seen)) == []
 
@@ -217,15 +217,15 @@ def every(part: str) -> Iterator[Sentence]:
 def test_the_page_of_the_proof_has_no_english() -> None:
     faults = tuple(
         Fault(
-            id=said.code,
-            text=in_words(said),
-            said=said,
-            why=in_words(said),
-            said_why=said,
+            id=sentence.code,
+            text=in_words(sentence),
+            said=sentence,
+            why=in_words(sentence),
+            said_why=sentence,
             kind="node",
             verdict="stays-down",
         )
-        for said in every("proving")
+        for sentence in every("proving")
     )
     proof = Proof(state="done", began_at=AT, ended_at=AT, faults=faults)
     assert list(english(page(Seen(reply(RUNNING, node(2)), proof), "/proof", headers=CHINESE))) == []

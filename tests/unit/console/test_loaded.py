@@ -79,9 +79,9 @@ asyncio.run(main())
 @pytest.mark.parametrize(
     "room", ["quorate.core.manager", "quorate.core.controller", "quorate.simulation", "quorate.analysis"]
 )
-def test_what_it_does_not_need_is_not_loaded(room: str) -> None:
-    found = subprocess.run([sys.executable, "-c", PROGRAM, room], capture_output=True, text=True, check=True)
-    assert found.stdout.strip() == "[]"
+def test_unneeded_modules_are_not_loaded(room: str) -> None:
+    result = subprocess.run([sys.executable, "-c", PROGRAM, room], capture_output=True, text=True, check=True)
+    assert result.stdout.strip() == "[]"
 
 
 def test_it_imports_nothing_itself(tmp_path: Path) -> None:

@@ -34,13 +34,13 @@ def machine(tmp_path: Path) -> Path:
 
 
 def test_each_copy_has_its_state(machine: Path) -> None:
-    found = drbd.drbd8_resources(machine)
-    assert found is not None
-    data, log = found
-    assert (data.name, data.role, [each.volume for each in data.devices]) == ("data", "Primary", [0, 1])
+    resources = drbd.drbd8_resources(machine)
+    assert resources is not None
+    data, log = resources
+    assert (data.name, data.role, [item.volume for item in data.devices]) == ("data", "Primary", [0, 1])
     assert (data.devices[0].written, data.devices[0].upper_pending, data.devices[0].lower_pending) == (30, 4, 1)
     peers = data.connections[0].peer_devices
-    assert [(each.peer_disk_state, each.percent_in_sync) for each in peers] == [("UpToDate", 100), ("Inconsistent", 75)]
+    assert [(item.peer_disk_state, item.percent_in_sync) for item in peers] == [("UpToDate", 100), ("Inconsistent", 75)]
     assert (log.name, log.connections[0].peer_role, log.connections[0].peer_devices[0].peer_disk_state) == (
         "log",
         "Unknown",

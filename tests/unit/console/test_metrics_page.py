@@ -52,14 +52,14 @@ Rows = dict[tuple[str, ...], float]
 
 def read(text: bytes) -> dict[str, Rows]:
     """Parse the text into values by metric name and label values. A duplicate sample fails the test."""
-    found: dict[str, Rows] = {}
+    metrics: dict[str, Rows] = {}
     for family in text_string_to_metric_families(text.decode()):
         for sample in family.samples:
-            rows = found.setdefault(sample.name, {})
+            rows = metrics.setdefault(sample.name, {})
             key = tuple(sample.labels[name] for name in FAMILIES[sample.name].labels)
             assert key not in rows
             rows[key] = sample.value
-    return found
+    return metrics
 
 
 def rows(reply: StatusReply | None = HEALTHY, **more: object) -> dict[str, Rows]:
@@ -75,9 +75,9 @@ def resources(found: dict[str, Rows], status: str = "active") -> set[tuple[str, 
     }
 
 
-def test_what_is_stopped_has_one_row_without_a_node() -> None:
-    found = rows(STOPPED)["ha_cluster_pacemaker_resources"]
-    stopped = {key[1] for key, value in found.items() if key[0] == "" and key[2] == "stopped" and value == 0}
+def test_a_stopped_resource_has_one_row_without_a_node() -> None:
+    samples = rows(STOPPED)["ha_cluster_pacemaker_resources"]
+    stopped = {key[1] for key, value in samples.items() if key[0] == "" and key[2] == "stopped" and value == 0}
     assert stopped == {"pg", "report"}
 
 
@@ -89,9 +89,9 @@ def test_the_node_of_a_primary_by_the_store_has_a_row() -> None:
 
 
 def test_a_closed_store_has_a_row_with_its_reason() -> None:
-    said = say("manager.store-closed", node="db1", why=say("store.may-be-old", node="db2"))
+    sentence = say("manager.store-closed", node="db1", why=say("store.may-be-old", node="db2"))
     assert "quorate_store_closed" not in rows()
-    assert rows(msgspec.structs.replace(HEALTHY, banner_messages=(said,)))["quorate_store_closed"] == {
+    assert rows(msgspec.structs.replace(HEALTHY, banner_messages=(sentence,)))["quorate_store_closed"] == {
         ("shop", "db1", "may-be-old"): 1
     }
 
@@ -103,9 +103,9 @@ def test_members_of_a_cloned_group_and_of_a_bundle_have_rows() -> None:
     document = re.sub(
         rb"<resources>.*</resources>", f"<resources>{group}{bundle}</resources>".encode(), demo_cib(states)
     )
-    found = rows(msgspec.structs.replace(HEALTHY, cib=document))
-    assert resources(found) == {("db1", "a", "started", "g", "c"), ("db1", "b-podman-0", "started", "", "b")}
-    assert found["quorate_resource_up"] == {("shop", "c"): 1, ("shop", "b"): 1}
+    samples = rows(msgspec.structs.replace(HEALTHY, cib=document))
+    assert resources(samples) == {("db1", "a", "started", "g", "c"), ("db1", "b-podman-0", "started", "", "b")}
+    assert samples["quorate_resource_up"] == {("shop", "c"): 1, ("shop", "b"): 1}
 
 
 def test_values_that_look_secret_are_hidden() -> None:
@@ -115,8 +115,8 @@ def test_values_that_look_secret_are_hidden() -> None:
     document = (HEALTHY.cib or b"").replace(
         b'name="pgsql-status" value="PRI"', b'name="note" value="ask anna, password=hidden-value"'
     )
-    found = rows(msgspec.structs.replace(HEALTHY, cib=document))["ha_cluster_pacemaker_node_attributes"]
-    assert ("db1", "note", "ask anna, password=******") in found
+    samples = rows(msgspec.structs.replace(HEALTHY, cib=document))["ha_cluster_pacemaker_node_attributes"]
+    assert ("db1", "note", "ask anna, password=******") in samples
 
 
 @pytest.mark.parametrize(
@@ -139,8 +139,8 @@ def test_constraints_with_rules_say_what_holds() -> None:
         '<expression id="e" attribute="#uname" operation="eq" value="db2"/></rule></rsc_location></constraints>'
     )
     document = (HEALTHY.cib or b"").replace(b"</constraints>", rule.encode())
-    found = rows(msgspec.structs.replace(HEALTHY, cib=document))["ha_cluster_pacemaker_location_constraints"]
-    assert found[("r", "db2", "web", "")] == float("-inf")
+    samples = rows(msgspec.structs.replace(HEALTHY, cib=document))["ha_cluster_pacemaker_location_constraints"]
+    assert samples[("r", "db2", "web", "")] == float("-inf")
 
 
 @pytest.mark.parametrize(
@@ -157,8 +157,8 @@ def test_a_service_is_up_or_not_and_what_is_disabled_has_no_row(reply: StatusRep
 
 def test_a_promotable_clone_without_a_promoted_instance_is_down() -> None:
     both = clusters.ON_DB2
-    found = rows(msgspec.structs.replace(HEALTHY, cib=demo_cib(state(1, both) + state(2, both))))
-    assert found["quorate_resource_up"][("shop", "pg-clone")] == 0
+    samples = rows(msgspec.structs.replace(HEALTHY, cib=demo_cib(state(1, both) + state(2, both))))
+    assert samples["quorate_resource_up"][("shop", "pg-clone")] == 0
 
 
 def test_the_warnings_are_those_of_crm_mon() -> None:
@@ -166,9 +166,9 @@ def test_the_warnings_are_those_of_crm_mon() -> None:
     down = msgspec.structs.replace(
         HEALTHY, cib=demo_cib(state(1, both) + state(2, both)), banners=("FENCING IS DISABLED",)
     )
-    found = build_status(parse_fragment(down.cib or b""), clusters.NOW, reply=down)
-    assert any("pg-clone" in line for line in found.headlines)
-    assert rows(down)["quorate_warnings"] == {("shop",): len(found.headlines) + 1}
+    status = build_status(parse_fragment(down.cib or b""), clusters.NOW, reply=down)
+    assert any("pg-clone" in line for line in status.headlines)
+    assert rows(down)["quorate_warnings"] == {("shop",): len(status.headlines) + 1}
 
 
 @pytest.mark.parametrize(
@@ -189,20 +189,20 @@ def test_the_warnings_are_those_of_crm_mon() -> None:
 )
 def test_the_verdict_is_exported_with_its_sentence(name: str, first: tuple[str, ...], is_under_way: bool) -> None:
     state, more, _ = MATRIX[name]
-    found = rows(state.reply(**more), now=AT)
-    assert {key[1:]: place for key, place in found["quorate_verdict"].items()} == {first: 1}
+    samples = rows(state.reply(**more), now=AT)
+    assert {key[1:]: place for key, place in samples["quorate_verdict"].items()} == {first: 1}
     assert is_under_way in [
-        value == 1 for (_, name), value in found["quorate_resource_under_way"].items() if name != "power"
+        value == 1 for (_, name), value in samples["quorate_resource_under_way"].items() if name != "power"
     ]
 
 
 def test_a_pair_needs_one_vote_and_links_to_a_lost_node_are_not_faulty() -> None:
     pair = clusters.demo_settings()
     pair = msgspec.structs.replace(pair, quorum=msgspec.structs.replace(pair.quorum, two_node=True))
-    found = rows(NODE_LOST, settings=pair)
-    assert found["ha_cluster_corosync_quorum_votes"][("quorum",)] == 1
-    assert found["ha_cluster_corosync_ring_errors"] == {(): 0}
-    assert found["quorate_link_up"] == {("shop", "db2", "lan", "udp"): 0, ("shop", "db2", "cable", "serial"): 0}
+    samples = rows(NODE_LOST, settings=pair)
+    assert samples["ha_cluster_corosync_quorum_votes"][("quorum",)] == 1
+    assert samples["ha_cluster_corosync_ring_errors"] == {(): 0}
+    assert samples["quorate_link_up"] == {("shop", "db2", "lan", "udp"): 0, ("shop", "db2", "cable", "serial"): 0}
 
 
 def test_without_the_settings_rings_have_no_address() -> None:
@@ -222,21 +222,21 @@ def test_a_quorum_disk_that_is_missing_or_silent_is_unhealthy(more: dict[str, ob
 
 def test_without_a_manager_the_node_exports_its_local_metrics() -> None:
     known = drbd.DrbdState(resources=drbd.parse_resources(clusters.DRBD), split_brains=(("data", "0"),))
-    found = rows(None, drbd=known)
-    assert found["quorate_up"] == {("shop", "db1"): 0}
-    assert found["ha_cluster_scrape_success"] == {("corosync",): 0, ("pacemaker",): 0, ("drbd",): 1}
-    assert found["ha_cluster_drbd_connections"] == {("data", "1", "Secondary", "0", "inconsistent"): 1}
-    assert found["ha_cluster_drbd_connections_sync"] == {("data", "1", "0"): 87.5}
-    assert found["ha_cluster_drbd_split_brain"] == {("data", "0"): 1}
-    assert found["ha_cluster_sbd_devices"] == {("/dev/shared", "healthy"): 1}
-    assert not [name for name in found if name.startswith(("ha_cluster_pacemaker", "ha_cluster_corosync"))]
+    samples = rows(None, drbd=known)
+    assert samples["quorate_up"] == {("shop", "db1"): 0}
+    assert samples["ha_cluster_scrape_success"] == {("corosync",): 0, ("pacemaker",): 0, ("drbd",): 1}
+    assert samples["ha_cluster_drbd_connections"] == {("data", "1", "Secondary", "0", "inconsistent"): 1}
+    assert samples["ha_cluster_drbd_connections_sync"] == {("data", "1", "0"): 87.5}
+    assert samples["ha_cluster_drbd_split_brain"] == {("data", "0"): 1}
+    assert samples["ha_cluster_sbd_devices"] == {("/dev/shared", "healthy"): 1}
+    assert not [name for name in samples if name.startswith(("ha_cluster_pacemaker", "ha_cluster_corosync"))]
 
 
 @pytest.mark.parametrize("document", [b"", b"<cib", None])
 def test_a_configuration_that_cannot_be_read_fails_alone(document: bytes | None) -> None:
-    found = rows(msgspec.structs.replace(HEALTHY, cib=document))
-    assert found["ha_cluster_scrape_success"] == {("corosync",): 1, ("pacemaker",): 0}
-    assert found["quorate_up"] == {("shop", "db1"): 1}
+    samples = rows(msgspec.structs.replace(HEALTHY, cib=document))
+    assert samples["ha_cluster_scrape_success"] == {("corosync",): 1, ("pacemaker",): 0}
+    assert samples["quorate_up"] == {("shop", "db1"): 1}
 
 
 @pytest.mark.parametrize("output", [b"", b"no resources defined!", b'{"name": 1}'])
@@ -285,7 +285,7 @@ def get(cluster: Any, times: int = 1, method: str = "GET") -> tuple[int, bytes]:
         await asyncio.gather(*(app(dict(scope), receive, send) for _ in range(times)))
 
     asyncio.run(ask())
-    return next(each["status"] for each in sent if "status" in each), sent[-1].get("body", b"")
+    return next(event["status"] for event in sent if "status" in event), sent[-1].get("body", b"")
 
 
 @pytest.fixture(autouse=True)
@@ -304,15 +304,15 @@ def test_the_page_is_made_once_for_all_who_ask_at_the_same_time() -> None:
 
 def test_the_page_is_rebuilt_only_after_a_change(monkeypatch: pytest.MonkeyPatch) -> None:
     module = sys.modules["quorate.console.metrics.routes"]
-    made: list[object] = []
-    monkeypatch.setattr(module, "format_metrics", lambda facts: made.append(facts) or page.format_metrics(facts))
+    builds: list[object] = []
+    monkeypatch.setattr(module, "format_metrics", lambda facts: builds.append(facts) or page.format_metrics(facts))
     monkeypatch.setattr(module, "CACHE_NS", 0)
     monkeypatch.setattr(clock, "wall", lambda: clusters.NOW)
     cluster = FakeCluster()
     served = routes(cluster, clusters.demo_settings())  # type: ignore[arg-type]
     assert read(get(served)[1])["quorate_up"] == {("shop", "db1"): 1}
     get(served)
-    assert (cluster.asked, len(made)) == (2, 1)
+    assert (cluster.asked, len(builds)) == (2, 1)
     cluster.is_down = True
     assert read(get(served)[1])["quorate_up"] == {("shop", "db1"): 0}
 
@@ -352,12 +352,12 @@ def test_drbd_is_asked_where_it_is_installed(tmp_path: Path, monkeypatch: pytest
     program.chmod(0o755)
     monkeypatch.setattr(module, "SPLIT_BRAIN_DIRECTORY", tmp_path)
     (tmp_path / "drbd-split-brain-detected-my-data-0").touch()
-    found = asyncio.run(module.read_drbd())
+    drbd_state = asyncio.run(module.read_drbd())
     assert (
-        found is not None
-        and found.resources
-        and found.resources[0].name == "data"
-        and found.split_brains == (("my-data", "0"),)
+        drbd_state is not None
+        and drbd_state.resources
+        and drbd_state.resources[0].name == "data"
+        and drbd_state.split_brains == (("my-data", "0"),)
     )
     program.write_text("#!/bin/sh\nexit 10\n")
     assert asyncio.run(module.read_drbd()) == drbd.DrbdState(split_brains=(("my-data", "0"),))
@@ -371,9 +371,11 @@ def test_labels_and_numbers_round_trip() -> None:
     family = MetricFamily(name="x", help_text="first\nsecond \\", labels=("name", "at"))
     for number, value in enumerate((float("inf"), -float("inf"), 1_797_856_063, 0.1)):
         sheet.put(family, value, name=hostile, at=str(number))
-    (found,) = text_string_to_metric_families(sheet.render().decode())
-    assert found.documentation == "first\nsecond \\" and {each.labels["name"] for each in found.samples} == {hostile}
-    assert [each.value for each in found.samples] == [float("inf"), -float("inf"), 1_797_856_063, 0.1]
+    (parsed,) = text_string_to_metric_families(sheet.render().decode())
+    assert parsed.documentation == "first\nsecond \\" and {sample.labels["name"] for sample in parsed.samples} == {
+        hostile
+    }
+    assert [sample.value for sample in parsed.samples] == [float("inf"), -float("inf"), 1_797_856_063, 0.1]
 
 
 def test_a_family_takes_only_its_labels() -> None:
@@ -404,7 +406,7 @@ def test_the_page_in_the_manual_has_each_metric_with_its_labels() -> None:
         r"^\| `((?:ha_cluster|quorate)_\w+)` \|([^|]*)\|", (REPO_ROOT / "docs/metrics.md").read_text(), re.MULTILINE
     )
     assert {name: tuple(re.findall(r"`(\w+)`", labels)) for name, labels in lines} == {
-        name: each.labels for name, each in FAMILIES.items()
+        name: family.labels for name, family in FAMILIES.items()
     }
 
 

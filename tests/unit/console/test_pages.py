@@ -49,11 +49,11 @@ PAGES = (
 
 
 def texts(tree: html.HtmlElement, path: str) -> list[str]:
-    return [" ".join(found.text_content().split()) for found in tree.xpath(path)]
+    return [" ".join(node.text_content().split()) for node in tree.xpath(path)]
 
 
 def fields(tree: html.HtmlElement) -> dict[str, str]:
-    return {each.get("name"): each.get("value") for each in tree.xpath("//main//form//input[@type='hidden']")}
+    return {field.get("name"): field.get("value") for field in tree.xpath("//main//form//input[@type='hidden']")}
 
 
 def send(app: Entrance, path: str, given: dict[str, str]):
@@ -67,7 +67,7 @@ def test_each_page_is_there_in_both_languages(path: str, status: Status) -> None
     assert (english.get("lang"), chinese.get("lang")) == ("en", "zh-Hans")
     assert len(texts(english, "//h1")) == len(texts(chinese, "//h1")) == 1
     foreign = chinese.xpath("//main//h2[not(ancestor-or-self::*[@lang='en'])][not(.//*[@lang='en'])]")
-    assert all(re.search("[\u4e00-\u9fff]", each.text_content()) for each in foreign)
+    assert all(re.search("[\u4e00-\u9fff]", node.text_content()) for node in foreign)
 
 
 def test_the_verdict_and_the_question_come_first() -> None:
@@ -80,11 +80,11 @@ def test_the_verdict_and_the_question_come_first() -> None:
 
 
 def test_the_buttons_of_a_question_stand_above_the_commands_that_do_the_same() -> None:
-    asked = replace(samples.TAKEOVER, text=Text(text="Is db1 powered off?"))
+    question = replace(samples.TAKEOVER, text=Text(text="Is db1 powered off?"))
     note = Text(
         text="db1 was lost and is not fenced. Its fencing fails. If it is definitely powered off: stonith_admin --confirm db1"
     )
-    seen = replace(samples.LOST, questions=(asked,), notes=(note, Text(text="The disk is full")))
+    seen = replace(samples.LOST, questions=(question,), notes=(note, Text(text="The disk is full")))
     tree = page(StandIn(seen), "/")
     assert texts(tree, "//main/section[1]/p") == ["The disk is full"]
     assert tree.xpath("count(//main/section[2]/following-sibling::p[1][contains(., '--confirm db1')])") == 1
@@ -175,10 +175,10 @@ def test_a_link_user_can_answer_the_question_of_its_incident() -> None:
 def test_a_time_line_has_lanes_and_numbered_events() -> None:
     tree = page(StandIn(), f"/incidents/{samples.LOSS.id}")
     assert texts(tree, "//*[@class='lane']//h3") == ["db1", "db2"]
-    assert [each.get("href") for each in tree.xpath("//*[@class='lane'][1]//a")] == ["#event-1", "#event-5"]
+    assert [item.get("href") for item in tree.xpath("//*[@class='lane'][1]//a")] == ["#event-1", "#event-5"]
     assert len(tree.xpath("//ol/li[starts-with(@id, 'event-')]")) == len(samples.TIME_LINE.marks)
     places = [
-        float(each.rstrip("%")) for each in tree.xpath("//*[local-name()='rect']/@x | //*[local-name()='rect']/@width")
+        float(item.rstrip("%")) for item in tree.xpath("//*[local-name()='rect']/@x | //*[local-name()='rect']/@width")
     ]
     assert places and all(0 <= place <= 100 for place in places)
 
@@ -264,15 +264,15 @@ def test_characters_that_are_invalid_in_xml_are_replaced() -> None:
     )
 
 
-def test_an_act_shows_its_effects_and_does_exactly_that() -> None:
+def test_an_action_shows_its_effects_and_does_exactly_that() -> None:
     cluster = StandIn()
     app = application(cluster)
     tree = html.document_fromstring(ask(app, "GET", "/act/move?resource=database&node=db1&minutes=60").text)
     assert texts(tree, "//h1") == ["Move database to db1?"]
     assert samples.EFFECTS.text.text in tree.text_content()
-    given = fields(tree)
-    assert given["form-token"] == TOKEN and not cluster.done
-    answer = send(app, "/act/move", given)
+    form = fields(tree)
+    assert form["form-token"] == TOKEN and not cluster.done
+    answer = send(app, "/act/move", form)
     assert cluster.done == [(Move(resource="database", node="db1", minutes=60), samples.HEALTHY.etag)]
     assert answer.status == 303 and answer.headers["location"].startswith("/resources/database?done=")
     assert texts(
@@ -283,9 +283,9 @@ def test_an_act_shows_its_effects_and_does_exactly_that() -> None:
 def test_an_outdated_action_does_nothing_and_shows_the_new_effects() -> None:
     cluster = StandIn()
     app = application(cluster)
-    given = fields(html.document_fromstring(ask(app, "GET", "/act/standby?node=db1").text))
+    form = fields(html.document_fromstring(ask(app, "GET", "/act/standby?node=db1").text))
     cluster.status_now = replace(samples.HEALTHY, etag="42-1")
-    answer = send(app, "/act/standby", given)
+    answer = send(app, "/act/standby", form)
     tree = html.document_fromstring(answer.text)
     assert answer.status == 412 and not cluster.done
     assert has_message(tree.text_content(), "pages.overtaken")
@@ -314,11 +314,11 @@ def test_a_question_is_answered() -> None:
 def test_a_staged_change_is_made_or_dropped() -> None:
     cluster = StandIn()
     app = application(cluster)
-    given = fields(html.document_fromstring(ask(app, "GET", "/changes/c1").text))
-    assert send(app, "/changes/c1", {**given, "do": "commit"}).status == 303
-    assert send(app, "/changes/c1", {**given, "do": "drop"}).status == 303
+    form = fields(html.document_fromstring(ask(app, "GET", "/changes/c1").text))
+    assert send(app, "/changes/c1", {**form, "do": "commit"}).status == 303
+    assert send(app, "/changes/c1", {**form, "do": "drop"}).status == 303
     assert cluster.done == [("commit c1", samples.EFFECTS.etag), ("drop c1", "")]
-    assert send(app, "/changes/c1", given).status == 400
+    assert send(app, "/changes/c1", form).status == 400
 
 
 @pytest.mark.parametrize(
@@ -380,9 +380,9 @@ def test_a_remedy_is_a_command_or_a_sentence() -> None:
 
 
 def test_a_refusal_of_the_manager_is_shown_in_the_language_of_the_reader() -> None:
-    said = say("refusals.no-history", resource="web", node="token=hunter2")
+    sentence = say("refusals.no-history", resource="web", node="token=hunter2")
     cluster = StandIn()
-    cluster.refuses = refusal_for_answer(protocol.Reply(serial=1, rc=105, message=in_words(said), said=said))
+    cluster.refuses = refusal_for_answer(protocol.Reply(serial=1, rc=105, message=in_words(sentence), said=sentence))
     answer = ask(application(cluster), "POST", "/act/standby", headers=FORM | CHINESE, body=b"node=db1&etag=41-7")
     assert (
         answer.status == 404
@@ -390,8 +390,8 @@ def test_a_refusal_of_the_manager_is_shown_in_the_language_of_the_reader() -> No
         and "上没有历史记录" in answer.text
         and "hunter2" not in answer.text
     )
-    asked = Request({"type": "http", "method": "GET", "path": "/api/v1/status", "headers": [], "server": ("n1", 443)})
-    problem = json.loads(bytes(refusal_response(asked, cluster.refuses).body))
+    request = Request({"type": "http", "method": "GET", "path": "/api/v1/status", "headers": [], "server": ("n1", 443)})
+    problem = json.loads(bytes(refusal_response(request, cluster.refuses).body))
     assert problem["said"]["code"] == "refusals.no-history" and problem["said"]["fields"]["resource"] == "web"
 
 
@@ -457,9 +457,9 @@ def test_a_change_is_proved_before_it_is_made() -> None:
 
 
 def test_a_proof_says_which_fencing_does_not_work_and_that_the_cluster_is_in_maintenance() -> None:
-    told = " ".join(page(StandIn(), "/proof").text_content().split())
-    assert "Fencing does not work: fence-db2 fences nobody: the start has failed on every node" in told
-    assert has_message(told, "pages.proof-maintained")
+    text = " ".join(page(StandIn(), "/proof").text_content().split())
+    assert "Fencing does not work: fence-db2 fences nobody: the start has failed on every node" in text
+    assert has_message(text, "pages.proof-maintained")
 
 
 def test_the_outcome_without_the_change_is_shown_in_the_language_of_the_reader(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -472,9 +472,9 @@ def test_the_outcome_without_the_change_is_shown_in_the_language_of_the_reader(m
 @pytest.mark.parametrize("change", ["", "faster-checks"])
 def test_a_fault_that_could_not_be_simulated_does_not_count_as_passed(change: str) -> None:
     unknown = replace(samples.FAULTS[2], verdict="not-played", why="a mistake")
-    found = replace(samples.PROOFS[0], change=change, faults=(samples.FAULTS[2], unknown))
-    assert headline(Localizer("english", 0), found) == "Not simulated: db3 loses power"
-    assert headline(Localizer("english", 0), replace(found, faults=(unknown,) * 4)).endswith("db3 loses power, ...")
+    proof = replace(samples.PROOFS[0], change=change, faults=(samples.FAULTS[2], unknown))
+    assert headline(Localizer("english", 0), proof) == "Not simulated: db3 loses power"
+    assert headline(Localizer("english", 0), replace(proof, faults=(unknown,) * 4)).endswith("db3 loses power, ...")
 
 
 @pytest.mark.parametrize("path", ["/resources/web", "/nodes/db1"])
@@ -508,7 +508,7 @@ def test_the_page_of_a_node_shows_its_promise() -> None:
     promise = Promise(off_ms=7_000, has_watchdog=True, reason="auto")
     entry = protocol.NodePromise(node="n1", promise=promise, failover_ms=9_570, is_assumed=False)
     status = read(reply(promises=(entry,)))
-    assert [each.self_fence_ms for each in status.nodes] == [7_000, 0]
+    assert [node.self_fence_ms for node in status.nodes] == [7_000, 0]
     assert "n1 is reset by its watchdog if it is cut off for 7 s" in page(StandIn(status), "/nodes/n1").text_content()
     assert "被暂停的虚拟机" in page(StandIn(status), "/nodes/n1", headers=CHINESE).text_content()
     assert "watchdog" not in page(StandIn(status), "/nodes/n2").text_content()

@@ -41,8 +41,8 @@ def proved(
     monkeypatch.setattr(workers, "PROOF_WORKER", (sys.executable, "-c", program))
 
     async def inner() -> None:
-        async with live(cluster(2), directory, settings=initial_settings(["n1", "n2"])) as found:
-            await work(found)
+        async with live(cluster(2), directory, settings=initial_settings(["n1", "n2"])) as live_cluster:
+            await work(live_cluster)
 
     asyncio.run(inner())
 
@@ -63,33 +63,33 @@ def test_one_proof_runs_at_a_time_for_the_current_or_a_staged_configuration(
         assert (await post(found, "/proofs")).json["code"] == "busy"
         proof = await ended(found)
         assert proof.faults == (Fault(id="c1", text="0", kind="node", verdict="survives"),) and not proof.is_stale
-        given = (await found.configuration(ROOT)).replace(b'id="db" class', b'id="db" description="x" class')
-        change = await found.stage_change(ROOT, given)
+        document = (await found.configuration(ROOT)).replace(b'id="db" class', b'id="db" description="x" class')
+        change = await found.stage_change(ROOT, document)
         assert (await post(found, f"/changes/{change.id}/proof", who=ROOT)).json["change"] == change.id
         await ended(found)
         # The newest comes first, even within one second.
-        assert [each.change for each in await found.proofs(ROOT)] == [
+        assert [entry.change for entry in await found.proofs(ROOT)] == [
             change.id,
             "",
         ]
         assert (await post(found, "/proofs")).status == 202
-        assert [each.change for each in await found.proofs(ROOT)] == ["", change.id]
+        assert [entry.change for entry in await found.proofs(ROOT)] == ["", change.id]
         await ended(found)
         # This user may not see the change.
-        assert [each.change for each in await found.proofs(Principal(user="root", scope="operate"))] == [""]
+        assert [entry.change for entry in await found.proofs(Principal(user="root", scope="operate"))] == [""]
 
     proved(monkeypatch, tmp_path, f"{READ}{FOUND}sys.stdout.buffer.write(found)", work)
 
 
 def test_each_user_may_have_one_proof_pending(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     async def work(found: LiveCluster) -> None:
-        given = (await found.configuration(ROOT)).replace(b'id="db" class', b'id="db" description="x" class')
-        change = await found.stage_change(ROOT, given)
+        document = (await found.configuration(ROOT)).replace(b'id="db" class', b'id="db" description="x" class')
+        change = await found.stage_change(ROOT, document)
         assert (await post(found, "/proofs", who=Principal(user="hacluster", scope="configure"))).status == 202
         assert (await post(found, f"/changes/{change.id}/proof", who=ROOT)).status == 202
         assert (await post(found, "/proofs", who=ROOT)).json["code"] == "busy"
         await ended(found)
-        assert [each.state for each in await found.proofs(ROOT)] == ["done"] * 2
+        assert [proof.state for proof in await found.proofs(ROOT)] == ["done"] * 2
 
     proved(monkeypatch, tmp_path, f"{READ}{FOUND}sys.stdout.buffer.write(found)", work)
 
@@ -114,8 +114,8 @@ def test_the_real_worker_simulates_faults(monkeypatch: pytest.MonkeyPatch, tmp_p
         await found.prove(ROOT)
         (nothing,) = (await ended(found)).faults
         assert (nothing.text, nothing.verdict) == ("nothing fails", "stays-down") and nothing.remedy
-        given = await found.configuration(ROOT)
-        accepted = given.replace(
+        document = await found.configuration(ROOT)
+        accepted = document.replace(
             b'name="run-without-defence" value="true"', b'name="two-nodes-without-defence" value="accepted"'
         )
         await found.prove(ROOT, (await found.stage_change(ROOT, accepted)).id)

@@ -91,7 +91,7 @@ def test_a_pending_action_on_a_lost_node_keeps_no_incident_open() -> None:
     assert case.incident.ended_at == AT + 4
 
 
-def test_a_loss_without_fencing_is_remembered_with_what_was_said() -> None:
+def test_a_loss_without_fencing_is_remembered_as_an_incident() -> None:
     loss = protocol.NodeLoss(
         node="n2", boot_id="boot-2-long", loss_number=1, lost_at=AT, decision="no", decided_by="anna", decided_at=AT + 5
     )
@@ -106,8 +106,10 @@ def test_a_loss_without_fencing_is_remembered_with_what_was_said() -> None:
         (9, "return"),
     ]
     taken = msgspec.structs.replace(loss, decision="", presumed_off_at=AT + 1)
-    (found,) = read(reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "lapsed"), losses=(taken,))).incidents
-    assert found.text.text == "n2 was lost, and is assumed to be off without fencing" and found.resources == (
+    (incident,) = read(
+        reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "lapsed"), losses=(taken,))
+    ).incidents
+    assert incident.text.text == "n2 was lost, and is assumed to be off without fencing" and incident.resources == (
         "ip",
         "server",
     )
@@ -127,25 +129,25 @@ def test_only_what_was_lost_is_called_lost(cause: str, said: str) -> None:
     assert (incident.text.text, incident.text.code) == (said, "cluster.incident-fencing-failed")
 
 
-def test_what_is_over_leaves_the_verdict() -> None:
-    found = read(reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "down"), fences=(FENCED,)))
+def test_a_resolved_incident_leaves_the_verdict() -> None:
+    status = read(reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "down"), fences=(FENCED,)))
     assert (
-        found.verdict.text.startswith("web runs on n1 alone: n2 is not in the cluster.")
-        and found.nodes[1].since == AT + 2
+        status.verdict.text.startswith("web runs on n1 alone: n2 is not in the cluster.")
+        and status.nodes[1].since == AT + 2
     )
     back = read(reply(TAKEN_OVER, node(2), fences=(FENCED,)))
     assert back.verdict.level == "ok" and len(back.incidents) == 1
     assert read(reply(TAKEN_OVER, node(2), fences=(FENCED,)), AT + 8 * 86_400).incidents == ()
 
 
-def test_what_may_still_run_on_a_lost_node_is_not_called_down() -> None:
+def test_a_service_on_a_lost_node_is_not_reported_as_down() -> None:
     lost = node(
         2, history("ip", recorded("ip", "start", AT)), history("server", recorded("server", "start", AT)), state=LOST
     )
-    found = read(reply(node(1), lost, presences=("online", "lost")))
-    assert found.resources[0].state == "unknown"
+    status = read(reply(node(1), lost, presences=("online", "lost")))
+    assert status.resources[0].state == "unknown"
     assert (
-        found.verdict.text == "n2 is lost. It is unknown whether web still runs there, so it is not started elsewhere"
+        status.verdict.text == "n2 is lost. It is unknown whether web still runs there, so it is not started elsewhere"
     )
 
 
@@ -155,19 +157,21 @@ def test_a_group_that_is_being_started_is_not_called_partly_running() -> None:
         history("ip", recorded("ip", "start", AT)),
         history("server", recorded("server", "start", AT, rc=193, status=-1)),
     )
-    found = read(reply(starting, node(2)))
-    assert found.resources[0].state == "starting" and found.verdict.text == "web is being started" and not found.is_idle
+    status = read(reply(starting, node(2)))
+    assert (
+        status.resources[0].state == "starting" and status.verdict.text == "web is being started" and not status.is_idle
+    )
 
 
 def test_a_failure_names_its_reason_and_hides_its_secrets() -> None:
     broken = node(
         1, history("ip", recorded("ip", "start", AT, rc=1, reason="&lt;img src=x onerror=alert(1)&gt; password=s3cret"))
     )
-    found = read(reply(broken, node(2)))
-    group = found.resources[0]
-    assert found.verdict.level == "error" and "web" in found.verdict.text
-    assert group.text is not None and "<img src=x" in group.text.text and "s3cret" not in str(found)
-    (incident,) = found.incidents
+    status = read(reply(broken, node(2)))
+    group = status.resources[0]
+    assert status.verdict.level == "error" and "web" in status.verdict.text
+    assert group.text is not None and "<img src=x" in group.text.text and "s3cret" not in str(status)
+    (incident,) = status.incidents
     assert incident.id == "ip-n1" and incident.ended_at is None
 
 
@@ -196,24 +200,24 @@ def test_the_verdict_is_the_worst_condition(change: dict[str, Any], verdict: str
 @pytest.mark.parametrize("name", MATRIX)
 def test_the_console_ranks_headlines_like_the_other_tools(name: str) -> None:
     state, more, codes = MATRIX[name]
-    found = read(state.reply(**more), NOW)
+    status = read(state.reply(**more), NOW)
     first, *others = codes.split()
-    told = [note.code.partition(".")[2] for note in found.notes]
-    assert found.verdict.code == f"cluster.{first}" and [code for code in told if code in others] == others
+    note_codes = [note.code.partition(".")[2] for note in status.notes]
+    assert status.verdict.code == f"cluster.{first}" and [code for code in note_codes if code in others] == others
 
 
-def test_what_the_manager_warns_of_comes_with_its_code() -> None:
-    said = say("manager.scheduler-fails", node="n1", error="passwd=hunter2")
+def test_a_manager_warning_carries_its_code() -> None:
+    sentence = say("manager.scheduler-fails", node="n1", error="passwd=hunter2")
     other = say("manager.vetoed")
-    found = read(
-        reply(TAKEN_OVER, banners=(in_words(said), in_words(other), "OLD WORDS"), banner_messages=(said, other))
+    status = read(
+        reply(TAKEN_OVER, banners=(in_words(sentence), in_words(other), "OLD WORDS"), banner_messages=(sentence, other))
     )
-    assert found.verdict.code == "cluster.warned" and has_message(
-        found.verdict.text, "manager.scheduler-fails", node="n1"
+    assert status.verdict.code == "cluster.warned" and has_message(
+        status.verdict.text, "manager.scheduler-fails", node="n1"
     )
-    assert [(each.code, each.level) for each in found.notes] == [("manager.vetoed", "warning"), ("", "warning")]
-    assert isinstance(found.notes[0].said, Sentence) and found.notes[1].text == "OLD WORDS"
-    assert "hunter2" not in str(found)
+    assert [(note.code, note.level) for note in status.notes] == [("manager.vetoed", "warning"), ("", "warning")]
+    assert isinstance(status.notes[0].said, Sentence) and status.notes[1].text == "OLD WORDS"
+    assert "hunter2" not in str(status)
 
 
 def test_the_etag_changes_with_what_is_shown_and_not_with_the_time() -> None:
@@ -227,21 +231,23 @@ def test_a_fence_device_has_no_downtime() -> None:
     resting.append(
         etree.fromstring('<instance_attributes id="s"><nvpair id="p" name="standby" value="on"/></instance_attributes>')
     )
-    found = predict(whole.root, LocalTime(AT, UTC))
-    assert set(found.downtime_s) == {"ip", "server"} and any("power" in text.text for text in found.actions)
+    prediction = predict(whole.root, LocalTime(AT, UTC))
+    assert set(prediction.downtime_s) == {"ip", "server"} and any("power" in text.text for text in prediction.actions)
 
 
 def test_a_document_with_everything_in_it_can_be_read() -> None:
-    given = protocol.StatusReply(serial=0, cib=RICH.read_bytes(), quorate=True, configuration_synced=True, node="n1")
-    assert read(given).resources
+    status_reply = protocol.StatusReply(
+        serial=0, cib=RICH.read_bytes(), quorate=True, configuration_synced=True, node="n1"
+    )
+    assert read(status_reply).resources
 
 
 def test_remote_nodes_are_nodes_without_a_vote() -> None:
     connection = '<primitive id="far" class="ocf" provider="pacemaker" type="remote"/>'
     started = history("far", recorded("far", "start", AT), agent='type="remote" class="ocf" provider="pacemaker"')
     remote = '<node_state id="far" uname="far" remote_node="true" in_ccm="true"/>'
-    found = read(reply(node(1, started), node(2), remote, resources=RESOURCES + connection))
-    assert [(each.name, each.kind, each.votes, each.state) for each in found.nodes] == [
+    status = read(reply(node(1, started), node(2), remote, resources=RESOURCES + connection))
+    assert [(entry.name, entry.kind, entry.votes, entry.state) for entry in status.nodes] == [
         ("n1", "cluster", 1, "online"),
         ("n2", "cluster", 1, "online"),
         ("far", "remote", 0, "online"),
@@ -261,5 +267,5 @@ def test_remote_nodes_are_nodes_without_a_vote() -> None:
 )
 def test_no_service_is_reported_as_running_on_a_lost_node(name: str, service: str, said: str) -> None:
     state, more, _ = MATRIX[name]
-    found = explain_placement(build_snapshot(state.reply(**more), LocalTime(NOW, UTC)), service)
-    assert found is not None and found.text.text == said
+    explanation = explain_placement(build_snapshot(state.reply(**more), LocalTime(NOW, UTC)), service)
+    assert explanation is not None and explanation.text.text == said

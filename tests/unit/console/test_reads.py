@@ -34,34 +34,34 @@ from .standing import cluster
 def test_the_status_of_a_cluster_that_works(tmp_path: Path) -> None:
     answer = get(cluster(2), tmp_path, "/status")
     assert answer.status == 200 and answer.headers["content-type"] == "application/json"
-    found = answer.json
-    assert found["verdict"] == {
+    status = answer.json
+    assert status["verdict"] == {
         "text": "All is well: 2 services are running, 2 nodes are online",
         "level": "ok",
         "code": "cluster.well",
         "command": "",
         "said": {"code": "cluster.well", "fields": {"services": 2, "nodes": 2}},
     }
-    assert [(node["name"], node["state"], node["is_here"]) for node in found["nodes"]] == [
+    assert [(node["name"], node["state"], node["is_here"]) for node in status["nodes"]] == [
         ("n1", "online", True),
         ("n2", "online", False),
     ]
-    assert [(each["id"], each["state"], each["places"]) for each in found["resources"]] == [
+    assert [(resource["id"], resource["state"], resource["places"]) for resource in status["resources"]] == [
         ("web", "running", [{"node": "n1", "role": "Started"}]),
         ("db", "running", [{"node": "n1", "role": "Started"}]),
     ]
     assert (
-        found["is_idle"]
-        and found["is_quorate"]
-        and found["incidents"] == []
-        and answer.headers["etag"] == f'"{found["etag"]}"'
+        status["is_idle"]
+        and status["is_quorate"]
+        and status["incidents"] == []
+        and answer.headers["etag"] == f'"{status["etag"]}"'
     )
 
 
 @pytest.mark.parametrize(
     "path, check",
     [
-        ("/nodes", lambda found: [each["id"] for each in found] == [1, 2]),
+        ("/nodes", lambda found: [item["id"] for item in found] == [1, 2]),
         ("/nodes/n2", lambda found: found["name"] == "n2"),
         ("/resources/web", lambda found: found["agent"] == "ocf:pacemaker:Dummy"),
         (
@@ -69,7 +69,7 @@ def test_the_status_of_a_cluster_that_works(tmp_path: Path) -> None:
             lambda found: found["text"]["text"] == "web runs on n1 and stays there" and len(found["nodes"]) == 2,
         ),
         ("/links", lambda found: found == []),
-        ("/arbiters", lambda found: [(each["name"], each["state"]) for each in found] == [("person", "free")]),
+        ("/arbiters", lambda found: [(item["name"], item["state"]) for item in found] == [("person", "free")]),
         ("/fencing", lambda found: found == []),
         ("/questions", lambda found: found == []),
         ("/incidents", lambda found: found == []),
@@ -89,7 +89,7 @@ def test_unknown_objects_give_404(tmp_path: Path, path: str) -> None:
 
 
 def test_the_etag_changes_only_with_the_status(tmp_path: Path) -> None:
-    standing = cluster(2)
+    backend = cluster(2)
 
     async def work(found: LiveCluster) -> None:
         first = await asked(app(found), "GET", "/api/v1/status")
@@ -97,16 +97,16 @@ def test_the_etag_changes_only_with_the_status(tmp_path: Path) -> None:
             app(found), "GET", "/api/v1/status", headers={"If-None-Match": f'"x", W/{first.headers["etag"]}'}
         )
         assert same.status == 304 and same.body == b""
-        standing.ran("web", "n1", "monitor", rc=1)
+        backend.ran("web", "n1", "monitor", rc=1)
         await asyncio.sleep(0.3)
         other = await asked(app(found), "GET", "/api/v1/status", headers={"If-None-Match": first.headers["etag"]})
         assert other.status == 200 and other.headers["etag"] != first.headers["etag"]
 
-    run(standing, tmp_path, work)
+    run(backend, tmp_path, work)
 
 
 def test_users_with_the_same_rights_cause_at_most_four_queries_a_second(tmp_path: Path) -> None:
-    standing, users = cluster(2), ("root", "guest", "webmaster", "mover")
+    backend, users = cluster(2), ("root", "guest", "webmaster", "mover")
 
     async def work(found: LiveCluster) -> float:
         began = time.clock_gettime(time.CLOCK_BOOTTIME)
@@ -115,32 +115,33 @@ def test_users_with_the_same_rights_cause_at_most_four_queries_a_second(tmp_path
             await asyncio.sleep(0.05)
         return time.clock_gettime(time.CLOCK_BOOTTIME) - began
 
-    took = run(standing, tmp_path, work)
+    took = run(backend, tmp_path, work)
     for user in users:
-        looks = sum(isinstance(request, protocol.StatusQuery) and request.user == user for request in standing.asked)
-        assert 1 <= looks <= took * 4 + 1
+        queries = sum(isinstance(request, protocol.StatusQuery) and request.user == user for request in backend.asked)
+        assert 1 <= queries <= took * 4 + 1
 
 
 def test_acls_decide_what_a_user_sees(tmp_path: Path) -> None:
-    standing = cluster(2, LOCK)
-    whole = get(standing, tmp_path, "/configuration", Principal(user="guest"))
+    backend = cluster(2, LOCK)
+    whole = get(backend, tmp_path, "/configuration", Principal(user="guest"))
     assert b"s3cret" not in whole.body and b'name="passwd" value="******"' in whole.body
     assert whole.headers["content-type"] == "application/xml"
-    part = get(standing, tmp_path, "/configuration", Principal(user="webmaster"), accept="application/json")
+    part = get(backend, tmp_path, "/configuration", Principal(user="webmaster"), accept="application/json")
     assert (
         "web" in part.text
         and '"db"' not in part.text
         and "s3cret" not in part.text
         and json.loads(part.text)["name"] == "cib"
     )
-    assert [each["id"] for each in get(standing, tmp_path, "/resources", Principal(user="webmaster")).json] == ["web"]
+    assert [resource["id"] for resource in get(backend, tmp_path, "/resources", Principal(user="webmaster")).json] == [
+        "web"
+    ]
     assert (
-        get(standing, tmp_path, "/status", Principal(user="webmaster")).json["verdict"]["code"]
-        == "cluster.nodes-hidden"
+        get(backend, tmp_path, "/status", Principal(user="webmaster")).json["verdict"]["code"] == "cluster.nodes-hidden"
     )
-    assert get(standing, tmp_path, "/arbiters", Principal(user="guest")).json == []
+    assert get(backend, tmp_path, "/arbiters", Principal(user="guest")).json == []
     for who in (Principal(user="stranger"), Principal(user="")):
-        refused = get(standing, tmp_path, "/status", who)
+        refused = get(backend, tmp_path, "/status", who)
         assert (
             refused.status == 403
             and refused.headers["content-type"] == "application/problem+json"
@@ -149,7 +150,7 @@ def test_acls_decide_what_a_user_sees(tmp_path: Path) -> None:
 
 
 def test_many_why_requests_do_not_delay_an_action(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    standing, goes_on = cluster(2), threading.Event()
+    backend, goes_on = cluster(2), threading.Event()
     monkeypatch.setattr(manager, "explain_placement", lambda seen, name: goes_on.wait(PATIENCE_SECONDS) and None)
 
     async def work(found: LiveCluster) -> None:
@@ -165,22 +166,22 @@ def test_many_why_requests_do_not_delay_an_action(tmp_path: Path, monkeypatch: p
             goes_on.set()
         assert {answer.status for answer in await asyncio.gather(*waiting)} == {404}
 
-    run(standing, tmp_path, work)
+    run(backend, tmp_path, work)
 
 
 def test_the_link_of_an_alert_shows_its_incident_alone(tmp_path: Path) -> None:
-    standing = cluster(3, PERSON)
-    standing.nodes.views((1, 2), (3,))
-    (question,) = get(standing, tmp_path, "/questions").json
+    backend = cluster(3, PERSON)
+    backend.nodes.views((1, 2), (3,))
+    (question,) = get(backend, tmp_path, "/questions").json
     assert question["text"]["text"] == "n3 is lost. Fail over its services?"
-    assert [each["word"] for each in question["choices"]] == ["now", "no"]
-    (incident,) = get(standing, tmp_path, "/incidents").json
+    assert [choice["word"] for choice in question["choices"]] == ["now", "no"]
+    (incident,) = get(backend, tmp_path, "/incidents").json
     assert incident["id"] == "n3-b-n3" and incident["ended_at"] is None and incident["text"]["text"] == "n3 was lost"
     who = Principal(user="", incident=incident["id"])
-    line = get(standing, tmp_path, f"/incidents/{incident['id']}", who).json
+    line = get(backend, tmp_path, f"/incidents/{incident['id']}", who).json
     assert [mark["kind"] for mark in line["marks"]] == ["lost"]
     for path in ("/status", "/incidents/other", "/configuration", "/resources/web/why"):
-        assert get(standing, tmp_path, path, who).status == 403
+        assert get(backend, tmp_path, path, who).status == 403
 
 
 def test_a_manager_that_is_down_gives_503(tmp_path: Path) -> None:
@@ -192,7 +193,7 @@ def test_a_manager_that_is_down_gives_503(tmp_path: Path) -> None:
 
 
 def test_events_report_each_change_and_the_exit_of_the_manager(tmp_path: Path) -> None:
-    standing = cluster(2)
+    backend = cluster(2)
 
     async def work(found: LiveCluster) -> None:
         events = found.events(ROOT)
@@ -201,21 +202,21 @@ def test_events_report_each_change_and_the_exit_of_the_manager(tmp_path: Path) -
         following = asyncio.ensure_future(anext(events))
         await asyncio.sleep(0)
         down = group.LinkChanged(peer=2, link="net0", up=False, cause="silent")
-        standing.nodes.give("n1", ev.FromEngine(event=down))
-        standing.flush()
+        backend.nodes.give("n1", ev.FromEngine(event=down))
+        backend.flush()
         second = await asyncio.wait_for(following, 30)
         assert second not in ("", first) and not (await found.status(ROOT)).links[0].is_up
         (tmp_path / "manager.sock").rename(tmp_path / "ended")
-        standing.hang_up()
+        backend.hang_up()
         assert await asyncio.wait_for(anext(events), 30) == ""
         (tmp_path / "ended").rename(tmp_path / "manager.sock")
         assert await asyncio.wait_for(anext(events), 30) == second
 
-    run(standing, tmp_path, work)
+    run(backend, tmp_path, work)
 
 
 def test_the_stream_of_events(tmp_path: Path) -> None:
-    standing = cluster(2)
+    backend = cluster(2)
 
     async def work(found: LiveCluster) -> None:
         request = Request({"type": "http", "state": {"visitor": ROOT}})
@@ -223,11 +224,11 @@ def test_the_stream_of_events(tmp_path: Path) -> None:
         first = await anext(pieces)
         etag = (await found.status(ROOT)).etag
         assert first == b'retry: 1000\n\nevent: changed\ndata: {"etag":"' + etag.encode() + b'"}\n\n'
-        standing.nodes.give("n1", ev.FromEngine(event=group.LinkChanged(peer=2, link="net0", up=False, cause="silent")))
-        standing.flush()
+        backend.nodes.give("n1", ev.FromEngine(event=group.LinkChanged(peer=2, link="net0", up=False, cause="silent")))
+        backend.flush()
         assert (await asyncio.wait_for(anext(pieces), 30)).startswith(b"event: changed")  # type: ignore[arg-type]
         await pieces.aclose()  # type: ignore[attr-defined]
         with pytest.raises(RequestRefused):
             await on_get_events(found, Request({"type": "http", "state": {"visitor": Principal(user="stranger")}}))
 
-    run(standing, tmp_path, work)
+    run(backend, tmp_path, work)

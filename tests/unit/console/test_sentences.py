@@ -30,28 +30,28 @@ def said(function: str) -> Iterator[tuple[str, set[str]]]:
     for path in (path for source in SOURCES for path in sorted(source.rglob("*.py"))):
         tree = ast.parse(path.read_text())
         values = {
-            target.id: each.value
-            for each in ast.walk(tree)
-            if isinstance(each, ast.Assign)
-            for target in each.targets
+            target.id: child.value
+            for child in ast.walk(tree)
+            if isinstance(child, ast.Assign)
+            for target in child.targets
             if isinstance(target, ast.Name) and target.id == "code"
         }
         for node in ast.walk(tree):
             if not (isinstance(node, ast.Call) and isinstance(node.func, ast.Name)):
                 continue
-            given = {each.arg or ANY for each in node.keywords}
-            fields = given - {"command"}
+            keywords = {child.arg or ANY for child in node.keywords}
+            fields = keywords - {"command"}
             if node.func.id == "say":
-                codes = [str(each.value) for each in _chosen(node.args[0]) if isinstance(each, ast.Constant)]
-                yield from ((code.removeprefix(part), given) for code in codes if code.startswith(part))
+                codes = [str(child.value) for child in _chosen(node.args[0]) if isinstance(child, ast.Constant)]
+                yield from ((code.removeprefix(part), keywords) for code in codes if code.startswith(part))
             if node.func.id not in SPEAKERS[function] or len(node.args) != 2:
                 continue
             code = node.args[1]
-            for each in ast.walk(values.get(code.id, code) if isinstance(code, ast.Name) else code):
-                if isinstance(each, ast.JoinedStr) and isinstance(first := each.values[0], ast.Constant):
+            for child in ast.walk(values.get(code.id, code) if isinstance(code, ast.Name) else code):
+                if isinstance(child, ast.JoinedStr) and isinstance(first := child.values[0], ast.Constant):
                     yield f"{first.value}*", fields
-                elif isinstance(each, ast.Constant) and not str(each.value).endswith("-"):
-                    yield str(each.value), fields
+                elif isinstance(child, ast.Constant) and not str(child.value).endswith("-"):
+                    yield str(child.value), fields
 
 
 def _chosen(node: ast.expr) -> list[ast.expr]:

@@ -13,6 +13,6 @@ from tests.messages import pattern_of
 def test_thousands_of_attributes_on_one_element_are_refused_unread(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(changes, "parse_fragment", None)
     pairs = " ".join(f'a{number}="1"' for number in range(300_000))
-    given = f'<cib><configuration><resources><primitive id="web" {pairs}/></resources></configuration></cib>'
+    document = f'<cib><configuration><resources><primitive id="web" {pairs}/></resources></configuration></cib>'
     with pytest.raises(CommandFailed, match=pattern_of("configuration.crowded", most="200")):
-        changes.target_cib(Cib.empty(), given.encode())
+        changes.target_cib(Cib.empty(), document.encode())

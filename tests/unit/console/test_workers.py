@@ -93,8 +93,8 @@ def test_an_endless_job_blocks_only_its_own_user(tmp_path: Path) -> None:
         assert await workers.run_job(workers.action_queue, "anna", len, "abc") == 3, "an act of hers, too"
         assert await workers.run_job(workers.action_queue, "root", len, "abc") == 3
         assert await workers.run_job(workers.decision_queue, "root", len, "abc") == 3
-        for each in busy:
-            each.cancel()
+        for task in busy:
+            task.cancel()
         await asyncio.wait(busy)
         await until(lambda: not is_there(int(file.read_text())))
         assert await workers.run_job(workers.upload_queue, "root", len, "abc") == 3
@@ -125,32 +125,37 @@ def test_the_queue_of_each_user_is_limited(monkeypatch: pytest.MonkeyPatch, tmp_
         with pytest.raises(RequestRefused, match=pattern_of("reasons.questions")):
             await workers.run_job(workers.upload_queue, "anna", len, "")
         assert await workers.run_job(workers.action_queue, "berta", len, "") == 0
-        for each in busy:
-            each.cancel()
+        for task in busy:
+            task.cancel()
         await asyncio.wait(busy)
 
     run(work)
 
 
 def test_actions_and_staged_changes_are_computed_in_workers(tmp_path: Path) -> None:
-    standing = cluster(2)
+    backend = cluster(2)
 
     async def work(workers: Workers) -> None:
-        async with live(standing, tmp_path, workers=workers) as found:
-            given = await found.configuration(ROOT)
-            change = await found.stage_change(ROOT, given.replace(b'id="db" class', b'id="db" description="x" class'))
-            assert await found.staged_change(ROOT, change.id) == change
+        async with live(backend, tmp_path, workers=workers) as live_cluster:
+            document = await live_cluster.configuration(ROOT)
+            change = await live_cluster.stage_change(
+                ROOT, document.replace(b'id="db" class', b'id="db" description="x" class')
+            )
+            assert await live_cluster.staged_change(ROOT, change.id) == change
             with pytest.raises(RequestRefused, match=pattern_of("reasons.nothing-new")):
-                await found.stage_change(ROOT, given)
+                await live_cluster.stage_change(ROOT, document)
             with pytest.raises(RequestRefused) as caught:
-                await found.stage_change(
-                    Principal("guest", "configure"), given.replace(b'id="db" class', b'id="db" description="y" class')
+                await live_cluster.stage_change(
+                    Principal("guest", "configure"),
+                    document.replace(b'id="db" class', b'id="db" description="y" class'),
                 )
             assert caught.value.status == 403
-            assert (await found.commit_change(ROOT, change.id, etag=change.effects.etag)).text.code == "effects.done"
+            assert (
+                await live_cluster.commit_change(ROOT, change.id, etag=change.effects.etag)
+            ).text.code == "effects.done"
 
     run(work)
-    db = standing.nodes.managers["n1"].state.cib.find_id("db")
+    db = backend.nodes.managers["n1"].state.cib.find_id("db")
     assert db is not None and db.get("description") == "x"
 
 

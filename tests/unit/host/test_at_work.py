@@ -37,9 +37,9 @@ def test_heartbeats_continue_while_the_manager_works() -> None:
         work_until(lambda: len(signs) >= 4)
     finally:
         at_work.stop()
-    given = len(signs)
+    count = len(signs)
     work(0.1)
-    assert len(signs) == given
+    assert len(signs) == count
 
 
 def test_heartbeats_stop_when_one_iteration_takes_too_long() -> None:
@@ -49,10 +49,10 @@ def test_heartbeats_stop_when_one_iteration_takes_too_long() -> None:
     try:
         at_work.on_loop_iteration()
         work(0.5)
-        given = len(signs)
-        assert given <= 2
+        count = len(signs)
+        assert count <= 2
         at_work.on_loop_iteration()  # the next iteration has a fresh time limit
-        work_until(lambda: at_work.on_loop_iteration() or len(signs) > given)
+        work_until(lambda: at_work.on_loop_iteration() or len(signs) > count)
     finally:
         at_work.stop()
 

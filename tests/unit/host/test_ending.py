@@ -18,10 +18,10 @@ def ended(monkeypatch: pytest.MonkeyPatch) -> list[bool]:
     """Stub the fallback, which would reboot this machine, and return a list that records its `off` argument for each
     call.
     """
-    found: list[bool] = []
+    calls: list[bool] = []
     monkeypatch.setattr(clock, "in_own_pid_namespace", lambda: True)
-    monkeypatch.setattr(realtime, "end_pid_namespace", lambda off: found.append(off) or "not permitted")
-    return found
+    monkeypatch.setattr(realtime, "end_pid_namespace", lambda off: calls.append(off) or "not permitted")
+    return calls
 
 
 @pytest.mark.parametrize(
@@ -64,13 +64,13 @@ def test_a_command_that_hangs_is_left_behind(
     tmp_path: Path, ended: list[bool], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The command may hang where it cannot be killed, so nothing may wait for it to exit."""
-    fork, begun, gate = os.fork, [], tmp_path / "gate"
+    fork, pids, gate = os.fork, [], tmp_path / "gate"
     os.mkfifo(gate)
-    monkeypatch.setattr(os, "fork", lambda: begun.append(fork()) or begun[-1])
+    monkeypatch.setattr(os, "fork", lambda: pids.append(fork()) or pids[-1])
     monkeypatch.setattr(self_fencing, "COMMAND_MS", 50)
     self_fencing.end_node("off", ("/bin/sh", "-c", f"read word < {gate}"), Log("n1", "manager", str(tmp_path / "log")))
     assert ended == [True]
     assert "did not exit within" in (tmp_path / "log").read_text()
-    assert os.waitpid(begun[0], os.WNOHANG) == (0, 0)
+    assert os.waitpid(pids[0], os.WNOHANG) == (0, 0)
     gate.write_text("go on\n")
-    os.waitpid(begun[0], 0)
+    os.waitpid(pids[0], 0)

@@ -52,9 +52,9 @@ async def trickle(
     """Trickle bytes until the server closes the connection, and return what it sent."""
     reader, writer = await connect()
     writer.write(begin)
-    said = asyncio.ensure_future(heard(reader))
+    reply = asyncio.ensure_future(heard(reader))
     async with asyncio.timeout(PATIENCE_SECONDS / 4):
-        while not said.done():
+        while not reply.done():
             try:
                 writer.write(b"x")
                 await writer.drain()
@@ -62,7 +62,7 @@ async def trickle(
                 break
             await asyncio.sleep(SHORT / 10)
         writer.close()
-        return await said
+        return await reply
 
 
 def test_the_tool_server_cuts_off_a_request_that_trickles(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -72,8 +72,10 @@ def test_the_tool_server_cuts_off_a_request_that_trickles(tmp_path: Path, monkey
     thread = threading.Thread(target=server.serve, daemon=True)
     thread.start()
     try:
-        said = asyncio.run(trickle(lambda: asyncio.open_unix_connection(server.path), b"C" + struct.pack(">I", 10_000)))
-        assert said == b"", "it was cut off without an answer"
+        reply = asyncio.run(
+            trickle(lambda: asyncio.open_unix_connection(server.path), b"C" + struct.pack(">I", 10_000))
+        )
+        assert reply == b"", "it was cut off without an answer"
     finally:
         server.close()
         thread.join(PATIENCE_SECONDS)
@@ -88,13 +90,13 @@ def test_the_lock_service_and_the_witness_cut_off_a_request_that_trickles(monkey
         config.load()
         state = ServerState()
         loop = asyncio.get_running_loop()
-        made = await loop.create_server(
+        listener = await loop.create_server(
             lambda: arbiter.BoundedProtocol(listeners=[], config=config, server_state=state, app_state={}),
             "127.0.0.1",
             0,
         )
-        async with made:
-            port = made.sockets[0].getsockname()[1]
+        async with listener:
+            port = listener.sockets[0].getsockname()[1]
             return await trickle(
                 lambda: asyncio.open_connection("127.0.0.1", port),
                 b"POST /none HTTP/1.1\r\nHost: a\r\nContent-Length: 100000\r\n\r\n",
@@ -130,9 +132,9 @@ def test_the_scheduler_worker_moves_on_to_the_next_client(tmp_path: Path, monkey
 
     threading.Thread(target=serve, daemon=True).start()
     with socket.socket(socket.AF_UNIX) as half, socket.socket(socket.AF_UNIX) as whole:
-        for each in (half, whole):
-            each.settimeout(PATIENCE_SECONDS / 4)
-            each.connect(str(tmp_path / "s.sock"))
+        for connection in (half, whole):
+            connection.settimeout(PATIENCE_SECONDS / 4)
+            connection.connect(str(tmp_path / "s.sock"))
         half.sendall(struct.pack(">I", 1000))
         whole.sendall(frames.frame(msgspec.msgpack.encode(worker.SchedulerJob(key=7, wall_seconds=1, cib=b"<cib/>"))))
         reader, answers = frames.FrameReader(1 << 20), list[bytes]()

@@ -34,8 +34,8 @@ REQUESTS = {  # name: (arguments, number on x86, arm64 and s390x, number on POWE
 @pytest.mark.parametrize("machine", ["x86_64", "aarch64", "s390x", "ppc64le"])
 def test_requests_have_the_numbers_of_the_architecture(machine: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(os, "uname", lambda: SimpleNamespace(machine=machine))
-    found = {name: ioctl.request(**given) for name, (given, _, _) in REQUESTS.items()}  # type: ignore[arg-type]
-    assert found == {name: power if machine == "ppc64le" else others for name, (_, others, power) in REQUESTS.items()}
+    numbers = {name: ioctl.request(**arguments) for name, (arguments, _, _) in REQUESTS.items()}  # type: ignore[arg-type]
+    assert numbers == {name: power if machine == "ppc64le" else others for name, (_, others, power) in REQUESTS.items()}
 
 
 SOURCE = REPO_ROOT / "src/quorate"
@@ -51,10 +51,10 @@ print(device._GETSUPPORT, device._KEEPALIVE, device._SETTIMEOUT, access._BLKSSZG
 @pytest.mark.parametrize(("machine", "column"), [("s390x", 1), ("ppc64le", 2)])
 def test_the_watchdog_and_the_quorum_disk_use_them(machine: str, column: int) -> None:
     """They compute the numbers at import time, so the test uses a separate process."""
-    told = subprocess.run(
+    output = subprocess.run(
         [sys.executable, "-P", "-c", ASKED, machine], capture_output=True, text=True, check=True
     ).stdout
-    assert [int(each) for each in told.split()] == [row[column] for row in list(REQUESTS.values())[:5]]
+    assert [int(number) for number in output.split()] == [row[column] for row in list(REQUESTS.values())[:5]]
 
 
 def test_no_kernel_value_is_read_in_a_fixed_byte_order() -> None:

@@ -103,7 +103,7 @@ def test_a_node_finds_its_new_name_by_its_id(config: Path) -> None:
     assert load_settings(config).node == "db1"
 
 
-def test_a_damaged_copy_is_none_and_a_newer_one_is_refused(config: Path) -> None:
+def test_a_damaged_copy_is_ignored_and_a_newer_one_is_refused(config: Path) -> None:
     store_agreed_settings(config.parent, agreed_of(config))
     path = config.parent / AGREED_SETTINGS_FILE
     data = path.read_bytes()

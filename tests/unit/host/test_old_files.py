@@ -86,22 +86,22 @@ def test_a_quorum_disk(written: Path) -> None:
 
 def test_a_lock_store(written: Path) -> None:
     store = SqliteStore(written)
-    found = store.load()
+    loaded = store.load()
     store.close()
-    assert [(lock.name, lock.owner, lock.token, lock.lease_ms, lock.epoch, lock.lineage) for lock in found.locks] == [
+    assert [(lock.name, lock.owner, lock.token, lock.lease_ms, lock.epoch, lock.lineage) for lock in loaded.locks] == [
         ("web", "n1", 12, 8000, 3, 2)
     ]
-    assert [(lock.name, lock.owner, lock.token) for lock in found.plain_locks] == [("backup", "x", 13)]
+    assert [(lock.name, lock.owner, lock.token) for lock in loaded.plain_locks] == [("backup", "x", 13)]
 
 
 def test_an_alerts_journal(written: Path) -> None:
     (written / "run").mkdir()
-    told: list[object] = []
-    journal = AlertJournal(written / "run", written, lambda *said: told.append(said))
+    messages: list[object] = []
+    journal = AlertJournal(written / "run", written, lambda *said: messages.append(said))
     queued, done = journal.load()
     assert isinstance(queued, alerts.AlertQueued) and (queued.event.values["desc"], queued.destinations) == (
         "lost",
         (("mail", "duty"),),
     )
     assert isinstance(done, alerts.AlertDone) and (done.sequence, done.recipient) == (1, "duty")
-    assert told == []
+    assert messages == []

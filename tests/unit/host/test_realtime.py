@@ -15,7 +15,7 @@ print(len(refused), os.getpriority(os.PRIO_PROCESS, 0), subprocess.run(["nice"],
 """
 
 
-def test_what_the_manager_starts_is_an_ordinary_program() -> None:
+def test_children_of_the_manager_have_normal_priority() -> None:
     done = subprocess.run([sys.executable, "-c", PROGRAM], capture_output=True, text=True, check=True)
     refused, own, started = map(int, done.stdout.split())
     if refused:

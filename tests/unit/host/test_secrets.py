@@ -44,7 +44,7 @@ def test_the_later_change_counts_in_whatever_order_they_come(store: SecretStore)
     assert store.all_secrets() == [secret("again", 9_000)]
 
 
-def test_what_is_damaged_is_not_used_and_does_not_spread(store: SecretStore) -> None:
+def test_a_damaged_secret_is_not_used_and_does_not_spread(store: SecretStore) -> None:
     store.merge([secret("hush", 5_000)])
     (store.directory / "fence1" / "password").write_text("hash")
     with pytest.raises(SecretError, match=pattern_of("secrets.altered")) as failure:
@@ -55,9 +55,9 @@ def test_what_is_damaged_is_not_used_and_does_not_spread(store: SecretStore) -> 
 
 @pytest.mark.parametrize("name", ["..", ".", "", "a/b", "a\0b", ".hidden", "x" * 200])
 def test_names_that_leave_the_directory_are_refused(store: SecretStore, name: str) -> None:
-    for given in (secret("v", 1, resource=name), secret("v", 1, parameter=name)):
+    for invalid in (secret("v", 1, resource=name), secret("v", 1, parameter=name)):
         with pytest.raises(SecretError, match="cannot be the name"):
-            store.merge([given])
+            store.merge([invalid])
     with pytest.raises(SecretError, match=pattern_of("configuration.secret-resource")):
         store.get(name, "password")
     assert not store.directory.exists()
@@ -93,9 +93,9 @@ def test_an_invalid_secret_is_rejected_with_a_message_code(given: Secret, proble
 
 def test_parameters_of_an_instance_get_the_resources_secret(store: SecretStore) -> None:
     store.merge([secret("hush", 5_000)])
-    given = {"ip": "10.0.0.1", "password": "lrm://"}
-    assert with_secrets(store, "fence1:2", given) == {"ip": "10.0.0.1", "password": "hush"}
+    parameters = {"ip": "10.0.0.1", "password": "lrm://"}
+    assert with_secrets(store, "fence1:2", parameters) == {"ip": "10.0.0.1", "password": "hush"}
     with pytest.raises(SecretError, match=pattern_of("secrets.set-or-bring")):
-        with_secrets(store, "fence2", given)
+        with_secrets(store, "fence2", parameters)
     with pytest.raises(SecretError, match=pattern_of("secrets.no-place")):
-        with_secrets(None, "fence1", given)
+        with_secrets(None, "fence1", parameters)

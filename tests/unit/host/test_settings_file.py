@@ -14,7 +14,7 @@ FILE = 'cluster = "demo"  # ours\nnode = "n1"\n[[nodes]]\nname = "n1"\nid = 1\n'
 AGREED = AgreedSettings.from_settings(Settings.parse(FILE, ""))
 
 
-def test_it_is_written_whole_with_its_rights_and_the_former_one_is_kept(tmp_path):
+def test_the_file_is_replaced_with_its_mode_and_a_backup_is_kept(tmp_path):
     target, link = tmp_path / "real.toml", tmp_path / "quorate.toml"
     target.write_text(FILE)
     target.chmod(0o640)
@@ -27,7 +27,7 @@ def test_it_is_written_whole_with_its_rights_and_the_former_one_is_kept(tmp_path
     assert sorted(os.listdir(tmp_path)) == ["quorate.toml", "real.toml", "real.toml.old"]
 
 
-def test_what_cannot_be_written_leaves_the_file(tmp_path, monkeypatch):
+def test_a_failed_write_leaves_the_file_unchanged(tmp_path, monkeypatch):
     target = tmp_path / "quorate.toml"
     target.write_text("cluster = 5\n")
     with pytest.raises(SettingsError):

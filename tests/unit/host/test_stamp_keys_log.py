@@ -136,12 +136,14 @@ def test_the_timestamp_is_omitted_only_for_the_journal(
     is_journal: bool, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
 ) -> None:
     """systemd sets JOURNAL_STREAM even if a unit's output is redirected to a file."""
-    told = os.fstat(2)
-    monkeypatch.setenv("JOURNAL_STREAM", f"{told.st_dev}:{told.st_ino if is_journal else told.st_ino + 1}")
+    stderr_stat = os.fstat(2)
+    monkeypatch.setenv(
+        "JOURNAL_STREAM", f"{stderr_stat.st_dev}:{stderr_stat.st_ino if is_journal else stderr_stat.st_ino + 1}"
+    )
     Log("n1", "manager").write("error", "x", {"error": "y"})
     log_line("error", "z")
-    found = [re.match(r"<3>|\d{4}-\d\d-\d\dT", line) for line in capfd.readouterr().err.splitlines()]
-    assert [each and each[0][:1] for each in found] == (["<"] * 2 if is_journal else ["2"] * 2)
+    matches = [re.match(r"<3>|\d{4}-\d\d-\d\dT", line) for line in capfd.readouterr().err.splitlines()]
+    assert [match and match[0][:1] for match in matches] == (["<"] * 2 if is_journal else ["2"] * 2)
 
 
 def test_a_child_that_cannot_open_the_log_is_passed_the_new_descriptor(tmp_path: Path) -> None:

@@ -38,11 +38,11 @@ operations = st.tuples(st.sampled_from(["set", "cancel", "pass"]), st.sampled_fr
 @given(st.lists(operations, max_size=300))
 def test_timers_behave_like_a_plain_dictionary_model(steps: list[tuple[str, str, int]]) -> None:
     timers, model, now = Timers(), {}, 0
-    for what, name, number in steps:
-        if what == "set":
+    for operation, name, number in steps:
+        if operation == "set":
             timers.set(name, now + number)
             model[name] = now + number
-        elif what == "cancel":
+        elif operation == "cancel":
             timers.cancel(name)
             model.pop(name, None)
         else:

@@ -12,12 +12,12 @@ ANSWER = "[{at}] 64 bytes from 10.77.0.100: icmp_seq={number} ttl=64 time=0.05 m
 
 
 def test_the_steps_for_two_machines() -> None:
-    found = steps((DOCS / "install.md").read_text(), "Two machines")
-    assert [step.number for step in found] == list(range(1, len(found) + 1))
-    assert all(step.commands for step in found)
-    assert {step.machine for step in found} == {"n1", "n2", BOTH}
-    assert found[0].machine == BOTH
-    assert found[0].commands == ("apt-get install ./quorate_*.deb",)
+    parsed = steps((DOCS / "install.md").read_text(), "Two machines")
+    assert [step.number for step in parsed] == list(range(1, len(parsed) + 1))
+    assert all(step.commands for step in parsed)
+    assert {step.machine for step in parsed} == {"n1", "n2", BOTH}
+    assert parsed[0].machine == BOTH
+    assert parsed[0].commands == ("apt-get install ./quorate_*.deb",)
 
 
 def test_only_names_and_addresses_are_substituted() -> None:
@@ -27,8 +27,10 @@ def test_only_names_and_addresses_are_substituted() -> None:
 
 
 def test_the_fence_device_is_replaced_by_that_of_the_lab() -> None:
-    given = "crm configure primitive off-n2 stonith:fence_ipmilan params ip=10.0.9.2 username=admin lanplus=1 pcmk_host_list=n2"
-    assert for_here(given) == "crm configure primitive off-c2 stonith:fence_laboratory params port=c2 pcmk_host_list=c2"
+    command = "crm configure primitive off-n2 stonith:fence_ipmilan params ip=10.0.9.2 username=admin lanplus=1 pcmk_host_list=n2"
+    assert (
+        for_here(command) == "crm configure primitive off-c2 stonith:fence_laboratory params port=c2 pcmk_host_list=c2"
+    )
 
 
 def test_a_page_without_steps() -> None:
@@ -42,13 +44,13 @@ def test_the_longest_gap_of_a_client() -> None:
         for at, number in (("10.00", 65535), ("10.01", 0), ("12.51", 251), ("12.52", 252))
     ]
     error = "[11.00] From 10.77.0.254 icmp_seq=100 Destination Host Unreachable"
-    told = "\n".join([*lines[:2], error, *lines[2:], f"{lines[3]} (DUP!)"])
-    assert longest(told) == Gap(seconds=pytest.approx(2.5), unanswered=250, doubled=1)
+    output = "\n".join([*lines[:2], error, *lines[2:], f"{lines[3]} (DUP!)"])
+    assert longest(output) == Gap(seconds=pytest.approx(2.5), unanswered=250, doubled=1)
 
 
 def test_a_pause_of_the_client_itself_is_no_gap() -> None:
-    told = "\n".join(ANSWER.format(at=at, number=number) for at, number in (("10.00", 1), ("11.00", 2), ("11.01", 3)))
-    assert longest(told) == Gap(seconds=0.0, unanswered=0, doubled=0)
+    output = "\n".join(ANSWER.format(at=at, number=number) for at, number in (("10.00", 1), ("11.00", 2), ("11.01", 3)))
+    assert longest(output) == Gap(seconds=0.0, unanswered=0, doubled=0)
 
 
 def test_an_address_that_never_answered() -> None:

@@ -70,8 +70,12 @@ def test_root_needs_no_namespace(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_a_system_without_user_namespaces_is_reported_with_the_remedy(user: Path) -> None:
     (user / "unshare").write_text("#!/bin/sh\necho 'unshare: unshare failed: Operation not permitted' >&2\nexit 1\n")
-    told = own_root.enter_user_namespace([])
-    assert told is not None and "Operation not permitted" in told and told.endswith("Type the same as root (sudo).")
+    problem = own_root.enter_user_namespace([])
+    assert (
+        problem is not None
+        and "Operation not permitted" in problem
+        and problem.endswith("Type the same as root (sudo).")
+    )
     (user / "newuidmap").unlink()
     assert "apt-get install util-linux uidmap" in str(own_root.enter_user_namespace([]))
 
@@ -79,8 +83,10 @@ def test_a_system_without_user_namespaces_is_reported_with_the_remedy(user: Path
 def test_a_missing_range_of_subordinate_ids_is_named_with_a_free_one(user: Path) -> None:
     (user / "unshare").write_text("#!/bin/sh\necho 'unshare: no line matching user in /etc/subuid' >&2\nexit 1\n")
     (user / "subuid").write_text("# others\nanna:100000:65536\nbert:165536:65536\n")
-    told = str(own_root.enter_user_namespace([]))
-    assert f"has none in {user}/subuid: sudo usermod --add-subuids 231072-296607 " in told and "subgid" not in told
+    problem = str(own_root.enter_user_namespace([]))
+    assert (
+        f"has none in {user}/subuid: sudo usermod --add-subuids 231072-296607 " in problem and "subgid" not in problem
+    )
     (user / "subgid").unlink()
     assert "--add-subuids 231072-296607 --add-subgids 231072-296607 " in str(own_root.enter_user_namespace([]))
 

@@ -20,14 +20,14 @@ def test_a_node_is_off_when_nothing_of_it_is_left(monkeypatch: pytest.MonkeyPatc
     async def asked() -> list[str]:
         machine, has_ended = Machine(LabPlan(nodes=("n1",), networks=("net0",)), "n1", "", {}, print), asyncio.Event()
         switch = PowerSwitch({"n1": machine}, 0.0, 0.0, lambda event, **fields: None)
-        found = [await switch.handle_request("n2", ["status", "n1"])]
+        states = [await switch.handle_request("n2", ["status", "n1"])]
         machine.process = SimpleNamespace(terminate=has_ended.wait)  # type: ignore[assignment]
         cutting = asyncio.create_task(machine.power_off())
         await asyncio.sleep(0.01)
-        found.append(await switch.handle_request("n2", ["status", "n1"]))
+        states.append(await switch.handle_request("n2", ["status", "n1"]))
         has_ended.set()
         await cutting
-        return [*found, await switch.handle_request("n2", ["status", "n1"])]
+        return [*states, await switch.handle_request("n2", ["status", "n1"])]
 
     monkeypatch.setattr(Machine, "_delete_interfaces", nothing)
     assert asyncio.run(asked()) == ["off", "on", "off"]

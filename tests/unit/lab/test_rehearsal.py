@@ -21,25 +21,25 @@ CIB = etree.fromstring("""\
 
 
 def agent(tree: etree._Element, name: str) -> tuple[str | None, ...]:
-    found = tree.xpath(f"//primitive[@id='{name}']")[0]
-    return found.get("class"), found.get("provider"), found.get("type")
+    element = tree.xpath(f"//primitive[@id='{name}']")[0]
+    return element.get("class"), element.get("provider"), element.get("type")
 
 
 def test_fence_devices_and_services_are_replaced_by_stand_ins() -> None:
-    made = etree.fromstring(adapt_for_lab(CIB, ("a", "b"), real_agents=False))
-    assert agent(made, "off") == ("stonith", None, "fence_laboratory")
-    given = {pair.get("name"): pair.get("value") for pair in made.findall(".//primitive[@id='off']//nvpair")}
-    assert given == {"pcmk_host_list": "a b", "pcmk_delay_base": "3s"}
-    assert agent(made, "db") == ("ocf", "heartbeat", "Dummy")
-    assert agent(made, "drbd") == ("ocf", "heartbeat", "Stateful")
-    assert made.find(".//primitive[@id='db']//op") is not None
-    assert [node.get("id") for node in made.iter("node")] == ["1", "2", "r"]
+    adapted = etree.fromstring(adapt_for_lab(CIB, ("a", "b"), real_agents=False))
+    assert agent(adapted, "off") == ("stonith", None, "fence_laboratory")
+    parameters = {pair.get("name"): pair.get("value") for pair in adapted.findall(".//primitive[@id='off']//nvpair")}
+    assert parameters == {"pcmk_host_list": "a b", "pcmk_delay_base": "3s"}
+    assert agent(adapted, "db") == ("ocf", "heartbeat", "Dummy")
+    assert agent(adapted, "drbd") == ("ocf", "heartbeat", "Stateful")
+    assert adapted.find(".//primitive[@id='db']//op") is not None
+    assert [node.get("id") for node in adapted.iter("node")] == ["1", "2", "r"]
 
 
 def test_real_agents_are_kept_on_request() -> None:
-    made = etree.fromstring(adapt_for_lab(CIB, ("a", "b"), real_agents=True))
-    assert agent(made, "off")[2] == "fence_laboratory"
-    assert agent(made, "db") == ("systemd", None, "postgresql")
+    adapted = etree.fromstring(adapt_for_lab(CIB, ("a", "b"), real_agents=True))
+    assert agent(adapted, "off")[2] == "fence_laboratory"
+    assert agent(adapted, "db") == ("systemd", None, "postgresql")
 
 
 def test_nodes_are_those_of_the_file() -> None:

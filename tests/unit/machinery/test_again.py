@@ -34,8 +34,8 @@ def passed(place: Path, *words: str, **more: str) -> list[str]:
         **more,
     }
     command = [sys.executable, "-m", "pytest", "-v", *words]
-    said = subprocess.run(command, cwd=place, env=environment, capture_output=True, text=True, check=False).stdout
-    return re.findall(r"::test_(\w+) PASSED", said)
+    output = subprocess.run(command, cwd=place, env=environment, capture_output=True, text=True, check=False).stdout
+    return re.findall(r"::test_(\w+) PASSED", output)
 
 
 def test_a_failed_test_runs_again_with_those_that_it_builds_on(tmp_path: Path) -> None:

@@ -6,9 +6,9 @@ from tests import find
 
 
 def test_tests_that_use_a_file_through_their_rig_are_its_tests() -> None:
-    found = find.tests_of("src/quorate/core/controller/machine.py")
-    assert "tests/unit/core/controller/test_controller.py" in found  # through rig.py
-    assert "tests/unit/core/manager/test_options.py" in found  # imports it
+    test_files = find.tests_of("src/quorate/core/controller/machine.py")
+    assert "tests/unit/core/controller/test_controller.py" in test_files  # through rig.py
+    assert "tests/unit/core/manager/test_options.py" in test_files  # imports it
 
 
 def test_a_test_file_is_its_own_test() -> None:

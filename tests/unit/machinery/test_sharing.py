@@ -14,7 +14,7 @@ from tests.sharing import LONG, Sharing, together
 LIVE, OTHER = "tests/cluster/test_order.py", "tests/unit/machinery/test_find.py"
 
 
-def test_what_shares_a_cluster_runs_in_one_process() -> None:
+def test_tests_that_share_a_cluster_run_in_one_process() -> None:
     name = "tests/cluster/test_faults.py"
     assert (
         together(f"{name}::test_a[heartbeat]")
@@ -37,16 +37,18 @@ def test_each_process_takes_its_own_kind_first_and_the_longest_of_it(
     worker: str, taken: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("os.cpu_count", lambda: 1)
-    found: list[str] = []
+    assigned: list[str] = []
     monkeypatch.setattr(
-        LoadScopeScheduling, "_assign_work_unit", lambda self, node: found.append(self.workqueue.popitem(last=False)[0])
+        LoadScopeScheduling,
+        "_assign_work_unit",
+        lambda self, node: assigned.append(self.workqueue.popitem(last=False)[0]),
     )
     sharing = Sharing(mock.Mock(getvalue=lambda name: ["popen"]), mock.Mock())
     sharing.assigned_work = OrderedDict.fromkeys(("computes", "waits"))  # type: ignore[assignment]
     sharing.workqueue = OrderedDict.fromkeys((LIVE, LONG[0], OTHER))  # type: ignore[assignment]
     for _ in taken:
         sharing._assign_work_unit(worker)  # type: ignore[arg-type]
-    assert found == taken
+    assert assigned == taken
 
 
 def test_files_that_a_crashed_worker_had_finished_are_not_reassigned() -> None:

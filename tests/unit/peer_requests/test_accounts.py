@@ -71,8 +71,8 @@ def test_a_directory_that_hangs_is_asked_once_and_holds_up_nobody_else(monkeypat
         never = asyncio.Event()
         loop = asyncio.get_running_loop()
         directory.says = lambda: asyncio.run_coroutine_threadsafe(never.wait(), loop).result() and ("ops",)
-        asked = [directory.accounts.groups_of("anna") for _ in range(40)]
-        assert {type(each) for each in await asyncio.gather(*asked, return_exceptions=True)} == {
+        lookups = [directory.accounts.groups_of("anna") for _ in range(40)]
+        assert {type(result) for result in await asyncio.gather(*lookups, return_exceptions=True)} == {
             DirectoryUnavailable
         } and directory.asked == 1
         assert await directory.accounts.groups_of("root") == () and await directory.accounts.groups_of("12345") == ()

@@ -18,12 +18,12 @@ from tests.waiting import PATIENCE_SECONDS
 
 def passed(run: Path, question: bytes) -> tuple[list[protocol.Request], bytes]:
     """Return the requests that reached the manager, and the reply that the receiver got."""
-    heard: list[protocol.Request] = []
+    received: list[protocol.Request] = []
 
     async def manager(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         length = int.from_bytes(await reader.readexactly(HEADER_BYTES), "big")
-        heard.append(protocol.decode_request(await reader.readexactly(length)))
-        writer.write(frame(protocol.encode(protocol.Reply(serial=heard[-1].serial, rc=7))))
+        received.append(protocol.decode_request(await reader.readexactly(length)))
+        writer.write(frame(protocol.encode(protocol.Reply(serial=received[-1].serial, rc=7))))
         writer.close()
 
     async def main() -> bytes:
@@ -31,21 +31,21 @@ def passed(run: Path, question: bytes) -> tuple[list[protocol.Request], bytes]:
         async with await asyncio.start_unix_server(manager, sock=listen(path)), await AnswerSocket(path).open(run):
             reader, writer = await asyncio.open_unix_connection(run / SOCKET)
             writer.write(question)
-            said = await asyncio.wait_for(reader.read(), PATIENCE_SECONDS)
+            reply = await asyncio.wait_for(reader.read(), PATIENCE_SECONDS)
             writer.close()
-            return said
+            return reply
 
-    return heard, asyncio.run(main())
+    return received, asyncio.run(main())
 
 
 @pytest.mark.parametrize("kind", [protocol.AnswerGiven, protocol.AnswerQuery])
 def test_a_token_is_forwarded_without_the_claimed_user(
     tmp_path: Path, kind: type[protocol.AnswerGiven | protocol.AnswerQuery]
 ) -> None:
-    asked = kind(serial=3, token="t", user="root", groups=("haclient",), client="x")
-    heard, said = passed(tmp_path, frame(protocol.encode(asked)))
-    assert heard == [kind(serial=3, token="t", client="answers")]
-    answer = protocol.decode_answer(said[HEADER_BYTES:])
+    request = kind(serial=3, token="t", user="root", groups=("haclient",), client="x")
+    received, reply = passed(tmp_path, frame(protocol.encode(request)))
+    assert received == [kind(serial=3, token="t", client="answers")]
+    answer = protocol.decode_answer(reply[HEADER_BYTES:])
     assert isinstance(answer, protocol.Reply) and answer.rc == 7
 
 

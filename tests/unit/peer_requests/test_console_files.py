@@ -99,11 +99,11 @@ def test_a_certificate_of_the_administrator_replaces_the_generated_one(tmp_path:
     with pytest.raises(TlsError, match="cannot be read"):
         node.files.refresh()
     assert node.book().key
-    made, other = (create_certificate("db1", 30, clock.wall(), names=("db1",), is_authority=True) for _ in range(2))
-    own.write_text(made.certificate)
+    issued, other = (create_certificate("db1", 30, clock.wall(), names=("db1",), is_authority=True) for _ in range(2))
+    own.write_text(issued.certificate)
     key.write_text(other.key)
     with pytest.raises(TlsError, match="is not the key of"):
         node.files.refresh()
-    key.write_text(made.key)
-    assert node.files.refresh() and made.certificate in node.read(CERTIFICATE_FILE)
+    key.write_text(issued.key)
+    assert node.files.refresh() and issued.certificate in node.read(CERTIFICATE_FILE)
     assert not (node.place / AUTHORITY_FILE).exists()

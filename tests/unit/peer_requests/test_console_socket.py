@@ -80,11 +80,11 @@ async def live(standing: Standing, directory: Path) -> AsyncIterator[tuple[Couri
     courier.say(BOOK)
     manager = await asyncio.start_unix_server(standing.client, str(courier.where.manager_socket))
     door = await asyncio.start_unix_server(courier.porter.on_connection, str(courier.where.console_socket))
-    found = LiveCluster(courier.where.console_socket)
+    live_cluster = LiveCluster(courier.where.console_socket)
     try:
-        yield courier, found
+        yield courier, live_cluster
     finally:
-        await found.close()
+        await live_cluster.close()
         for server in (door, manager):
             server.close()
         standing.hang_up()
@@ -93,14 +93,14 @@ async def live(standing: Standing, directory: Path) -> AsyncIterator[tuple[Couri
 
 def run(standing: Standing, directory: Path, work: Callable[[Courier, LiveCluster], Awaitable[Any]]) -> None:
     async def inner() -> None:
-        async with live(standing, directory) as (courier, found):
-            await work(courier, found)
+        async with live(standing, directory) as (courier, live_cluster):
+            await work(courier, live_cluster)
 
     asyncio.run(inner())
 
 
 def test_the_console_itself_may_read_the_status_without_secrets(tmp_path: Path) -> None:
-    standing = cluster(2)
+    backend = cluster(2)
 
     async def work(courier: Courier, found: LiveCluster) -> None:
         for request in (
@@ -115,12 +115,12 @@ def test_the_console_itself_may_read_the_status_without_secrets(tmp_path: Path) 
         assert isinstance(answer, protocol.StatusReply) and answer.cib is not None and answer.serial == 7
         assert b"s3cret" not in answer.cib and b'id="db"' in answer.cib
 
-    run(standing, tmp_path, work)
-    assert {type(request) for request in standing.asked} == {protocol.StatusQuery}
+    run(backend, tmp_path, work)
+    assert {type(request) for request in backend.asked} == {protocol.StatusQuery}
 
 
 def test_a_request_has_the_rights_of_the_authenticated_user(tmp_path: Path) -> None:
-    standing = cluster(2)
+    backend = cluster(2)
     patch = b'<diff format="2"><version><source admin_epoch="0" epoch="%d"/><target admin_epoch="0" epoch="%d"/></version>%s</diff>'
 
     async def work(courier: Courier, found: LiveCluster) -> None:
@@ -129,7 +129,7 @@ def test_a_request_has_the_rights_of_the_authenticated_user(tmp_path: Path) -> N
             assert getattr(answer, "serial", 3) == 3
             return int(getattr(answer, "rc", 0))
 
-        epoch = standing.nodes.managers["n1"].state.cib.version.epoch
+        epoch = backend.nodes.managers["n1"].state.cib.version.epoch
         change = b'<change operation="create" path="/cib/configuration/resources" position="2">%s</change>' % NEW
         adding = protocol.CibChange(
             serial=1, request="p", kind="patch", xml=patch % (epoch, epoch + 1, change), user="root"
@@ -150,8 +150,8 @@ def test_a_request_has_the_rights_of_the_authenticated_user(tmp_path: Path) -> N
         assert await rc(proof("root", "configure"), protocol.ShutdownRequest(serial=1, request="s")) == 4
         assert await rc(proof("root", "configure"), adding) == 0
 
-    run(standing, tmp_path, work)
-    assert standing.nodes.managers["n1"].state.cib.find_id("new") is not None
+    run(backend, tmp_path, work)
+    assert backend.nodes.managers["n1"].state.cib.find_id("new") is not None
 
 
 ACTS: tuple[ConsoleAction, ...] = (
@@ -177,14 +177,14 @@ ACTS: tuple[ConsoleAction, ...] = (
 
 
 def test_the_scope_operate_permits_each_action_and_nothing_else(tmp_path: Path) -> None:
-    standing = cluster(2)
-    standing.ran("db", "n1", "monitor", rc=1, at=BEGAN + 100, interval_ms=10_000)
+    backend = cluster(2)
+    backend.ran("db", "n1", "monitor", rc=1, at=BEGAN + 100, interval_ms=10_000)
 
     async def work(courier: Courier, found: LiveCluster) -> None:
         for act in ACTS:
             assert (await found.run_action(visitor("root", "operate"), act)).request, act
         assert (await found.run_action(visitor("mover", "operate"), Move(resource="web", node="n2"))).request
-        given = await found.configuration(visitor("root", "configure"))
+        document = await found.configuration(visitor("root", "configure"))
         operator = Principal(
             "root", "configure", credential=proof("root", "operate")
         )  # the console claims more than was proved
@@ -193,30 +193,32 @@ def test_the_scope_operate_permits_each_action_and_nothing_else(tmp_path: Path) 
             (b'<acl_target id="guest">', b'<acl_target id="other">'),
             (b'type="Dummy"', b'type="anything"'),
         ):
-            assert old in given
-            change = await found.stage_change(operator, given.replace(old, new))
+            assert old in document
+            change = await found.stage_change(operator, document.replace(old, new))
             with pytest.raises(RequestRefused, match="more of the configuration"):
                 await found.commit_change(operator, change.id)
 
-    run(standing, tmp_path, work)
+    run(backend, tmp_path, work)
 
 
 def test_the_link_of_an_alert_gives_the_one_answer(tmp_path: Path) -> None:
-    standing = cluster(3, PERSON)
-    standing.nodes.views((1, 2), (3,))
+    backend = cluster(3, PERSON)
+    backend.nodes.views((1, 2), (3,))
     alert = AlertEvent(sequence=1, id="1", kind="node", at=0, wall=BEGAN, values={"node": "n3"})
 
     async def work(courier: Courier, found: LiveCluster) -> None:
-        given = incident_link(BOOK, alert, BEGAN).partition("t=")[2]
+        link_token = incident_link(BOOK, alert, BEGAN).partition("t=")[2]
         (incident,) = await found.incidents()
         (question,) = (await found.status(visitor("root", "read"))).questions
         who = Principal(
             "",
             incident=incident.id,
-            credential=f"session {courier.judge.start_alert_session(given, incident.id).cookie}",
+            credential=f"session {courier.judge.start_alert_session(link_token, incident.id).cookie}",
         )
         other = Principal(
-            "", incident=incident.id, credential=f"session {courier.judge.start_alert_session(given, 'another').cookie}"
+            "",
+            incident=incident.id,
+            credential=f"session {courier.judge.start_alert_session(link_token, 'another').cookie}",
         )
         assert (await found.incident_timeline(who, incident.id)).questions
         for request in (
@@ -230,12 +232,12 @@ def test_the_link_of_an_alert_gives_the_one_answer(tmp_path: Path) -> None:
             "it is about the node of the alert"
         )
 
-    run(standing, tmp_path, work)
+    run(backend, tmp_path, work)
 
 
 def test_requests_of_one_user_take_no_slots_from_another(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    standing = cluster(2)
-    standing.ran("db", "n2", "start")  # leave work pending, so that requests that wait for it block
+    backend = cluster(2)
+    backend.ran("db", "n2", "start")  # leave work pending, so that requests that wait for it block
     monkeypatch.setattr("quorate.peer_requests.visitors.console_socket.REQUESTS_MAX", 2)
 
     async def work(courier: Courier, found: LiveCluster) -> None:
@@ -248,14 +250,14 @@ def test_requests_of_one_user_take_no_slots_from_another(tmp_path: Path, monkeyp
             await asyncio.sleep(0.001)
         refused = await courier.ask(visits.ForwardedRequest(proof=proof("guest", "configure"), request=wait))
         assert isinstance(refused, protocol.Reply) and refused.rc == 11
-        looking = visits.ForwardedRequest(proof=proof("guest", "configure"), request=protocol.StatusQuery(serial=1))
-        assert isinstance(await courier.ask(looking), protocol.StatusReply), "who waits can still look, and fence"
+        forwarded = visits.ForwardedRequest(proof=proof("guest", "configure"), request=protocol.StatusQuery(serial=1))
+        assert isinstance(await courier.ask(forwarded), protocol.StatusReply), "who waits can still look, and fence"
         root = visits.ForwardedRequest(proof=proof("root", "read"), request=protocol.StatusQuery(serial=1))
         assert isinstance(await courier.ask(root), protocol.StatusReply)
         for task in waiting:
             task.cancel()
 
-    run(standing, tmp_path, work)
+    run(backend, tmp_path, work)
 
 
 @pytest.mark.parametrize(
@@ -269,21 +271,21 @@ def test_requests_of_one_user_take_no_slots_from_another(tmp_path: Path, monkeyp
 )
 def test_enable_acl_is_read_without_the_other_options(pair: bytes, are_there: bool, tmp_path: Path) -> None:
     """A restricted operator may have filled the options with megabytes, and every user request makes this query."""
-    standing = cluster(2)
+    backend = cluster(2)
     many = b"".join(b'<nvpair id="l-%d" name="batch-limit" value="1"/>' % number for number in range(500))
-    standing.flush()
-    standing.change(
+    backend.flush()
+    backend.change(
         b'<crm_config><cluster_property_set id="o">%s%s</cluster_property_set></crm_config>' % (pair, many),
         "crm_config",
     )
 
     async def work(courier: Courier, found: LiveCluster) -> None:
-        told = await courier.ask(visits.AuthenticateRequest(proof=proof("guest", "configure")))
-        assert isinstance(told, protocol.Reply) and told.data["is_restricted"] is are_there
-        (question,) = [each for each in standing.asked if isinstance(each, protocol.CibQuery)]
+        reply = await courier.ask(visits.AuthenticateRequest(proof=proof("guest", "configure")))
+        assert isinstance(reply, protocol.Reply) and reply.data["is_restricted"] is are_there
+        (question,) = [request for request in backend.asked if isinstance(request, protocol.CibQuery)]
         assert question.xpath is not None and "enable-acl" in question.xpath
 
-    run(standing, tmp_path, work)
+    run(backend, tmp_path, work)
 
 
 def test_an_expired_session_does_not_fail_the_requests_of_others(tmp_path: Path) -> None:
@@ -292,18 +294,18 @@ def test_an_expired_session_does_not_fail_the_requests_of_others(tmp_path: Path)
     async def work(courier: Courier, found: LiveCluster) -> None:
         gone = Principal("root", "read", credential="token that was revoked")
         for _ in range(3):
-            looks = (
+            queries = (
                 found._viewer.status_for(who, monotonic_seconds()) for who in (gone, visitor("root", "read"), gone)
             )
-            told = await asyncio.gather(*looks, return_exceptions=True)
-            assert [type(each) for each in told] == [RequestRefused, protocol.StatusReply, RequestRefused]
+            results = await asyncio.gather(*queries, return_exceptions=True)
+            assert [type(result) for result in results] == [RequestRefused, protocol.StatusReply, RequestRefused]
 
     run(cluster(2), tmp_path, work)
 
 
 def test_console_requests_cannot_exhaust_memory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A compromised console could otherwise make the kernel kill other processes."""
-    standing = cluster(2)
+    backend = cluster(2)
     monkeypatch.setattr("quorate.peer_requests.visitors.console_socket.IN_FLIGHT_BYTES_MAX", 3_000_000)
 
     async def work(courier: Courier, found: LiveCluster) -> None:
@@ -312,11 +314,11 @@ def test_console_requests_cannot_exhaust_memory(tmp_path: Path, monkeypatch: pyt
         for _, writer in connections:
             writer.write(half)
         ended = await asyncio.wait([asyncio.create_task(reader.read(1)) for reader, _ in connections], timeout=0.5)
-        assert [len(each) for each in ended] == [2, 3], "there is room for three"
+        assert [len(tasks) for tasks in ended] == [2, 3], "there is room for three"
         assert isinstance(await courier.ask(protocol.StatusQuery(serial=1)), protocol.StatusReply)
         for _, writer in connections:
             writer.close()
         while courier.porter._in_flight_bytes:
             await asyncio.sleep(0.001)
 
-    run(standing, tmp_path, work)
+    run(backend, tmp_path, work)

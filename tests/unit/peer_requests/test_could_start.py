@@ -78,21 +78,21 @@ def worker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> PeerRequestExecut
 def test_a_node_reports_its_facts(worker: PeerRequestExecutor) -> None:
     answer = worker.execute_request(CouldStart(services=("goods", "gone"), salt=b"salt"))
     assert answer.problem == ""
-    found = decode_readiness(answer.data).services
-    assert found["goods"].is_active and found["goods"].not_inspected == ()  # the status shows it active on n2
-    says = {(fact.kind, fact.name): fact.value for fact in found["goods"].facts}
+    services = decode_readiness(answer.data).services
+    assert services["goods"].is_active and services["goods"].not_inspected == ()  # the status shows it active on n2
+    says = {(fact.kind, fact.name): fact.value for fact in services["goods"].facts}
     assert says["agent", "ocf:Dummy"] == "present" and says["agent-says", "Dummy"] == "0"
-    assert {fact.name: fact.value for fact in found["gone"].facts if fact.kind == "agent"} == {"ocf:NoSuchAgent": ""}
+    assert {fact.name: fact.value for fact in services["gone"].facts if fact.kind == "agent"} == {"ocf:NoSuchAgent": ""}
 
 
 def test_the_names_of_a_node_differ_by_nature_although_a_fence_device_has_them(
     worker: PeerRequestExecutor, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Both requests must mask the same names."""
-    looks: list[Look] = []
+    checks: list[Look] = []
 
     def looked(look: Look) -> Readiness:
-        looks.append(look)
+        checks.append(look)
         return Readiness(node="n1")
 
     monkeypatch.setattr(readiness, "_run_check", looked)
@@ -106,12 +106,12 @@ def test_the_names_of_a_node_differ_by_nature_although_a_fence_device_has_them(
     )
     reply = msgspec.structs.replace(told(), cib=pair_cib(device, DUMMY, status=started("power")).serialize())
     monkeypatch.setattr(Manager, "ask", lambda *_: reply)
-    for asked in (
+    for request in (
         CouldStart(services=("goods",), salt=b"s"),
         CouldStart(services=(), salt=b"s", also={"goods": (("path", "/etc/x"),)}),
     ):
-        assert worker.execute_request(asked).problem == ""
-    first, second = (look.marks for look in looks)
+        assert worker.execute_request(request).problem == ""
+    first, second = (look.marks for look in checks)
     assert first == second and "n2" in first and "127.0.0.2" not in first
 
 
@@ -125,14 +125,14 @@ def test_the_command_compares_the_nodes_that_can_answer(
     status = told()
     checked = checking.check_readiness({}, status, pair_cib(POWER, DUMMY, status=started("power")))
     assert [service.id for service in checked.services] == ["shop"]
-    found = [(lack.node, lack.services, lack.said.code) for lack in checked.problems]
-    assert found == [(name, ("gone",), "drill.no-agent") for name in ("n1", "n2")]
+    problems = [(lack.node, lack.services, lack.said.code) for lack in checked.problems]
+    assert problems == [(name, ("gone",), "drill.no-agent") for name in ("n1", "n2")]
     assert checked.unchecked == ("n3: its release is too old to answer; upgrade it",)
 
 
 def test_services_are_named_by_their_parts() -> None:
     configuration = pair_cib(POWER, DUMMY, status=started("power"))
-    (found,) = find_services(configuration, NOW, ("goods",))
-    assert (found.id, found.primitive_ids, found.active_nodes) == ("shop", ("goods", "gone"), ("n2",))
+    (service,) = find_services(configuration, NOW, ("goods",))
+    assert (service.id, service.primitive_ids, service.active_nodes) == ("shop", ("goods", "gone"), ("n2",))
     with pytest.raises(CommandFailed, match="There is no service x; there are: shop"):
         find_services(configuration, NOW, ("x",))

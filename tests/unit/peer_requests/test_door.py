@@ -89,14 +89,14 @@ def test_a_group_member_gets_only_their_own_link_and_others_none(node: Path, mon
     assert opened(node).return_value == 4
 
 
-def test_what_is_not_ready_says_so(node: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    made = house(node)
+def test_a_console_that_is_not_ready_is_reported(node: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    login = house(node)
     (node / "console" / REGISTRY_FILE).unlink()
-    assert "has not given this console its keys yet" in opened(node, made=made).stderr
+    assert "has not given this console its keys yet" in opened(node, made=login).stderr
     assert "listen is not set" in opened(node, made=house(node, '[console]\nmetrics_listen = "0.0.0.0:9664"\n')).stderr
-    made = house(node)
+    login = house(node)
     remove_socket_id(node)
-    assert "it is being started" in opened(node, made=made).stderr
+    assert "it is being started" in opened(node, made=login).stderr
     (node / "door.sock").unlink()
     done = RUNNER.invoke(console.console, ["open"], standalone_mode=False)
     assert done.return_value != 0 and "under [console]" in done.stderr
@@ -118,10 +118,10 @@ def test_many_links_of_one_user_invalidate_none_of_another(node: Path) -> None:
 
 def test_partial_requests_of_one_user_lock_out_no_other(node: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     be(monkeypatch, 4242, member=True)
-    made = house(node)
+    login = house(node)
 
     async def run() -> tuple[int, Result]:
-        async with await asyncio.start_unix_server(made.on_connection, node / "door.sock"):
+        async with await asyncio.start_unix_server(login.on_connection, node / "door.sock"):
             half = [
                 await asyncio.open_unix_connection(node / "door.sock")
                 for _ in range(2 * LOGIN.limits[CONNECTIONS].each)
@@ -145,21 +145,21 @@ def test_a_hung_directory_service_does_not_block_the_peer_rpc_service(
     be(monkeypatch, 4242, member=True)
     answers = threading.Event()
     monkeypatch.setattr(login_socket, "_user_name", lambda uid: "anna" if answers.wait(PATIENCE_SECONDS) else "")
-    made = house(node)
+    login = house(node)
 
     async def run() -> None:
-        async with await asyncio.start_unix_server(made.on_connection, node / "door.sock"):
-            asking = [
+        async with await asyncio.start_unix_server(login.on_connection, node / "door.sock"):
+            connections = [
                 await asyncio.open_unix_connection(node / "door.sock") for _ in range(LOGIN.limits[CONNECTIONS].each)
             ]
-            for _, writer in asking:
+            for _, writer in connections:
                 writer.write(frame(b"{}"))
             await asyncio.sleep(0.1)
             try:
                 await asyncio.wait_for(asyncio.to_thread(int), 5)
             finally:
                 answers.set()
-            for reader, writer in asking:
+            for reader, writer in connections:
                 assert b"anna" in await reader.read()
                 writer.close()
 

@@ -11,9 +11,9 @@ from quorate.peer_requests.service import REQUESTS_MAX, OpenPeerRequests, split_
 
 @pytest.fixture
 def desk() -> OpenPeerRequests:
-    made = OpenPeerRequests(("n1", "n2", "n3"))
-    made.on_view(("n1", "n2"))
-    return made
+    requests = OpenPeerRequests(("n1", "n2", "n3"))
+    requests.on_view(("n1", "n2"))
+    return requests
 
 
 def test_a_long_answer_comes_in_pieces(desk: OpenPeerRequests) -> None:

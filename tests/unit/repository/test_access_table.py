@@ -112,14 +112,14 @@ def test_every_socket_is_documented_and_its_server_consults_the_table() -> None:
     assert list(listeners.values()) == list(table.LISTENERS)
     servers = "".join(text for text in sources().values() if "quorate.model.access" in text)
     consulted = {
-        "".join(found)
-        for found in re.findall(r"(\w+)\.allows\(|(?:is_allowed|allowed_routes)\(\s*(?:access\.)?(\w+)", servers)
+        "".join(match)
+        for match in re.findall(r"(\w+)\.allows\(|(?:is_allowed|allowed_routes)\(\s*(?:access\.)?(\w+)", servers)
     }
     assert set(listeners) - consulted == {"INVITATION", "HEARTBEATS"}  # nothing can be decoded there without the key
 
 
 @pytest.mark.parametrize("listener", table.LISTENERS, ids=lambda listener: listener.title)
-def test_what_is_not_listed_is_denied(listener: Listener) -> None:
+def test_unlisted_requests_are_denied(listener: Listener) -> None:
     assert not any(listener.allows(role, "Unlisted") or listener.allows(role, object()) for role in Role)
     assert listener.share("Unlisted") is Share.NOTHING
     for name, rule in listener.requests.items():

@@ -32,7 +32,7 @@ def functions(file: Path) -> set[str]:
 
 
 @pytest.mark.parametrize("page", PAGES)
-def test_what_is_named_exists(page: str):
+def test_named_files_and_tests_exist(page: str):
     missing = []
     for path, test in PATH.findall((REPO_ROOT / page).read_text()):
         file = REPO_ROOT / path

@@ -36,7 +36,7 @@ def python(*words: str) -> str:
     return done.stdout
 
 
-def test_the_former_names_of_the_laboratory_give_the_same_modules() -> None:
+def test_the_former_names_of_the_lab_give_the_same_modules() -> None:
     assert python("-c", SCRIPT) == f"{ROOT}\n"
 
 
@@ -44,7 +44,7 @@ def test_the_former_package_has_its_own_names_when_quorate_is_imported_first() -
     assert python("-c", "import quorate; from laboratory import ROOT; print(ROOT)") == f"{ROOT}\n"
 
 
-def test_the_laboratory_is_a_command_under_its_former_name() -> None:
+def test_the_lab_is_a_command_under_its_former_name() -> None:
     assert "Usage:" in python("-m", "laboratory", "list", "--help")
 
 

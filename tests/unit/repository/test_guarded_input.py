@@ -151,9 +151,9 @@ def sources() -> dict[str, str]:
 @pytest.mark.parametrize("check", CHECKS)
 def test_no_code_bypasses_the_guard(check: str) -> None:
     is_unguarded, remedy = CHECKS[check]
-    found = {name for name, source in sources().items() if is_unguarded(source)}
-    assert sorted(found - EXCEPTIONS[check].keys()) == [], remedy
-    assert sorted(EXCEPTIONS[check].keys() - found) == [], "these need no exception"
+    violations = {name for name, source in sources().items() if is_unguarded(source)}
+    assert sorted(violations - EXCEPTIONS[check].keys()) == [], remedy
+    assert sorted(EXCEPTIONS[check].keys() - violations) == [], "these need no exception"
 
 
 @pytest.mark.parametrize(

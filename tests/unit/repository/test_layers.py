@@ -54,13 +54,13 @@ def forbidden_names(package: str, source: str) -> Iterator[str]:
 
 
 def test_no_string_names_a_module_of_a_higher_layer() -> None:
-    found = set()
+    violations = set()
     for path in SOURCE.rglob("*.py"):
         relative = path.relative_to(SOURCE)
         package = relative.parts[0].removesuffix(".py")
         if package in LAYERS:
-            found |= {(str(relative), name) for name in forbidden_names(package, path.read_text())}
-    assert found == set(ALLOWED), "import downwards, or start a subcommand with quorate.model.python.command"
+            violations |= {(str(relative), name) for name in forbidden_names(package, path.read_text())}
+    assert violations == set(ALLOWED), "import downwards, or start a subcommand with quorate.model.python.command"
 
 
 def test_the_search_finds_hidden_imports() -> None:

@@ -130,14 +130,14 @@ def calls(source: str) -> set[str]:
     """
     if not NAMES.search(source):
         return set()
-    found = (
+    call_nodes = (
         node
         for node in ast.walk(ast.parse(source))
         if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute)
     )
     return {
         f"{ast.unparse(call.func)}/{len(call.args) + len(call.keywords)}"
-        for call in found
+        for call in call_nodes
         if call.args or call.keywords
     }
 
@@ -155,9 +155,9 @@ def is_shown(job: Job, found: set[str]) -> bool:
 @pytest.mark.parametrize("name", JOBS)
 def test_nobody_does_it_in_another_way(name: str) -> None:
     job = JOBS[name]
-    found = {file for file, made in calls_by_file().items() if is_shown(job, made)}
-    assert found - job.files.keys() == set(), f"use {job.way}"
-    assert job.files.keys() - found == set(), "these need no exception"
+    matching = {file for file, file_calls in calls_by_file().items() if is_shown(job, file_calls)}
+    assert matching - job.files.keys() == set(), f"use {job.way}"
+    assert job.files.keys() - matching == set(), "these need no exception"
 
 
 @pytest.mark.parametrize("name", JOBS)

@@ -105,8 +105,8 @@ def test_after_an_upgrade_the_running_node_changes_to_the_new_version(machine: P
         "quorate confinement install",
     ]  # before the new processes start
     write(machine, "usr/lib/quorate/bin/quorate", '#!/bin/sh\n[ "$1" != reload ]\n')
-    told = "quorate runs on as version 1.0. To change to the new version later: quorate reload\n"
-    assert run(machine, "postinst", "configure", "1.0").stderr == (told if prefix == "/usr/lib/quorate" else "")
+    notice = "quorate runs on as version 1.0. To change to the new version later: quorate reload\n"
+    assert run(machine, "postinst", "configure", "1.0").stderr == (notice if prefix == "/usr/lib/quorate" else "")
 
 
 def test_a_purge_deletes_configuration_and_state(machine: Path) -> None:

@@ -60,8 +60,8 @@ def is_python(path: Path, text: str) -> bool:
 def careless(text: str) -> Iterator[str]:
     """Yield each shell line that starts Python with -m or -c without excluding the current directory."""
     for line in text.splitlines():
-        for found in START.finditer(line.partition("# ")[0]):
-            options, module = found.groups()
+        for match in START.finditer(line.partition("# ")[0]):
+            options, module = match.groups()
             if options[-1] in "mc" and not LEAVES_OUT.match(options) and module.split(".")[0] not in OF_THE_CHECKOUT:
                 yield line.strip()
 
@@ -91,7 +91,7 @@ def careless_in_python(source: str) -> Iterator[str]:
 
 
 def test_every_start_of_python_excludes_the_current_directory() -> None:
-    found = {}
+    violations = {}
     for path in files():
         try:
             text = path.read_text()
@@ -101,8 +101,8 @@ def test_every_start_of_python_excludes_the_current_directory() -> None:
         wrong = [first] if first.startswith("#!") and "python" in first and not re.search(r" -\w*[EI]", first) else []
         wrong += careless_in_python(text) if is_python(path, text) else careless(text)
         if wrong:
-            found[str(path.relative_to(REPO_ROOT))] = wrong
-    assert not found, "start it by quorate.model.python, or with -EP"
+            violations[str(path.relative_to(REPO_ROOT))] = wrong
+    assert not violations, "start it by quorate.model.python, or with -EP"
 
 
 def test_a_careless_start_is_found() -> None:

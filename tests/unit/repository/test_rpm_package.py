@@ -51,16 +51,16 @@ def test_the_matching_python_is_chosen(machine: Path, installed: dict[str, str],
     assert choose(machine) == (chosen, "")
 
 
-def test_a_machine_with_another_python_is_told_in_one_sentence(machine: Path) -> None:
+def test_an_unsuitable_python_is_reported_in_one_sentence(machine: Path) -> None:
     program(machine, "usr/bin/python3", PYTHON % "3.9")
-    chosen, said = choose(machine)
-    assert said.splitlines() == [
+    chosen, stderr = choose(machine)
+    assert stderr.splitlines() == [
         "This package of quorate is for Python 3.11 to 3.14, and this machine has none of them: "
         "install one, such as python3.12 (on SUSE python311), then this package again"
     ]
     program(machine, "usr/lib/quorate/bin/quorate", f"#!{machine}/usr/lib/quorate/bin/python3 -EP\n")
     called = subprocess.run([machine / "usr/lib/quorate/bin/quorate"], capture_output=True, text=True, check=False)
-    assert (chosen, called.returncode, called.stderr) == ("no-python", 1, said)
+    assert (chosen, called.returncode, called.stderr) == ("no-python", 1, stderr)
     program(machine, "usr/bin/python3.11", PYTHON % "3.11")  # as the message advises
     assert choose(machine) == ("/usr/bin/python3.11", "")
 

@@ -29,13 +29,13 @@ def test_services_outlive_the_manager() -> None:
 def test_the_storage_below_the_services_outlives_them() -> None:
     """systemd stops units in reverse order. Without iscsid no agent can log out, and a failed stop leads to fencing."""
     later = [line.partition("=")[2].split() for line in UNIT.read_text().splitlines() if line.startswith("After=")]
-    names = {name for given in later for name in given}
+    names = {name for units in later for name in units}
     assert {"iscsid.service", "open-iscsi.service"} <= names
     assert "drbd.service" not in names  # it waits at boot for the peer, which may be dead
 
 
 @pytest.mark.parametrize("name", ["quorate", "quorate-remote"])
-def test_what_agents_need_outlives_the_services(name: str) -> None:
+def test_agent_dependencies_outlive_the_services(name: str) -> None:
     """As with Pacemaker, administrators and the distribution's VM and LVM agents declare dependencies in drop-ins of
     this target.
     """

@@ -61,8 +61,8 @@ def test_network_facing_services_are_sandboxed(name: str, tmp_path: Path) -> Non
 @needs_systemd
 @each_unit
 def test_each_privilege_that_is_kept_has_its_reason(unit: Path, tmp_path: Path) -> None:
-    found = json.loads(exposure(unit, tmp_path, "--json=short").stdout)
-    kept = {re.split(r"[=/]", each["name"])[0] for each in found if each["set"] is False}
+    settings = json.loads(exposure(unit, tmp_path, "--json=short").stdout)
+    kept = {re.split(r"[=/]", setting["name"])[0] for setting in settings if setting["set"] is False}
     assert kept and {name for name in kept if f"{name}=" not in unit.read_text()} == set()
 
 

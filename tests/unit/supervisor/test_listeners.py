@@ -79,9 +79,9 @@ def test_the_next_supervisor_inherits_the_sockets(listeners: Listeners, tmp_path
 
 def test_the_port_of_heartbeats_is_kept_for_the_next_engine(listeners: Listeners) -> None:
     def engine() -> UdpLink:
-        made = UdpLink("lan", 0, port, 1, {1: "127.0.0.5", 2: "127.0.0.6"})
-        made.open()
-        return made
+        link = UdpLink("lan", 0, port, 1, {1: "127.0.0.5", 2: "127.0.0.6"})
+        link.open()
+        return link
 
     port = free_port()
     first = engine()

@@ -21,12 +21,12 @@ def systemd(tmp_path: Path) -> Iterator[socket.socket]:
 
 
 def heard(systemd: socket.socket) -> list[str]:
-    found = []
+    messages = []
     while True:
         try:
-            found.append(systemd.recv(4096).decode())
+            messages.append(systemd.recv(4096).decode())
         except BlockingIOError:
-            return found
+            return messages
 
 
 def test_a_node_is_ready_when_it_has_a_view(systemd: socket.socket, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -77,8 +77,8 @@ def test_a_sound_installation_can_take_over(config: Path) -> None:
 )
 def test_unusable_files_are_reported_and_nothing_changes(config: Path, place: str, text: str, expected: str) -> None:
     (config.parent / place).write_text(text)
-    told = said(config)
-    assert expected in told and "Nothing has changed." in told
+    refusal = said(config)
+    assert expected in refusal and "Nothing has changed." in refusal
 
 
 def test_a_part_of_the_installation_that_is_missing_is_named(config: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -93,11 +93,11 @@ def test_a_supervisor_that_hands_over_something_else_is_not_replaced(config: Pat
 
 
 def test_a_node_that_is_too_old_and_one_that_does_not_run(config: Path) -> None:
-    told = config.parent / "run" / "supervisor"
+    status_file = config.parent / "run" / "supervisor"
     # Left by an earlier run, whose PID now belongs to another process.
-    told.write_text(told.read_text().replace(str(os.getpid()), "1"))
+    status_file.write_text(status_file.read_text().replace(str(os.getpid()), "1"))
     assert "it is older than `quorate reload`" in said(config)
-    told.unlink()
+    status_file.unlink()
     assert "it is older than `quorate reload`. Upgrade this node with maintenance once" in said(config)
     (config.parent / "run" / "supervisor.lock").write_text("999999999\n")
     assert "quorate does not run on this node; start it: systemctl start quorate" in said(config)
@@ -186,13 +186,13 @@ class House:
         )
 
     def run(self, child: ChildProcess, program: list[str] | Callable[[], int]) -> None:
-        made = subprocess.Popen(program if isinstance(program, list) else ["sleep", "600"])
-        self.processes.append(made)
-        child.pid = made.pid
+        process = subprocess.Popen(program if isinstance(program, list) else ["sleep", "600"])
+        self.processes.append(process)
+        child.pid = process.pid
 
     def reap(self) -> None:
         """Reap exited children and restart them as the supervisor does."""
-        ended = {made.pid for made in self.processes if made.poll() is not None}
+        ended = {process.pid for process in self.processes if process.poll() is not None}
         for child in list(self.children.values()):
             if child.pid in ended:
                 child.pid = 0
@@ -201,50 +201,50 @@ class House:
                     self.run(child, child.program)
 
     def close(self) -> None:
-        for made in self.processes:
-            made.kill()
-            made.wait()
+        for process in self.processes:
+            process.kill()
+            process.wait()
 
 
 def test_an_engine_that_does_not_start_leaves_the_former_one_alone(tmp_path: Path) -> None:
-    house = House(tmp_path, ["false"])
+    rig = House(tmp_path, ["false"])
     try:
-        former = house.children["engine"].pid
+        former = rig.children["engine"].pid
 
         def is_past() -> bool:
-            house.reap()
-            house.replacement.advance(clock.now())
-            return house.replacement.step == "manager"
+            rig.reap()
+            rig.replacement.advance(clock.now())
+            return rig.replacement.step == "manager"
 
         until(is_past)
-        assert house.replacement.problems == ["the new engine process does not start, so the old one keeps running"]
-        assert house.children["engine"].pid == former and "next engine" not in house.children
+        assert rig.replacement.problems == ["the new engine process does not start, so the old one keeps running"]
+        assert rig.children["engine"].pid == former and "next engine" not in rig.children
         os.kill(former, 0)
     finally:
-        house.close()
+        rig.close()
 
 
 def test_an_engine_stops_only_when_the_next_one_is_ready(tmp_path: Path) -> None:
     program = "import signal, sys, time\nfrom quorate.host import spare\nsignal.pthread_sigmask(signal.SIG_BLOCK, {spare.START_SIGNAL})\n"
     program += "if '--wait' in sys.argv: spare.wait_for_go()\ntime.sleep(600)"
-    house = House(tmp_path, [sys.executable, "-c", program])
+    rig = House(tmp_path, [sys.executable, "-c", program])
     try:
-        former = house.children["engine"].pid
+        former = rig.children["engine"].pid
 
         def is_replaced() -> bool:
-            house.reap()
-            following = house.children.get("next engine")
-            if house.children["engine"].pid == 0:
+            rig.reap()
+            following = rig.children.get("next engine")
+            if rig.children["engine"].pid == 0:
                 assert following is not None and Path(f"/proc/{following.pid}/comm").read_text() == "quorate-ready\n"
-                assert house.replacement.is_between_engines
-            house.replacement.advance(clock.now())
-            return house.children["engine"].pid not in (0, former)
+                assert rig.replacement.is_between_engines
+            rig.replacement.advance(clock.now())
+            return rig.children["engine"].pid not in (0, former)
 
         until(is_replaced, pause=0.002)
-        engine = house.children["engine"]
+        engine = rig.children["engine"]
         assert isinstance(engine.program, list) and "--wait" not in engine.program
-        assert not house.replacement.is_between_engines and house.replacement.problems == []
+        assert not rig.replacement.is_between_engines and rig.replacement.problems == []
         until(lambda: Path(f"/proc/{engine.pid}/comm").read_text() != "quorate-ready\n")
-        assert house.processes[0].wait(PATIENCE_SECONDS) == -signal.SIGTERM
+        assert rig.processes[0].wait(PATIENCE_SECONDS) == -signal.SIGTERM
     finally:
-        house.close()
+        rig.close()

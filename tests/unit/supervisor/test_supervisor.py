@@ -134,10 +134,10 @@ class House:
         return [(line.rpartition(" ")[0], int(line.rpartition(" ")[2])) for line in lines]
 
     def count(self, text: str) -> int:
-        return sum(1 for said, _ in self.notes() if said == text)
+        return sum(1 for note, _ in self.notes() if note == text)
 
     def pid(self, text: str) -> int:
-        return [process for said, process in self.notes() if said == text][-1]
+        return [process for note, process in self.notes() if note == text][-1]
 
     def until(self, ready: Callable[[], bool]) -> None:
         until(ready, self.notes, pause=0.005)
@@ -153,11 +153,11 @@ class House:
 @pytest.fixture
 def house(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[House]:
     monkeypatch.delenv("QUORATE_RUN", raising=False)
-    made = House(tmp_path)
-    yield made
-    if made.process is not None and made.process.poll() is None:
-        made.process.kill()
-        made.process.wait()
+    instance = House(tmp_path)
+    yield instance
+    if instance.process is not None and instance.process.poll() is None:
+        instance.process.kill()
+        instance.process.wait()
 
 
 def alive(process: int) -> bool:
@@ -183,8 +183,8 @@ def test_a_clean_shutdown_stops_the_manager_before_the_engine(house: House) -> N
     assert house.process is not None
     house.process.send_signal(signal.SIGTERM)
     assert house.code() == 0
-    told = [said for said, _ in house.notes() if said.endswith("told")]
-    assert told[0] == "manager told" and sorted(told[1:]) == ["engine told", "watchdog told"]
+    stops = [note for note, _ in house.notes() if note.endswith("told")]
+    assert stops[0] == "manager told" and sorted(stops[1:]) == ["engine told", "watchdog told"]
 
 
 def test_a_manager_that_dies_during_shutdown_is_replaced_by_one_that_continues_it(house: House) -> None:
@@ -216,8 +216,8 @@ def test_the_manager_of_a_renamed_node_restarts_under_the_new_name(house: House)
 def test_another_engine_is_ready_before_the_former_one_ends_and_the_manager_lives_on(house: House) -> None:
     house.start("changes its engine")
     house.until(lambda: house.count("next engine started") == 1)
-    said = [text for text, _ in house.notes()]
-    assert said.index("spare started") < said.index("engine told") < said.index("next engine started")
+    notes = [text for text, _ in house.notes()]
+    assert notes.index("spare started") < notes.index("engine told") < notes.index("next engine started")
     assert house.pid("spare started") == house.pid("next engine started")
     assert (house.count("manager started"), house.count("manager told")) == (1, 0)
 

@@ -54,7 +54,7 @@ def test_the_named_user_sees_and_changes_only_what_is_allowed(file: File) -> Non
     assert etree.fromstring(file.path.read_text()).get("update-user") == "ann"
 
 
-def test_whoever_works_on_a_file_without_a_user_named_may_do_everything(file: File) -> None:
+def test_without_a_named_user_a_file_allows_everything(file: File) -> None:
     assert file.run("cibadmin", "-D", "-X", '<acl_target id="ann"/>', USER="eve")[0] == 0
     assert etree.fromstring(file.path.read_text()).get("update-user") == "eve"
 
@@ -68,7 +68,7 @@ def test_access_is_shown(file: File) -> None:
     assert sum(line.startswith("vvv") for line in lines) == 3
     text = file.run("cibadmin", "-Q", "--show-access=namespace", "--user", "ann")[1]
     space = "{http://clusterlabs.org/ns/pacemaker/access/%s}"
-    marked = [each.tag for each in etree.fromstring(text.encode()).iter() if "{" in each.tag]
+    marked = [element.tag for element in etree.fromstring(text.encode()).iter() if "{" in element.tag]
     assert marked == [space % "readable" + "cib", space % "writable" + "resources", space % "denied" + "acls"]
     assert "\033[32m<resources>\n" in file.run("cibadmin", "-Q", "--show-access=color", "--user", "ann")[1]
     assert file.run("cibadmin", "-Q", "--show-access=colour", "--user", "ann")[0] == 64
@@ -77,8 +77,8 @@ def test_access_is_shown(file: File) -> None:
 
 def test_a_slow_acl_xpath_is_reported_and_hides_everything(file: File) -> None:
     file.path.write_text(CIB.replace("//acls", "//acls/.."))
-    code, _, said = file.run("crm_verify", "-V", "-x", str(file.path))
-    assert code == 78 and "r3: '//acls/..' in an ACL may be slow on every node" in said
+    code, _, err = file.run("crm_verify", "-V", "-x", str(file.path))
+    assert code == 78 and "r3: '//acls/..' in an ACL may be slow on every node" in err
     assert file.run("cibadmin", "-Q", CIB_user="ann")[0] == 4
 
 
@@ -107,7 +107,7 @@ class Asked:
 
 
 def test_the_groups_of_the_user_that_root_names_go_with_the_request() -> None:
-    other = next(each for each in pwd.getpwall() if each.pw_name not in ("root", "hacluster"))
+    other = next(account for account in pwd.getpwall() if account.pw_name not in ("root", "hacluster"))
     call, _, _ = capturing_invocation("cibadmin", "-Q", environ={"CIB_user": other.pw_name})
     call.manager_transport = wire = Asked()
     assert pacemaker_commands.execute(call) == 0

@@ -66,9 +66,13 @@ def search(text: str, pipeline: str) -> tuple[int, str]:
 @pytest.mark.parametrize("form", ["--output-as=xml", "--as-xml"])
 @pytest.mark.parametrize("agent", [GALERA, REDIS, PGSQL])
 def test_an_instance_is_promoted_only_when_its_promotion_is_done(manager: FakeManager, agent: str, form: str) -> None:
-    for operations, found in ((PROMOTED, True), (PROMOTED + UNDER_WAY.format(task="promote"), False), ("", False)):
+    for operations, is_promoted in (
+        (PROMOTED, True),
+        (PROMOTED + UNDER_WAY.format(task="promote"), False),
+        ("", False),
+    ):
         with_operations(manager, operations)
-        assert (search(ask(manager, "crm_mon", "-1", form), agent)[0] == 0) is found
+        assert (search(ask(manager, "crm_mon", "-1", form), agent)[0] == 0) is is_promoted
 
 
 def test_the_configuration_may_come_through_a_pipe_without_a_schema() -> None:
@@ -107,8 +111,8 @@ def test_a_warning_with_a_percent_sign_hides_nothing_from_a_shells_printf(manage
 def test_values_are_cut_out_of_the_configuration_line_by_line(manager: FakeManager) -> None:
     """The RabbitMQ cluster agent does this."""
     with_operations(manager, "")
-    found = ask(manager, "cibadmin", "-Q", "--xpath", "//node_state[@crmd='online']//nvpair[@name='rmq-cookie']")
-    assert search(found, 'grep rmq-cookie | sed -n -e "s/^.*value=.\\(.*\\)\\".*$/\\1/p"') == (0, "a b\nc\n")
+    output = ask(manager, "cibadmin", "-Q", "--xpath", "//node_state[@crmd='online']//nvpair[@name='rmq-cookie']")
+    assert search(output, 'grep rmq-cookie | sed -n -e "s/^.*value=.\\(.*\\)\\".*$/\\1/p"') == (0, "a b\nc\n")
 
 
 def test_the_agent_of_the_dlm_sees_that_fencing_is_under_way(manager: FakeManager) -> None:

@@ -174,13 +174,13 @@ MISTAKES = {
 
 @pytest.mark.parametrize("name", MISTAKES)
 def test_an_error_is_reported_with_its_location(name: str) -> None:
-    text, told = MISTAKES[name]
+    text, expected = MISTAKES[name]
     code, lines = verify(text, "-V")
-    assert code == 78 and told in lines
+    assert code == 78 and expected in lines
     assert verify(text)[0] == 78
 
 
-def test_what_is_right_or_may_become_so_is_valid() -> None:
+def test_a_correct_or_merely_doubtful_cib_is_valid() -> None:
     assert verify(two_nodes(A), "-V") == (0, "")
     code, lines = verify(two_nodes(A, '<rsc_location id="l" rsc="a" node="n9" score="5"/>'), "-V")
     assert code == 0 and "notice: location constraint 'l' names node 'n9'" in lines
@@ -198,15 +198,15 @@ def test_nothing_is_simulated_on_what_does_not_validate(tmp_path: Path) -> None:
 def starts(text: str) -> dict[str, str | None]:
     graph = schedule(etree.fromstring(text), 1_700_000_000).graph
     done: set[int] = set()
-    found: dict[str, str | None] = {}
+    started: dict[str, str | None] = {}
     waiting = list(graph.synapses)
     # Collect the actions that can ever run.
     while ready := [synapse for synapse in waiting if set(synapse.inputs) <= done]:
         for synapse in ready:
             waiting.remove(synapse)
             done |= {action.id for action in synapse.actions}
-            found |= {action.resource or "": action.node for action in synapse.actions if action.operation == "start"}
-    return found
+            started |= {action.resource or "": action.node for action in synapse.actions if action.operation == "start"}
+    return started
 
 
 def test_a_rule_with_a_bad_date_means_nothing() -> None:
@@ -225,6 +225,6 @@ def test_a_loop_of_orders_starts_nothing() -> None:
     assert starts(two_nodes(AB, order(1, "a", "b") + order(2, "b", "a"))) == {}
 
 
-def test_what_must_and_must_not_be_together_is_not_together() -> None:
+def test_contradictory_colocations_start_only_one_resource() -> None:
     contradiction = together("c1", "a", "b") + together("c2", "b", "a", "-INFINITY")
     assert len(starts(two_nodes(AB, contradiction))) == 1

@@ -36,8 +36,8 @@ def styled(line: str, rules: object = _COLOUR_RULES) -> tuple[str, str] | None:
     """Return the first coloured text and its style, or None."""
     painted = colourize(line, rules)  # type: ignore[arg-type]
     assert re.sub(r"\033\[[\d;]*m", "", painted) == line
-    found = STYLE.search(painted)
-    return (found[2], found[1]) if found else None
+    match = STYLE.search(painted)
+    return (match[2], match[1]) if match else None
 
 
 @pytest.mark.parametrize(
@@ -129,7 +129,7 @@ def test_only_a_terminal_gets_colours(
         ("-1", "--output-to=f"),
     ],
 )
-def test_what_programs_read_has_no_colours(words: tuple[str, ...], tmp_path: Path) -> None:
+def test_machine_readable_output_has_no_colours(words: tuple[str, ...], tmp_path: Path) -> None:
     with FakeManager(str(tmp_path)):
         call, out, _ = capturing_invocation(
             "crm_mon", *words, environ={"QUORATE_RUN": str(tmp_path), "TERM": "xterm"}, cwd=str(tmp_path)

@@ -266,7 +266,7 @@ def test_crm_mon_writes_xml_html_and_files(shell: Shell) -> None:
     assert "Node List" in (shell.path.parent / "out.txt").read_text()
 
 
-def test_what_needs_a_cluster_says_so(shell: Shell) -> None:
+def test_commands_that_need_a_cluster_exit_with_102(shell: Shell) -> None:
     for call in (
         ["crmadmin", "-D"],
         ["crm_node", "-l"],
@@ -283,8 +283,8 @@ def test_crm_ticket_grants_only_by_force_and_unknown_names_exit_with_105(shell: 
     assert shell.ok("crm_ticket", "-t", "T", "-G", "granted") == "true\n"
     assert shell.ok("crm_ticket", "-l").startswith("T\tgranted           last-granted='")
     for action in (("-G", "granted"), ("-q",), ("-C", "--force")):
-        told = etree.fromstring(shell.ok("crm_ticket", "-t", "T", *action, "--output-as=xml"))
-        assert told.find("status[@code='0']") is not None and (len(told) == 2) == (action[0] != "-C")
+        document = etree.fromstring(shell.ok("crm_ticket", "-t", "T", *action, "--output-as=xml"))
+        assert document.find("status[@code='0']") is not None and (len(document) == 2) == (action[0] != "-C")
     shell.ok("crm_ticket", "-t", "T", "-g", "--force")
     assert shell.ok("crm_ticket", "-t", "T", "-C", "--force") == "Cleaned up T\n"
     assert shell.run("crm_ticket", "-c")[0] == 105
@@ -296,9 +296,9 @@ def test_a_ticket_takes_all_orders_of_one_call(shell: Shell) -> None:
     """booth sets the ticket together with its owner, expiry and term."""
 
     def state() -> dict[str, str]:
-        found = etree.fromstring(shell.path.read_bytes()).find("status/tickets/ticket_state")
-        assert found is not None
-        return {str(name): str(value) for name, value in found.attrib.items() if name != "last-granted"}
+        ticket = etree.fromstring(shell.path.read_bytes()).find("status/tickets/ticket_state")
+        assert ticket is not None
+        return {str(name): str(value) for name, value in ticket.attrib.items() if name != "last-granted"}
 
     shell.ok(
         "crm_ticket", "-t", "T", "-g", "--force", "-S", "owner", "-v1", "-S", "expires", "-v2", "-S", "term", "-v3"

@@ -63,7 +63,7 @@ from .fake_manager import CIB, FakeManager
         ),
     ],
 )
-def test_what_an_administrator_must_know_first(name: str, told: tuple[str, ...]) -> None:
+def test_the_headlines_match_each_cluster_state(name: str, told: tuple[str, ...]) -> None:
     state, more, _ = MATRIX[name]
     at = AT + 605 if "10 minutes" in "".join(told) else NOW
     assert headlines(state.cib.root, at, state.reply(**more)) == told
@@ -89,7 +89,7 @@ def test_both_commands_begin_with_it(tmp_path: Path) -> None:
         assert run(tmp_path, "--simple-status") == "CLUSTER WARN: web is down (`quorate explain web`)\n"
 
 
-def test_what_is_waited_for_stands_above_what_the_next_loss_would_cost() -> None:
+def test_a_current_wait_is_listed_above_the_cost_of_the_next_loss() -> None:
     state, more, _ = MATRIX["a node is lost with its services"]
     first, second = build_status(state.cib.root, LocalTime(NOW, UTC), reply=state.reply(**more)).top_lines
     assert first.startswith("n2 was lost and is not fenced") and second.startswith(

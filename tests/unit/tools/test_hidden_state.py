@@ -55,8 +55,8 @@ def test_crm_mon_begins_with_the_acl_notice(place: Path) -> None:
 
 def test_explain_does_not_say_that_it_is_stopped(place: Path) -> None:
     for args in (["web"], []):
-        told = CliRunner(env={"QUORATE_RUN": str(place)}).invoke(explain, args)
-        assert TOLD in told.output and "stopped" not in told.output.lower()
+        result = CliRunner(env={"QUORATE_RUN": str(place)}).invoke(explain, args)
+        assert TOLD in result.output and "stopped" not in result.output.lower()
 
 
 def test_a_node_that_has_not_joined_yet_hides_nothing(manager: FakeManager, place: Path) -> None:

@@ -62,7 +62,7 @@ def values(cib: Path, attribute: str) -> dict[str, str | None]:
 
 @pytest.mark.parametrize("resource", sorted(NAMES))
 @pytest.mark.parametrize("command", ["crm_resource", "crm"])
-def test_what_is_stopped_is_stopped_with_all_that_is_inside(cib: Path, resource: str, command: str) -> None:
+def test_stopping_a_container_stops_everything_inside(cib: Path, resource: str, command: str) -> None:
     words = (
         ["-r", resource, "-m", "-p", "target-role", "-v", "Stopped"]
         if command == "crm_resource"
@@ -76,7 +76,7 @@ def test_what_is_stopped_is_stopped_with_all_that_is_inside(cib: Path, resource:
 
 
 @pytest.mark.parametrize("resource", sorted(NAMES))
-def test_what_is_deleted_is_gone_inside_too(cib: Path, resource: str) -> None:
+def test_a_deleted_meta_attribute_is_deleted_inside_too(cib: Path, resource: str) -> None:
     assert run(cib, "crm_resource", "-r", resource, "-m", "-p", "is-managed", "-v", "false")[0] == 0
     inner = NAMES[resource].split()[0]
     assert run(cib, "crm_resource", "-r", inner, "-m", "-p", "is-managed", "-v", "false", "--force")[0] == 0
@@ -113,8 +113,8 @@ def test_groups_that_go_with_it_are_changed_whole(cib: Path) -> None:
     )
     cib.write_text(text)
     assert run(cib, "crm_resource", "-r", "c1", "-m", "-p", "target-role", "-v", "Stopped", "--recursive")[0] == 0
-    found = values(cib, "target-role")
-    assert {found[name] for name in ("p1", *NAMES["web"].split())} == {"Stopped"}
+    roles = values(cib, "target-role")
+    assert {roles[name] for name in ("p1", *NAMES["web"].split())} == {"Stopped"}
 
 
 def test_a_stop_without_effect_is_reported(cib: Path) -> None:

@@ -21,7 +21,7 @@ class Counted(BytesIO):
         return data
 
 
-def test_no_more_is_read_than_the_bound(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_more_is_read_than_the_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(invocation, "INPUT_BYTES_MAX", 1000)
     file = Counted(bytes(5000))
     with pytest.raises(OSError, match="x is larger than"):
@@ -30,7 +30,7 @@ def test_no_more_is_read_than_the_bound(monkeypatch: pytest.MonkeyPatch) -> None
     assert invocation.read_bounded(Counted(bytes(1000)), "x") == bytes(1000)
 
 
-def test_a_configuration_file_has_the_same_bound(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_configuration_file_has_the_same_limit(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(invocation, "INPUT_BYTES_MAX", 100)
     done = Shell(tmp_path).run("configure", "show")
     assert done.code == 1 and "is larger than" in done.err

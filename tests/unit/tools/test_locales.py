@@ -14,7 +14,7 @@ from tests.unit.tools.shell.shells import CIB
 
 
 @pytest.mark.parametrize("words", [("cibadmin", "--query"), ("crm", "configure", "show")])
-def test_what_is_saved_is_utf8_in_every_locale(words: tuple[str, ...], tmp_path: Path):
+def test_saved_output_is_utf8_in_every_locale(words: tuple[str, ...], tmp_path: Path):
     (tmp_path / "cib.xml").write_text(CIB.replace('id="a"', 'id="a" description="für 主库"'), encoding="utf-8")
     environment = {"CIB_file": str(tmp_path / "cib.xml"), "PYTHONIOENCODING": "latin-1", "PATH": "/usr/bin:/bin"}
     done = subprocess.run(

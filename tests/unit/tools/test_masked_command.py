@@ -27,7 +27,7 @@ from quorate.tools.masks import COMMAND_LINE_CHARACTERS_MAX, mask_command_line
         ("crm|node|attribute|n1|set|rack|a b", "crm node attribute n1 set rack 'a b'"),
     ],
 )
-def test_it_says_what_was_done_and_no_secret(words: str, kept: str | None) -> None:
+def test_the_command_is_kept_without_its_secrets(words: str, kept: str | None) -> None:
     name, *args = words.split("|")
     text = mask_command_line(name, args)
     assert "hush" not in text

@@ -73,8 +73,8 @@ def test_an_incident_masks_a_command_that_an_earlier_release_recorded() -> None:
 
 
 def test_an_incident_masks_the_url_in_an_attribute() -> None:
-    told = incident_entries._format_attribute("source", "https://anna:tiger@example.org/")
-    assert "https://anna:******@example.org/" in told
+    text = incident_entries._format_attribute("source", "https://anna:tiger@example.org/")
+    assert "https://anna:******@example.org/" in text
 
 
 @pytest.mark.parametrize("password", ["mysecret=1x", "password1=", "tiger-token=="])

@@ -45,9 +45,9 @@ CIB = (
     "name", ["single", "group", "first", "second", "clone", "member", "member:0", "far", "borrows"]
 )
 def test_a_narrowed_cib_gives_the_same_locations(name: str) -> None:
-    found = places(CIB.encode(), name, narrowed=True)
-    assert found == places(CIB.encode(), name, narrowed=False)
-    assert bool(found) == (name != "borrows")
+    locations = places(CIB.encode(), name, narrowed=True)
+    assert locations == places(CIB.encode(), name, narrowed=False)
+    assert bool(locations) == (name != "borrows")
 
 
 def test_the_others_are_left_out() -> None:

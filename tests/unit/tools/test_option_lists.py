@@ -28,12 +28,12 @@ def test_the_xml_describes_every_option_as_metadata_of_an_agent(
     root = etree.fromstring(listed(command, "--list-options", kind, "--output-as", "xml"))
     holder = root.find("resource-agent")
     assert holder is not None and holder.get("name") == agent and holder.findtext("version") == "1.1"
-    found = {each.get("name"): each for each in holder.iterfind("parameters/parameter")}
-    assert option in found
-    for each in found.values():
-        assert each.findtext("shortdesc") and each.findtext("longdesc")
-        assert each.get("advanced") in ("0", "1") and each.get("generated") in ("0", "1")
-        content = each.find("content")
+    by_name = {parameter.get("name"): parameter for parameter in holder.iterfind("parameters/parameter")}
+    assert option in by_name
+    for parameter in by_name.values():
+        assert parameter.findtext("shortdesc") and parameter.findtext("longdesc")
+        assert parameter.get("advanced") in ("0", "1") and parameter.get("generated") in ("0", "1")
+        content = parameter.find("content")
         assert content is not None
         assert (content.get("type") == "select") == bool(content.findall("option"))
 

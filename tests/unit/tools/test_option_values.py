@@ -25,17 +25,17 @@ def attribute(path: Path, name: str, value: str) -> tuple[int, str]:
 
 @pytest.fixture
 def path(tmp_path: Path) -> Path:
-    found = tmp_path / "cib.xml"
-    found.write_text(two_nodes(A))
-    return found
+    file = tmp_path / "cib.xml"
+    file.write_text(two_nodes(A))
+    return file
 
 
 @pytest.mark.parametrize(
     ("name", "value"), [("stonith-enabled", "ture"), ("no-quorum-policy", "frezee"), ("dc-deadtime", "soon")]
 )
 def test_crm_attribute_sets_an_invalid_value_and_says_what_applies(path: Path, name: str, value: str) -> None:
-    code, told = attribute(path, name, value)
-    assert code == 0 and f"{name}='{value}'" in told and has_message(told, "values.default-holds")
+    code, err = attribute(path, name, value)
+    assert code == 0 and f"{name}='{value}'" in err and has_message(err, "values.default-holds")
     assert f'value="{value}"' in path.read_text()
 
 
@@ -45,10 +45,10 @@ def test_crm_attribute_takes_any_case(path: Path) -> None:
 
 
 def test_names_without_a_reader_are_set_with_a_warning(path: Path) -> None:
-    code, told = attribute(path, "my-own", "x")
-    assert code == 0 and has_message(told, "values.unknown", name="'my-own'")
-    code, told = attribute(path, "stonith-max-attempts", "3")
-    assert code == 0 and "no effect here" in told and "never given up" in told
+    code, err = attribute(path, "my-own", "x")
+    assert code == 0 and has_message(err, "values.unknown", name="'my-own'")
+    code, err = attribute(path, "stonith-max-attempts", "3")
+    assert code == 0 and "no effect here" in err and "never given up" in err
     assert attribute(path, "last-lrm-refresh", "1")[1] == ""
 
 
@@ -112,13 +112,13 @@ def test_the_shell_refuses_a_misspelt_option(path: Path) -> None:
 
 def test_a_misspelt_meta_attribute_is_set_with_a_warning(path: Path) -> None:
     """Pacemaker's commands accept it too. The value that applies instead is reported at once."""
-    told = "resource a: is-managed='ture': must be true or false; it counts as false"
+    warning = "resource a: is-managed='ture': must be true or false; it counts as false"
     environ = {"CIB_file": str(path)}
     call, _, err = capturing_invocation(
         "crm_resource", "-r", "a", "--meta", "-p", "is-managed", "-v", "ture", environ=environ
     )
-    assert execute(call) == 0 and told in err.getvalue()
-    assert told in verify_cib(path.read_bytes(), 0)[1]
+    assert execute(call) == 0 and warning in err.getvalue()
+    assert warning in verify_cib(path.read_bytes(), 0)[1]
     call, out, err = capturing_invocation(
         "crm", "configure", "clone", "c", "a", "meta", "interleave=yse", environ=environ
     )
@@ -128,9 +128,9 @@ def test_a_misspelt_meta_attribute_is_set_with_a_warning(path: Path) -> None:
 
 def test_an_option_that_another_name_overrides_is_reported(path: Path) -> None:
     assert attribute(path, "fencing-enabled", "false") == (0, "")
-    code, told = attribute(path, "stonith-enabled", "true")
+    code, err = attribute(path, "stonith-enabled", "true")
     assert code == 0 and has_message(
-        told, "values.overruled", name="stonith-enabled", value="true", winner="fencing-enabled", counts="false"
+        err, "values.overruled", name="stonith-enabled", value="true", winner="fencing-enabled", counts="false"
     )
     assert "stonith-enabled=true has no effect" in verify(path.read_text(), "-V")[1]
     assert attribute(path, "stonith-enabled", "false") == (0, "")

@@ -30,7 +30,7 @@ def test_every_command_has_a_page_and_completions() -> None:
     assert len(FILES) == 4 * (len(COMPAT_COMMANDS) + 1)
 
 
-def test_what_is_installed_is_what_the_tables_make() -> None:
+def test_the_installed_pages_match_the_tables() -> None:
     """`make docs` regenerates the files."""
     assert {path: (SHARE / path).read_text() for path in FILES} == FILES
     kinds = ("man", "bash-completion", "zsh", "fish")

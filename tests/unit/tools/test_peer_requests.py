@@ -24,16 +24,16 @@ def impatient(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_a_node_whose_answer_was_lost_is_asked_again_for_the_same() -> None:
     """The node stored the secret, but left before it could reply."""
-    asked = []
+    requests = []
 
     def ask(_: object, work: courier.PeerTask, nodes: tuple[str, ...] | None) -> PeerAnswers:
-        asked.append((work, nodes))
+        requests.append((work, nodes))
         return PeerAnswers(
             answers={"n1": KEPT, "n2": refusal_answer(courier.NODE_LEFT_PROBLEM)} if nodes is None else {"n2": KEPT}
         )
 
     assert peer_requests.ask_until_answered({}, WORK, None, ask).answers == {"n1": KEPT, "n2": KEPT}
-    assert asked == [
+    assert requests == [
         (courier.StoreSecretsRequest(secrets=(SECRET,)), None),
         (courier.StoreSecretsRequest(secrets=(SECRET,)), ("n2",)),
     ]
@@ -57,10 +57,10 @@ def test_the_answer_of_this_node_can_be_lost_too() -> None:
     "reason", [refusal_answer(courier.NODE_OFFLINE_PROBLEM), NodeAnswer(problem="the disk is full")]
 )
 def test_a_permanent_error_is_returned_at_once(reason: NodeAnswer) -> None:
-    asked = []
+    requests = []
 
     def ask(*words: object) -> PeerAnswers:
-        asked.append(words)
+        requests.append(words)
         return PeerAnswers(answers={"n1": reason})
 
-    assert peer_requests.ask_until_answered({}, WORK, None, ask).answers == {"n1": reason} and len(asked) == 1
+    assert peer_requests.ask_until_answered({}, WORK, None, ask).answers == {"n1": reason} and len(requests) == 1

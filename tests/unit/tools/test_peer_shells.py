@@ -33,14 +33,14 @@ def test_a_file_is_changed_in_place_so_that_an_open_descriptor_sees_it(tmp_path:
             text = reader.read()
             assert f'value="{word}"' in text
             assert text.rstrip().endswith("</cib>")
-    assert [each.name for each in tmp_path.iterdir()] == ["cib.xml"]
+    assert [entry.name for entry in tmp_path.iterdir()] == ["cib.xml"]
 
 
 def test_a_configuration_alone_does_not_make_nodes_unclean(tmp_path: Path) -> None:
     """crmsh verifies a pending commit without the status section."""
-    for status, code, said in (("", 0, ""), ("<status/>", 78, "node1 is unclean")):
+    for status, code, expected in (("", 0, ""), ("<status/>", 78, "node1 is unclean")):
         call, out, err = capturing_invocation(
             "crm_verify", "--verbose", "-p", environ={"TZ": "UTC"}, stdin=(CIB % status).encode(), cwd=str(tmp_path)
         )
         assert pacemaker_commands.execute(call) == code, (out.getvalue(), err.getvalue())
-        assert said in err.getvalue()
+        assert expected in err.getvalue()

@@ -22,18 +22,22 @@ def wrong(command: str) -> str:
 
 
 def test_every_printed_command_is_valid() -> None:
-    found = printed()
-    assert len({each.text for each in found}) > 120  # make sure that the search finds them
+    mentions = printed()
+    assert len({mention.text for mention in mentions}) > 120  # make sure that the search finds them
     assert [
-        f"{each.place}: `{each.text}`: {why}" for each in found if each.text not in NAMED and (why := wrong(each.text))
+        f"{mention.place}: `{mention.text}`: {why}"
+        for mention in mentions
+        if mention.text not in NAMED and (why := wrong(mention.text))
     ] == []
 
 
 def test_every_documented_command_is_valid() -> None:
     root = SOURCE.parents[1]
-    found = [each for page in [root / "README.md", *sorted((root / "docs").glob("*.md"))] for each in documented(page)]
-    assert len(found) > 300
-    mistakes = [(each.place, each.text, wrong(each.text)) for each in found]
+    mentions = [
+        mention for page in [root / "README.md", *sorted((root / "docs").glob("*.md"))] for mention in documented(page)
+    ]
+    assert len(mentions) > 300
+    mistakes = [(mention.place, mention.text, wrong(mention.text)) for mention in mentions]
     passed = ("Missing", "File ")  # a page may omit a command's arguments, or name a file that only its reader has
     assert [one for one in mistakes if one[2] and not one[2].startswith(passed)] == []
 

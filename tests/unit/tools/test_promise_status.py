@@ -23,8 +23,8 @@ PAUSE = "; no watchdog protects a paused virtual machine"
 
 def entries(*promises: Promise) -> tuple[NodePromise, ...]:
     return tuple(
-        NodePromise(node=f"n{n}", promise=each, failover_ms=9_570, is_assumed=False)
-        for n, each in enumerate(promises, 1)
+        NodePromise(node=f"n{n}", promise=promise, failover_ms=9_570, is_assumed=False)
+        for n, promise in enumerate(promises, 1)
     )
 
 
@@ -92,7 +92,9 @@ def test_the_banner_says_whether_a_promise_replaces_fencing() -> None:
         )
         assert node.ask(change).rc == 0
         return {
-            said.code for said in node.ask(StatusQuery(serial=2)).banner_messages if said.code.endswith("fencing-off")
+            banner.code
+            for banner in node.ask(StatusQuery(serial=2)).banner_messages
+            if banner.code.endswith("fencing-off")
         }
 
     assert banners() == {"manager.fencing-off"}

@@ -72,7 +72,7 @@ def test_settings_that_are_valid_for_their_schema_are_accepted(text: str) -> Non
 
 
 def test_a_promotable_clone_may_be_told_to_promote() -> None:
-    told = meta("a", target_role="Promoted")
-    clone = f'<clone id="c">{meta("c", promotable="true")}{primitive("a", told)}</clone>'
+    role = meta("a", target_role="Promoted")
+    clone = f'<clone id="c">{meta("c", promotable="true")}{primitive("a", role)}</clone>'
     text = one_node().replace(primitive("a"), clone, 1)
     assert "Promoted" in text and list(find_obsolete_settings(etree.fromstring(text))) == []

@@ -98,13 +98,15 @@ def test_both_clients_send_the_same_call(server: ToolServer, monkeypatch: pytest
         "PATHS": "/",
     }.items():
         monkeypatch.setenv(name, value)
-    told = []
+    outputs = []
     for is_plain in (False, True):
         monkeypatch.setenv("QUORATE_PLAIN", "1") if is_plain else monkeypatch.delenv("QUORATE_PLAIN", raising=False)
         result = run(server, "--all", "", "a\nb", "ü' \\", "-x", "$HOME")
         assert (result.returncode, result.stderr) == (0, b"")
-        told.append(result.stdout.decode())
-    assert told[0] == told[1] and "no_SUCH" in told[0] and "PLAIN" not in told[0] and "PATHS" not in told[0]
+        outputs.append(result.stdout.decode())
+    assert (
+        outputs[0] == outputs[1] and "no_SUCH" in outputs[0] and "PLAIN" not in outputs[0] and "PATHS" not in outputs[0]
+    )
 
 
 @pytest.mark.parametrize(
@@ -399,7 +401,7 @@ def test_words_that_are_not_utf_8(tmp_path: Path) -> None:
         (tmp_path / name).write_text('<primitive id="x" class="ocf" provider="pacemaker" type="Dummy"/>')
         created = run(instance, "-C", "-o", "resources", "-x", name, name="cibadmin")
         assert (created.returncode, created.stderr) == (0, b"")
-        commands = [each.command for each in manager.asked if isinstance(each, protocol.CibChange)]
+        commands = [request.command for request in manager.asked if isinstance(request, protocol.CibChange)]
         assert commands == ["cibadmin -C -o resources -x 'a b?.xml'"]
         refused = run(instance, "-n", "a", "-U", os.fsdecode(b"\xff"), name="attrd_updater")
         assert (refused.returncode, refused.stderr) == (65, b"attrd_updater: '\\udcff' is not UTF-8 text\n")
@@ -411,9 +413,9 @@ def test_unauthorized_users_cannot_take_connection_slots(server: ToolServer) -> 
     """Each connection holds one of CALLS_MAX slots until it sends its request, so agents would wait behind unauthorized
     users.
     """
-    for each in (Path(server.directory), *Path(server.directory).parents):
-        if not each.stat().st_mode & 0o001:
-            each.chmod(each.stat().st_mode | 0o011)
+    for directory in (Path(server.directory), *Path(server.directory).parents):
+        if not directory.stat().st_mode & 0o001:
+            directory.chmod(directory.stat().st_mode | 0o011)
     program = (
         "import os, socket, sys; os.setgroups([]); os.setgid(65534); os.setuid(65534)\n"
         "try:\n    socket.socket(socket.AF_UNIX).connect(sys.argv[1])\nexcept PermissionError:\n    print('refused')\n"

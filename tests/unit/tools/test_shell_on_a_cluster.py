@@ -43,8 +43,8 @@ def crm(manager: FakeManager, *words: str, stdin: bytes = b"", at_terminal: bool
     "words", [("erase",), ("load", "replace", "-"), ("load", "push", "-"), ("filter", "sed /web/d"), ("delete", "web")]
 )
 def test_running_resources_are_not_removed_as_a_side_effect(manager: FakeManager, words: tuple[str, ...]) -> None:
-    code, _, said = crm(manager, "configure", *words, stdin=OTHERS)
-    assert code == 1 and "web is running on node1; stop it first: crm resource stop web" in said
+    code, _, err = crm(manager, "configure", *words, stdin=OTHERS)
+    assert code == 1 and "web is running on node1; stop it first: crm resource stop web" in err
     assert resources(manager) == ["web"]
     assert crm(manager, "-F", "configure", *words, stdin=OTHERS)[0] == 0
     assert "web" not in resources(manager)
@@ -69,8 +69,8 @@ def test_levels_may_be_shortened(manager: FakeManager) -> None:
 
 def test_a_fail_count_is_set_to_nothing_but_0(manager: FakeManager) -> None:
     assert crm(manager, "resource", "failcount", "web", "set", "node1", "0")[0] == 0
-    code, _, said = crm(manager, "resource", "failcount", "web", "set", "node1", "7")
-    assert code == 1 and "can only be set to 0" in said
+    code, _, err = crm(manager, "resource", "failcount", "web", "set", "node1", "7")
+    assert code == 1 and "can only be set to 0" in err
 
 
 def test_options_of_crm_mon_are_taken(manager: FakeManager) -> None:
@@ -135,8 +135,8 @@ def test_a_change_undoes_none_that_came_in_between(
         commit(staged, **how)
 
     monkeypatch.setattr(StagedCib, "commit", late)
-    code, _, said = crm(manager, "configure", *mine)
-    assert code and "changed by somebody else" in said and "same places" in said
+    code, _, err = crm(manager, "configure", *mine)
+    assert code and "changed by somebody else" in err and "same places" in err
     assert after == [manager.cib.serialize()]
 
 

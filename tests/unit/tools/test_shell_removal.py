@@ -70,16 +70,16 @@ def test_a_refusal_is_shown_in_the_format_of_the_shell(manager: FakeManager, typ
     assert typed == [["node", "remove", "node1", "--stop", "--yes", "--force"]]
 
 
-def test_one_that_only_the_configuration_knows_is_forgotten(manager: FakeManager, typed: list[list[str]]) -> None:
+def test_a_node_that_only_the_cib_knows_is_removed_from_it(manager: FakeManager, typed: list[list[str]]) -> None:
     assert crm(manager, "cluster remove old")[0] == 0
-    assert [each.node for each in manager.asked if isinstance(each, protocol.NodeRemovalRequest)] == ["old"]
+    assert [request.node for request in manager.asked if isinstance(request, protocol.NodeRemovalRequest)] == ["old"]
     assert typed == []
 
 
 def test_removing_a_node_only_from_the_cib_warns_that_it_keeps_its_vote(manager: FakeManager) -> None:
     """Like Pacemaker's command, it leaves the node list alone."""
-    said = "node2 still has its vote; to remove it permanently: quorate node remove node2\n"
-    assert crm(manager, "--remove node2", command="crm_node") == (0, "", said)
+    warning = "node2 still has its vote; to remove it permanently: quorate node remove node2\n"
+    assert crm(manager, "--remove node2", command="crm_node") == (0, "", warning)
     assert crm(manager, "--remove remote1", command="crm_node") == (0, "", "")
 
 

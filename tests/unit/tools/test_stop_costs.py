@@ -43,7 +43,7 @@ class Manager(FakeManager):
         return answer
 
     def stopped(self) -> list[str | None]:
-        return [each.node for each in self.asked if isinstance(each, protocol.ShutdownRequest)]
+        return [request.node for request in self.asked if isinstance(request, protocol.ShutdownRequest)]
 
 
 @pytest.fixture
@@ -73,15 +73,15 @@ def answer_with(monkeypatch: pytest.MonkeyPatch, text: str) -> None:
 
 
 def test_a_script_that_stops_one_node_is_asked_nothing(manager: Manager) -> None:
-    said = "INFO: node1 is asked to hand over its resources and leave\n"
-    assert run(manager, "crm", "cluster", "stop", "node1") == (0, said, "")
+    notice = "INFO: node1 is asked to hand over its resources and leave\n"
+    assert run(manager, "crm", "cluster", "stop", "node1") == (0, notice, "")
     assert manager.stopped() == ["node1"]
     assert isinstance(manager.asked[-1], protocol.StatusQuery)  # the command waits
 
 
 def test_all_nodes_cost_the_services(manager: Manager, monkeypatch: pytest.MonkeyPatch) -> None:
-    code, _, said = run(manager, "crm", "cluster", "stop", "--all")
-    assert code == 1 and "after this no node is left: web stops" in said and "--force" in said
+    code, _, err = run(manager, "crm", "cluster", "stop", "--all")
+    assert code == 1 and "after this no node is left: web stops" in err and "--force" in err
     answer_with(monkeypatch, "n")
     assert run(manager, "crm", "cluster", "stop", "node1", "node2", answer="n")[0] == 1
     assert manager.stopped() == []
@@ -115,8 +115,8 @@ def test_a_primary_by_the_store_is_a_cost_and_a_claim_is_none(
     assert stop.callback is not None
     assert stop.callback(config=None, node="node2", timeout_s=9, force=False) == 107
     assert has_message(capsys.readouterr().err, "store.primary-is-demoted")
-    code, _, said = run(manager, "crm", "cluster", "stop", "node2")
-    assert code == 1 and has_message(said, "store.primary-is-demoted", node="node2")
+    code, _, err = run(manager, "crm", "cluster", "stop", "node2")
+    assert code == 1 and has_message(err, "store.primary-is-demoted", node="node2")
     assert run(manager, "crm", "cluster", "stop", "node1")[0] == 0 and manager.stopped() == ["node1"]
 
 
@@ -131,7 +131,7 @@ def test_an_arbiter_is_asked_before_a_node_goes_where_quorum_rests_on_it(
     token.chmod(0o600)
     config = tmp_path / "quorate.toml"
     text = config.read_text().replace("two_node = true", "")
-    told = (
+    warning = (
         "after this 1 of 2 nodes is left; quorum is kept with the vote of office"
         if answers
         else "1 of 2 nodes is left: no quorum"
@@ -141,9 +141,9 @@ def test_an_arbiter_is_asked_before_a_node_goes_where_quorum_rests_on_it(
         config.write_text(f'{text}[[arbiters]]\nname = "office"\nkind = "lock"\n[arbiters.options]\n{options}')
         assert stop.callback is not None
         assert stop.callback(config=None, node="node2", timeout_s=9, force=False) == (0 if answers else 107)
-        assert told in capsys.readouterr().err
-        code, _, said = run(manager, "crm", "cluster", "stop", "node2")
-        assert (code == 0) is answers and told in said
+        assert warning in capsys.readouterr().err
+        code, _, err = run(manager, "crm", "cluster", "stop", "node2")
+        assert (code == 0) is answers and warning in err
     assert manager.stopped() == ["node2", "node2"] * answers
 
 
@@ -151,7 +151,7 @@ def test_standby_warns_and_proceeds(manager: Manager, monkeypatch: pytest.Monkey
     """As with Pacemaker, a script is not prompted. A user at a terminal gets a chance to cancel."""
     assert run(manager, "crm_standby", "-N", "node2", "-v", "on") == (0, "", "")
     answer_with(monkeypatch, "n")
-    code, _, said = run(manager, "crm_standby", "-N", "node1", "-v", "on", answer="n")
-    assert code == 107 and "nothing was changed" in said
-    code, _, said = run(manager, "crm", "node", "standby", "node1")
-    assert code == 0 and "with node1 in standby no node can run web" in said
+    code, _, err = run(manager, "crm_standby", "-N", "node1", "-v", "on", answer="n")
+    assert code == 107 and "nothing was changed" in err
+    code, _, err = run(manager, "crm", "node", "standby", "node1")
+    assert code == 0 and "with node1 in standby no node can run web" in err

@@ -165,8 +165,8 @@ def test_scripts_get_a_value_as_it_is(file: Path, command: str) -> None:
 
 
 def test_json_is_exact(file: Path) -> None:
-    told = json.loads(shown(file, "crm_mon --output-as=json")[0])
-    assert HOSTILE in json.dumps(told, ensure_ascii=False).replace("\\n", "\n").replace("\\t", "\t")
+    data = json.loads(shown(file, "crm_mon --output-as=json")[0])
+    assert HOSTILE in json.dumps(data, ensure_ascii=False).replace("\\n", "\n").replace("\\t", "\t")
 
 
 def test_a_page_has_text_as_text(file: Path) -> None:
@@ -183,7 +183,7 @@ def test_a_listing_that_is_loaded_again_says_the_same(file: Path, tmp_path: Path
     assert "ERROR" not in shown(file, f"crm configure load replace {tmp_path / 'listing'}")[1]
     after = etree.parse(file).find("configuration/resources")
     assert after is not None
-    descriptions = [[each.get("description") for each in found.iter(etree.Element)] for found in (before, after)]
+    descriptions = [[element.get("description") for element in tree.iter(etree.Element)] for tree in (before, after)]
     assert descriptions[0] == descriptions[1] and HOSTILE in descriptions[0]
 
 
@@ -223,7 +223,7 @@ def test_text_from_a_manager_forges_nothing(tmp_path: Path) -> None:
             assert not forges(err.getvalue())
 
 
-def test_what_an_arbiter_says_is_one_line() -> None:
+def test_text_from_an_arbiter_is_one_line() -> None:
     row = {
         "name": "lock",
         "kind": "lock",

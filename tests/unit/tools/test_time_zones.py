@@ -53,10 +53,10 @@ def run(file: Path, zone: str, *words: str) -> tuple[int, str]:
     ],
 )
 def test_rules_hold_by_the_callers_clock(directory: Path, rule: str, zone: str, date: str, holds: bool) -> None:
-    code, told = run(directory / rule, zone, "crm_rule", "-c", "-r", "r", "-d", date)
-    assert (code == 0) == holds, told
-    code, told = run(directory / rule, zone, "crm_simulate", "-S", "-x", str(directory / rule), "-t", date)
-    assert code == 0 and ("start on n1" not in told) == holds, told
+    code, output = run(directory / rule, zone, "crm_rule", "-c", "-r", "r", "-d", date)
+    assert (code == 0) == holds, output
+    code, output = run(directory / rule, zone, "crm_simulate", "-S", "-x", str(directory / rule), "-t", date)
+    assert code == 0 and ("start on n1" not in output) == holds, output
 
 
 def test_the_present_is_local_too(directory: Path) -> None:
@@ -71,11 +71,11 @@ def test_the_present_is_local_too(directory: Path) -> None:
 
 
 def test_a_spec_says_on_which_side_of_it_a_date_is(directory: Path) -> None:
-    found = [
+    results = [
         run(directory / "night", "UTC", "crm_rule", "-c", "-r", "r", "-d", f"{year}-12-20 12:00")
         for year in (2025, 2026, 2027)
     ]
-    assert found == [
+    assert results == [
         (111, "Rule r has not yet taken effect\n"),
         (110, "Rule r is expired\n"),
         (110, "Rule r is expired\n"),

@@ -50,8 +50,8 @@ def test_the_first_files_of_a_node(tmp_path: Path, umask: int) -> None:
     ]
     nodes = ["--cluster", "c", "--node", "n1=127.0.0.1", "--node", "n2=127.0.0.2", "--this", "n1"]
     assert run(umask, "quorate.command", "keygen", f"{tmp_path}/etc/quorate/authkey").returncode == 0
-    made = run(umask, "quorate.command", "init", *nodes, *places, **config)
-    assert made.returncode == 0, made.stderr
+    result = run(umask, "quorate.command", "init", *nodes, *places, **config)
+    assert result.returncode == 0, result.stderr
     assert modes(tmp_path) == {
         "etc": 0o755,
         "etc/quorate": 0o755,
@@ -97,9 +97,9 @@ def test_copies_of_the_configuration_are_private(tmp_path: Path, umask: int) -> 
         ).returncode
         == 0
     )
-    found = modes(tmp_path)
-    assert found["shadows/shadow.one"] == found["shadows/shadow.two"] == 0o600
-    assert found["shadows"] == 0o750 & ~umask and found["page"] == 0o644 & ~umask
+    actual = modes(tmp_path)
+    assert actual["shadows/shadow.one"] == actual["shadows/shadow.two"] == 0o600
+    assert actual["shadows"] == 0o750 & ~umask and actual["page"] == 0o644 & ~umask
 
 
 def test_inputs_of_the_scheduler_are_private(tmp_path: Path) -> None:
@@ -156,14 +156,14 @@ def test_which_calls_write_files(words: str, writes: bool) -> None:
 def test_other_writers_of_a_file_that_names_root_commands_are_described(tmp_path: Path) -> None:
     path = tmp_path / "quorate.toml"
     path.write_text("")
-    for mode, said in (
+    for mode, expected in (
         (0o644, ""),
         (0o600, ""),
         (0o666, "is world-writable"),
         (0o646, "is world-writable"),
     ):
         path.chmod(mode)
-        assert in_words(check.describe_other_writers(path)) == said
+        assert in_words(check.describe_other_writers(path)) == expected
     tmp_path.chmod(0o777)
     assert in_words(check.describe_other_writers(tmp_path)) == "is world-writable"
     tmp_path.chmod(0o1777)

@@ -223,13 +223,13 @@ class Late(Cluster):
 def test_a_home_that_boots_late_gets_its_service_back_all_the_same(
     monkeypatch: pytest.MonkeyPatch, is_cleared: bool
 ) -> None:
-    cluster, said = Late(monkeypatch), list[str]()
+    cluster, messages = Late(monkeypatch), list[str]()
     if is_cleared:  # as if by `crm resource clear` during the drill
         cluster.happens, cluster.fails_at = lambda: setattr(cluster, "way", b""), 1
-    done = DrillRunner(plan(), cluster, None, said.append).run(DRILL)  # type: ignore[arg-type]
+    done = DrillRunner(plan(), cluster, None, messages.append).run(DRILL)  # type: ignore[arg-type]
     assert not done.is_done
-    assert ("by itself as soon as that can run it" in said[-1]) != is_cleared and (
-        "was deleted" in said[-1]
+    assert ("by itself as soon as that can run it" in messages[-1]) != is_cleared and (
+        "was deleted" in messages[-1]
     ) == is_cleared
     assert is_cleared or wanted(cluster.now + 3600, cluster.way) == ["n1"]
 
@@ -257,12 +257,12 @@ class Turns:
 
 def begun(monkeypatch: pytest.MonkeyPatch, answered: Callable[[], bool]) -> trial.ProbingClient:
     """Return a client that has probed once."""
-    asking = trial.ProbingClient((), (), "true")
-    monkeypatch.setattr(asking, "_probe", answered)
-    asking._stop_event = Turns(0)  # type: ignore[assignment]
-    assert asking.start()
-    asking._thread.join()
-    return asking
+    client = trial.ProbingClient((), (), "true")
+    monkeypatch.setattr(client, "_probe", answered)
+    client._stop_event = Turns(0)  # type: ignore[assignment]
+    assert client.start()
+    client._thread.join()
+    return client
 
 
 def test_a_slow_probe_program_is_not_an_outage(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -273,11 +273,11 @@ def test_a_slow_probe_program_is_not_an_outage(monkeypatch: pytest.MonkeyPatch) 
         return answers.pop(0)
 
     monkeypatch.setattr(trial, "_now", lambda: now[0])
-    asking = begun(monkeypatch, answered)
+    client = begun(monkeypatch, answered)
     for turns, is_served, longest_ms in ((2, True, 0), (1, False, 1500), (2, True, 3000)):
-        asking._stop_event = Turns(turns)  # type: ignore[assignment]
-        asking._probe_loop()
-        assert (asking.is_service_answering(), asking.longest_outage_ms()) == (is_served, longest_ms)
+        client._stop_event = Turns(turns)  # type: ignore[assignment]
+        client._probe_loop()
+        assert (client.is_service_answering(), client.longest_outage_ms()) == (is_served, longest_ms)
 
 
 def test_a_program_that_waits_through_the_outage_hides_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -289,16 +289,16 @@ def test_a_program_that_waits_through_the_outage_hides_nothing(monkeypatch: pyte
         while now[0] < ends:
             now[0] += 0.25
             if not took:
-                seen.append((asking.is_service_answering(), asking.longest_outage_ms()))
+                seen.append((client.is_service_answering(), client.longest_outage_ms()))
         return True
 
     monkeypatch.setattr(trial, "_now", lambda: now[0])
-    asking = begun(monkeypatch, answered)
-    asking._stop_event = Turns(2)  # type: ignore[assignment]
-    asking._probe_loop()
+    client = begun(monkeypatch, answered)
+    client._stop_event = Turns(2)  # type: ignore[assignment]
+    client._probe_loop()
     assert seen[0] == (True, 0) and seen[7] == (False, 1750) and seen[-1] == (False, 5000)
-    assert asking.is_service_answering() and asking.longest_outage_ms() == 5000
-    assert asking.is_service_answering(since=now[0]) and not asking.is_service_answering(since=now[0] + 1)
+    assert client.is_service_answering() and client.longest_outage_ms() == 5000
+    assert client.is_service_answering(since=now[0]) and not client.is_service_answering(since=now[0] + 1)
 
 
 def test_an_answer_from_before_the_switchover_does_not_end_the_measurement(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -325,11 +325,13 @@ def test_a_second_drill_at_the_same_time_is_refused(monkeypatch: pytest.MonkeyPa
 
 
 def test_merged_records_keep_the_latest_entries() -> None:
-    begun = DrillRecord(drills=(DRILL,), checks=(ServiceReadinessCheck(service="server", checked_at=5, nodes=("n1",)),))
+    initial = DrillRecord(
+        drills=(DRILL,), checks=(ServiceReadinessCheck(service="server", checked_at=5, nodes=("n1",)),)
+    )
     later = DrillRecord(
         drills=(Drill(id="d", service="web", at=T, user="root", cuts_power=False, cib_version="1", outcome="done"),)
     )
-    joined = begun.with_updates(later).with_updates(
+    joined = initial.with_updates(later).with_updates(
         DrillRecord(checks=(ServiceReadinessCheck(service="server", checked_at=4, nodes=()),))
     )
     assert [drill.outcome for drill in joined.drills] == ["done"] and [check.checked_at for check in joined.checks] == [
@@ -340,15 +342,15 @@ def test_merged_records_keep_the_latest_entries() -> None:
 
 def test_the_results_of_a_check_fit_into_messages_and_into_the_file() -> None:
     lack = ReadinessProblem(node="n2", services=("a",), severity="error", said=say("drill.no-agent", name="x" * 1000))
-    found = tuple(
+    checks = tuple(
         ServiceReadinessCheck(service=f"s{number}", checked_at=number, nodes=("n1", "n2"), problems=(lack,) * 20)
         for number in range(10)
     )
-    sent = list(split_checks(found))
-    assert sum(sent, ()) == found and all(
-        len(encode(StoreDrillRecordRequest(updates=DrillRecord(checks=each)))) < 64 * 1024 for each in sent
+    sent = list(split_checks(checks))
+    assert sum(sent, ()) == checks and all(
+        len(encode(StoreDrillRecordRequest(updates=DrillRecord(checks=chunk)))) < 64 * 1024 for chunk in sent
     )
-    many = tuple(msgspec.structs.replace(found[0], service=f"s{number}", checked_at=number) for number in range(500))
+    many = tuple(msgspec.structs.replace(checks[0], service=f"s{number}", checked_at=number) for number in range(500))
     kept = encode_record(DrillRecord(checks=many, drills=(DRILL,)))
     read = parse_record(kept)
     assert len(kept) <= BYTES_MAX and read is not None and read.drills == (DRILL,) and read.checks[-1] == many[-1]
@@ -370,8 +372,8 @@ def told(node: str, *facts: ReadinessFact, is_active: bool = False) -> Readiness
 )
 def test_a_port_counts_as_taken_if_the_addresses_overlap(listens: str, is_taken: bool) -> None:
     serving = told("n1", ReadinessFact("serves", "tcp 10.0.0.100 80", "nginx"), is_active=True)
-    found = find_problems({"n1": serving, "n2": told("n2", ReadinessFact("taken", listens, "apache2"))}, {}, T)
-    assert [lack.said.code for lack in found] == ["drill.port-taken"] * is_taken
+    problems = find_problems({"n1": serving, "n2": told("n2", ReadinessFact("taken", listens, "apache2"))}, {}, T)
+    assert [lack.said.code for lack in problems] == ["drill.port-taken"] * is_taken
 
 
 def certificate(first_day: int, *names: str) -> bytes:
@@ -428,17 +430,17 @@ def test_each_parent_directory_of_a_file_is_compared(monkeypatch: pytest.MonkeyP
     reach = ServicePathFinder()
     reach.paths = dict.fromkeys(("/srv/shop/www/index.html", "/srv/other/logs/new.log"), PathOrigin(named_by="root"))
     monkeypatch.setattr(paths, "file_type", lambda path: "file" if path.endswith(".html") else "")
-    found = [fact.name for fact in paths.parent_directory_facts(reach, (), paths.FileDigester(b"", ()))]
-    assert found == ["/srv/shop/www", "/srv/shop", "/srv/other/logs"]
+    directories = [fact.name for fact in paths.parent_directory_facts(reach, (), paths.FileDigester(b"", ()))]
+    assert directories == ["/srv/shop/www", "/srv/shop", "/srv/other/logs"]
 
 
 def test_free_space_is_checked_in_the_directory_of_a_log_that_does_not_exist_yet() -> None:
-    found = (
+    facts = (
         ReadinessFact("path", "/var/log/shop/error.log", ""),
         ReadinessFact("path", "/var/log/shop", "folder"),
         ReadinessFact("path", "/var/lib/db/data", "file"),
     )
-    assert machine.directories_written_by_service(found) == ["/var/lib/db", "/var/log/shop"]
+    assert machine.directories_written_by_service(facts) == ["/var/lib/db", "/var/log/shop"]
 
 
 def test_a_firewall_problem_names_the_blocking_rule() -> None:
@@ -463,11 +465,11 @@ def test_uids_matter_only_where_files_move() -> None:
 
 
 def test_files_that_a_service_creates_itself_are_not_differences() -> None:
-    made = [
+    facts = [
         ReadinessFact("path", path, "file")
         for path in ("/run/server.pid", "/var/log/server/access.log", "/var/lib/server/db.sock")
     ]
-    assert find_problems({"n1": told("n1", *made, is_active=True), "n2": told("n2")}, {}, T) == ()
+    assert find_problems({"n1": told("n1", *facts, is_active=True), "n2": told("n2")}, {}, T) == ()
 
 
 def test_what_starts_outside_the_cluster_is_reported_for_each_node() -> None:
@@ -477,9 +479,9 @@ def test_what_starts_outside_the_cluster_is_reported_for_each_node() -> None:
         ReadinessFact("account-ended", "www", "ended"),
         ReadinessFact("in-fstab", "/srv", "/dev/sdb"),
     )
-    found = find_problems({"n1": told("n1", *facts, is_active=True), "n2": told("n2", *facts)}, {}, T)
+    problems = find_problems({"n1": told("n1", *facts, is_active=True), "n2": told("n2", *facts)}, {}, T)
     codes = ("drill.in-fstab", "drill.account-ended", "drill.at-boot")
-    assert [(lack.node, lack.said.code) for lack in found] == [
+    assert [(lack.node, lack.said.code) for lack in problems] == [
         *((node, code) for node in ("n1", "n2") for code in codes[:2]),
         *((node, codes[2]) for node in ("n1", "n2")),
     ]
@@ -487,12 +489,12 @@ def test_what_starts_outside_the_cluster_is_reported_for_each_node() -> None:
 
 def test_each_code_of_the_table_finds_its_fields() -> None:
     known = table("english", "drill")
-    given = {"name", "value", "other", "reference", "by"}
+    fields = {"name", "value", "other", "reference", "by"}
     codes = [
         code for rule in readiness._EQUALITY_RULES.values() for code in (rule.missing_code, rule.differs_code) if code
     ]
     codes += [code for code, _ in readiness._DEFECT_RULES.values()]
-    assert all(template_fields(known[code.removeprefix("drill.")]) <= given for code in codes)
+    assert all(template_fields(known[code.removeprefix("drill.")]) <= fields for code in codes)
 
 
 def test_facts_that_a_node_does_not_report_are_not_missing() -> None:
@@ -504,5 +506,5 @@ def test_facts_that_a_node_does_not_report_are_not_missing() -> None:
         ReadinessFact("setting", "a", "1"),
     ]
     assert find_problems({"n1": told("n1", *full, is_active=True), "n2": told("n2")}, {}, T) == ()
-    asked = follow_up_requests({"n1": told("n1", *full, is_active=True), "n2": told("n2")})
-    assert asked == {"n2": {"server": (("user", "www"), ("path", "/etc/x"))}}
+    requests = follow_up_requests({"n1": told("n1", *full, is_active=True), "n2": told("n2")})
+    assert requests == {"n2": {"server": (("user", "www"), ("path", "/etc/x"))}}

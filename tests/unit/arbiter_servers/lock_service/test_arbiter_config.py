@@ -28,16 +28,16 @@ def read(text: str) -> ArbiterConfig:
 
 
 def test_a_small_file_is_enough():
-    found = read(GOOD)
-    assert (found.listen.port, found.store, found.plain, found.clients[0].owners) == (5480, "sqlite", None, ())
+    config = read(GOOD)
+    assert (config.listen.port, config.store, config.plain, config.clients[0].owners) == (5480, "sqlite", None, ())
 
 
 def test_the_example_is_right():
     assert read(format_example()).clients[0].name == "n1"
     uncommented = re.sub(r"^# (?=[a-z\[])", "", format_example(), flags=re.MULTILINE)
-    found = read(uncommented)
-    assert found.plain is not None
-    assert (found.plain.lease_ms, found.clients[0].locks, found.etcd.endpoints) == (
+    config = read(uncommented)
+    assert config.plain is not None
+    assert (config.plain.lease_ms, config.clients[0].locks, config.etcd.endpoints) == (
         8_000,
         ("web-*",),
         ("http://127.0.0.1:2379",),
@@ -91,10 +91,10 @@ def test_a_token_is_known_by_its_hash_only():
     tokens = TokenAuthenticator(
         [TokenClient(name="n1", token_sha256=token_hash(mine)), TokenClient(name="n2", token_sha256=token_hash(others))]
     )
-    found = tokens.find_client(f"Bearer {mine}")
-    assert found is not None
-    assert found.name == "n1"
-    assert mine not in repr(found)
+    client = tokens.find_client(f"Bearer {mine}")
+    assert client is not None
+    assert client.name == "n1"
+    assert mine not in repr(client)
     for wrong in ("", "Bearer", "Bearer ", f"Basic {mine}", f"Bearer {mine}x", f"Bearer {'x' * 300}", "Bearer \udcff"):
         assert tokens.find_client(wrong) is None
 

@@ -69,7 +69,7 @@ def with_service(
     asyncio.run(all_of_it())
 
 
-def test_requests_that_come_together_are_written_together():
+def test_concurrent_requests_are_written_in_one_batch():
     store = FakeStore()
 
     async def work(service: LockService) -> None:
@@ -90,12 +90,12 @@ def test_only_one_of_two_concurrent_requests_is_granted():
     with_service(FakeStore(), work)
 
 
-def test_what_changes_nothing_is_not_written():
+def test_a_request_without_changes_is_not_written():
     store = FakeStore()
 
     async def work(service: LockService) -> None:
-        look = LockRequest(lock="web", operation=Operation.LOOK, owner="n1")
-        assert (await service.decide_request(look)).outcome is LockOutcome.FREE
+        query = LockRequest(lock="web", operation=Operation.LOOK, owner="n1")
+        assert (await service.decide_request(query)).outcome is LockOutcome.FREE
 
     with_service(store, work)
     assert store.batches == []
@@ -147,7 +147,7 @@ def test_a_new_store_grants_nothing_until_the_longest_lease_may_have_run_out():
     assert [batch.is_settled for batch in store.batches] == [True, False]
 
 
-def test_what_was_written_is_read_again(tmp_path: Path):
+def test_written_locks_are_loaded_again(tmp_path: Path):
     lock = Lock(name="web", owner="n1", token=77, lease_ms=8_000, epoch=3, lineage=2)
     store = SqliteStore(tmp_path, is_first_use=True)
     token = store.load().last_token
@@ -162,19 +162,19 @@ def test_what_was_written_is_read_again(tmp_path: Path):
     )
     store.close()
     again = SqliteStore(tmp_path)
-    found = again.load()
-    assert found.locks == (lock,)
-    assert [(each.owner, each.lease_ms) for each in found.plain_locks] == [("a", 9)]
-    assert found.last_token >= token + 9
+    loaded = again.load()
+    assert loaded.locks == (lock,)
+    assert [(plain_lock.owner, plain_lock.lease_ms) for plain_lock in loaded.plain_locks] == [("a", 9)]
+    assert loaded.last_token >= token + 9
     again.close()
 
 
 def test_an_evicted_lock_is_also_deleted_from_the_disk(tmp_path: Path):
     async def work(service: LockService) -> None:
         for name in ("first", "second"):
-            given = (await service.decide_request(acquire(name))).lock
+            granted = (await service.decide_request(acquire(name))).lock
             await service.decide_request(
-                msgspec.structs.replace(acquire(name), operation=Operation.RELEASE, token=given.token)
+                msgspec.structs.replace(acquire(name), operation=Operation.RELEASE, token=granted.token)
             )
         assert (await service.decide_request(acquire("third"))).outcome is LockOutcome.GRANTED
         assert (await service.decide_plain_request("plain", PlainOperation.LOCK, "a")).text == "ok"
@@ -184,9 +184,9 @@ def test_an_evicted_lock_is_also_deleted_from_the_disk(tmp_path: Path):
     few = msgspec.structs.replace(CONFIGURATION, locks_max=1)
     with_service(SqliteStore(tmp_path, run_directory=tmp_path), work, configuration=few)
     store = SqliteStore(tmp_path)
-    found = store.load()
+    loaded = store.load()
     store.close()
-    assert [lock.name for lock in (*found.locks, *found.plain_locks)] == ["third", "plain"]
+    assert [lock.name for lock in (*loaded.locks, *loaded.plain_locks)] == ["third", "plain"]
 
 
 def run_of(state: Path, run: Path | None, *, settled: bool = True, copy_to: Path | None = None) -> StoreContents:
@@ -195,14 +195,14 @@ def run_of(state: Path, run: Path | None, *, settled: bool = True, copy_to: Path
     It then writes twice, and in between the directory is copied to `copy_to`, if given.
     """
     store = SqliteStore(state, run_directory=run)
-    found = store.load()
+    loaded = store.load()
     for number in range(2):
-        lock = Lock(name="x", owner="n1", token=found.last_token + 1 + number, lease_ms=9)
+        lock = Lock(name="x", owner="n1", token=loaded.last_token + 1 + number, lease_ms=9)
         store.write(WriteBatch(locks=[lock], plain_locks=[], last_token=lock.token, is_settled=settled))
         if copy_to is not None and not number:
             shutil.copytree(state, copy_to)
     store.close()
-    return found
+    return loaded
 
 
 def test_a_file_made_in_place_of_a_lost_one_stays_new_until_it_has_settled(tmp_path: Path):
@@ -218,8 +218,8 @@ def test_a_copy_made_while_the_service_ran_counts_as_new_and_its_tokens_go_on(tm
     assert not first.is_unsettled
     shutil.rmtree(state)
     copy.rename(state)
-    found = run_of(state, run, settled=False)
-    assert found.is_unsettled and found.last_token > first.last_token + 2
+    loaded = run_of(state, run, settled=False)
+    assert loaded.is_unsettled and loaded.last_token > first.last_token + 2
     assert run_of(state, run).is_unsettled  # it had not settled
     assert not run_of(state, run).is_unsettled
 
@@ -265,14 +265,14 @@ def test_a_store_warning_is_logged_when_it_first_appears(monkeypatch: pytest.Mon
     monkeypatch.setattr("quorate.arbiter_servers.lock_service.service.MAINTENANCE_SECONDS", 0)
     store = FakeStore()
     store.troubles = [(), ("full",), ("full", "slow"), (), ("full",)]
-    said: list[str] = []
+    warnings: list[str] = []
 
     async def work(service: LockService) -> None:
-        tending = asyncio.create_task(service.maintain_store(said.append))
+        tending = asyncio.create_task(service.maintain_store(warnings.append))
         async with asyncio.timeout(PATIENCE_SECONDS):
-            while len(said) < 3:
+            while len(warnings) < 3:
                 await asyncio.sleep(0)
         tending.cancel()
 
     with_service(store, work)
-    assert said == ["full", "slow", "full"]
+    assert warnings == ["full", "slow", "full"]

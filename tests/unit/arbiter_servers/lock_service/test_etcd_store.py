@@ -32,7 +32,7 @@ def password_file(tmp_path: Path) -> Path:
     return path
 
 
-def test_what_is_written_is_read_again_without_what_was_released(etcd: EtcdMock):
+def test_written_locks_are_loaded_again_without_the_released_ones(etcd: EtcdMock):
     store = EtcdStore(EtcdConfig(endpoints=(etcd.url,)))
     store.load()
     grant(store, 5)
@@ -85,8 +85,8 @@ def test_a_denied_compaction_gives_advice_and_is_not_fatal(etcd: EtcdMock):
     store.load()
     store.maintain()
     grant(store, 5)
-    (told,) = store.maintain()
-    assert "--auto-compaction-retention" in told and "permission denied" in told
+    (warning,) = store.maintain()
+    assert "--auto-compaction-retention" in warning and "permission denied" in warning
     grant(store, 6)
     store.close()
 
@@ -105,9 +105,9 @@ def test_a_nearly_full_store_gives_a_warning(etcd: EtcdMock, status: dict[str, s
     etcd.status = status
     store = EtcdStore(EtcdConfig(endpoints=(etcd.url,)))
     store.load()
-    told = store.maintain()
-    assert len(told) == bool(words)
-    assert words in "".join(told)
+    warnings = store.maintain()
+    assert len(warnings) == bool(words)
+    assert words in "".join(warnings)
     store.close()
 
 

@@ -50,7 +50,7 @@ def test_the_example_can_be_used() -> None:
         ("cut = true", "cuts = true", "line 12: clusters[1].cuts", "no such key"),
     ],
 )
-def test_each_mistake_names_its_place_and_remedy(old: str, new: str, place: str, what: str) -> None:
+def test_each_error_names_its_location_and_remedy(old: str, new: str, place: str, what: str) -> None:
     assert old in config.EXAMPLE_CONFIG
     with pytest.raises(SettingsError) as raised:
         config.parse(config.EXAMPLE_CONFIG.replace(old, new, 1).encode(), "witness.toml")
@@ -88,9 +88,9 @@ def test_parameters_reach_the_agent_on_standard_input_only(tmp_path: Path) -> No
     )
     done = asyncio.run(power.run_fence_action(node(one), "reboot", settings))
     assert done.is_confirmed and done.message == "fence_fake confirmed: reboot"
-    said = seen.read_text()
-    assert said.startswith("action=reboot\nip=192.0.2.1\npassword=hush\nargs: \n")
-    assert said.count("hush") == 1
+    agent_input = seen.read_text()
+    assert agent_input.startswith("action=reboot\nip=192.0.2.1\npassword=hush\nargs: \n")
+    assert agent_input.count("hush") == 1
 
 
 @pytest.mark.parametrize(

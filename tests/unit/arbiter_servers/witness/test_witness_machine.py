@@ -51,9 +51,9 @@ def together(one: Witness, at: int = 0) -> None:
 def test_the_better_partition_wins_in_any_request_order(
     states: list[NodeState], sides: list[tuple[str, ...]], winner: str
 ) -> None:
-    fresh = {each.node: each for each in states}
-    asking = [Partition(holder=members[0], members=members) for members in sides]
-    for order in itertools.permutations(asking):
+    fresh = {report.node: report for report in states}
+    partitions = [Partition(holder=members[0], members=members) for members in sides]
+    for order in itertools.permutations(partitions):
         assert rank_partitions(order, fresh)[0].holder == winner
 
 

@@ -44,9 +44,9 @@ def test_only_failures_are_looked_up(rig: AgentRig, operation: str, interval_ms:
 def test_each_resource_has_its_own_lines_and_each_action_too(rig: AgentRig) -> None:
     rig.ocf(f'{LOG}log ERROR "$OCF_RESKEY_text"; exit 1')
     first, second = (agent("start", key=name, resource=name, parameters={"text": f"of {name}"}) for name in "ab")
-    found = {answer.key: answer.errors for each in (first, second) for answer in rig.run(each)}  # type: ignore[union-attr]
-    assert found == {"a": "ERROR: of a\n", "b": "ERROR: of b\n"}
-    assert {answer.key: answer.errors for answer in rig.run(first, second)} == found  # type: ignore[union-attr]
+    errors = {answer.key: answer.errors for action in (first, second) for answer in rig.run(action)}  # type: ignore[union-attr]
+    assert errors == {"a": "ERROR: of a\n", "b": "ERROR: of b\n"}
+    assert {answer.key: answer.errors for answer in rig.run(first, second)} == errors  # type: ignore[union-attr]
 
 
 def test_at_a_timeout_the_last_line_says_what_it_waited_for(rig: AgentRig) -> None:
@@ -62,9 +62,9 @@ def test_at_a_timeout_the_last_line_says_what_it_waited_for(rig: AgentRig) -> No
 def test_no_line_holds_up_the_manager(tmp_path: Path, line: str) -> None:
     log = AgentsLog(tmp_path / "agents.log")
     log.path.write_text(f"{line}\nx(r)[1]:\tDec 23 00:23:17 ERROR: gone\n")
-    begun = time.process_time()
+    started_at = time.process_time()
     assert log.logged_errors(0, "r", timed_out=False) == "ERROR: gone\n"
-    assert time.process_time() - begun < 0.5
+    assert time.process_time() - started_at < 0.5
 
 
 def test_the_file_stays_small_and_nothing_depends_on_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -36,7 +36,7 @@ def effect(values: dict[str, str], agent_class: str = "ocf") -> RunAgent:
     }
     if "OCF_CHECK_LEVEL" in values:
         parameters["OCF_CHECK_LEVEL"] = values["OCF_CHECK_LEVEL"]
-    given = {name.removeprefix(meta): value.strip() for name, value in values.items() if name.startswith(meta)}
+    meta_values = {name.removeprefix(meta): value.strip() for name, value in values.items() if name.startswith(meta)}
     return RunAgent(
         key="k",
         resource=values.get("OCF_RESOURCE_INSTANCE", "r"),
@@ -44,10 +44,10 @@ def effect(values: dict[str, str], agent_class: str = "ocf") -> RunAgent:
         provider="test",
         agent=values.get("OCF_RESOURCE_TYPE", "x"),
         operation="start",
-        interval_ms=int(given.get("interval", "0")),
-        timeout_ms=int(given.get("timeout", "20000")),
+        interval_ms=int(meta_values.get("interval", "0")),
+        timeout_ms=int(meta_values.get("timeout", "20000")),
         parameters=parameters,
-        meta=given,
+        meta=meta_values,
     )
 
 
@@ -101,16 +101,16 @@ def test_own_commands_come_first_and_the_interpreter_stays_out() -> None:
 
 
 def test_meta_attributes_have_underscores_and_empty_lists_a_blank() -> None:
-    given = effect({"OCF_RESKEY_CRM_meta_notify_stop_uname": "", "OCF_RESKEY_CRM_meta_clone-max": "2"})
-    built = ocf_environment({}, SETTINGS, given)
+    action = effect({"OCF_RESKEY_CRM_meta_notify_stop_uname": "", "OCF_RESKEY_CRM_meta_clone-max": "2"})
+    built = ocf_environment({}, SETTINGS, action)
     assert built["OCF_RESKEY_CRM_meta_notify_stop_uname"] == " " and built["OCF_RESKEY_CRM_meta_clone_max"] == "2"
     assert built["OCF_RESKEY_CRM_meta_timeout"] == "20000"
 
 
 def test_names_that_no_environment_can_hold_are_left_out() -> None:
-    given = effect({"OCF_RESKEY_a": "x\0y"})
-    given.parameters["b=c"] = "z"
-    built = ocf_environment({}, SETTINGS, given)
+    action = effect({"OCF_RESKEY_a": "x\0y"})
+    action.parameters["b=c"] = "z"
+    built = ocf_environment({}, SETTINGS, action)
     assert built["OCF_RESKEY_a"] == "xy" and not [name for name in built if "=" in name]
 
 

@@ -109,7 +109,7 @@ def test_a_process_whose_pid_file_the_agent_keeps_is_left_alone_and_named(
     try:
         stopped = rig.exited(agent("stop"))
         assert (stopped.rc, stopped.killed_leftovers) == (0, ())
-        assert [each.split()[0] for each in stopped.running_leftovers] == [str(left)]
+        assert [leftover.split()[0] for leftover in stopped.running_leftovers] == [str(left)]
         assert not is_gone(left)
     finally:
         os.kill(left, signal.SIGKILL)

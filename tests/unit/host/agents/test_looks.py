@@ -17,7 +17,7 @@ from .conftest import AgentRig, agent
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root: only it may look at the processes of others")
 @pytest.mark.parametrize("operation", ["monitor", "start"])
-def test_what_an_agent_waits_for_is_seen_in_time(rig: AgentRig, operation: str) -> None:
+def test_the_cause_of_a_wait_is_sampled_in_time(rig: AgentRig, operation: str) -> None:
     """The sleeping process that the agent has already started is the service, not the cause of the wait."""
     rig.ocf(f"(setsid sleep 70 >/dev/null 2>&1 &)\ncat {rig.root}/fifo\ntrue")
     os.mkfifo(rig.root / "fifo")
@@ -25,15 +25,15 @@ def test_what_an_agent_waits_for_is_seen_in_time(rig: AgentRig, operation: str) 
         assert rig.exited(agent(operation, timeout_ms=timeout_ms)).timed_out
         if rig.looks:
             break
-    found = diagnose_wait(rig.looks[-1])
-    assert found is not None, rig.looks
-    assert found.code == "fifo" and f"{rig.root}/fifo" in in_words(found.said)
+    diagnosis = diagnose_wait(rig.looks[-1])
+    assert diagnosis is not None, rig.looks
+    assert diagnosis.code == "fifo" and f"{rig.root}/fifo" in in_words(diagnosis.said)
 
 
 @pytest.mark.parametrize(("timeout_s", "limits_s"), [(20, [5]), (60, [17.8, 5]), (600, [30, 5])])
 def test_an_early_sample_may_take_the_time_that_the_action_has_left(timeout_s: int, limits_s: list[float]) -> None:
     """When an action times out for lack of CPU, Python needs more than five seconds to start."""
-    given: list[float] = []
-    loop = SimpleNamespace(call_later=lambda at, look, key, subject, limit: given.append(limit))
+    limits: list[float] = []
+    loop = SimpleNamespace(call_later=lambda at, look, key, subject, limit: limits.append(limit))
     SlowActionSampler(loop, {}, lambda key, look: None).on_action_started("k", timeout_s, lambda: SampleTarget(1))  # type: ignore[arg-type]
-    assert given == pytest.approx(limits_s)
+    assert limits == pytest.approx(limits_s)

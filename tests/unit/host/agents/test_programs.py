@@ -188,7 +188,7 @@ def test_agent_lists_stay_within_the_agent_directories(
         == []
     )
     assert {"fence_x"} == {
-        each for each in agents.list_agents(environ, "stonith") if not os.path.exists(f"agents/fence/{each}")
+        name for name in agents.list_agents(environ, "stonith") if not os.path.exists(f"agents/fence/{name}")
     }
 
 

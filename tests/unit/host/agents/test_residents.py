@@ -70,7 +70,7 @@ def play(rig: AgentRig, scene: Callable[[Ask], Awaitable[None]], text: str | Non
             for effect in effects:
                 runner.perform(effect)
             answers = [
-                await asyncio.wait_for(got.get(), PATIENCE_SECONDS) for each in effects if isinstance(each, fx.RunAgent)
+                await asyncio.wait_for(got.get(), PATIENCE_SECONDS) for step in effects if isinstance(step, fx.RunAgent)
             ]
             return next(answer for answer in answers if answer.key == "k")
 
@@ -215,19 +215,19 @@ def test_an_answer_that_is_too_long_is_cut_off(rig: AgentRig) -> None:
 
 def test_the_pid_of_a_killed_resident_is_not_waited_for_again(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
     """The PID may belong to another action by then, whose exit would be lost."""
-    asked: list[int] = []
+    waited_pids: list[int] = []
     wait = os.waitpid
 
     def waitpid(pid: int, options: int) -> tuple[int, int]:
-        asked.append(pid)
+        waited_pids.append(pid)
         return wait(pid, options)
 
     async def scene(ask: Ask) -> None:
         pid = int(said(await ask("monitor"))[1])
         assert (await ask("sleep", timeout_ms=200)).timed_out
-        asked.clear()
+        waited_pids.clear()
         assert (await ask("monitor")).rc == 7
-        assert asked and pid not in asked
+        assert waited_pids and pid not in waited_pids
 
     monkeypatch.setattr(os, "waitpid", waitpid)
     play(rig, scene)
@@ -235,17 +235,17 @@ def test_the_pid_of_a_killed_resident_is_not_waited_for_again(rig: AgentRig, mon
 
 def test_only_its_own_action_reaps_a_busy_resident(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
     """Another action starts before the loop has reported the exit, and checks which residents are left."""
-    look = residents.ResidentProcess.has_exited
+    real_has_exited = residents.ResidentProcess.has_exited
 
     async def scene(ask: Ask) -> None:
         pid = int(said(await ask("monitor"))[1])
-        looks: list[int] = []
+        checked_pids: list[int] = []
 
         def has_ended(resident: residents.ResidentProcess) -> bool:
-            looks.append(resident.pid)
-            if looks.count(pid) == 2:  # at first it is alive, and gets the action
+            checked_pids.append(resident.pid)
+            if checked_pids.count(pid) == 2:  # at first it is alive, and gets the action
                 os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT)
-            return look(resident)
+            return real_has_exited(resident)
 
         with monkeypatch.context() as patched:
             patched.setattr(residents.ResidentProcess, "has_exited", has_ended)

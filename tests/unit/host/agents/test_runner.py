@@ -109,13 +109,13 @@ def test_an_unkillable_agent_is_reported(rig: AgentRig, monkeypatch: pytest.Monk
 def test_the_late_exit_of_an_unkillable_agent_is_reported_too(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
     """The agent dies at once, but a child, such as a mount that hangs in the kernel, lives on for a while."""
     rig.ocf("sleep 60")
-    told: list[object] = []
+    delivered: list[object] = []
     monkeypatch.setattr(process_module, "KILL_GRACE_S", 0.1)
-    monkeypatch.setattr(process_module._live_groups, "is_alive", lambda group: not told)
+    monkeypatch.setattr(process_module._live_groups, "is_alive", lambda group: not delivered)
 
     def listen(runner: AgentRunner) -> None:
         deliver = runner._deliver
-        runner._deliver = lambda event: (told.append(event), deliver(event))[1]
+        runner._deliver = lambda event: (delivered.append(event), deliver(event))[1]
 
     first, second = rig.run(agent("start", timeout_ms=100), after=listen, answers=2)
     assert isinstance(first, ev.AgentExited) and isinstance(second, ev.AgentExited)
@@ -215,7 +215,7 @@ def test_fence_agent_that_never_reads(rig: AgentRig) -> None:
     assert has_message(rig.exited(effect).reason, "reasons.long-parameters")
 
 
-def test_missing_fence_agent_names_the_places(rig: AgentRig) -> None:
+def test_a_missing_fence_agent_names_the_searched_directories(rig: AgentRig) -> None:
     exited = rig.exited(fx.RunFenceAgent(key="k", agent="fence_no", action="off", timeout_ms=1, parameters={}))
     assert exited.is_not_installed and f"no fence_no in {rig.root}/fence" in exited.reason
 

@@ -53,14 +53,14 @@ def test_without_it_nothing_is_started_but_everything_is_stopped(secretive: Agen
 
 def test_a_secret_is_masked_in_the_output_of_the_agent(secretive: AgentRig) -> None:
     """Errors appear in logs, the status and alerts. Other output appears in recordings."""
-    told = 'echo "user me, $OCF_RESKEY_password"; echo "login as me with $OCF_RESKEY_password failed" >&2'
-    told += '; printf "x(r)[1]:\\tERROR: %s was refused\\n" "$OCF_RESKEY_password" >>"$HA_DEBUGLOG"'
-    secretive.ocf(f'{told}; echo "ocf-exit-reason:hush is wrong" >&2; exit 150')
-    said = secretive.exited(agent("start", parameters={"password": "lrm://", "user": "me"}))
+    script = 'echo "user me, $OCF_RESKEY_password"; echo "login as me with $OCF_RESKEY_password failed" >&2'
+    script += '; printf "x(r)[1]:\\tERROR: %s was refused\\n" "$OCF_RESKEY_password" >>"$HA_DEBUGLOG"'
+    secretive.ocf(f'{script}; echo "ocf-exit-reason:hush is wrong" >&2; exit 150')
+    exited = secretive.exited(agent("start", parameters={"password": "lrm://", "user": "me"}))
     assert (
-        "login as me with ****** failed" in said.errors
-        and "****** was refused" in said.errors
-        and "hush" not in said.errors
+        "login as me with ****** failed" in exited.errors
+        and "****** was refused" in exited.errors
+        and "hush" not in exited.errors
     )
-    assert said.output == "user me, ******\n"
-    assert (said.reason, said.exit_code) == ("****** is wrong", 150)
+    assert exited.output == "user me, ******\n"
+    assert (exited.reason, exited.exit_code) == ("****** is wrong", 150)

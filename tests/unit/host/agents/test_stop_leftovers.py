@@ -128,14 +128,14 @@ def test_a_database_gets_time_to_save_its_data(rig: AgentRig) -> None:
     assert (rig.root / "saved").exists()
 
 
-def test_what_a_failed_start_has_left_is_killed(rig: AgentRig) -> None:
+def test_processes_left_by_a_failed_start_are_killed(rig: AgentRig) -> None:
     rig.ocf(f"{FUNCTIONS}case $1 in start) run main sleep 600; rm main.pid; exit 1;; esac")
     assert rig.exited(agent("start")).rc == 1
     assert rig.exited(agent("stop")).rc == 0 and is_gone(pid(rig, "main"))
 
 
 @pytest.mark.parametrize("operation", ["start", "promote"])
-def test_what_a_killed_action_has_put_into_a_login_session_is_killed(
+def test_processes_that_a_killed_action_put_into_a_login_session_are_killed(
     rig: AgentRig, session: Path, operation: str
 ) -> None:
     """A database is started through `su`, and its recovery takes longer than the action's timeout."""
@@ -153,7 +153,7 @@ def test_what_a_killed_action_has_put_into_a_login_session_is_killed(
     on_node(rig, act)
 
 
-def test_what_a_demote_has_started_is_killed(rig: AgentRig) -> None:
+def test_processes_started_by_a_demote_are_killed(rig: AgentRig) -> None:
     start(rig, "start) run main sleep 600;; demote) end main; sleep 0.1; run main sleep 600; rm main.pid;;")
     assert rig.exited(agent("demote")).rc == 0
     assert rig.exited(agent("stop")).rc == 0 and is_gone(pid(rig, "main"))
@@ -237,7 +237,7 @@ def test_a_side_job_that_has_exited_does_not_pass_for_the_service(rig: AgentRig)
     on_node(rig, act)
 
 
-def test_what_is_left_running_is_known_to_the_next_manager_until_it_exits(rig: AgentRig) -> None:
+def test_leftover_processes_are_known_to_the_next_manager_until_they_exit(rig: AgentRig) -> None:
     start(rig, SHARED)
     for operation in ("stop", "start", "stop"):
         assert rig.exited(agent(operation)).rc == 0

@@ -172,8 +172,8 @@ def rig(bus: str, tmp_path: Path) -> SystemdRig:
 
 def test_a_unit_has_its_override_from_start_to_stop(rig: SystemdRig) -> None:
     seen: list[bool] = []
-    look = lambda fake: seen.append(rig.override.exists())  # noqa: E731
-    answers = rig.run("monitor", "start", look, "monitor", "stop", look, "monitor")
+    record_override = lambda fake: seen.append(rig.override.exists())  # noqa: E731
+    answers = rig.run("monitor", "start", record_override, "monitor", "stop", record_override, "monitor")
     assert [answer.rc for answer in answers] == [7, 0, 0, 0, 7]
     assert seen == [True, False] and not rig.override.parent.exists()
     assert rig.fake.calls == ["StartUnit web.service replace", "Reload", "StopUnit web.service replace", "Reload"]
@@ -247,8 +247,8 @@ def test_a_failed_start_includes_the_journal_of_the_unit(
     monkeypatch.setenv("PATH", f"{program.parent}:{os.environ['PATH']}")
     answer = rig.run("start", after={"StartUnit": ["activating", "failed"]})[0]
     assert (answer.rc, answer.reason, answer.errors) == (1, reason, errors)
-    asked = (tmp_path / "asked").read_text()
-    assert "--lines=5 --since=@" in asked and asked.endswith("_SYSTEMD_UNIT=web.service\n")
+    arguments = (tmp_path / "asked").read_text()
+    assert "--lines=5 --since=@" in arguments and arguments.endswith("_SYSTEMD_UNIT=web.service\n")
 
 
 def test_units_in_transition_are_waited_for_until_the_timeout(rig: SystemdRig) -> None:

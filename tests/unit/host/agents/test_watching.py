@@ -94,12 +94,12 @@ def test_the_exit_status_is_read_before_and_after_the_process_is_reaped(script: 
     with subprocess.Popen(
         ["env", "--default-signal", "sh", "-c", f"read line; {script}"], stdin=subprocess.PIPE
     ) as child:
-        found, pidfd = read_process(child.pid), os.pidfd_open(child.pid)
-        assert found is not None and child.stdin is not None
+        result, pidfd = read_process(child.pid), os.pidfd_open(child.pid)
+        assert result is not None and child.stdin is not None
         child.stdin.close()
         os.waitid(os.P_PID, child.pid, os.WEXITED | os.WNOWAIT)
-        status = read_wait_status(found[0], pidfd)
-    reaped = read_wait_status(found[0], pidfd)
+        status = read_wait_status(result[0], pidfd)
+    reaped = read_wait_status(result[0], pidfd)
     os.close(pidfd)
     assert is_crash(status) == has_crashed and not is_crash(None)
     kernel = tuple(map(int, re.findall(r"\d+", os.uname().release)[:2]))
@@ -246,7 +246,7 @@ def test_no_foreign_descriptor_is_closed_after_shutdown(rig: AgentRig) -> None:
     on_node(rig, act)
 
 
-def test_what_cannot_be_watched_leaves_no_descriptor_open() -> None:
+def test_a_failed_watch_leaks_no_descriptor() -> None:
     class Full:
         closed = False
 

@@ -52,23 +52,23 @@ def token(*args: Any, **more: Any) -> str:
 
 
 def test_a_token_is_valid_only_for_its_signed_content():
-    made = token("no", until=100)
-    assert answers.read(made, [b"older", SIGNING], "demo", 100) == answer("no", until=100)
+    signed = token("no", until=100)
+    assert answers.read(signed, [b"older", SIGNING], "demo", 100) == answer("no", until=100)
 
     def code(given: str, cluster: str = "demo", wall: int = 50) -> str:
         with pytest.raises(AnswerError) as caught:
             answers.read(given, [SIGNING], cluster, wall)
         return caught.value.code
 
-    assert code(made, wall=101) == "late"
-    assert code(made, cluster="other") == "foreign"
+    assert code(signed, wall=101) == "late"
+    assert code(signed, cluster="other") == "foreign"
     assert code(token("perhaps")) == "foreign"
     assert code(answers.sign(answer(), b"another key")) == "forged"
-    assert code(made[:-3] + ("abc" if made[-3:] != "abc" else "abd")) in ("forged", "malformed")
-    payload, _, mac = made.partition(".")
+    assert code(signed[:-3] + ("abc" if signed[-3:] != "abc" else "abd")) in ("forged", "malformed")
+    payload, _, mac = signed.partition(".")
     other, _, _ = token("now", until=100).partition(".")
     assert code(f"{other}.{mac}") == "forged"
-    assert [code(each) for each in ("", "x", payload, "a" * 2000, "é" * 50)] == ["malformed"] * 5
+    assert [code(text) for text in ("", "x", payload, "a" * 2000, "é" * 50)] == ["malformed"] * 5
 
 
 def test_the_answer_key_differs_from_the_cluster_key():
@@ -86,8 +86,8 @@ def test_the_token_in_a_reply_mail_is_the_one_that_the_sender_chose():
     now, no = token("now"), token("no")
     quoted = f"> quorate answer {now}\n> quorate answer {no}\n"
     assert answers.find_token(f"{no}\n\nOn Friday the cluster wrote:\n{quoted}".encode()) == no
-    for text, what in ((quoted, "no token"), (f"{now} or {no}", "more than one token")):
-        with pytest.raises(AnswerError, match=what):
+    for text, expected in ((quoted, "no token"), (f"{now} or {no}", "more than one token")):
+        with pytest.raises(AnswerError, match=expected):
             answers.find_token(text.encode())
 
 
@@ -182,9 +182,9 @@ class Manager:
 
 @pytest.fixture
 def manager(tmp_path: Path) -> Iterator[Manager]:
-    made = Manager(tmp_path)
-    yield made
-    made.close()
+    fake = Manager(tmp_path)
+    yield fake
+    fake.close()
 
 
 def ask(manager: Manager, *raw: bytes, log: Path | None = None) -> list[tuple[int, str]]:
@@ -194,18 +194,18 @@ def ask(manager: Manager, *raw: bytes, log: Path | None = None) -> list[tuple[in
         receiver = AnswerReceiver("demo", manager.where.manager_socket, Log("n1", "answers", str(log or "")))
         server = await asyncio.start_server(receiver.on_connection, "127.0.0.1", 0, limit=8192)
         port = server.sockets[0].getsockname()[1]
-        found = []
+        responses = []
         async with server:
-            for each in raw:
+            for request in raw:
                 reader, writer = await asyncio.open_connection("127.0.0.1", port)
-                writer.write(each)
-                if not each.endswith(b"\r\n\r\n") and b"\r\n\r\n" not in each:
+                writer.write(request)
+                if not request.endswith(b"\r\n\r\n") and b"\r\n\r\n" not in request:
                     writer.write_eof()
                 answer = (await asyncio.wait_for(reader.read(), PATIENCE_SECONDS)).decode()
                 writer.close()
                 head, _, body = answer.partition("\r\n\r\n")
-                found.append((int(head.split(" ")[1]) if head else 0, body))
-        return found
+                responses.append((int(head.split(" ")[1]) if head else 0, body))
+        return responses
 
     return asyncio.run(main())
 
@@ -223,11 +223,11 @@ def post(given: str) -> bytes:
 
 
 def test_opening_a_link_does_nothing_and_the_button_acts_once(manager: Manager):
-    given = token("now")
-    [looked] = ask(manager, get(given))
+    signed = token("now")
+    [looked] = ask(manager, get(signed))
     assert looked[0] == 200 and has_message(looked[1], "entry.nothing-yet") and "Fail over now: n2" in looked[1]
     assert manager.words == []
-    first, second = ask(manager, post(given), post(given))
+    first, second = ask(manager, post(signed), post(signed))
     assert (first[0], second[0]) == (200, 409)
     assert "was used already" in json.loads(second[1])["message"]
     [word] = manager.words
@@ -247,7 +247,7 @@ def test_unsigned_text_is_not_shown(manager: Manager):
 
 
 def test_late_forged_foreign_and_unknown_do_nothing_and_say_why(manager: Manager):
-    said = ask(
+    responses = ask(
         manager,
         post(token(until=5)),
         post(answers.sign(answer(), b"x" * 32)),
@@ -255,15 +255,15 @@ def test_late_forged_foreign_and_unknown_do_nothing_and_say_why(manager: Manager
         post("nonsense"),
         post(token(target="gone")),
     )
-    assert [status for status, _ in said] == [410, 403, 403, 400, 410]
-    messages = [json.loads(body)["message"] for _, body in said]
+    assert [status for status, _ in responses] == [410, 403, 403, 400, 410]
+    messages = [json.loads(body)["message"] for _, body in responses]
     assert all(messages) and len(set(messages)) == 5
     assert manager.words == []
 
 
 def test_invalid_http_requests_are_refused(manager: Manager):
     host = b" HTTP/1.1\r\nHost: x\r\n"
-    said = ask(
+    responses = ask(
         manager,
         b"nonsense\r\n\r\n",
         b"GET /" + host + b"\r\n",
@@ -273,21 +273,21 @@ def test_invalid_http_requests_are_refused(manager: Manager):
         b"GET /answer" + host + b"X: " + b"x" * 20_000 + b"\r\n\r\n",
         b"POST /answer" + host + b"Transfer-Encoding: chunked\r\n\r\n1388\r\n" + b"x" * 5000 + b"\r\n0\r\n\r\n",
     )
-    assert [status for status, _ in said] == [400, 404, 405, 400, 413, 431, 413]
+    assert [status for status, _ in responses] == [400, 404, 405, 400, 413, 431, 413]
     assert manager.words == []
 
 
 def test_a_body_may_be_chunked_or_follow_100_continue(manager: Manager):
-    given = token("no")
+    signed = token("no")
     head = b"POST /answer HTTP/1.1\r\nHost: x\r\n"
-    body = f"t={given}".encode()
+    body = f"t={signed}".encode()
     chunked = head + b"Transfer-Encoding: chunked\r\n\r\n%x\r\n%s\r\n0\r\n\r\n" % (len(body), body)
     assert [status for status, _ in ask(manager, chunked)] == [200]
     exchange = HttpExchange()
     assert exchange.receive_data(head + b"Expect: 100-continue\r\nContent-Length: %d\r\n\r\n" % len(body)) is None
     assert exchange.continue_response().startswith(b"HTTP/1.1 100 ") and exchange.continue_response() == b""
     request = exchange.receive_data(body)
-    assert request is not None and request.token == given
+    assert request is not None and request.token == signed
 
 
 def test_a_head_request_gets_no_body(manager: Manager):
@@ -311,14 +311,14 @@ def test_a_client_that_disconnects_early_is_not_logged(manager: Manager, tmp_pat
 def test_without_a_manager_the_reply_points_to_another_node(manager: Manager):
     manager.close()
     manager.where.manager_socket.unlink()
-    [said] = ask(manager, post(token()))
-    assert said[0] == 503 and "another node" in said[1]
+    [response] = ask(manager, post(token()))
+    assert response[0] == 503 and "another node" in response[1]
 
 
 def test_a_page_holds_nothing_that_was_not_escaped(manager: Manager):
     evil = answers.sign(answer(target="<script>alert(1)</script>"), SIGNING)
-    [said] = ask(manager, get(evil))
-    assert "<script>" not in said[1] and "&lt;script&gt;" in said[1]
+    [response] = ask(manager, get(evil))
+    assert "<script>" not in response[1] and "&lt;script&gt;" in response[1]
 
 
 def test_heads_are_read_strictly():
@@ -350,8 +350,8 @@ def test_idle_connections_do_not_lock_out_other_clients(manager: Manager):
             assert await asyncio.wait_for(held[0][0].read(), PATIENCE_SECONDS) == b"", "the oldest has lost its place"
             writer.write(get(token("now")))
             got = await asyncio.wait_for(reader.read(), PATIENCE_SECONDS)
-            for _, each in [*held, (reader, writer)]:
-                each.close()
+            for _, stream in [*held, (reader, writer)]:
+                stream.close()
         return got
 
     assert asyncio.run(main()).startswith(b"HTTP/1.1 200")
@@ -366,15 +366,15 @@ def run(manager: Manager, which: Any, *arguments: str, text: str | None = None) 
 
 
 def test_the_commands_pass_on_an_answer_and_refuse_a_used_token(manager: Manager):
-    given = token("no")
-    assert run(manager, answer_command, given) == (0, "the answer is taken\n")
-    code, said = run(manager, answer_command, given)
-    assert code == 107 and "used already" in said
+    signed = token("no")
+    assert run(manager, answer_command, signed) == (0, "the answer is taken\n")
+    code, output = run(manager, answer_command, signed)
+    assert code == 107 and "used already" in output
     assert run(manager, answer_command, token(until=5))[0] == 124
     assert run(manager, answer_command, "nonsense")[0] == 64
     assert run(manager, answer_command)[0] == 64
     mail = token("now", "bob@x")
-    assert run(manager, answer_command, "--mail", text=f"Yes!\n{mail}\n> {given}\n")[0] == 0
+    assert run(manager, answer_command, "--mail", text=f"Yes!\n{mail}\n> {signed}\n")[0] == 0
     assert run(manager, takeover_command, "now", "n2") == (0, "now: recorded in the cluster's log\n")
     assert run(manager, alert.alert, "hello", "--kind", "split-brain") == (0, "sent to 2 recipients\n")
     assert [(word.decision, word.decided_by, word.refuse_repeat) for word in manager.words] == [

@@ -54,8 +54,8 @@ needs_samples = pytest.mark.skipif(not SAMPLES.is_dir(), reason="Pacemaker's sam
 
 
 def event(kind: str, values: dict[str, str], **more: Any) -> alerts.AlertEvent:
-    given: dict[str, Any] = {"sequence": 1, "id": "x", "at": clock.now(), "wall": int(time.time())} | more
-    return alerts.AlertEvent(kind=kind, values=values, **given)
+    defaults: dict[str, Any] = {"sequence": 1, "id": "x", "at": clock.now(), "wall": int(time.time())} | more
+    return alerts.AlertEvent(kind=kind, values=values, **defaults)
 
 
 class AlertRunnerRig:
@@ -122,13 +122,13 @@ def test_the_environment_is_that_of_recorded_calls(rig: AlertRunnerRig, kind: st
         if name.startswith("CRM_alert_") and name.split("_")[2] not in ("kind", "version", "timestamp", "recipient")
     }
     values.pop("node_sequence")
-    what = event(
+    alert_event = event(
         recorded["CRM_alert_kind"],
         values,
         sequence=int(recorded["CRM_alert_node_sequence"]),
         wall_us=int(recorded["CRM_alert_timestamp_epoch"]) * 1_000_000 + int(recorded["CRM_alert_timestamp_usec"]),
     )
-    seen = rig.environment(what, parameters={"myattr": "v1"}, timestamp_format="%s.%06N")
+    seen = rig.environment(alert_event, parameters={"myattr": "v1"}, timestamp_format="%s.%06N")
     assert {name: seen.get(name) for name in recorded} == recorded
     notify = {name.replace("CRM_alert_", "CRM_notify_"): value for name, value in recorded.items()}
     assert {name: seen.get(name) for name in notify} == notify
@@ -142,13 +142,13 @@ def test_an_alert_without_recipients_has_no_recipient_variable(rig: AlertRunnerR
 
 
 def test_a_report_is_passed_as_a_sentence_and_as_fields(rig: AlertRunnerRig):
-    what = event(
+    alert_event = event(
         "link",
         {"node": "n2", "task": "down"},
         code="link-down",
         fields={"peer": "n2", "link": "net1", "cause": "silence"},
     )
-    seen = rig.environment(what)
+    seen = rig.environment(alert_event)
     assert seen["CRM_alert_desc"] == "n2 is not heard on link net1 any more: silence"
     assert seen["QUORATE_alert_link"] == "net1"
     assert "QUORATE_answer_now" not in seen
@@ -168,15 +168,15 @@ def test_a_question_comes_with_two_tokens_that_are_good_for_its_addressee(rig: A
     (rig.root / "authkey").write_text(authkey.format_key_file([key]))
     (rig.root / "authkey").chmod(0o600)
     until = int(time.time()) + 300
-    asked = alerts.TakeoverQuestion(target="n2", boot_id="b2", fail_over_at=until)
+    question = alerts.TakeoverQuestion(target="n2", boot_id="b2", fail_over_at=until)
     seen = rig.environment(
-        event("takeover", {"task": "question"}, question=asked, code="takeover-question", fields={"target": "n2"})
+        event("takeover", {"task": "question"}, question=question, code="takeover-question", fields={"target": "n2"})
     )
-    found = [
+    decoded = [
         answers.read(seen[f"QUORATE_answer_{word}_token"], [answers.derive_key(key.secret)], "demo", until)
         for word in ("now", "no")
     ]
-    assert [(a.target, a.boot_id, a.decision, a.recipient, a.expires_at) for a in found] == [
+    assert [(a.target, a.boot_id, a.decision, a.recipient, a.expires_at) for a in decoded] == [
         ("n2", "b2", "now", "recip1", until),
         ("n2", "b2", "no", "recip1", until),
     ]
@@ -192,16 +192,16 @@ def has_ended(process: int) -> bool:
 
 
 def test_the_timeout_kills_the_children_of_the_agent_too(rig: AlertRunnerRig):
-    told = rig.root / "out" / "child"
-    path = rig.agent(f"sleep 600 & echo $! > {told}; wait")
+    pid_file = rig.root / "out" / "child"
+    path = rig.agent(f"sleep 600 & echo $! > {pid_file}; wait")
     for timeout_ms in growing(1000):
         assert rig.call(path, event("resource", RESOURCE), timeout_ms=timeout_ms).timed_out
-        if told.exists() and told.read_text():
+        if pid_file.exists() and pid_file.read_text():
             break
-    until(lambda: has_ended(int(told.read_text())))
+    until(lambda: has_ended(int(pid_file.read_text())))
 
 
-def test_what_cannot_be_run_says_so(rig: AlertRunnerRig):
+def test_an_agent_that_cannot_be_run_gives_the_reason(rig: AlertRunnerRig):
     assert "no such file" in rig.call("/no/such/agent", event("resource", RESOURCE)).reason
     rig.agent("exit 0")
     for path in (f"../{rig.root.name}/agent", "./agent", "..", "", "agent/../agent", "agent\0"):
@@ -239,7 +239,7 @@ def test_a_name_without_a_slash_is_one_of_the_shipped_agents(rig: AlertRunnerRig
 
 
 def test_no_attribute_decides_which_code_runs(rig: AlertRunnerRig):
-    given = dict.fromkeys(
+    attributes = dict.fromkeys(
         (
             "LD_PRELOAD",
             "LD_AUDIT",
@@ -259,15 +259,17 @@ def test_no_attribute_decides_which_code_runs(rig: AlertRunnerRig):
         ),
         "/tmp/x",
     )
-    seen = rig.environment(event("resource", RESOURCE), parameters={**given, "smtp_host": "mail", "LDAP_BASE": "dc=x"})
+    seen = rig.environment(
+        event("resource", RESOURCE), parameters={**attributes, "smtp_host": "mail", "LDAP_BASE": "dc=x"}
+    )
     assert (seen["smtp_host"], seen["LDAP_BASE"]) == ("mail", "dc=x")
     assert "/tmp/x" not in seen.values()
-    assert [fields["name"] for _, code, fields in rig.told if code == "alert-variable"] == [*given]
+    assert [fields["name"] for _, code, fields in rig.told if code == "alert-variable"] == [*attributes]
 
 
 def test_attributes_replace_nothing_but_the_locale(rig: AlertRunnerRig):
-    given = {"CRM_alert_rc": "7", "QUORATE_alert_name": "b", "QUORATE_ACTION": "x", "TZ": "UTC", "LC_ALL": "C"}
-    seen = rig.environment(event("resource", RESOURCE), parameters=given)
+    attributes = {"CRM_alert_rc": "7", "QUORATE_alert_name": "b", "QUORATE_ACTION": "x", "TZ": "UTC", "LC_ALL": "C"}
+    seen = rig.environment(event("resource", RESOURCE), parameters=attributes)
     assert (seen["CRM_alert_rc"], seen["QUORATE_alert_name"], seen["TZ"], seen["LC_ALL"]) == ("0", "a", "UTC", "C")
     assert seen["QUORATE_ACTION"] != "x"
 
@@ -277,18 +279,18 @@ needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="needs root, to give u
 
 @needs_root
 def test_no_program_of_root_has_an_attribute_in_its_environment(rig: AlertRunnerRig, monkeypatch: pytest.MonkeyPatch):
-    begun: list[tuple[list[str], dict[str, str]]] = []
+    spawned: list[tuple[list[str], dict[str, str]]] = []
 
     class Watched(runner.RunningProcess):
         def __init__(self, loop: Any, argv: list[str], environment: dict[str, str], **more: Any) -> None:
-            begun.append((argv, environment))
+            spawned.append((argv, environment))
             super().__init__(loop, argv, environment, **more)
 
     monkeypatch.setattr(runner, "RunningProcess", Watched)
     odd = {"password": "hush\n=\u00e4", "smtp-host": "mail"}
     seen = rig.environment(event("resource", RESOURCE), parameters=odd)
     assert {name: seen[name] for name in odd} == odd
-    ((argv, environment),) = begun
+    ((argv, environment),) = spawned
     assert not odd.keys() & environment.keys() and not any("hush" in word for word in argv)
     assert seen == environment | odd
 
@@ -373,9 +375,9 @@ def test_timestamps_are_those_of_date():
 
 def test_an_event_is_stamped_with_the_moment_at_which_it_happened():
     before = time.time()
-    what = event("resource", RESOURCE, at=clock.now() - 5 * 10**9)
+    alert_event = event("resource", RESOURCE, at=clock.now() - 5 * 10**9)
     after = time.time()
-    once = with_wall_time(what)
+    once = with_wall_time(alert_event)
     assert before - 0.1 < once.wall_us / 1e6 + 5 < after + 0.1
     assert with_wall_time(once) == once
 
@@ -386,7 +388,7 @@ def test_pacemakers_sample_for_files_runs_unchanged(rig: AlertRunnerRig):
     path = rig.root / "alert_file.sh"
     path.write_bytes((SAMPLES / "alert_file.sh.sample").read_bytes())
     path.chmod(0o755)
-    for what in (
+    for alert_event in (
         event("node", {"node": "n2", "nodeid": "2", "desc": "lost"}),
         event(
             "fencing",
@@ -401,7 +403,7 @@ def test_pacemakers_sample_for_files_runs_unchanged(rig: AlertRunnerRig):
         event("attribute", {"node": "n2", "attribute_name": "ping", "attribute_value": "100"}),
         event("quorum", {"node": "n1", "task": "lost", "desc": "This partition has no quorum"}),
     ):
-        assert rig.call(path, what, str(out), timestamp_format="T") == ev.AlertExited(key="k", rc=0)
+        assert rig.call(path, alert_event, str(out), timestamp_format="T") == ev.AlertExited(key="k", rc=0)
     lines = out.read_text().splitlines()
     assert lines[:5] == [
         "T: Node 'n2' is now 'lost'",
@@ -420,7 +422,7 @@ def test_pacemakers_sample_for_mail_runs_unchanged(rig: AlertRunnerRig):
     sendmail = rig.agent(f"cat > {rig.root}/out/mail", "sendmail")
     for name, body in (("uname", "echo n1"), ("crm_attribute", "echo demo")):
         rig.agent(body, name)
-    what = event("node", {"node": "n2", "nodeid": "2", "desc": "lost"})
+    alert_event = event("node", {"node": "n2", "nodeid": "2", "desc": "lost"})
     path.chmod(path.stat().st_mode | stat.S_IXOTH)
     rig.settings = AlertSettings(
         run_directory=rig.root / "run",
@@ -429,6 +431,6 @@ def test_pacemakers_sample_for_mail_runs_unchanged(rig: AlertRunnerRig):
         agents_directory=rig.root,
         command_directory=sendmail.parent,
     )
-    assert rig.call(path, what, "anna@example.com", timestamp_format="T").rc == 0
+    assert rig.call(path, alert_event, "anna@example.com", timestamp_format="T").rc == 0
     text = (rig.root / "out" / "mail").read_text()
     assert "To: anna@example.com" in text and "Node 'n2' is now 'lost'" in text and "CRM_alert_nodeid=2" in text

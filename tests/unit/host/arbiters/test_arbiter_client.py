@@ -69,20 +69,23 @@ class Lock:
 
 def test_an_arbiter_is_contacted_at_its_current_url(tmp_path: Path) -> None:
     """The request names the URL, which overrides the settings on this node's disk."""
-    asked: list[str] = []
+    asked_urls: list[str] = []
     closed: list[str] = []
 
     async def scenario() -> None:
         posted: list[events.Event] = []
         one = arbiter_client.ArbiterClient(
-            (), lambda: surroundings(tmp_path), posted.append, lambda which, _: Lock(which.option("url"), asked, closed)
+            (),
+            lambda: surroundings(tmp_path),
+            posted.append,
+            lambda which, _: Lock(which.option("url"), asked_urls, closed),
         )
         for count, url in enumerate(("https://a", "https://a", "https://b"), 1):
-            found = arbiter("lock", url=url)
-            one.ask(msgspec.structs.replace(look(key=count, name="my-lock"), party=found))
+            party = arbiter("lock", url=url)
+            one.ask(msgspec.structs.replace(look(key=count, name="my-lock"), party=party))
             await come(lambda count=count: len(posted) == count)  # type: ignore[misc]
         await come(lambda: closed == ["https://a"])
         await one.close()
 
     asyncio.run(scenario())
-    assert asked == ["https://a", "https://a", "https://b"] and closed == ["https://a", "https://b"]
+    assert asked_urls == ["https://a", "https://a", "https://b"] and closed == ["https://a", "https://b"]

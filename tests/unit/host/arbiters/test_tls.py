@@ -51,8 +51,8 @@ def _sign(
     None.
     """
     key = ec.generate_private_key(ec.SECP256R1())
-    subject, by = (x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, each)]) for each in (name, issuer))
-    made = (
+    subject, by = (x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, common_name)]) for common_name in (name, issuer))
+    builder = (
         x509.CertificateBuilder()
         .subject_name(subject)
         .issuer_name(by)
@@ -63,8 +63,8 @@ def _sign(
         .add_extension(x509.SubjectAlternativeName([x509.IPAddress(ipaddress.ip_address("127.0.0.1"))]), False)
     )
     if signed_by is None:
-        made = made.add_extension(x509.BasicConstraints(ca=True, path_length=None), False)
-    certificate = made.sign(signed_by or key, hashes.SHA256())
+        builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=None), False)
+    certificate = builder.sign(signed_by or key, hashes.SHA256())
     (directory / f"{name}.crt").write_bytes(certificate.public_bytes(Encoding.PEM))
     (directory / f"{name}.key").write_bytes(key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
     return key
@@ -123,16 +123,18 @@ def test_the_lock_resource_accepts_them(authority: Path, tmp_path: Path):
     from types import SimpleNamespace
     from urllib.parse import urlsplit
 
-    given = SimpleNamespace(client="", parts=urlsplit("https://127.0.0.1"), ca_file=str(authority), interface="plain")
-    assert _reaches(_agent("resource/quorate/lock").Service(given).context, tmp_path) == b"here"
+    configuration = SimpleNamespace(
+        client="", parts=urlsplit("https://127.0.0.1"), ca_file=str(authority), interface="plain"
+    )
+    assert _reaches(_agent("resource/quorate/lock").Service(configuration).context, tmp_path) == b"here"
 
 
 def test_the_fence_agent_of_the_witness_accepts_them(authority: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr(sys, "dont_write_bytecode", True)
     monkeypatch.syspath_prepend(REPO_ROOT / "agents/fence")
     agent = _agent("fence/fence_quorate_witness")
-    given = {"url": "https://127.0.0.1:1", "power_timeout": "1", "server_ca": str(authority)}
-    assert _reaches(agent.connection(given)._context, tmp_path) == b"here"
+    options = {"url": "https://127.0.0.1:1", "power_timeout": "1", "server_ca": str(authority)}
+    assert _reaches(agent.connection(options)._context, tmp_path) == b"here"
 
 
 def test_the_certificate_that_init_makes_is_accepted_by_the_strictest(tmp_path: Path):

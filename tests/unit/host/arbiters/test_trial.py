@@ -17,8 +17,8 @@ from .surroundings import arbiter, surroundings
 
 @pytest.fixture
 def service() -> Iterator[Service]:
-    with Service() as found:
-        yield found
+    with Service() as server:
+        yield server
 
 
 @pytest.fixture
@@ -44,13 +44,13 @@ def test_a_working_arbiter_passes_with_one_read_only_request(
 
 
 def test_arbiter_problems_are_reported(tmp_path: Path, service: Service, token: str) -> None:
-    given = {"token_file": token, "insecure": "true"}
+    defaults = {"token_file": token, "insecure": "true"}
     service.outcome = {"outcome": "?"}
-    assert "does not match the request" in tried(tmp_path, "lock", url=service.url, **given)
-    assert "refused" in tried(tmp_path, "lock", url="http://127.0.0.1:1", **given)
+    assert "does not match the request" in tried(tmp_path, "lock", url=service.url, **defaults)
+    assert "refused" in tried(tmp_path, "lock", url="http://127.0.0.1:1", **defaults)
     assert "is not https" in tried(tmp_path, "lock", url=service.url, token_file=token)
     Path(token).chmod(0o644)
-    assert "chmod 600" in tried(tmp_path, "lock", url=service.url, **given)
+    assert "chmod 600" in tried(tmp_path, "lock", url=service.url, **defaults)
     (tmp_path / "ca.pem").write_text("nonsense")
     assert "holds no certificate" in tried(
         tmp_path, "lock", url="https://127.0.0.1:1", token_file=token, server_ca=str(tmp_path / "ca.pem")

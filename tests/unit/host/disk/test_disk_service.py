@@ -188,11 +188,11 @@ class House:
 def house(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[House]:
     monkeypatch.delenv("QUORATE_RUN", raising=False)
     with punctual():
-        made = House(tmp_path, monkeypatch)
-        yield made
-        for node in list(made.services):
-            made.stop(node)
-        made.is_over.set()
+        instance = House(tmp_path, monkeypatch)
+        yield instance
+        for node in list(instance.services):
+            instance.stop(node)
+        instance.is_over.set()
 
 
 def test_one_of_two_nodes_holds_the_lock_until_its_lease_expires(house: House) -> None:
@@ -320,11 +320,11 @@ def test_a_client_that_disconnects_while_its_request_is_superseded(
         for client in (newer, older):
             client.connect(str(socket_of(places.places(house.chosen("n1")).run, "qd")))
             service.run_once()
-        asked = frames.frame(msgspec.msgpack.encode(question("n1", Operation.LOOK)))
-        older.sendall(asked)
+        request = frames.frame(msgspec.msgpack.encode(question("n1", Operation.LOOK)))
+        older.sendall(request)
         service.run_once()
         older.close()
-        newer.sendall(asked)
+        newer.sendall(request)
         service.run_once()  # both are ready, `newer` first
         assert len(service._clients) == 1, "`newer` still waits for its answer"
     service.close()
@@ -351,9 +351,9 @@ def test_the_old_disk_does_not_answer_for_its_replacement(house: House) -> None:
     former = house.chosen("n1").arbiters[0]
     other = msgspec.structs.replace(former, options={**former.options, "device": str(house.place / "other")})
     for party, verdict in ((former, Verdict.GRANTED), (other, Verdict.SILENT)):
-        asked = msgspec.structs.replace(question("n1", Operation.ACQUIRE), party=party)
+        request = msgspec.structs.replace(question("n1", Operation.ACQUIRE), party=party)
         driver = open_driver(former, house.surroundings("n1"))
-        assert asyncio.run(_once(driver, asked)).verdict is verdict
+        assert asyncio.run(_once(driver, request)).verdict is verdict
 
 
 async def _once(driver: Driver, asked: Question) -> ArbiterAnswer:
@@ -444,7 +444,7 @@ def test_a_poison_pill_fences_the_node_and_the_sender_gets_confirmation(house: H
     assert ended.read_text() == "off\n"
 
 
-def test_a_node_that_comes_to_the_disk_late_is_not_taken_for_off(house: House) -> None:
+def test_a_node_that_reaches_the_disk_late_is_not_assumed_off(house: House) -> None:
     """The node has rebooted and runs services, but its slot still shows the previous boot when the poison pill is
     written.
     """

@@ -39,9 +39,9 @@ def test_an_interface_that_cannot_send_is_a_fault(
         lambda name: InterfaceState(name=name, mac=b"", is_up=plugged is not None, has_carrier=plugged),
     )
     carriers = Carriers([Net0()])
-    found = carriers.faults(0)
-    assert len(found) == bool(told)
-    assert all(link == "net0" and told in cause for link, cause in found)
+    faults = carriers.faults(0)
+    assert len(faults) == bool(told)
+    assert all(link == "net0" and told in cause for link, cause in faults)
     assert carriers.faults(POLL_NS - 1) == ()
     assert len(carriers.faults(POLL_NS)) == bool(told)
 

@@ -85,7 +85,7 @@ def test_a_flood_from_other_ports_does_not_keep_the_nodes_out(
     assert received == [b"flood"] * 10 + [b"hello"]
 
 
-@given(st.lists(st.binary(min_size=1, max_size=5), max_size=120).map(lambda few: [each * 400 for each in few]))
+@given(st.lists(st.binary(min_size=1, max_size=5), max_size=120).map(lambda few: [datagram * 400 for datagram in few]))
 def test_runs_hold_the_same_datagrams_in_order(datagrams: list[bytes]) -> None:
     parts = udp.join_runs(datagrams)
     assert all(len(data) <= 60_000 for data, _ in parts)

@@ -76,11 +76,11 @@ class Place:
 
 @pytest.fixture
 def place(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Place]:
-    made = Place(tmp_path)
-    monkeypatch.setattr(credentials, "peer_of", lambda connection: (1, made.user, made.user))
+    instance = Place(tmp_path)
+    monkeypatch.setattr(credentials, "peer_of", lambda connection: (1, instance.user, instance.user))
     monkeypatch.setattr(credentials, "is_in_group", lambda connection, primary, group: primary in (4321, 4322))
-    yield made
-    made.close()
+    yield instance
+    instance.close()
 
 
 def received(connection: socket.socket) -> bytes | None:
@@ -96,9 +96,9 @@ def received(connection: socket.socket) -> bytes | None:
 def test_excess_connections_are_refused_and_root_is_still_served(place: Place) -> None:
     before = len(os.listdir("/proc/self/fd"))
     programs = [place.dial(4321) for _ in range(4 * CONNECTIONS_MAX)]
-    assert all(received(each) is None for each in programs[:CONNECTIONS_MAX])
-    told = received(programs[CONNECTIONS_MAX])
-    assert told is not None and b"programs are connected" in told
+    assert all(received(program) is None for program in programs[:CONNECTIONS_MAX])
+    refusal = received(programs[CONNECTIONS_MAX])
+    assert refusal is not None and b"programs are connected" in refusal
     assert received(programs[-1]) == b""
     # The clients' descriptors, plus fewer in the engine.
     assert len(os.listdir("/proc/self/fd")) - before < (4 + 2) * CONNECTIONS_MAX
@@ -110,15 +110,15 @@ def test_excess_connections_are_refused_and_root_is_still_served(place: Place) -
     assert answer and engine_control.decode_answer(answer[frames.HEADER_BYTES :]) == STATUS
 
 
-def test_programs_of_one_user_take_no_place_from_anothers(place: Place) -> None:
+def test_programs_of_one_user_take_no_slots_from_another(place: Place) -> None:
     busy = [place.dial(4321) for _ in range(CONNECTIONS_MAX)]
     others = [place.dial(4322) for _ in range(3)]
     place.turn()
-    assert [received(each) for each in others] == [None] * 3
-    told = [received(each) for each in busy]
-    assert all(each is not None and b"programs are connected" in each for each in told[:3]) and told[3:] == [None] * (
-        CONNECTIONS_MAX - 3
-    )
+    assert [received(item) for item in others] == [None] * 3
+    replies = [received(item) for item in busy]
+    assert all(item is not None and b"programs are connected" in item for item in replies[:3]) and replies[3:] == [
+        None
+    ] * (CONNECTIONS_MAX - 3)
 
 
 def test_a_user_outside_the_group_is_refused(place: Place) -> None:
@@ -137,9 +137,9 @@ def test_an_invalid_request_is_answered_and_logged(place: Place, sent: bytes) ->
     program.send(frames.frame(sent))
     place.turn()
     place.turn()
-    told = received(program)
-    assert told
-    last = applications.decode_event(told[frames.HEADER_BYTES :])
+    refusal = received(program)
+    assert refusal
+    last = applications.decode_event(refusal[frames.HEADER_BYTES :])
     assert isinstance(last, applications.GroupMembershipEnded) and "an invalid request" in last.cause
     assert "program-ended" in place.log.read_text()
 

@@ -50,9 +50,9 @@ class One:
 
 @pytest.fixture
 def one(tmp_path: Path) -> Iterator[One]:
-    made = One(tmp_path)
-    yield made
-    made.engine.close()
+    instance = One(tmp_path)
+    yield instance
+    instance.engine.close()
 
 
 def test_a_node_that_never_comes_is_named_once_with_the_remedy(one: One) -> None:

@@ -70,7 +70,7 @@ def test_a_node_does_not_start_without_file_or_key(tmp_path: Path, monkeypatch: 
     ],
 )
 def test_a_running_corosync_is_judged_by_its_map(changed: dict[str, str | int], codes: list[str]) -> None:
-    assert [each.code for each in corosync_conf.check_running({**SOUND, **changed}, SETTINGS)] == codes
+    assert [problem.code for problem in corosync_conf.check_running({**SOUND, **changed}, SETTINGS)] == codes
 
 
 def test_a_change_that_corosync_cannot_reload_waits_for_its_next_start(

@@ -43,7 +43,7 @@ def packet(number: int, size: int, incarnation: int = 7) -> bytes:
     return header + bytes([number]) * (size - len(header))
 
 
-def test_what_fits_into_a_frame_is_left_as_it_is() -> None:
+def test_a_packet_that_fits_into_a_frame_is_not_split() -> None:
     assert split_packet(packet(1, ROOM), ROOM) == [packet(1, ROOM)]
 
 
@@ -52,7 +52,7 @@ def test_what_fits_into_a_frame_is_left_as_it_is() -> None:
 )
 def test_packets_are_reassembled_in_any_fragment_order(sizes: list[int], seed: int) -> None:
     sent = [packet(number, size) for number, size in enumerate(sizes, 1)]
-    parts = [part for each in sent for part in split_packet(each, ROOM)]
+    parts = [part for original in sent for part in split_packet(original, ROOM)]
     assert all(len(part) <= ROOM for part in parts)
     arriving = parts + parts[:3]  # with duplicates
     random.Random(seed).shuffle(arriving)
@@ -66,7 +66,7 @@ def test_a_full_window_of_packets_is_reassembled_after_reordering() -> None:
         packet(number, wire.PACKET_BYTES_MAX)
         for number in range(1, 2 + window.window_bytes // window.fragment_large_bytes)
     ]
-    arriving = [part for each in sent for part in split_packet(each, ROOM)]
+    arriving = [part for original in sent for part in split_packet(original, ROOM)]
     random.Random(1).shuffle(arriving)
     assembler = Receiver()
     assert set(filter(None, map(assembler.take, arriving))) == set(sent)
@@ -79,7 +79,7 @@ def test_a_packet_with_a_lost_part_is_lost_alone() -> None:
     assert [assembler.take(part) for part in whole][-1] == packet(2, 8000)
 
 
-def test_what_a_peer_left_incomplete_does_not_spoil_packets_of_its_next_run() -> None:
+def test_incomplete_packets_do_not_corrupt_those_of_the_next_incarnation() -> None:
     assembler = Receiver()
     assert [assembler.take(part) for part in split_packet(packet(1, 8000), ROOM)[1:]] == [None] * 5
     assert [assembler.take(part) for part in split_packet(packet(1, 8000, incarnation=8), ROOM)] == [None] * 5 + [
@@ -88,17 +88,17 @@ def test_what_a_peer_left_incomplete_does_not_spoil_packets_of_its_next_run() ->
 
 
 def test_admission_is_checked_once_per_packet() -> None:
-    incarnation, asked = 0x1234_5678_9ABC, list[tuple[int, int]]()
+    incarnation, admissions = 0x1234_5678_9ABC, list[tuple[int, int]]()
     assembler = PacketReassembler()
 
     def may_come(run: int, sequence: int) -> bool:
-        asked.append((run, sequence))
+        admissions.append((run, sequence))
         return matches_incarnation(incarnation, run)
 
     assert [
         assembler.add_fragment(SENDER, part, 0, may_come) for part in split_packet(packet(5, 8000, incarnation), ROOM)
     ][-1]
-    assert asked == [(0x9ABC, 5)]
+    assert admissions == [(0x9ABC, 5)]
     assert not any(
         assembler.add_fragment(SENDER, part, 0, may_come)
         for part in split_packet(packet(6, 8000, incarnation + 1), ROOM)

@@ -16,10 +16,10 @@ UP = (2, 3)
 
 
 def fresh(*epochs: int) -> KeyRotation:
-    made = KeyRotation(PEERS, epochs)
+    rotation = KeyRotation(PEERS, epochs)
     for peer in PEERS:
-        made.on_packet(peer, 100 + peer, epochs[-1], False)
-    return made
+        rotation.on_packet(peer, 100 + peer, epochs[-1], False)
+    return rotation
 
 
 def test_the_old_key_is_used_until_all_peers_hold_the_new_one() -> None:
@@ -29,15 +29,15 @@ def test_the_old_key_is_used_until_all_peers_hold_the_new_one() -> None:
     rotation.on_packet(2, 102, 2, True)
     assert rotation.tick(UP, SECOND) == [] and rotation.send_epoch == 1
     rotation.on_packet(3, 103, 2, True)
-    (told,) = rotation.tick(UP, 2 * SECOND)
-    assert told.code == "key-sends" and rotation.send_epoch == 2 and not rotation.wants_probe
+    (report,) = rotation.tick(UP, 2 * SECOND)
+    assert report.code == "key-sends" and rotation.send_epoch == 2 and not rotation.wants_probe
 
 
 def test_a_peer_without_the_new_key_is_named_once_a_minute() -> None:
     rotation = fresh(2, 1)
     rotation.on_packet(2, 102, 2, True)
-    told = [each for second in range(130) for each in rotation.tick(UP, second * SECOND)]
-    assert [(each.code, each.fields["nodes"]) for each in told] == [("key-waiting", "n3")] * 2
+    reports = [report for second in range(130) for report in rotation.tick(UP, second * SECOND)]
+    assert [(report.code, report.fields["nodes"]) for report in reports] == [("key-waiting", "n3")] * 2
     assert REMINDER_INTERVAL_NS == 60 * SECOND
 
 
@@ -52,8 +52,8 @@ def test_a_late_node_follows_a_rotation_that_others_have_finished() -> None:
     """n3 is dead and n2 uses only the new key, so otherwise n2 would never hear this node."""
     rotation = KeyRotation(PEERS, (2, 1))
     rotation.on_packet(2, 102, 2, False)
-    (told,) = rotation.tick((2,), SECOND)
-    assert told.code == "key-sends" and rotation.send_epoch == 2
+    (report,) = rotation.tick((2,), SECOND)
+    assert report.code == "key-sends" and rotation.send_epoch == 2
 
 
 def test_lagging_peers_are_known_at_each_stage() -> None:
@@ -77,11 +77,11 @@ def test_dropping_the_old_key_waits_for_peers_that_still_use_it() -> None:
         rotation.on_packet(peer, 100 + peer, 2, True)
     assert rotation.reload((2,), UP, 0) == "" and rotation.accepted_epochs == (2, 1)
     rotation.on_packet(2, 102, 2, False)
-    (told,) = rotation.tick(UP, REMINDER_INTERVAL_NS)
-    assert told.code == "key-old" and told.fields == {"epoch": "1", "nodes": "n3"}
+    (report,) = rotation.tick(UP, REMINDER_INTERVAL_NS)
+    assert report.code == "key-old" and report.fields == {"epoch": "1", "nodes": "n3"}
     rotation.on_packet(3, 103, 2, False)
-    (told,) = rotation.tick(UP, REMINDER_INTERVAL_NS + SECOND)
-    assert told.code == "key-dropped" and rotation.accepted_epochs == (2,) and not rotation.is_in_progress
+    (report,) = rotation.tick(UP, REMINDER_INTERVAL_NS + SECOND)
+    assert report.code == "key-dropped" and rotation.accepted_epochs == (2,) and not rotation.is_in_progress
 
 
 def test_the_status_of_a_finished_rotation_has_no_instructions() -> None:
@@ -138,8 +138,8 @@ def test_a_peer_cannot_return_to_an_older_key() -> None:
 def test_a_change_may_be_given_up_while_nobody_sends_with_the_newer() -> None:
     rotation = fresh(2, 1)
     assert rotation.reload((1,), UP, 0) == "" and rotation.send_epoch == 1
-    (told,) = rotation.tick(UP, 0)
-    assert told.code == "key-dropped" and rotation.accepted_epochs == (1,)
+    (report,) = rotation.tick(UP, 0)
+    assert report.code == "key-dropped" and rotation.accepted_epochs == (1,)
 
 
 def test_a_restarted_peer_must_show_the_new_key_again() -> None:
@@ -174,13 +174,13 @@ def test_sequences_go_on_across_keys_so_one_window_covers_both() -> None:
     probe = sender.seal(0, b"probe", epoch=2)
     sender.set_send_epoch(2)
     second = sender.seal(0, b"second")
-    headers = [wire.unpack_header(each) for each in (first, probe, second)]
+    headers = [wire.unpack_header(datagram) for datagram in (first, probe, second)]
     assert [header.sequence for header in headers] == [1, 2, 3] and [header.key_epoch for header in headers] == [
         1,
         2,
         2,
     ]
-    assert [opened(receiver, each) for each in (first, probe, second)] == [b"first", b"probe", b"second"]
+    assert [opened(receiver, datagram) for datagram in (first, probe, second)] == [b"first", b"probe", b"second"]
 
 
 def test_a_dropped_key_opens_nothing_even_of_an_admitted_run() -> None:

@@ -71,7 +71,7 @@ def test_damage_of_an_admitted_peer_is_garbage_not_a_wrong_key() -> None:
     assert refusal(receiver, datagram[:-1] + bytes([datagram[-1] ^ 1])) == "garbage"
 
 
-def test_invented_incarnations_are_dropped_unread_above_a_rate_and_the_admitted_goes_on() -> None:
+def test_forged_incarnations_are_rate_limited_and_the_admitted_peer_continues() -> None:
     receiver, peer = seal(node=2), seal()
     first = peer.seal(0, b"x")
     opened(receiver, first)

@@ -29,15 +29,17 @@ class Disk:
 
     def fsync(self, descriptor: int) -> None:
         assert self.answers.wait(PATIENCE_SECONDS)
-        found = os.fstat(descriptor)
-        if stat.S_ISDIR(found.st_mode):
-            self._files = {each.name: self._contents.get(each.stat().st_ino, b"") for each in self.directory.iterdir()}
+        status = os.fstat(descriptor)
+        if stat.S_ISDIR(status.st_mode):
+            self._files = {
+                entry.name: self._contents.get(entry.stat().st_ino, b"") for entry in self.directory.iterdir()
+            }
         else:
-            self._contents[found.st_ino] = Path(f"/proc/self/fd/{descriptor}").read_bytes()
+            self._contents[status.st_ino] = Path(f"/proc/self/fd/{descriptor}").read_bytes()
 
     def lose_power(self) -> None:
-        for each in self.directory.iterdir():
-            each.unlink()
+        for entry in self.directory.iterdir():
+            entry.unlink()
         for name, content in self._files.items():
             (self.directory / name).write_bytes(content)
 
@@ -54,11 +56,11 @@ class Engine(EngineProcess):
 
 @pytest.fixture
 def disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Disk:
-    made = Disk(tmp_path)
-    monkeypatch.setattr(os, "fsync", made.fsync)
+    instance = Disk(tmp_path)
+    monkeypatch.setattr(os, "fsync", instance.fsync)
     # The real call would affect the threads of later tests.
     monkeypatch.setattr(threading, "stack_size", lambda size: 0)
-    return made
+    return instance
 
 
 def test_a_counter_that_a_view_has_used_outlives_a_power_cut(disk: Disk) -> None:

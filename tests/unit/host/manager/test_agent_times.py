@@ -44,10 +44,10 @@ def run(name: str, operation: str, interval_ms: int = 0) -> fx.RunAgent:
 
 
 def test_only_durations_that_matter_for_timeouts_are_recorded(tmp_path: Path) -> None:
-    runner, heard = Runner(), list[ev.Event]()
-    times = AgentDurationRecorder(Turns(), tmp_path, heard.append).wrap(runner)
-    begun = [run("a", "start"), run("b", "start"), run("c", "monitor", 10_000), run("d", "stop"), run("e", "stop")]
-    for effect in begun:
+    runner, delivered = Runner(), list[ev.Event]()
+    times = AgentDurationRecorder(Turns(), tmp_path, delivered.append).wrap(runner)
+    actions = [run("a", "start"), run("b", "start"), run("c", "monitor", 10_000), run("d", "stop"), run("e", "stop")]
+    for effect in actions:
         times.perform(effect)
     ended = [
         ev.AgentExited(key="a", rc=0, execution_ms=700),
@@ -60,15 +60,18 @@ def test_only_durations_that_matter_for_timeouts_are_recorded(tmp_path: Path) ->
     for event in ended:
         times.on_event(event)
     times.close()
-    assert runner.done == [*begun, "closed"] and heard == ended
-    found = parse_durations((tmp_path / FILE_NAME).read_bytes())
-    told = {name: (each.runs, each.longest_ms, each.timeouts, each.longest_timeout_ms) for name, each in found.items()}
-    assert told == {
+    assert runner.done == [*actions, "closed"] and delivered == ended
+    durations = parse_durations((tmp_path / FILE_NAME).read_bytes())
+    summary = {
+        name: (stats.runs, stats.longest_ms, stats.timeouts, stats.longest_timeout_ms)
+        for name, stats in durations.items()
+    }
+    assert summary == {
         action_key("db", "start"): (1, 700, 0, 0),
         action_key("db", "monitor", 10_000): (1, 30, 0, 0),
         action_key("db", "stop"): (0, 0, 1, 20_000),
     }
-    again = AgentDurationRecorder(Turns(), tmp_path, heard.append).wrap(runner)
+    again = AgentDurationRecorder(Turns(), tmp_path, delivered.append).wrap(runner)
     again.perform(run("f", "start"))
     again.on_event(ev.AgentExited(key="f", rc=0, execution_ms=800))
     again.close()

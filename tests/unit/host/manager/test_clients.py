@@ -54,9 +54,9 @@ class FakeEngine:
             except BlockingIOError:
                 return
         data = frames.read_available(self.connection)
-        asked = [group.decode_request(one) for one in self.reader.feed(data or b"")]
-        self.status_asked += sum(isinstance(one, group.EngineStatusRequest) for one in asked)
-        self.asked += [one for one in asked if not isinstance(one, group.EngineStatusRequest)]
+        requests = [group.decode_request(one) for one in self.reader.feed(data or b"")]
+        self.status_asked += sum(isinstance(one, group.EngineStatusRequest) for one in requests)
+        self.asked += [one for one in requests if not isinstance(one, group.EngineStatusRequest)]
 
     def say(self, event: group.EngineEvent) -> None:
         assert self.connection is not None
@@ -70,22 +70,22 @@ class FakeEngine:
 
 def test_join_is_kept_and_sent_whenever_the_engine_is_back(tmp_path: Path) -> None:
     async def main() -> None:
-        path, heard = tmp_path / "engine.sock", []
-        client = EngineClient(path, heard.append)
+        path, delivered = tmp_path / "engine.sock", []
+        client = EngineClient(path, delivered.append)
         join = group.JoinRequest(incarnation=5)
         client.send(join)
         client.send(group.SubmitRequest(token=1, payload=b"x"))
-        assert heard == [group.SubmissionLost(token=1, cause="left")]
+        assert delivered == [group.SubmissionLost(token=1, cause="left")]
         engine = FakeEngine(path)
         await until(lambda: engine.serve() or engine.asked == [join])
         engine.die()
-        await until(lambda: any(isinstance(event, group.EngineDied) for event in heard))
+        await until(lambda: any(isinstance(event, group.EngineDied) for event in delivered))
         await until(lambda: engine.serve() or engine.asked == [join, join])
         engine.say(group.EngineDied(cause="stalled"))
         await until(lambda: engine.serve() or engine.asked == [join, join, join])
         client.send(group.LeaveRequest())
         engine.say(group.EngineDied(cause="again"))
-        await until(lambda: heard[-1] == group.EngineDied(cause="again"))
+        await until(lambda: delivered[-1] == group.EngineDied(cause="again"))
         await until(lambda: engine.serve() or engine.asked[3:] == [group.LeaveRequest()])
         client.close()
         engine.listener.close()
@@ -96,16 +96,16 @@ def test_join_is_kept_and_sent_whenever_the_engine_is_back(tmp_path: Path) -> No
 
 def test_links_that_were_up_before_the_manager_started_are_reported(tmp_path: Path) -> None:
     async def main() -> None:
-        path, heard = tmp_path / "engine.sock", []
+        path, delivered = tmp_path / "engine.sock", []
         engine = FakeEngine(path)
-        client = EngineClient(path, heard.append)
+        client = EngineClient(path, delivered.append)
         await until(lambda: engine.serve() or engine.status_asked == 1)
         link = group.LinkStatus(peer=2, link="a", up=True, kind="udp", address="x", received=1, lost=0, rtt_us=None)
         status = group.EngineStatus(engine="e", node=1, token_ms=1000, view=None, links=(link,), counters={})
         engine.say(status)
         engine.say(status)
-        await until(lambda: len(heard) == 3)
-        assert heard == [status, group.LinkChanged(peer=2, link="a", up=True, cause="as found"), status]
+        await until(lambda: len(delivered) == 3)
+        assert delivered == [status, group.LinkChanged(peer=2, link="a", up=True, cause="as found"), status]
         client.close()
         engine.listener.close()
         engine.die()
@@ -117,19 +117,19 @@ def test_a_link_that_comes_up_before_the_manager_joins_is_reported(tmp_path: Pat
     """The engine sends no events between the manager's first status request and its `Join`."""
 
     async def main() -> None:
-        path, heard = tmp_path / "engine.sock", []
+        path, delivered = tmp_path / "engine.sock", []
         engine = FakeEngine(path)
-        client = EngineClient(path, heard.append)
+        client = EngineClient(path, delivered.append)
         await until(lambda: engine.serve() or engine.status_asked == 1)
         link = group.LinkStatus(peer=3, link="a", up=False, kind="udp", address="x", received=0, lost=0, rtt_us=None)
         status = group.EngineStatus(engine="e", node=1, token_ms=1000, view=None, links=(link,), counters={})
         engine.say(status)
-        await until(lambda: len(heard) == 2)
+        await until(lambda: len(delivered) == 2)
         client.send(group.JoinRequest(incarnation=5))
         await until(lambda: engine.serve() or engine.status_asked == 2)
         engine.say(msgspec.structs.replace(status, links=(msgspec.structs.replace(link, up=True),)))
-        await until(lambda: len(heard) == 4)
-        changes = [event.up for event in heard if isinstance(event, group.LinkChanged)]
+        await until(lambda: len(delivered) == 4)
+        changes = [event.up for event in delivered if isinstance(event, group.LinkChanged)]
         assert changes == [False, True]
         client.close()
         engine.listener.close()
@@ -140,13 +140,13 @@ def test_a_link_that_comes_up_before_the_manager_joins_is_reported(tmp_path: Pat
 
 def test_an_engine_that_sends_garbage_is_disconnected(tmp_path: Path) -> None:
     async def main() -> None:
-        path, heard = tmp_path / "engine.sock", []
+        path, delivered = tmp_path / "engine.sock", []
         engine = FakeEngine(path)
-        client = EngineClient(path, heard.append)
+        client = EngineClient(path, delivered.append)
         engine.serve()
         engine.connection.send(frames.frame(b"\xc1"))
-        await until(lambda: bool(heard))
-        assert isinstance(heard[0], group.EngineDied) and "it sent an invalid message" in heard[0].cause
+        await until(lambda: bool(delivered))
+        assert isinstance(delivered[0], group.EngineDied) and "it sent an invalid message" in delivered[0].cause
         client.close()
         engine.listener.close()
         engine.die()
@@ -182,17 +182,17 @@ def start_worker(path: Path, directory: Path, schedule: worker.ScheduleFunction)
 def test_runs_are_answered_one_after_the_other_and_their_inputs_kept(tmp_path: Path) -> None:
     async def main() -> None:
         path = tmp_path / "scheduler.sock"
-        house = Scheduling(path)
+        rig = Scheduling(path)
         for key in (1, 2, 3):
-            house.run(key)  # they wait, because there is no worker yet
+            rig.run(key)  # they wait, because there is no worker yet
         await asyncio.sleep(0)
         start_worker(path, tmp_path, lambda cib, wall: (GRAPH, (f"{len(cib)} bytes",)))
-        await until(lambda: len(house.posted) == 3)
-        assert [(event.key, event.graph, event.error) for event in house.posted] == [(k, GRAPH, "") for k in (1, 2, 3)]
-        names = [Path(event.input_name).name for event in house.posted]
+        await until(lambda: len(rig.posted) == 3)
+        assert [(event.key, event.graph, event.error) for event in rig.posted] == [(k, GRAPH, "") for k in (1, 2, 3)]
+        names = [Path(event.input_name).name for event in rig.posted]
         assert names == ["pe-input-0.bz2", "pe-input-1.bz2", "pe-input-2.bz2"]
         await until(lambda: len(list((tmp_path / "pengine").glob("*.bz2"))) == 3)
-        house.client.close()
+        rig.client.close()
 
     asyncio.run(main())
 
@@ -204,11 +204,11 @@ def test_an_error_in_the_scheduler_is_an_answer(tmp_path: Path) -> None:
     async def main() -> None:
         path = tmp_path / "scheduler.sock"
         start_worker(path, tmp_path, fails)
-        house = Scheduling(path)
-        house.run(1)
-        await until(lambda: bool(house.posted))
-        assert house.posted[0].graph is None and house.posted[0].error == "ValueError: odd input"
-        house.client.close()
+        rig = Scheduling(path)
+        rig.run(1)
+        await until(lambda: bool(rig.posted))
+        assert rig.posted[0].graph is None and rig.posted[0].error == "ValueError: odd input"
+        rig.client.close()
 
     asyncio.run(main())
 
@@ -237,15 +237,15 @@ def test_a_run_that_takes_too_long_is_killed_with_its_process(tmp_path: Path) ->
     async def main() -> None:
         path = tmp_path / "scheduler.sock"
         process = dead_end(path, "hang")
-        house = Scheduling(path, limit=0.3)
-        house.run(1)
-        await until(lambda: bool(house.posted))
-        assert "took more than 0.3 s" in house.posted[0].error
-        kept = Path(house.posted[0].input_name)
+        rig = Scheduling(path, limit=0.3)
+        rig.run(1)
+        await until(lambda: bool(rig.posted))
+        assert "took more than 0.3 s" in rig.posted[0].error
+        kept = Path(rig.posted[0].input_name)
         await until(kept.exists)
         assert bz2.decompress(kept.read_bytes()) == Cib.empty().serialize()
         assert process.wait(PATIENCE_SECONDS) == -signal.SIGKILL
-        house.client.close()
+        rig.client.close()
 
     asyncio.run(main())
 
@@ -254,16 +254,16 @@ def test_a_worker_that_dies_in_a_run_is_an_error_and_the_next_run_waits_for_a_ne
     async def main() -> None:
         path = tmp_path / "scheduler.sock"
         process = dead_end(path, "die")
-        house = Scheduling(path)
-        house.run(1)
-        house.run(2)
-        await until(lambda: bool(house.posted))
-        assert "process ended" in house.posted[0].error
+        rig = Scheduling(path)
+        rig.run(1)
+        rig.run(2)
+        await until(lambda: bool(rig.posted))
+        assert "process ended" in rig.posted[0].error
         process.wait(PATIENCE_SECONDS)
         start_worker(path, tmp_path, lambda cib, wall: (GRAPH, ()))
-        await until(lambda: len(house.posted) == 2)
-        assert house.posted[1].graph == GRAPH
-        house.client.close()
+        await until(lambda: len(rig.posted) == 2)
+        assert rig.posted[1].graph == GRAPH
+        rig.client.close()
 
     asyncio.run(main())
 
@@ -279,21 +279,21 @@ def test_input_numbers_wrap_around_and_continue_after_a_restart(tmp_path: Path, 
 
 
 def test_the_last_inputs_that_crashed_the_worker_are_kept(tmp_path: Path) -> None:
-    told: list[str] = []
-    killed = CrashInputStore(tmp_path / "pengine", lambda severity, code, fields: told.append(fields["what"]))
+    subjects: list[str] = []
+    killed = CrashInputStore(tmp_path / "pengine", lambda severity, code, fields: subjects.append(fields["what"]))
     names = {killed.save(b"%d" % number) for number in (*range(CRASH_INPUTS_MAX + 2), 0)}
     assert len(names) == CRASH_INPUTS_MAX + 2  # the same input has the same name
     for thread in threading.enumerate():
         if thread.name == "killed-input":
             thread.join(PATIENCE_SECONDS)
     files = list((tmp_path / "pengine").iterdir())
-    assert 0 < len(files) <= CRASH_INPUTS_MAX and not told
-    assert all(each.stat().st_mode & 0o007 == 0 for each in files)
+    assert 0 < len(files) <= CRASH_INPUTS_MAX and not subjects
+    assert all(file.stat().st_mode & 0o007 == 0 for file in files)
     (tmp_path / "file").touch()
-    CrashInputStore(tmp_path / "file", lambda severity, code, fields: told.append(fields["what"]))._write(
+    CrashInputStore(tmp_path / "file", lambda severity, code, fields: subjects.append(fields["what"]))._write(
         tmp_path / "file" / "x.bz2", b""
     )
-    assert told == ["The scheduler's last input"]
+    assert subjects == ["The scheduler's last input"]
 
 
 def test_a_disk_that_hangs_fills_no_memory_with_inputs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

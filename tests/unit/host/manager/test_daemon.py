@@ -116,12 +116,12 @@ def inside(test: Callable[[House], Awaitable[None]], directory: Path, monkeypatc
     monkeypatch.delenv("QUORATE_RUN", raising=False)
 
     async def main() -> None:
-        house = House(directory)
+        rig = House(directory)
         try:
-            await test(house)
+            await test(rig)
         finally:
-            await house.daemon.close()
-            house.engine.close()
+            await rig.daemon.close()
+            rig.engine.close()
 
     asyncio.run(main())
 
@@ -260,8 +260,11 @@ def test_signals_ask_to_stop_cleanly_then_at_once(tmp_path: Path, monkeypatch: p
         for count in (1, 2):
             os.kill(os.getpid(), 15)
             await house.until(lambda n=count: len(house.script.seen(events.StopRequested)) == n)  # type: ignore
-        asked = house.script.seen(events.StopRequested)
-        assert [(event.at_once, event.signal.name) for event in asked] == [(False, "SIGTERM"), (True, "SIGTERM")]
+        stop_requests = house.script.seen(events.StopRequested)
+        assert [(event.at_once, event.signal.name) for event in stop_requests] == [
+            (False, "SIGTERM"),
+            (True, "SIGTERM"),
+        ]
 
     inside(test, tmp_path, monkeypatch)
 
@@ -282,9 +285,9 @@ def test_answers_find_their_client(tmp_path: Path, monkeypatch: pytest.MonkeyPat
         data = protocol.encode(protocol.Fate(serial=9, request="r"))
         writer.write(len(data).to_bytes(4, "big") + data)
         await house.until(lambda: bool(house.script.seen(events.Asked)))
-        (asked,) = house.script.seen(events.Asked)
-        assert isinstance(asked, events.Asked)
-        house.daemon._perform(effects.AnswerClient(client=asked.client, answer=protocol.Reply(serial=9, rc=1)))
+        (request,) = house.script.seen(events.Asked)
+        assert isinstance(request, events.Asked)
+        house.daemon._perform(effects.AnswerClient(client=request.client, answer=protocol.Reply(serial=9, rc=1)))
         length = int.from_bytes(await reader.readexactly(4), "big")
         assert protocol.decode_answer(await reader.readexactly(length)) == protocol.Reply(serial=9, rc=1)
         writer.close()
@@ -383,10 +386,10 @@ def test_a_flood_of_requests_delays_neither_the_cluster_nor_root(
         house.daemon.post(events.ClientGone(client=3))
         await house.until(lambda: len(house.script.seen(events.Asked)) > 1_000)
         seen = house.script.events
-        asked = [each.user for each in seen if isinstance(each, events.Asked)]
-        assert asked.index("root") == 1
+        users = [event.user for event in seen if isinstance(event, events.Asked)]
+        assert users.index("root") == 1
         assert seen.index(events.ClientGone(client=3)) < next(
-            place for place, each in enumerate(seen) if isinstance(each, events.Asked)
+            place for place, event in enumerate(seen) if isinstance(event, events.Asked)
         )
 
     inside(test, tmp_path, monkeypatch)

@@ -55,8 +55,8 @@ def disks(machine: Machine) -> DiskChecker:
 
 def test_a_disk_that_answers_nothing_for_half_a_minute_is_frozen(machine: Machine, disks: DiskChecker) -> None:
     machine.stat("253:2", waiting=3)
-    found = [disks.check(("/srv/db",), second * SECOND) for second in (0, 10, 20, 31)]
-    assert found == [[], [], [], [DiskProblem(mount_point="/srv/db", condition="frozen", is_needed=True)]]
+    results = [disks.check(("/srv/db",), second * SECOND) for second in (0, 10, 20, 31)]
+    assert results == [[], [], [], [DiskProblem(mount_point="/srv/db", condition="frozen", is_needed=True)]]
     machine.stat("253:2", answered=11, waiting=3)
     assert disks.check(("/srv/db",), 41 * SECOND) == []
 
@@ -143,8 +143,8 @@ def test_missing_or_unreadable_kernel_files_give_no_problems(tmp_path: Path) -> 
 
 def test_mount_points_with_spaces_and_the_mount_of_a_path() -> None:
     mounts = list(disk_mounts(TABLE))
-    assert [each.mount_point for each in mounts] == ["/", "/srv/db", "/mnt/back up", "/mnt/archive"]
-    assert [found.mount_point for path in ("/srv/db/x", "/srv/dbx", "/") if (found := mount_of(mounts, path))] == [
+    assert [mount.mount_point for mount in mounts] == ["/", "/srv/db", "/mnt/back up", "/mnt/archive"]
+    assert [holder.mount_point for path in ("/srv/db/x", "/srv/dbx", "/") if (holder := mount_of(mounts, path))] == [
         "/srv/db",
         "/",
         "/",
@@ -175,15 +175,15 @@ def test_a_disk_problem_is_published_and_logged_once(disks: DiskChecker) -> None
         assert (event.request.name, event.request.private) == ("#health-disk", False)
         posted.append(event.request.value)
 
-    look = DiskHealthMonitor(
+    monitor = DiskHealthMonitor(
         Turns(), disks, dict, post, lambda severity, code, fields: logged.append((code, fields["place"]))
     )
     trouble = [DiskProblem(mount_point="/srv/db", condition="frozen", is_needed=True)]
-    for found in ([], trouble, trouble, []):
-        look.on_result(found)
+    for result in ([], trouble, trouble, []):
+        monitor.on_result(result)
     assert posted == [None, "red", None]
     assert logged == [("disk-frozen", "/srv/db"), ("disk-well", "/srv/db")]
-    look.on_result(trouble)
-    look.forget()  # the view has changed
-    look.on_result(trouble)
+    monitor.on_result(trouble)
+    monitor.forget()  # the view has changed
+    monitor.on_result(trouble)
     assert posted[3:] == ["red", "red"]

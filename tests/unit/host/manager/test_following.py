@@ -21,26 +21,30 @@ def test_only_what_a_person_has_written_is_a_proposal(tmp_path, monkeypatch):
     chosen = places.load_settings(config)
     first = AgreedSettings.from_settings(chosen)
     kept_settings.store_agreed_settings(tmp_path, first)
-    told: list[events.Outer] = []
+    posted: list[events.Outer] = []
 
     async def live() -> None:
         worked: asyncio.Queue[int] = asyncio.Queue()
-        made = settings_follower.SettingsFollower(
-            str(config), places.places(chosen), lambda by: worked.put_nowait(by.token_ms), told.append, lambda *_: None
+        follower = settings_follower.SettingsFollower(
+            str(config),
+            places.places(chosen),
+            lambda by: worked.put_nowait(by.token_ms),
+            posted.append,
+            lambda *_: None,
         )
         async with asyncio.timeout(PATIENCE_SECONDS):
             for ms in range(2000, 2040):  # some polls fall between the file write and the next settings
-                made.store_settings(set_options(first, {"token_ms": str(ms)}))
+                follower.store_settings(set_options(first, {"token_ms": str(ms)}))
                 assert await worked.get() == ms
                 await asyncio.sleep(0.005)
-            assert told == []
+            assert posted == []
             config.write_text(config.read_text().replace("2039", "700"))
-            while not told:
+            while not posted:
                 await asyncio.sleep(0.005)
-        await made.close()
+        await follower.close()
 
     asyncio.run(live())
-    assert [each.file_settings.token_ms for each in told if isinstance(each, events.SettingsFileChanged)] == [700]
+    assert [event.file_settings.token_ms for event in posted if isinstance(event, events.SettingsFileChanged)] == [700]
 
 
 def test_a_file_edited_before_the_start_is_reported(tmp_path, monkeypatch):
@@ -51,20 +55,20 @@ def test_a_file_edited_before_the_start_is_reported(tmp_path, monkeypatch):
     chosen = places.load_settings(config)
     kept_settings.store_agreed_settings(tmp_path, AgreedSettings.from_settings(chosen))
     config.write_text("token_ms = 700\n" + TEXT.format(tmp_path))
-    told: list[events.Outer] = []
+    posted: list[events.Outer] = []
 
     async def live() -> None:
-        made = settings_follower.SettingsFollower(
-            str(config), places.places(chosen), lambda by: None, told.append, lambda *_: None
+        follower = settings_follower.SettingsFollower(
+            str(config), places.places(chosen), lambda by: None, posted.append, lambda *_: None
         )
         config.write_text(TEXT.format(tmp_path))
         async with asyncio.timeout(PATIENCE_SECONDS):
-            while not told:
+            while not posted:
                 await asyncio.sleep(0.005)
-        await made.close()
+        await follower.close()
 
     asyncio.run(live())
-    assert told == [events.SettingsFileChanged(file_settings=AgreedSettings.from_settings(chosen))]
+    assert posted == [events.SettingsFileChanged(file_settings=AgreedSettings.from_settings(chosen))]
 
 
 def test_the_engine_changes_only_after_the_switch_is_recorded_on_disk(tmp_path, monkeypatch):
@@ -76,11 +80,11 @@ def test_the_engine_changes_only_after_the_switch_is_recorded_on_disk(tmp_path, 
     between, problems = ("heartbeat", "corosync"), []
 
     async def switch(engine: str, open_: tuple[str, ...]) -> None:
-        made = settings_follower.SettingsFollower(
+        follower = settings_follower.SettingsFollower(
             str(config), where, lambda by: None, lambda event: None, lambda *told: problems.append(told)
         )
-        made.switch_engine(effects.SwitchEngine(engine=engine, at=1, engine_change=open_))
-        await made.close()
+        follower.switch_engine(effects.SwitchEngine(engine=engine, at=1, engine_change=open_))
+        await follower.close()
 
     asyncio.run(switch("corosync", between))
     assert (kept_settings.load_engine_switch(where.state_dir), problems) == (between, [])
@@ -109,13 +113,13 @@ def test_a_change_of_the_engine_stays_open_while_the_disk_lacks_what_was_agreed(
     between, problems = ("heartbeat", "corosync"), []
 
     async def agree() -> None:
-        made = settings_follower.SettingsFollower(
+        follower = settings_follower.SettingsFollower(
             str(config), where, lambda by: None, lambda event: None, lambda *told: problems.append(told[1])
         )
-        made.switch_engine(effects.SwitchEngine(engine="corosync", at=1, engine_change=between))
-        made.store_settings(AgreedSettings.from_settings(chosen))
-        made.switch_engine(effects.SwitchEngine(engine="corosync", at=1))
-        await made.close()
+        follower.switch_engine(effects.SwitchEngine(engine="corosync", at=1, engine_change=between))
+        follower.store_settings(AgreedSettings.from_settings(chosen))
+        follower.switch_engine(effects.SwitchEngine(engine="corosync", at=1))
+        await follower.close()
 
     obstacle = where.state_dir / kept_settings.AGREED_SETTINGS_FILE
     obstacle.mkdir()

@@ -118,8 +118,8 @@ def test_a_damaged_or_newer_record_is_skipped_alone() -> None:
     damaged = bytearray(steps[1])
     damaged[-3] ^= 0xFF
     later = encode_frame(Later(7))  # type: ignore[arg-type]
-    found = list(read_records(steps[0] + bytes(damaged) + steps[2] + later + steps[3] + steps[0][:-5]))
-    assert [record.position.index if isinstance(record, HistoryStep) else record for record in found] == [
+    records = list(read_records(steps[0] + bytes(damaged) + steps[2] + later + steps[3] + steps[0][:-5]))
+    assert [record.position.index if isinstance(record, HistoryStep) else record for record in records] == [
         1,
         UnreadableRecord(say("history.damaged")),
         3,
@@ -129,7 +129,7 @@ def test_a_damaged_or_newer_record_is_skipped_alone() -> None:
     assert list(read_records(b"no history at all")) == [UnreadableRecord(say("history.damaged"))]
 
 
-def test_what_a_power_cut_left_unfinished_is_cut_off(tmp_path: Path) -> None:
+def test_a_record_torn_by_a_power_loss_is_cut_off(tmp_path: Path) -> None:
     HistoryWriter(tmp_path).add_snapshot(Position(1, 1), stored(1), b"", "", NOW)
     (path,) = tmp_path.iterdir()
     path.write_bytes(path.read_bytes() + b"\xffQH1 half")

@@ -15,8 +15,8 @@ def order(inbox: EventQueue, count: int) -> list[str]:
     """Take `count` events, and return the user and serial of each request or the type of any other event."""
     taken = [inbox.take(0) for _ in range(count)]
     return [
-        f"{each.user} {each.request.serial}" if isinstance(each, events.Asked) else type(each).__name__
-        for each in taken
+        f"{event.user} {event.request.serial}" if isinstance(event, events.Asked) else type(event).__name__
+        for event in taken
     ]
 
 

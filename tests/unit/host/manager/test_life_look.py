@@ -44,7 +44,7 @@ class LifeLookRig:
 
     async def _ask(self, addresses: Collection[str]) -> set[str]:
         self.asked = list(addresses)
-        return {each for each in addresses if each in self.answering}
+        return {address for address in addresses if address in self.answering}
 
     def view(self, *members: int) -> None:
         view = group.View(id=ViewId(1, 1), nodes=members, members=members, transitional=members)
@@ -54,7 +54,7 @@ class LifeLookRig:
     def kinds(self) -> list[tuple[str, str]]:
         """Probe, and return the kind and node of each entry in the latest report."""
         asyncio.run(self.look.probe())
-        return [(each.kind, each.node) for each in self.said[-1]] if self.said else []
+        return [(entry.kind, entry.node) for entry in self.said[-1]] if self.said else []
 
 
 def test_only_offline_nodes_are_pinged_and_a_reply_is_reported_until_it_stops() -> None:
@@ -65,12 +65,12 @@ def test_only_offline_nodes_are_pinged_and_a_reply_is_reported_until_it_stops() 
     rig.view(1)
     rig.answering = {link.addresses["n2"] for link in rig.look._links.values()}
     assert rig.kinds() == [("answers", "n2")] and set(rig.asked) == rig.answering
-    told = len(rig.said)
+    report_count = len(rig.said)
     rig.kinds()
-    assert len(rig.said) == told, "it is told when it changes"
+    assert len(rig.said) == report_count, "it is told when it changes"
     rig.now += REPUBLISH_INTERVAL_NS
     rig.kinds()
-    assert len(rig.said) == told + 1, "the first time it may have been lost"
+    assert len(rig.said) == report_count + 1, "the first time it may have been lost"
     rig.answering = set()
     assert rig.kinds() == []
 

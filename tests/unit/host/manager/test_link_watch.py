@@ -61,9 +61,9 @@ class LinkWatchRig:
         """End all pending sleeps and run the work that follows."""
         await asyncio.sleep(0)
         waiting, self._waiting = self._waiting, []
-        for each in waiting:
-            if not each.done():
-                each.set_result(None)
+        for future in waiting:
+            if not future.done():
+                future.set_result(None)
         for _ in range(5):
             await asyncio.sleep(0)
 
@@ -185,10 +185,10 @@ def test_a_duplicate_local_address_is_reported_once_while_it_lasts(monkeypatch: 
 
 def test_a_vanishing_interface_fails_the_probe_and_not_the_manager() -> None:
     """An unexpected exception in a probe would reach the manager's loop and crash it."""
-    look = object.__new__(neighbour._NeighbourDiscoveryProbe)
-    look._address, look._interface = (
+    probe = object.__new__(neighbour._NeighbourDiscoveryProbe)
+    probe._address, probe._interface = (
         "fe80::1",
         interface.InterfaceState(name="gone", mac=bytes(6), is_up=True, has_carrier=True),
     )
     with pytest.raises(ProbeError, match="interface gone"):
-        look.send()
+        probe.send()

@@ -12,11 +12,11 @@ from tests.waiting import PATIENCE_SECONDS
 
 
 def said(posted: list[events.Event]) -> list[str | None]:
-    found = []
+    values = []
     for event in posted:
         assert isinstance(event, events.Asked) and isinstance(event.request, protocol.AttributeSet)
-        found.append(event.request.value)
-    return found
+        values.append(event.request.value)
+    return values
 
 
 def look_at(look: LostChangesCheck) -> None:
@@ -30,22 +30,22 @@ def look_at(look: LostChangesCheck) -> None:
 
 def test_a_fork_is_published_until_it_is_reviewed(tmp_path: Path) -> None:
     posted: list[events.Event] = []
-    look = LostChangesCheck(tmp_path / "forks", posted.append)
-    look_at(look)  # nothing was ever lost here
+    check = LostChangesCheck(tmp_path / "forks", posted.append)
+    look_at(check)  # nothing was ever lost here
     (tmp_path / "forks").mkdir()
-    look_at(look)
+    look_at(check)
     assert said(posted) == []
     note = tmp_path / "forks/fork-1-2-ab.lost"
     note.write_bytes(encode_note(LostChangesNote(replaced_at=1)))
     for _ in range(2):
-        look_at(look)
+        look_at(check)
     assert said(posted) == ["fork-1-2-ab"]
-    look.forget()  # the view has changed
-    look_at(look)
+    check.forget()  # the view has changed
+    look_at(check)
     assert said(posted) == 2 * ["fork-1-2-ab"]
     del posted[1]
     note.write_bytes(encode_note(LostChangesNote(replaced_at=1, reviewed_by="root")))
-    look_at(look)
+    look_at(check)
     assert said(posted) == ["fork-1-2-ab", None]
     # A new manager does not know what its predecessor published.
     look_at(LostChangesCheck(tmp_path / "forks", posted.append))

@@ -33,7 +33,7 @@ VERSION_1 = {
 }
 
 
-def test_what_version_1_has_stored_is_there(tmp_path: Path) -> None:
+def test_the_state_of_version_1_is_loaded(tmp_path: Path) -> None:
     for name, text in VERSION_1.items():
         (tmp_path / name).write_bytes(zlib.decompress(base64.b85decode(text)))
     storage = StateStorage(tmp_path)
@@ -41,8 +41,8 @@ def test_what_version_1_has_stored_is_there(tmp_path: Path) -> None:
     storage.close()
     assert (stored.promised_epoch, stored.position, stored.damage_report) == (5, Position(3, 11), "")
     assert stored.cib is not None
-    found = replay_journal(stored.cib, stored.journal)
-    assert not found.problem
-    assert found.cib.configuration.xpath("resources/primitive/@id") == ["web", "late"]
+    replayed = replay_journal(stored.cib, stored.journal)
+    assert not replayed.problem
+    assert replayed.cib.configuration.xpath("resources/primitive/@id") == ["web", "late"]
     # The status was volatile in that version, so no node is remembered as running anything.
-    assert len(found.cib.status) == 0
+    assert len(replayed.cib.status) == 0

@@ -71,68 +71,68 @@ def quick(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_all_events_are_recorded_after_a_checkpoint(tmp_path: Path) -> None:
-    house = House(tmp_path / "recording")
-    heard = [ev.WallClock(wall_time=5), STARTED, ev.TimerFired(name="node-no-view")]
-    for event in heard:
-        house.hear(event)
-    house.recorder.close()
-    (path,) = house.files
-    assert path.stat().st_mode & 0o777 == 0o600 and house.directory.stat().st_mode & 0o777 == 0o700
+    rig = House(tmp_path / "recording")
+    recorded = [ev.WallClock(wall_time=5), STARTED, ev.TimerFired(name="node-no-view")]
+    for event in recorded:
+        rig.hear(event)
+    rig.recorder.close()
+    (path,) = rig.files
+    assert path.stat().st_mode & 0o777 == 0o600 and rig.directory.stat().st_mode & 0o777 == 0o700
     opening, _ = decode_recording(path.read_bytes())
     assert (opening.node, opening.cluster) == ("n1", "c")
     assert restore_manager(opening.checkpoint).replication is None  # it had not started
-    assert events_in(path) == heard
-    assert house.told == []
+    assert events_in(path) == recorded
+    assert rig.told == []
 
 
 def test_the_event_that_crashed_the_manager_is_recorded_last(tmp_path: Path) -> None:
-    house = House(tmp_path / "recording")
-    house.hear(STARTED)
-    house.recorder.record_failure(house.now + 1, ev.TimerFired(name="the last one"))
-    house.recorder.close()
-    assert events_in(house.files[0])[-1] == ev.TimerFired(name="the last one")
+    rig = House(tmp_path / "recording")
+    rig.hear(STARTED)
+    rig.recorder.record_failure(rig.now + 1, ev.TimerFired(name="the last one"))
+    rig.recorder.close()
+    assert events_in(rig.files[0])[-1] == ev.TimerFired(name="the last one")
 
 
 def test_the_next_manager_begins_a_file_of_its_own(tmp_path: Path) -> None:
     for _ in range(2):
-        house = House(tmp_path / "recording")
-        house.hear(STARTED)
-        house.recorder.close()
-    assert [path.name for path in house.files] == ["00000001.rec", "00000002.rec"]
+        rig = House(tmp_path / "recording")
+        rig.hear(STARTED)
+        rig.recorder.close()
+    assert [path.name for path in rig.files] == ["00000001.rec", "00000002.rec"]
 
 
 def test_the_ring_keeps_the_newest_files(tmp_path: Path, quick: None, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(recorder, "FILE_EVENT_BYTES_MAX", 10_000)
     monkeypatch.setattr(recorder, "RECORDING_BYTES_MAX", 100_000)
-    house = House(tmp_path / "recording")
-    house.hear(STARTED)
+    rig = House(tmp_path / "recording")
+    rig.hear(STARTED)
     for number in range(30):
-        known = int(house.files[-1].stem) if house.files else 0
-        house.hear(ev.MetadataLoaded(agent=f"ocf:x:{number}", xml=os.urandom(10_000)))
-        until(lambda: house.recorder._needs_new_file or bool(house.files) and int(house.files[-1].stem) > known)  # noqa: B023
-    house.recorder.close()
-    assert sum(path.stat().st_size for path in house.files) <= 100_000
-    names = [int(path.stem) for path in house.files]
+        known = int(rig.files[-1].stem) if rig.files else 0
+        rig.hear(ev.MetadataLoaded(agent=f"ocf:x:{number}", xml=os.urandom(10_000)))
+        until(lambda: rig.recorder._needs_new_file or bool(rig.files) and int(rig.files[-1].stem) > known)  # noqa: B023
+    rig.recorder.close()
+    assert sum(path.stat().st_size for path in rig.files) <= 100_000
+    names = [int(path.stem) for path in rig.files]
     assert names == list(range(names[0], names[-1] + 1)) and names[0] > 1 and len(names) > 2
-    assert house.told == []
+    assert rig.told == []
 
 
 def test_a_full_disk_ends_the_recording_with_one_warning(
     tmp_path: Path, quick: None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    house = House(tmp_path / "recording")
-    house.hear(STARTED)
-    until(lambda: house.written() == 1)
+    rig = House(tmp_path / "recording")
+    rig.hear(STARTED)
+    until(lambda: rig.written() == 1)
     monkeypatch.setattr(recorder, "FREE_BYTES_MIN", 2**62)
     for _ in range(20):
-        house.hear(ev.TimerFired(name="node-options"))
+        rig.hear(ev.TimerFired(name="node-options"))
         time.sleep(0.01)
-    until(lambda: house.told)
-    house.hear(ev.TimerFired(name="node-options"))
-    house.recorder.close()
-    ((severity, code, fields),) = house.told
+    until(lambda: rig.told)
+    rig.hear(ev.TimerFired(name="node-options"))
+    rig.recorder.close()
+    ((severity, code, fields),) = rig.told
     assert (severity, code) == ("warning", "recording-ended") and "MiB left" in fields["error"]
-    assert events_in(house.files[0])[0] == STARTED
+    assert events_in(rig.files[0])[0] == STARTED
 
 
 def test_recording_resumes_when_the_disk_has_enough_room(
@@ -140,32 +140,30 @@ def test_recording_resumes_when_the_disk_has_enough_room(
 ) -> None:
     monkeypatch.setattr(recorder, "_RETRY_S", 0.01)
     monkeypatch.setattr(recorder, "FREE_BYTES_MIN", 2**62)
-    house = House(tmp_path / "recording")
-    house.hear(STARTED)
-    until(lambda: house.told)
-    assert [code for _, code, _ in house.told] == ["recording-ended"]
+    rig = House(tmp_path / "recording")
+    rig.hear(STARTED)
+    until(lambda: rig.told)
+    assert [code for _, code, _ in rig.told] == ["recording-ended"]
     monkeypatch.setattr(recorder, "FREE_BYTES_MIN", 0)
-    until(lambda: len(house.told) > 1)
+    until(lambda: len(rig.told) > 1)
     for name in ("lost, for it comes before the checkpoint", "first", "second"):
-        house.hear(ev.TimerFired(name=name))
-    house.recorder.close()
-    assert [code for _, code, _ in house.told] == ["recording-ended", "recording-again"]
-    assert events_in(house.files[-1]) == [ev.TimerFired(name="first"), ev.TimerFired(name="second")]
-    assert restore_manager(decode_recording(house.files[-1].read_bytes())[0].checkpoint).replication is not None
+        rig.hear(ev.TimerFired(name=name))
+    rig.recorder.close()
+    assert [code for _, code, _ in rig.told] == ["recording-ended", "recording-again"]
+    assert events_in(rig.files[-1]) == [ev.TimerFired(name="first"), ev.TimerFired(name="second")]
+    assert restore_manager(decode_recording(rig.files[-1].read_bytes())[0].checkpoint).replication is not None
 
 
 def test_a_logged_event_flushes_the_recording(tmp_path: Path, quick: None, monkeypatch: pytest.MonkeyPatch) -> None:
     flushed: list[int] = []
     monkeypatch.setattr(recorder.os, "fdatasync", flushed.append)
-    house = House(tmp_path / "recording")
-    house.hear(STARTED)
-    until(lambda: house.written() == 1)
+    rig = House(tmp_path / "recording")
+    rig.hear(STARTED)
+    until(lambda: rig.written() == 1)
     assert flushed == []
-    house.recorder.record_event(
-        house.now, ev.TimerFired(name="x"), [fx.Report(severity="warning", code="view-changed")]
-    )
+    rig.recorder.record_event(rig.now, ev.TimerFired(name="x"), [fx.Report(severity="warning", code="view-changed")])
     until(lambda: flushed)
-    house.recorder.close()
+    rig.recorder.close()
 
 
 def test_a_disk_that_hangs_fills_no_memory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -175,48 +173,48 @@ def test_a_disk_that_hangs_fills_no_memory(tmp_path: Path, monkeypatch: pytest.M
     monkeypatch.setattr(
         recorder.os, "write", lambda *given: (hangs.set(), gate.wait(PATIENCE_SECONDS), write(*given))[2]
     )
-    house = House(tmp_path / "recording")
+    rig = House(tmp_path / "recording")
     for _ in range(10):  # these queue behind the checkpoint, whose write hangs
-        house.hear(ev.TimerFired(name="node-options"))
+        rig.hear(ev.TimerFired(name="node-options"))
     assert hangs.wait(PATIENCE_SECONDS)
     for _ in range(200):
-        house.hear(ev.TimerFired(name="node-options"))
-    assert [code for _, code, _ in house.told] == ["recording-ended"]
-    assert not house.recorder._queue
+        rig.hear(ev.TimerFired(name="node-options"))
+    assert [code for _, code, _ in rig.told] == ["recording-ended"]
+    assert not rig.recorder._queue
     gate.set()
-    house.recorder.close()
-    assert not house.recorder.guard.is_disabled  # recording resumes when the disk responds
+    rig.recorder.close()
+    assert not rig.recorder.guard.is_disabled  # recording resumes when the disk responds
 
 
 def test_a_state_that_cannot_be_saved_does_not_crash_the_manager(tmp_path: Path) -> None:
-    house = House(tmp_path / "recording")
-    house.hear(STARTED)
-    house.manager.anything = lambda: None  # type: ignore[attr-defined]
-    house.recorder._needs_new_file = True
-    house.hear(ev.TimerFired(name="node-options"))
-    house.recorder.close()
-    ((severity, code, fields),) = house.told
+    rig = House(tmp_path / "recording")
+    rig.hear(STARTED)
+    rig.manager.anything = lambda: None  # type: ignore[attr-defined]
+    rig.recorder._needs_new_file = True
+    rig.hear(ev.TimerFired(name="node-options"))
+    rig.recorder.close()
+    ((severity, code, fields),) = rig.told
     assert (severity, code) == ("warning", "recording-ended") and "the manager's state cannot be saved" in fields[
         "error"
     ]
 
 
 def test_a_damaged_file_is_read_up_to_the_damage(tmp_path: Path, quick: None) -> None:
-    house = House(tmp_path / "recording")
-    house.hear(STARTED)
+    rig = House(tmp_path / "recording")
+    rig.hear(STARTED)
     for number in range(3):
-        until(lambda: house.written() == number + 1)  # noqa: B023
-        house.hear(ev.TimerFired(name="node-options"))
-    house.recorder.close()
-    data = house.files[0].read_bytes()
+        until(lambda: rig.written() == number + 1)  # noqa: B023
+        rig.hear(ev.TimerFired(name="node-options"))
+    rig.recorder.close()
+    data = rig.files[0].read_bytes()
     for broken, code in ((data[:-3], "cut-off"), (data[:-3] + bytes([data[-3] ^ 1]) + data[-2:], "damaged")):
         _, frames = decode_recording(broken)
-        found = []
+        decoded = []
         with pytest.raises(RecordingError) as refused:
             for frame in frames:
-                found += moments.decode_events(frame)
+                decoded += moments.decode_events(frame)
         assert refused.value.said == say(f"recordings.{code}")
-        assert len(found) == 3
+        assert len(decoded) == 3
 
 
 @pytest.mark.parametrize(

@@ -52,8 +52,8 @@ def test_the_number_of_problems_is_limited() -> None:
 
 def test_fencings_are_kept_with_the_last_success_and_the_last_failure(tmp_path: Path) -> None:
     def heard(code: str, wall: int, **fields: str) -> None:
-        given = {"target": "n2", "action": "reboot", "device": "power", "by_hand": "false", "took_s": "3"} | fields
-        FencingRecordFile(tmp_path).on_report(code, given, wall)  # a new manager each time
+        defaults = {"target": "n2", "action": "reboot", "device": "power", "by_hand": "false", "took_s": "3"} | fields
+        FencingRecordFile(tmp_path).on_report(code, defaults, wall)  # a new manager each time
 
     heard("fenced", 10)
     heard("fencing-failed", 20, reason="no route", device="")

@@ -33,14 +33,14 @@ def hungry() -> Iterator[subprocess.Popen[str]]:
 
 
 def test_memory_of_a_process(hungry: subprocess.Popen[str]) -> None:
-    found = measure_usage(ServiceLocation(main_pids=(hungry.pid,)))
-    assert found is not None and 100 <= found.memory_mib < 130
-    assert found.cpu_s < 10
+    measured = measure_usage(ServiceLocation(main_pids=(hungry.pid,)))
+    assert measured is not None and 100 <= measured.memory_mib < 130
+    assert measured.cpu_s < 10
 
 
 def test_the_children_count(hungry: subprocess.Popen[str]) -> None:
-    found = measure_usage(ServiceLocation(main_pids=(os.getpid(),)))
-    assert found is not None and found.memory_mib > 100
+    measured = measure_usage(ServiceLocation(main_pids=(os.getpid(),)))
+    assert measured is not None and measured.memory_mib > 100
 
 
 def test_a_location_without_processes_has_no_usage() -> None:
@@ -65,8 +65,8 @@ def test_huge_pages_are_in_no_group_and_count_once(tmp_path: Path, monkeypatch: 
         "/proc/8/status": b"RssAnon:\t 900 kB\nHugetlbPages:\t 2097152 kB\n",
     }
     monkeypatch.setattr(usage, "_read", lambda path: files.get(path, b""))
-    found = measure_usage(ServiceLocation(cgroup=str(tmp_path)))
-    assert found is not None and found.memory_mib == 4097
+    measured = measure_usage(ServiceLocation(cgroup=str(tmp_path)))
+    assert measured is not None and measured.memory_mib == 4097
 
 
 def test_free_huge_pages_are_free(tmp_path: Path) -> None:
@@ -79,9 +79,9 @@ def test_free_huge_pages_are_free(tmp_path: Path) -> None:
 
 def test_the_usage_attribute_round_trips() -> None:
     service = ServiceUsage(name="db", memory_mib=1, peak_mib=2, cpu_percent=3)
-    told = NodeUsage(node="n1", total_mib=64, non_service_mib=5, cpus=8, services=(service,))
-    assert parse_usage("n1", format_usage(told)) == told
-    assert parse_usage("n1", format_usage(told) + " odd x=1 y=1/2/3/newer") == NodeUsage(
+    node_usage = NodeUsage(node="n1", total_mib=64, non_service_mib=5, cpus=8, services=(service,))
+    assert parse_usage("n1", format_usage(node_usage)) == node_usage
+    assert parse_usage("n1", format_usage(node_usage) + " odd x=1 y=1/2/3/newer") == NodeUsage(
         node="n1",
         total_mib=64,
         non_service_mib=5,
@@ -115,9 +115,9 @@ def look(told: list[NodeUsage]) -> UsageMonitor:
             and isinstance(event.request, protocol.AttributeSet)
             and event.request.private
         )
-        found = parse_usage("n1", event.request.value or "")
-        assert found is not None
-        told.append(found)
+        parsed = parse_usage("n1", event.request.value or "")
+        assert parsed is not None
+        told.append(parsed)
 
     return UsageMonitor(Turns(), dict, post)
 
@@ -126,7 +126,7 @@ def test_usage_is_published_again_only_after_a_change(look: UsageMonitor, told: 
     look.on_measurement({"db": Usage(memory_mib=2000, cpu_s=0)}, 8000, 3000)
     look.on_measurement({"db": Usage(memory_mib=2100, cpu_s=0)}, 8000, 3100)
     look.on_measurement({"db": Usage(memory_mib=2300, cpu_s=0)}, 8000, 3300)
-    assert [(each.non_service_mib, each.services[0].memory_mib) for each in told] == [(1000, 2000), (1000, 2300)]
+    assert [(report.non_service_mib, report.services[0].memory_mib) for report in told] == [(1000, 2000), (1000, 2300)]
     look.forget()  # the view has changed
     look.on_measurement({"db": Usage(memory_mib=2300, cpu_s=0)}, 8000, 3300)
     assert len(told) == 3 and told[2] == told[1]

@@ -51,10 +51,10 @@ class Listener:
         self.told.append((severity, code, fields))
 
     def everything(self) -> list[events.Event]:
-        found = []
+        results = []
         while not self.saved.empty():
-            found.append(self.saved.get())
-        return found
+            results.append(self.saved.get())
+        return results
 
 
 def append(key: int) -> effects.AppendJournal:
@@ -122,7 +122,7 @@ class FakeBook:
         self.calls.append(("changes", *(data for _, data in changes)))
 
 
-def test_the_history_gets_what_is_durable_and_what_it_took_the_place_of() -> None:
+def test_the_history_gets_durable_changes_and_replaced_forks() -> None:
     disk, listener, book = FakeDisk(), Listener(), FakeBook()
     disk.gate.set()
     writer = StorageWriter(disk, listener.saved.put, listener.tell, book)

@@ -47,7 +47,7 @@ def machine(name: str, also: dict[str, tuple[tuple[str, str], ...]] | None = Non
 
 def found(*machines: Readiness) -> tuple[ReadinessProblem, ...]:
     """Find the problems as the command does, with a follow-up request for whatever differs."""
-    answers = {f"n{number}": each for number, each in enumerate(machines, start=1)}
+    answers = {f"n{number}": readiness for number, readiness in enumerate(machines, start=1)}
     details = {name: machine(name, also) for name, also in follow_up_requests(answers).items()}
     return find_problems(answers, details, int(time.time()))
 
@@ -58,11 +58,11 @@ def healthy() -> Readiness:
 
 
 def test_every_planted_defect_is_named(healthy: Readiness) -> None:
-    told = [(lack.said.code.removeprefix("drill."), in_words(lack.said)) for lack in found(healthy, machine("n2"))]
+    problems = [(lack.said.code.removeprefix("drill."), in_words(lack.said)) for lack in found(healthy, machine("n2"))]
     for code, words in DEFECTS:
-        assert any(code == each and words in text for each, text in told), (code, words, told)
+        assert any(code == found_code and words in text for found_code, text in problems), (code, words, problems)
     if Path("/var/lib/dpkg/status").exists():
-        assert any(code == "other-version" and "coreutils" in text for code, text in told)
+        assert any(code == "other-version" and "coreutils" in text for code, text in problems)
 
 
 def test_a_machine_has_no_problems_compared_with_itself(healthy: Readiness) -> None:

@@ -67,7 +67,7 @@ def test_a_renewed_key_is_not_replaced_by_the_given_one(tmp_path: Path) -> None:
 def test_a_long_log_is_rotated(tmp_path: Path) -> None:
     (log := tmp_path / "log").touch()
     os.truncate(log, container.LOG_BYTES_MAX + 1)
-    assert container.prepare_log_file(log) == str(log) and [each.name for each in tmp_path.iterdir()] == ["log.1"]
+    assert container.prepare_log_file(log) == str(log) and [entry.name for entry in tmp_path.iterdir()] == ["log.1"]
 
 
 FIRST = """
@@ -92,4 +92,4 @@ def test_pid_1_reaps_orphans_and_each_container_is_a_new_boot() -> None:
         )
         for _ in "ab"
     ]
-    assert [each.returncode for each in runs] == [5, 5] and runs[0].stdout != runs[1].stdout, runs
+    assert [result.returncode for result in runs] == [5, 5] and runs[0].stdout != runs[1].stdout, runs

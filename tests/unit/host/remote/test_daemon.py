@@ -58,15 +58,15 @@ class World:
 
     async def until(self, ask: Callable[[], Any]) -> Any:
         async with asyncio.timeout(PATIENCE_S):
-            while not (found := ask()):
+            while not (result := ask()):
                 await asyncio.sleep(0.01)
-            return found
+            return result
 
     def messages(self, kind: type) -> list[Any]:
         return [
-            each.message
-            for each in self.heard
-            if isinstance(each, events.RemoteHeard) and isinstance(each.message, kind)
+            event.message
+            for event in self.heard
+            if isinstance(event, events.RemoteHeard) and isinstance(event.message, kind)
         ]
 
     async def connect(self) -> None:
@@ -146,18 +146,18 @@ def test_a_remote_node_is_read_no_faster_than_its_messages_are_handled() -> None
             pass
 
     async def case() -> None:
-        heard: list[bytes] = []
+        received: list[bytes] = []
         inbox = EventQueue()
         inbox.put(events.Asked(client=1, uid=0, user="root", request=protocol.StatusQuery(serial=1), remote="far"))
         manager = SimpleNamespace(_inbox=inbox, finished=asyncio.get_running_loop().create_future())
         serving = asyncio.create_task(
-            Flood().serve(heard.append, b"", partial(ManagerDaemon.wait_until_handled, manager, "far"))
+            Flood().serve(received.append, b"", partial(ManagerDaemon.wait_until_handled, manager, "far"))
         )
         for _ in range(50):
             await asyncio.sleep(0)
-        assert len(heard) == 1
+        assert len(received) == 1
         inbox.take(0)
-        while len(heard) < 2:
+        while len(received) < 2:
             await asyncio.sleep(0)
         serving.cancel()
 
@@ -170,16 +170,16 @@ def test_a_command_on_the_remote_node_asks_the_cluster_about_that_node(tmp_path:
 
         def ask() -> tuple[protocol.AttributeReply, protocol.Reply]:
             with Connection(str(tmp_path / "run"), client="test") as connection:
-                found = connection.ask(protocol.AttributeQuery(serial=1, name="colour"), protocol.AttributeReply)
-                return found, connection.ask(protocol.ShutdownRequest(serial=2, request="r"), protocol.Reply)
+                answer = connection.ask(protocol.AttributeQuery(serial=1, name="colour"), protocol.AttributeReply)
+                return answer, connection.ask(protocol.ShutdownRequest(serial=2, request="r"), protocol.Reply)
 
         command = asyncio.get_running_loop().create_task(asyncio.to_thread(ask))
-        asked = await world.until(lambda: [each for each in world.heard if isinstance(each, events.Asked)])
-        assert asked[0].request.node == "far" and asked[0].client >= remote.FIRST_CLIENT
-        world.calls.answer(asked[0].client, protocol.AttributeReply(serial=1, message="seen"))
-        found, refused = await command
-        assert found.message == "seen" and refused.rc == 4 and "on a node of the cluster" in refused.message
-        await world.until(lambda: [each for each in world.heard if isinstance(each, events.ClientGone)])
+        requests = await world.until(lambda: [event for event in world.heard if isinstance(event, events.Asked)])
+        assert requests[0].request.node == "far" and requests[0].client >= remote.FIRST_CLIENT
+        world.calls.answer(requests[0].client, protocol.AttributeReply(serial=1, message="seen"))
+        answer, refused = await command
+        assert answer.message == "seen" and refused.rc == 4 and "on a node of the cluster" in refused.message
+        await world.until(lambda: [event for event in world.heard if isinstance(event, events.ClientGone)])
 
     played(tmp_path, case)
 
@@ -187,13 +187,13 @@ def test_a_command_on_the_remote_node_asks_the_cluster_about_that_node(tmp_path:
 def test_user_names_from_a_remote_node_cannot_flood_the_log(tmp_path: Path) -> None:
     async def case(world: World) -> None:
         await world.connect()
-        look = protocol.StatusQuery(serial=1)
+        query = protocol.StatusQuery(serial=1)
         for user, groups in ("x" * 100_000, ()), ("ann", ("g" * 100,) * 1_000), ("ann", ("staff",)):
             world.daemon._perform(
-                [SendToHost(remote.Question(client=1, uid=1_000, user=user, groups=groups, request=look))]
+                [SendToHost(remote.Question(client=1, uid=1_000, user=user, groups=groups, request=query))]
             )
-        asked = await world.until(lambda: [each for each in world.heard if isinstance(each, events.Asked)])
-        assert [(each.user, each.groups) for each in asked] == [("ann", ("staff",))]
+        requests = await world.until(lambda: [event for event in world.heard if isinstance(event, events.Asked)])
+        assert [(event.user, event.groups) for event in requests] == [("ann", ("staff",))]
 
     played(tmp_path, case)
 
@@ -210,7 +210,7 @@ def test_unauthenticated_clients_are_disconnected_unread(tmp_path: Path, said: b
         writer.close()
         await world.until(lambda: "was rejected" in (tmp_path / "log").read_text())
         world.say(remote.Poke())
-        assert not [each for each in world.heard if isinstance(each, events.RemoteLost)]
+        assert not [event for event in world.heard if isinstance(event, events.RemoteLost)]
 
     played(tmp_path, case)
 
@@ -221,7 +221,7 @@ def test_a_wrong_key_is_reported_as_such(tmp_path: Path) -> None:
         world.heard.clear()
         world.write(tmp_path / "authkey", authkey.format_key_file((authkey.AuthKey(epoch=1, secret=bytes(31) + b"x"),)))
         world.calls.perform(effects.CallRemote(node="far", call=500, address="127.0.0.1", port=world.port))
-        (lost,) = await world.until(lambda: [each for each in world.heard if isinstance(each, events.RemoteLost)])
+        (lost,) = await world.until(lambda: [event for event in world.heard if isinstance(event, events.RemoteLost)])
         assert "with the key file of this node" in lost.cause
 
     played(tmp_path, case)
@@ -320,7 +320,7 @@ def test_a_superseded_host_is_ignored(tmp_path: Path) -> None:
 def test_an_invalid_address_is_reported_as_such(tmp_path: Path) -> None:
     async def case(world: World) -> None:
         world.calls.perform(effects.CallRemote(node="far", call=1, address="far..example", port=world.port))
-        (lost,) = await world.until(lambda: [each for each in world.heard if isinstance(each, events.RemoteLost)])
+        (lost,) = await world.until(lambda: [event for event in world.heard if isinstance(event, events.RemoteLost)])
         assert "correct the parameter server" in lost.cause
 
     played(tmp_path, case)
@@ -335,8 +335,8 @@ def test_a_flood_from_one_address_aborts_no_handshake_from_another(tmp_path: Pat
         ]
         assert await crowd[0][0].read() == b""
         assert not slow.at_eof()
-        for each in (writer, *(writer for _, writer in crowd)):
-            each.close()
+        for stream in (writer, *(writer for _, writer in crowd)):
+            stream.close()
 
     played(tmp_path, case)
 

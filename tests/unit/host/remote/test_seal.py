@@ -21,9 +21,9 @@ def test_both_sides_read_each_other() -> None:
     reply, there = respond_to_hello(caller.hello, FAR.keys)
     assert len(reply) == HELLO_BYTES
     here = caller.finish(reply)
-    for said in (b"one", b"", b"three"):
-        assert there.open(here.seal(said)) == said
-        assert here.open(there.seal(said)) == said
+    for message in (b"one", b"", b"three"):
+        assert there.open(here.seal(message)) == message
+        assert here.open(there.seal(message)) == message
 
 
 @pytest.mark.parametrize("name", ["near", "Far"])
@@ -58,7 +58,7 @@ def test_modified_replayed_or_skipped_messages_are_rejected() -> None:
 
 def test_the_key_file_round_trips() -> None:
     assert remote_key.parse_remote_key_file(remote_key.render(FAR), "x") == FAR
-    assert all(key.secret not in [each.secret for each in CLUSTER] for key in FAR.keys)
+    assert all(key.secret not in [cluster_key.secret for cluster_key in CLUSTER] for key in FAR.keys)
 
 
 @pytest.mark.parametrize(
@@ -79,6 +79,6 @@ def test_an_invalid_key_file_is_refused_with_the_remedy(text: str, says: str) ->
     assert "quorate remote-key" in str(caught.value)
 
 
-def test_a_key_file_with_a_name_that_is_no_text_is_refused() -> None:
+def test_a_key_file_with_an_undecodable_name_is_refused() -> None:
     with pytest.raises(AuthKeyError):
         remote_key.parse_remote_key_file(remote_key.render(FAR).replace("remote far ", "remote far\udcff "), "x")

@@ -21,15 +21,15 @@ FIRST, SECOND = sorted(grp.getgrall(), key=lambda each: each.gr_gid)[:2]
 
 def groups(path: Path, request: protocol.Request) -> tuple[str, ...]:
     """Return the groups that the manager receives with the request."""
-    found = []
+    requests = []
 
     async def test(house: House) -> None:
         house.client().ask(request)
         await house.until(lambda: bool(asked(house)))
-        found.extend(asked(house))
+        requests.extend(asked(house))
 
     inside(test, path)
-    return found[0].groups
+    return requests[0].groups
 
 
 def stranger(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -41,8 +41,8 @@ def stranger(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_a_users_supplementary_groups_count(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     stranger(monkeypatch)
-    told = protocol.CibQuery(serial=1, user="eve", groups=("operators",))  # the claimed groups are ignored
-    assert groups(tmp_path, told) == (FIRST.gr_name, SECOND.gr_name)
+    query = protocol.CibQuery(serial=1, user="eve", groups=("operators",))  # the claimed groups are ignored
+    assert groups(tmp_path, query) == (FIRST.gr_name, SECOND.gr_name)
 
 
 def test_root_may_name_the_groups_of_the_user_it_acts_for(tmp_path: Path) -> None:
@@ -101,10 +101,10 @@ def test_the_uid_of_a_deleted_user_loses_its_rights(tmp_path: Path, monkeypatch:
     names: list[str | type[Exception]] = ["maria", accounts.DirectoryUnavailable, "rita", accounts.NoSuchUser]
 
     def name_of(uid: int) -> str:
-        found = names.pop(0)
-        if isinstance(found, str):
-            return found
-        raise found
+        result = names.pop(0)
+        if isinstance(result, str):
+            return result
+        raise result
 
     monkeypatch.setattr(accounts, "name_of", name_of)
     monkeypatch.setattr(ipc, "CACHE_TTL_NS", 0)

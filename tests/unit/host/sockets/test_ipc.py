@@ -287,9 +287,9 @@ def test_unanswered_requests_count_towards_the_memory_limit(tmp_path: Path, monk
 
 def test_a_request_that_stays_half_sent_is_cut_and_one_that_waits_for_an_answer_is_not(tmp_path: Path) -> None:
     async def test(house: House) -> None:
-        silent, half, asking = house.client(), house.client(), house.client()
+        silent, half, client = house.client(), house.client(), house.client()
         half.socket.send(b"\0\0\1")
-        asking.ask(protocol.WaitIdle(serial=1, timeout_ms=600_000))
+        client.ask(protocol.WaitIdle(serial=1, timeout_ms=600_000))
         await house.until(lambda: bool(asked(house)) and any(c.reader.held for c in house.server._clients.values()))
         house.server.drop_stuck_clients(clock.now() + 20 * SECOND)
         assert len(house.server._clients) == 3
@@ -310,7 +310,7 @@ def test_other_users_never_take_the_connection_slots_of_root(tmp_path: Path, mon
         client = await others.dial(os.geteuid())
         client.ask(protocol.StatusQuery(serial=1))
         await house.until(lambda: bool(asked(house)))
-        assert [each.uid for each in asked(house)] == [os.geteuid()]
+        assert [event.uid for event in asked(house)] == [os.geteuid()]
 
     inside(test, tmp_path)
 
@@ -328,7 +328,7 @@ def test_a_user_with_many_connections_makes_room_for_another(tmp_path: Path, mon
         client.ask(protocol.StatusQuery(serial=1))
         await house.until(lambda: bool(asked(house)))
         assert asked(house)[0].uid == 4243 and await greedy[-1].is_cut()
-        assert [each.uid for each in house.server._clients.values()] == [4242, 4242, 4242, 4243]
+        assert [connection.uid for connection in house.server._clients.values()] == [4242, 4242, 4242, 4243]
 
     inside(test, tmp_path)
 
@@ -345,7 +345,7 @@ def test_a_user_who_does_not_read_makes_room_for_the_replies_of_another(
         await house.until(lambda: len(asked(house)) == 4)
         for event in asked(house):
             house.server.send_answer(event.client, protocol.Reply(serial=1, data=bytes(3 << 20)))
-        assert [each.uid for each in house.server._clients.values()] == [4242, 4243]
+        assert [connection.uid for connection in house.server._clients.values()] == [4242, 4243]
         assert "bytes of replies" in house.log.read_text()
 
     inside(test, tmp_path)
@@ -368,6 +368,6 @@ def test_unanswered_requests_of_one_user_take_no_room_from_another(
                     rest = rest[client.socket.send(rest) :]
                 await asyncio.sleep(0)
             await house.until(lambda count=count: len(asked(house)) == count)  # type: ignore[misc]
-        assert [each.uid for each in house.server._clients.values()] == [4242, 4243]
+        assert [connection.uid for connection in house.server._clients.values()] == [4242, 4243]
 
     inside(test, tmp_path)

@@ -29,11 +29,11 @@ Ask = Callable[[Path], protocol.Answer | None]
 def manager(directory: Path, says: bytes) -> Iterator[Path]:
     """Yield the socket of a fake manager that reads `QUESTION`, sends `says` and closes the connection."""
     path = directory / "manager.sock"
-    heard = []
+    received = []
 
     def serve() -> None:
         with listener.accept()[0] as connection:
-            heard.append(protocol.decode_request(frames.receive(connection, 1024)))
+            received.append(protocol.decode_request(frames.receive(connection, 1024)))
             connection.sendall(says)
 
     with listen(path) as listener:
@@ -42,7 +42,7 @@ def manager(directory: Path, says: bytes) -> Iterator[Path]:
         serving.start()
         yield path
         serving.join()
-    assert heard == [QUESTION]
+    assert received == [QUESTION]
 
 
 def blocking(path: Path) -> protocol.Answer | None:
@@ -78,7 +78,7 @@ def test_without_a_manager_it_is_an_error(tmp_path: Path) -> None:
         in_a_loop(tmp_path / "manager.sock")
 
 
-def test_an_answer_above_the_bound_is_not_passed_on(tmp_path: Path) -> None:
+def test_an_oversized_reply_is_not_passed_on(tmp_path: Path) -> None:
     with manager(tmp_path, SAID[:100]) as path, pytest.raises(frames.FrameTooLong):
         asyncio.run(manager_client.ask_raw(path, QUESTION, 64 * 1024))
 

@@ -166,7 +166,7 @@ def test_the_doctor_names_what_is_not_wired_up(machine: Machine) -> None:
     machine.file("usr/sbin/needrestart")
     machine.file("usr/bin/unattended-upgrade")
     machine.file("etc/apt/apt.conf.d/50unattended-upgrades", '//Unattended-Upgrade::Automatic-Reboot "true";\n')
-    assert [each.place for each in patching.patching_problems()] == ["needrestart"]
+    assert [problem.place for problem in patching.patching_problems()] == ["needrestart"]
     machine.file("etc/apt/apt.conf.d/52mine", 'Unattended-Upgrade::Automatic-Reboot "true";\n')
     machine.file(
         "usr/lib/systemd/logind.conf.d/unattended-upgrades-logind-maxdelay.conf", "[Login]\nInhibitDelayMaxSec=30\n"
@@ -174,4 +174,4 @@ def test_the_doctor_names_what_is_not_wired_up(machine: Machine) -> None:
     machine.file("etc/systemd/logind.conf.d/10-early.conf", "[Login]\nInhibitDelayMaxSec=1h\n")
     assert has_message(str(list(patching.patching_problems())[-1]), "machine.reboots-at-once", seconds="30")
     machine.file(patching.LOGIND_DROP_IN[1:], "[Login]\nInhibitDelayMaxSec=30min\n")
-    assert [each.place for each in patching.patching_problems()] == ["needrestart"]
+    assert [problem.place for problem in patching.patching_problems()] == ["needrestart"]

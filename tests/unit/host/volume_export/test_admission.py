@@ -70,12 +70,12 @@ def test_chap_applies_to_all_initiators(front: tuple[FakeSystem, LinuxKernelOper
 
 def test_a_changed_password_reaches_the_kernel_at_the_next_monitor(node: Node) -> None:  # noqa: F811
     node.start_keeper()
-    given = {"clients": ONE, "user": "web", "password": "the-first-one"}
-    assert node.agent("start", **given) == (0, "")
+    parameters = {"clients": ONE, "user": "web", "password": "the-first-one"}
+    assert node.agent("start", **parameters) == (0, "")
     (target,) = node.system.list(f"{LIO}/iscsi")
     known = f"{LIO}/iscsi/{target}/tpgt_1/acls/{ONE}/auth/password"
     assert node.system.read(known) == "the-first-one"
-    assert node.agent("monitor", **{**given, "password": "the-second-one"}) == (0, "")
+    assert node.agent("monitor", **{**parameters, "password": "the-second-one"}) == (0, "")
     until(lambda: node.system.read(known) == "the-second-one")
     assert node.agent("reload-agent") == (0, "")
     until(lambda: node.system.read(f"{LIO}/iscsi/{target}/tpgt_1/attrib/generate_node_acls") == "1")
@@ -83,9 +83,9 @@ def test_a_changed_password_reaches_the_kernel_at_the_next_monitor(node: Node) -
 
 
 def test_a_check_of_the_configuration_does_not_see_the_password(node: Node) -> None:  # noqa: F811
-    given = {"user": "web", "password": "lrm://"}
-    assert node.agent("validate-all", **given) == (0, "")
-    assert node.agent("start", **given)[0] == 6
+    parameters = {"user": "web", "password": "lrm://"}
+    assert node.agent("validate-all", **parameters) == (0, "")
+    assert node.agent("start", **parameters)[0] == 6
 
 
 @pytest.mark.parametrize(

@@ -52,9 +52,9 @@ class Target:
 
 @pytest.fixture
 def target() -> Iterator[Target]:
-    found = Target()
-    yield found
-    found.close()
+    server = Target()
+    yield server
+    server.close()
 
 
 def test_all_targets_are_discovered(target: Target) -> None:

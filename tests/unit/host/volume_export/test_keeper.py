@@ -59,14 +59,14 @@ def test_a_known_front_needs_one_request_and_most_notifications_none(
         0,
         "",
     )
-    told = {
+    notification = {
         "CRM_meta_notify_type": "post",
         "CRM_meta_notify_operation": "promote",
         "CRM_meta_notify_promote_uname": "c2",
     }
-    assert node.agent("notify", **told) == (0, "")
+    assert node.agent("notify", **notification) == (0, "")
     for name, value in {"type": "pre", "operation": "demote", "promote_uname": "c1 c2"}.items():
-        assert node.agent("notify", **{**told, f"CRM_meta_notify_{name}": value, "set": ""}) == (0, "")
+        assert node.agent("notify", **{**notification, f"CRM_meta_notify_{name}": value, "set": ""}) == (0, "")
 
 
 @pytest.mark.parametrize("answer", [b'{"code":1,"reason":"this node stood still"}\n', b""])
@@ -85,8 +85,8 @@ def test_a_promotion_that_was_refused_is_not_asked_for_again(node: Node, answer:
         listener.bind(str(node.run / "fronts/socket"))
         listener.listen()
         threading.Thread(target=keeper, daemon=True).start()
-        said = "this node stood still" if answer else "the keeper of the fronts ended before it had answered"
-        assert node.agent("promote") == (1, said)
+        reason = "this node stood still" if answer else "the keeper of the fronts ended before it had answered"
+        assert node.agent("promote") == (1, reason)
     assert actions == ["promote"]
 
 
@@ -177,12 +177,12 @@ def test_the_clone_requirements_are_validated(node: Node) -> None:  # noqa: F811
 def test_metadata() -> None:
     done = subprocess.run([AGENT, "meta-data"], capture_output=True, check=True)
     root = ElementTree.fromstring(done.stdout)
-    assert {each.get("name") for each in root.iter("parameter") if each.get("required") == "1"} == {
+    assert {element.get("name") for element in root.iter("parameter") if element.get("required") == "1"} == {
         "set",
         "volume",
         "serial",
     }
-    assert {"promote", "demote", "notify"} <= {each.get("name") for each in root.iter("action")}
+    assert {"promote", "demote", "notify"} <= {element.get("name") for element in root.iter("action")}
 
 
 def test_addresses_come_from_the_settings_where_none_are_given(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -15,15 +15,15 @@ LINE = "0 1048576 multipath 3 queue_if_no_path queue_mode bio 0 1 1 round-robin 
 @pytest.fixture
 def asked(monkeypatch: pytest.MonkeyPatch) -> list[tuple[int, bytes]]:
     """Record each ioctl. The fake kernel returns the buffer unchanged."""
-    found: list[tuple[int, bytes]] = []
+    calls: list[tuple[int, bytes]] = []
 
     def ioctl(file: int, request: int, buffer: bytearray, mutate: bool) -> int:
-        found.append((request, bytes(buffer)))
+        calls.append((request, bytes(buffer)))
         return 0
 
     monkeypatch.setattr(mapper, "CONTROL", os.devnull)
     monkeypatch.setattr(fcntl, "ioctl", ioctl)
-    return found
+    return calls
 
 
 def test_a_table_is_loaded_as_one_target(asked: list[tuple[int, bytes]]) -> None:

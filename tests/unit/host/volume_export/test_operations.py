@@ -139,8 +139,8 @@ def test_a_discovered_target_name_cannot_escape_into_a_path(
 ) -> None:
     """Anybody on the network between the controllers may answer, and iscsiadm names its records after the target."""
     _, other = pair
-    told = [VOLUME.lending_target_name("c1") + more]
-    monkeypatch.setattr(other, "discover_targets", lambda *asked: told)
+    targets = [VOLUME.lending_target_name("c1") + more]
+    monkeypatch.setattr(other, "discover_targets", lambda *asked: targets)
     with pytest.raises(ExportStepFailed, match="does not lend"):
         LinuxKernelOperations(other, VOLUME, "c2").execute(interface.FindLender(owner="c1"), lambda: False)
 
@@ -272,7 +272,7 @@ def test_a_failed_export_leaves_nothing_behind(pair: tuple[FakeSystem, FakeSyste
 
 
 def test_the_state_of_a_path(pair: tuple[FakeSystem, FakeSystem], monkeypatch: pytest.MonkeyPatch) -> None:
-    one, said = (
+    one, statuses = (
         pair[0],
         {
             "front-a": "1 A 0 1 0 253:5 F 1",
@@ -281,9 +281,9 @@ def test_the_state_of_a_path(pair: tuple[FakeSystem, FakeSystem], monkeypatch: p
             "other": "1 A 0 1 0 8:32 F 0",
         },
     )
-    for number, name in enumerate(said):
+    for number, name in enumerate(statuses):
         one.add_block(f"dm-{number}", mapped=name)
-    monkeypatch.setattr(one, "call_device_mapper", lambda action, name: f"0 2048 multipath 2 0 0 0 1 {said[name]}")
+    monkeypatch.setattr(one, "call_device_mapper", lambda action, name: f"0 2048 multipath 2 0 0 0 1 {statuses[name]}")
     assert path_states(one) == {"front-a": False, "front-b": True}
 
 
@@ -321,9 +321,9 @@ def test_connections_of_this_machine() -> None:
         with socket.create_connection(("127.0.0.1", port)) as client:
             accepted, _ = server.accept()
             with accepted:
-                found = established_connections({port})
-                assert [each.peer for each in found] == [f"127.0.0.1 {client.getsockname()[1]}"]
-                assert found[0].silent_ns < 60 * 10**9
+                connections = established_connections({port})
+                assert [connection.peer for connection in connections] == [f"127.0.0.1 {client.getsockname()[1]}"]
+                assert connections[0].silent_ns < 60 * 10**9
         assert established_connections({port}) == []
 
 

@@ -73,10 +73,10 @@ class Device:
 
     def _watch(self, connection: socket.socket) -> None:
         connection.settimeout(5)
-        said = b""
-        while b"\n" not in said:
-            said += connection.recv(64)
-        head, _, rest = said.partition(b"\n")
+        header = b""
+        while b"\n" not in header:
+            header += connection.recv(64)
+        head, _, rest = header.partition(b"\n")
         self.timeout_ms = int(head[1:])
         self.armed, self.disarmed = True, False
         connection.settimeout(self.timeout_ms / 1000)
@@ -99,26 +99,26 @@ class Device:
 
 @pytest.fixture
 def device(tmp_path: Path) -> Iterator[Device]:
-    made = Device(tmp_path / "watchdog")
-    yield made
-    made.close()
+    instance = Device(tmp_path / "watchdog")
+    yield instance
+    instance.close()
 
 
 def test_an_unarmed_watchdog_is_published_to_the_cluster(tmp_path: Path) -> None:
-    told: list[str | None] = []
-    looking = WatchdogCheck(tmp_path, lambda event: told.append(event.request.value))  # type: ignore[union-attr]
+    published: list[str | None] = []
+    watchdog_check = WatchdogCheck(tmp_path, lambda event: published.append(event.request.value))  # type: ignore[union-attr]
     own = StampWriter(tmp_path / "watchdog.stamp", 0)
     for second in range(1, 30):
         own.stamp(second * SECOND, ARMED if second in (5, 20) else 0)
-        looking.check(second * SECOND)
+        watchdog_check.check(second * SECOND)
     # The previous manager's value is withdrawn, set 10 s after the watchdog was last armed, and withdrawn when it is
     # armed again.
-    assert told == [None, "1", None]
-    looking.forget()  # the view has changed
-    looking.check(31 * SECOND)
-    looking.forget()
-    looking.check(32 * SECOND)
-    assert told[3:] == ["1", "1"]
+    assert published == [None, "1", None]
+    watchdog_check.forget()  # the view has changed
+    watchdog_check.check(31 * SECOND)
+    watchdog_check.forget()
+    watchdog_check.check(32 * SECOND)
+    assert published[3:] == ["1", "1"]
 
 
 @pytest.mark.parametrize(
@@ -211,9 +211,9 @@ def test_the_next_process_takes_the_armed_watchdog_over_and_it_is_never_closed(t
         assert following.wait(PATIENCE_SECONDS) == 0
         until(lambda: device.disarmed)
     finally:
-        for each in (process.popen, following):
-            each.kill()
-            each.wait()
+        for popen in (process.popen, following):
+            popen.kill()
+            popen.wait()
 
 
 def test_the_next_feeder_arms_the_watchdog_if_its_predecessor_has_exited(tmp_path: Path, device: Device) -> None:
@@ -249,15 +249,15 @@ def test_check_reports_the_limits_of_a_driver(
     for name, text in (files | {"identity": "iTCO_wdt\n"}).items():
         (tmp_path / name).write_text(text)
     text = SETTINGS.format(tmp_path).replace("timeout_ms = 2000", f"timeout_ms = {timeout_ms}")
-    found = list(check.examine_watchdog_driver(Settings.parse(text, "quorate.toml"), tmp_path))
-    assert len(found) == bool(said)
-    assert all(said in str(each) and "(iTCO_wdt)" in str(each) for each in found)
+    problems = list(check.examine_watchdog_driver(Settings.parse(text, "quorate.toml"), tmp_path))
+    assert len(problems) == bool(said)
+    assert all(said in str(problem) and "(iTCO_wdt)" in str(problem) for problem in problems)
 
 
 def test_driver_limits_have_message_codes() -> None:
     known = DriverLimits(min_timeout_s=10, max_timeout_s=20, is_nowayout=True)
-    found = [timeout_problem(known, 5_000), timeout_problem(known, 25_000), nowayout_problem(known, 15_000)]
-    codes = [what.code for what, _ in map(unpack_remedy, found) if isinstance(what, Sentence)]
+    problems = [timeout_problem(known, 5_000), timeout_problem(known, 25_000), nowayout_problem(known, 15_000)]
+    codes = [problem.code for problem, _ in map(unpack_remedy, problems) if isinstance(problem, Sentence)]
     assert codes == ["watchdog.time-short", "watchdog.time-long", "watchdog.not-disarmed"]
     assert timeout_problem(known, 15_000) == nowayout_problem(DriverLimits(), 15_000) == ""
 
@@ -268,24 +268,24 @@ def test_a_driver_that_does_not_support_the_timeout_is_not_opened(tmp_path: Path
 
 
 def test_a_node_with_disk_fencing_reports_a_missing_reservation_check(tmp_path: Path) -> None:
-    told: list[str | None] = []
-    looking = DiskFencingResetCheck(lambda event: told.append(event.request.value), tmp_path)  # type: ignore[union-attr]
-    looking.check(0)
-    assert told == []  # no such fence device: nothing is published
+    published: list[str | None] = []
+    reset_check = DiskFencingResetCheck(lambda event: published.append(event.request.value), tmp_path)  # type: ignore[union-attr]
+    reset_check.check(0)
+    assert published == []  # no such fence device: nothing is published
     for agent in ("stonith:fence_ipmilan", "stonith:fence_scsi", "stonith:fence_mpath"):
-        looking.add_agent(agent)
-    looking.check(1)
-    assert told == ["fence_mpath fence_scsi"]
+        reset_check.add_agent(agent)
+    reset_check.check(1)
+    assert published == ["fence_mpath fence_scsi"]
     scripts = tmp_path / "etc/watchdog.d"
     scripts.mkdir(parents=True)
     (scripts / "fence_scsi_check").write_text("#!/bin/sh\n")
     (scripts / "fence_scsi_check").chmod(0o755)
-    looking.check(1 + DISK_FENCING_CHECK_INTERVAL_NS)
-    assert told == ["fence_mpath fence_scsi"]  # the daemon that would run the script does not run
+    reset_check.check(1 + DISK_FENCING_CHECK_INTERVAL_NS)
+    assert published == ["fence_mpath fence_scsi"]  # the daemon that would run the script does not run
     (tmp_path / "run").mkdir()
     (tmp_path / "run/watchdog.pid").write_text(f"{os.getpid()}\n")
-    looking.check(1 + 2 * DISK_FENCING_CHECK_INTERVAL_NS)
-    assert told == ["fence_mpath fence_scsi", "fence_mpath"]
-    looking.forget()  # the view has changed
-    looking.check(1 + 3 * DISK_FENCING_CHECK_INTERVAL_NS)
-    assert told[2:] == ["fence_mpath"]
+    reset_check.check(1 + 2 * DISK_FENCING_CHECK_INTERVAL_NS)
+    assert published == ["fence_mpath fence_scsi", "fence_mpath"]
+    reset_check.forget()  # the view has changed
+    reset_check.check(1 + 3 * DISK_FENCING_CHECK_INTERVAL_NS)
+    assert published[2:] == ["fence_mpath"]

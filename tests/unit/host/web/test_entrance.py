@@ -47,9 +47,9 @@ class Door:
 def door(most: int, each: int = 0) -> Iterator[Door]:
     with bind("127.0.0.1", 0, most, each) as entrance:
         entrance.setblocking(True)
-        made = Door(entrance)
-        yield made
-        for connection in made.kept:
+        instance = Door(entrance)
+        yield instance
+        for connection in instance.kept:
             connection.close()
 
 
@@ -65,7 +65,7 @@ def test_an_authenticated_client_survives_anonymous_ones_from_the_same_address()
         strangers = [entrance.come() for _ in range(50)]
         late = entrance.come("anna")
         assert is_open(root) and is_open(late)
-        assert [is_open(each) for each in strangers] == [False] * 47 + [True] * 3
+        assert [is_open(connection) for connection in strangers] == [False] * 47 + [True] * 3
 
 
 def test_authenticated_clients_leave_room_for_new_ones_and_the_busiest_is_dropped() -> None:
@@ -74,8 +74,8 @@ def test_authenticated_clients_leave_room_for_new_ones_and_the_busiest_is_droppe
         busy = [entrance.come("busy") for _ in range(7)]
         fresh = [entrance.come() for _ in range(3)]
         assert is_open(root)
-        assert [is_open(each) for each in busy] == [False] * 2 + [True] * 5
-        assert [is_open(each) for each in fresh] == [False, True, True]
+        assert [is_open(connection) for connection in busy] == [False] * 2 + [True] * 5
+        assert [is_open(connection) for connection in fresh] == [False, True, True]
 
 
 def test_many_addresses_of_one_network_push_nobody_out(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -84,18 +84,18 @@ def test_many_addresses_of_one_network_push_nobody_out(monkeypatch: pytest.Monke
     with door(8) as entrance:
         honest = entrance.come()
         crowd = [entrance.come(source=f"127.0.0.{number}") for number in range(2, 40)]
-        assert is_open(honest) and [is_open(each) for each in crowd] == [False] * 31 + [True] * 7
+        assert is_open(honest) and [is_open(connection) for connection in crowd] == [False] * 31 + [True] * 7
 
 
 def test_a_connection_with_a_pending_request_is_kept_until_it_is_answered() -> None:
     with door(8, 4) as entrance:
-        asking = entrance.come()
-        entrance.entrance.on_request_head(asking.getsockname())
+        active = entrance.come()
+        entrance.entrance.on_request_head(active.getsockname())
         silent = [entrance.come() for _ in range(20)]
-        assert is_open(asking) and [is_open(each) for each in silent] == [False] * 17 + [True] * 3
-        entrance.entrance.on_response_sent(asking.getsockname())
+        assert is_open(active) and [is_open(connection) for connection in silent] == [False] * 17 + [True] * 3
+        entrance.entrance.on_response_sent(active.getsockname())
         entrance.come()
-        assert not is_open(asking)
+        assert not is_open(active)
 
 
 def test_endless_requests_do_not_push_out_a_new_connection() -> None:
@@ -133,16 +133,16 @@ def test_an_idle_connection_is_closed_and_one_with_a_request_stays(monkeypatch: 
         server = make_server(Starlette(routes=[Route("/", page)]))
         with bind("127.0.0.1", 0, 4) as listening:
             serving = asyncio.create_task(server.serve([listening]))
-            asking, silent = [await asyncio.open_connection(*listening.getsockname()) for _ in range(2)]
+            active, silent = [await asyncio.open_connection(*listening.getsockname()) for _ in range(2)]
             for _ in range(2):
-                asking[1].write(b"GET / HTTP/1.1\r\nHost: n1\r\n\r\n")
-                assert (await asyncio.wait_for(asking[0].readuntil(b"hello"), PATIENCE_SECONDS)).startswith(
+                active[1].write(b"GET / HTTP/1.1\r\nHost: n1\r\n\r\n")
+                assert (await asyncio.wait_for(active[0].readuntil(b"hello"), PATIENCE_SECONDS)).startswith(
                     b"HTTP/1.1 200"
                 )
                 monkeypatch.setattr(entrances, "SILENCE_TIMEOUT_NS", 0)
                 assert await asyncio.wait_for(silent[0].read(), PATIENCE_SECONDS) == b""
             assert [guest.client for guest in listening._open_connections()] == ["anna"]
-            for _, writer in (asking, silent):
+            for _, writer in (active, silent):
                 writer.close()
             server.should_exit = True
             await serving
@@ -160,13 +160,13 @@ def test_a_queued_flood_drops_nobody_before_their_request_is_read() -> None:
     async def main() -> None:
         server = make_server(Starlette(routes=[Route("/", slow_page)]))
         with bind("127.0.0.1", 0, 512, 64) as listening, contextlib.ExitStack() as stack:
-            asking = stack.enter_context(socket.create_connection(listening.getsockname()))
-            asking.sendall(b"GET / HTTP/1.1\r\nHost: n1\r\n\r\n")
+            active = stack.enter_context(socket.create_connection(listening.getsockname()))
+            active.sendall(b"GET / HTTP/1.1\r\nHost: n1\r\n\r\n")
             for _ in range(300):
                 stack.enter_context(socket.create_connection(listening.getsockname()))
             serving = asyncio.create_task(server.serve([listening]))
-            asking.setblocking(False)
-            answer = await asyncio.wait_for(asyncio.get_running_loop().sock_recv(asking, 65_536), PATIENCE_SECONDS)
+            active.setblocking(False)
+            answer = await asyncio.wait_for(asyncio.get_running_loop().sock_recv(active, 65_536), PATIENCE_SECONDS)
             assert answer.startswith(b"HTTP/1.1 200")
             server.should_exit = True
             await serving

@@ -80,7 +80,7 @@ def test_an_absolute_url_overrides_the_host_header() -> None:
     )
 
 
-def test_what_proxies_and_old_programs_send_is_answered() -> None:
+def test_requests_of_proxies_and_old_clients_are_answered() -> None:
     assert answered(b"GET / HTTP/1.1\r\n" + HOST + b"Cookie: a=1\r\nCookie: b=2\r\n\r\n") == (200, "n1 ['a', 'b']")
     assert answered(b"GET / HTTP/1.0\r\n" + HOST + b"\r\n")[0] == 200
 

@@ -34,9 +34,9 @@ def test_a_standby_that_has_missed_a_time_line_is_no_second_primary() -> None:
 def test_a_torn_line_is_left_out_and_the_longest_pause_counts(tmp_path: Path) -> None:
     (tmp_path / "written").write_text("10 11 1 1\n20 21 2 1\n50 51 3 2\n60 6")
     notes = Notes(tmp_path / "written", "n1")
-    found = notes.news()
-    assert [each.number for each in found] == [1, 2, 3] and Notes(tmp_path / "none", "n1").news() == []
-    assert pause(found, 11, 60) == 30
+    commits = notes.news()
+    assert [entry.number for entry in commits] == [1, 2, 3] and Notes(tmp_path / "none", "n1").news() == []
+    assert pause(commits, 11, 60) == 30
     with (tmp_path / "written").open("a") as file:
         file.write("1 4 2\n")
-    assert [each.acknowledged for each in notes.news()] == [61] and notes.news() == []
+    assert [entry.acknowledged for entry in notes.news()] == [61] and notes.news() == []

@@ -38,10 +38,10 @@ def test_a_witness_that_has_not_read_back_says_nothing_good() -> None:
 
 def test_the_last_line_counts_all_rounds() -> None:
     rounds = [Round(name="port", verdict=parse(GOOD)), Round(name="power", verdict=parse(BAD.replace("3.41", "6.2")))]
-    said = (
+    expected = (
         "storage: 17842 writes acknowledged, 4 lost, 2 errors; longest pause: port 3.4 s, give back 0.0 s, power 6.2 s"
     )
-    assert summary(rounds) == said
+    assert summary(rounds) == expected
     assert totals(rounds)[1] == "power: 0 of 1 without a lost write or an error; pause 6.2 to 6.2 s"
 
 

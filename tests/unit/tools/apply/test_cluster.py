@@ -48,7 +48,9 @@ class Manager(FakeManager):
 
     @property
     def changes(self) -> list[str]:
-        return [type(each).__name__ for each in self.asked if isinstance(each, SettingsChange | protocol.CibChange)]
+        return [
+            type(request).__name__ for request in self.asked if isinstance(request, SettingsChange | protocol.CibChange)
+        ]
 
     def query_fitness(self, agreed: AgreedSettings) -> SettingsCheckReports:
         now = time.time() * 1000
@@ -91,16 +93,16 @@ def manager(desk: Desk, monkeypatch: pytest.MonkeyPatch, tmp_path_factory: pytes
     monkeypatch.setenv("QUORATE_RUN", run)
     desk.config.parent.mkdir()
     desk.config.write_text('node = "node1"\n' + SETTINGS)
-    with Manager(run) as made:
-        monkeypatch.setattr(SettingsClient, "check_settings_on_nodes", lambda _, agreed: made.query_fitness(agreed))
-        yield made
+    with Manager(run) as fake:
+        monkeypatch.setattr(SettingsClient, "check_settings_on_nodes", lambda _, agreed: fake.query_fitness(agreed))
+        yield fake
 
 
 def test_a_node_and_resources_come_with_one_document(desk: Desk, manager: Manager) -> None:
     text = document(WEB + "node node3 attributes standby=on\nlocation far web 10: node3\n", settings=THREE)
-    found = desk.told(text, "--check")
-    assert "node node3 is added (id 3): 127.0.0.3 on net0" in found["settings"] and manager.changes == []
-    assert not any("ence" in action for action in found["outage"]["actions"])
+    result = desk.told(text, "--check")
+    assert "node node3 is added (id 3): 127.0.0.3 on net0" in result["settings"] and manager.changes == []
+    assert not any("ence" in action for action in result["outage"]["actions"])
     desk.applied(text)
     assert manager.changes == ["SettingsChange", "CibChange"] and manager.agreed.node_names == (
         "node1",
@@ -120,8 +122,8 @@ def test_a_failure_after_the_settings_says_what_was_changed(desk: Desk, manager:
     manager.refuse[str(protocol.CibChange.__struct_config__.tag)] = protocol.Reply(
         serial=0, rc=106, message="no quorum"
     )
-    found = desk.told(document(settings=SLOWER))
-    assert (found["exit_code"], found["changed"], found["summary"]) == (
+    result = desk.told(document(settings=SLOWER))
+    assert (result["exit_code"], result["changed"], result["summary"]) == (
         106,
         True,
         "Changed before this error: settings.",
@@ -139,7 +141,9 @@ def test_a_failure_after_the_settings_says_what_was_changed(desk: Desk, manager:
         ("[quorum]", 'engine = "corosync"\n[quorum]', "`quorate engine corosync`"),
     ],
 )
-def test_what_a_document_cannot_change(desk: Desk, manager: Manager, right: str, wrong: str, sentence: str) -> None:
+def test_changes_that_a_document_cannot_make_are_refused(
+    desk: Desk, manager: Manager, right: str, wrong: str, sentence: str
+) -> None:
     assert sentence in desk.refused(SETTINGS.replace(right, wrong))
     assert manager.changes == []
 
@@ -197,9 +201,9 @@ def test_a_plan_that_has_changed_is_not_executed(desk: Desk, manager: Manager) -
 
 
 def test_a_service_that_does_not_start_is_reported_after_the_wait(desk: Desk, manager: Manager) -> None:
-    found = desk.told(document(), "--wait", "5")  # this manager starts nothing
-    assert (found["exit_code"], found["changed"]) == (113, True)
-    assert found["errors"] == ["address, server did not start; `quorate explain address` says why"]
+    result = desk.told(document(), "--wait", "5")  # this manager starts nothing
+    assert (result["exit_code"], result["changed"]) == (113, True)
+    assert result["errors"] == ["address, server did not start; `quorate explain address` says why"]
 
 
 def test_keys_of_the_machine_are_left_to_local(desk: Desk, manager: Manager) -> None:

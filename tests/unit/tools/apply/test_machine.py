@@ -27,8 +27,13 @@ def has_joined(desk: Desk) -> None:
 
 def test_a_new_machine_gets_the_whole_file(desk: Desk, settings: str) -> None:
     assert desk.told(document(settings=settings), "--check", *LOCAL)["exit_code"] == 2 and not desk.config.exists()
-    found = desk.applied(document(settings=settings), *LOCAL)["machine"]
-    assert (found["node"], found["has_key"], found["has_joined"], found["is_running"]) == ("node2", False, False, False)
+    result = desk.applied(document(settings=settings), *LOCAL)["machine"]
+    assert (result["node"], result["has_key"], result["has_joined"], result["is_running"]) == (
+        "node2",
+        False,
+        False,
+        False,
+    )
     desk.applied(
         document(settings="token_ms = 2000\n" + settings.replace("[quorum]\ntwo_node = true\n", "")), "--local"
     )
@@ -49,7 +54,7 @@ def test_a_member_gets_only_its_own_keys(desk: Desk, settings: str) -> None:
     assert desk.config.read_text().startswith("# by hand\n")
 
 
-def test_what_would_damage_a_member_is_refused(desk: Desk, settings: str) -> None:
+def test_changes_that_would_damage_a_member_are_refused(desk: Desk, settings: str) -> None:
     desk.applied(document(settings=settings), *LOCAL)
     has_joined(desk)
     assert "is for the cluster shop" in desk.refused(document(settings=settings.replace('"test"', '"shop"')), "--local")

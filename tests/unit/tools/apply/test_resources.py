@@ -86,7 +86,7 @@ def test_a_script_needs_yes_instead_of_a_prompt(desk: Desk) -> None:
         ("maintenance on", "the cluster: maintenance-mode=true"),
     ],
 )
-def test_what_an_operator_has_set_stays(web: Desk, line: str, kept: str, options: str) -> None:
+def test_settings_made_by_an_operator_stay(web: Desk, line: str, kept: str, options: str) -> None:
     web.crm(line)
     assert web.unchanged(document(more=options))["kept"] == [kept]
     changed = OTHER_STATE.replace("address server", "address server meta priority=1") + "node node2 attributes rack=2\n"
@@ -95,14 +95,14 @@ def test_what_an_operator_has_set_stays(web: Desk, line: str, kept: str, options
 
 def test_members_stay_in_maintenance_when_their_group_gets_another_name(web: Desk) -> None:
     web.crm("resource maintenance web")
-    found = web.applied(document(WEB.replace(" web ", " shop "), "prune = true"))
-    assert found["kept"] == ["address: maintenance=true", "server: maintenance=true"]
+    result = web.applied(document(WEB.replace(" web ", " shop "), "prune = true"))
+    assert result["kept"] == ["address: maintenance=true", "server: maintenance=true"]
 
 
 def test_a_restart_that_waits_for_the_end_of_maintenance_is_reported(web: Desk) -> None:
     web.crm("node maintenance node1")
-    found = web.told(document(OTHER_STATE), "--check")
-    assert found["summary"] == "Predicted outage: none now; server will be interrupted when the maintenance ends."
+    result = web.told(document(OTHER_STATE), "--check")
+    assert result["summary"] == "Predicted outage: none now; server will be interrupted when the maintenance ends."
 
 
 @pytest.mark.parametrize("lifetime", ["forever", "reboot"])
@@ -112,8 +112,8 @@ def test_a_document_that_names_standby_ends_it(web: Desk, lifetime: str) -> None
     web.crm(f"node standby node2 {lifetime}")
     if lifetime == "forever":
         web.unchanged(document("node node2 attributes standby=true\n"))
-    found = web.applied(online)
-    assert found["kept"] == [] and [each.removesuffix(" until it reboots") for each in found["ended"]] == [
+    result = web.applied(online)
+    assert result["kept"] == [] and [entry.removesuffix(" until it reboots") for entry in result["ended"]] == [
         "node2: standby=on"
     ]
 
@@ -126,7 +126,7 @@ def test_resources_are_stopped_and_started_as_the_document_lists_them(web: Desk)
     assert web.applied(document(more='started = ["web"]'))["outage"]["starts"] == ["address", "server"]
 
 
-def test_what_another_tool_has_written_in_its_own_way_stays(web: Desk) -> None:
+def test_equivalent_settings_written_by_another_tool_stay(web: Desk) -> None:
     web.command("crm_resource", "-r", "server", "-p", "fake", "-v", "1", "-i", "by-hand")
     web.command("crm_resource", "-r", "server", "--meta", "-p", "priority", "-v", "1")
     web.unchanged(document(WEB.replace("params state=/run/one", "meta priority=1 params fake=1 state=/run/one")))

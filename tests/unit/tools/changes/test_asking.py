@@ -68,11 +68,13 @@ def test_the_local_node_is_retried_too_but_a_permanent_error_is_not(monkeypatch:
 
 
 def test_a_change_waits_for_a_manager_that_is_absent_for_a_moment(monkeypatch: pytest.MonkeyPatch) -> None:
-    told = [["online", "graced"], ["online", "joining"], ["online", "left"]]
+    presences = [["online", "graced"], ["online", "joining"], ["online", "left"]]
     monkeypatch.setattr(cluster, "_POLL_SECONDS", 0)
-    asking = cluster.SettingsClient.__new__(cluster.SettingsClient)
+    client = cluster.SettingsClient.__new__(cluster.SettingsClient)
     monkeypatch.setattr(
-        asking, "status", lambda: SimpleNamespace(nodes=[SimpleNamespace(presence=each) for each in told.pop(0)])
+        client,
+        "status",
+        lambda: SimpleNamespace(nodes=[SimpleNamespace(presence=presence) for presence in presences.pop(0)]),
     )
-    asking.await_managers()
-    assert told == []
+    client.await_managers()
+    assert presences == []

@@ -83,8 +83,8 @@ class Standing:
         own = CheckSettingsResult(
             key_fingerprints=("k",), file_settings=self.shared_settings.without_change_state, wall_ms=int(now)
         )
-        found = {name: self.says.get(name, own) for name in self.up if name not in self.silent}
-        return SettingsCheckReports(by_node=found, problems=self.silent, query_start_ms=now - 5, query_end_ms=now + 5)
+        results = {name: self.says.get(name, own) for name in self.up if name not in self.silent}
+        return SettingsCheckReports(by_node=results, problems=self.silent, query_start_ms=now - 5, query_end_ms=now + 5)
 
     def change(self, agreed: AgreedSettings, force: bool) -> SettingsReply:
         if self.refusal:
@@ -108,11 +108,11 @@ class Standing:
 
 @pytest.fixture
 def cluster(tmp_path, monkeypatch) -> Standing:
-    made = Standing(tmp_path)
+    instance = Standing(tmp_path)
     for module in (proposal, tables):
-        monkeypatch.setattr(module, "SettingsClient", lambda config: made)
-    monkeypatch.setattr("quorate.cli.settings.SettingsClient", lambda config: made)
-    return made
+        monkeypatch.setattr(module, "SettingsClient", lambda config: instance)
+    monkeypatch.setattr("quorate.cli.settings.SettingsClient", lambda config: instance)
+    return instance
 
 
 def quorate(line: str, answer: str | None = None) -> Result:
@@ -153,15 +153,15 @@ def test_one_objection_cancels_the_change_for_all(cluster):
     cluster.says["n2"] = CheckSettingsResult(
         objections=(strange,), key_fingerprints=("k",), wall_ms=int(time.time() * 1000)
     )
-    told = refused("link change net0 n2=10.0.0.9 --yes")
-    assert told == f"error: n2: {strange}\nerror: nothing was changed\n"
+    error = refused("link change net0 n2=10.0.0.9 --yes")
+    assert error == f"error: n2: {strange}\nerror: nothing was changed\n"
     cluster.says["n2"] = CheckSettingsResult(
         key_fingerprints=("other",),
         file_settings=cluster.shared_settings.without_change_state,
         wall_ms=int(time.time() * 1000) - 5 * 31_556_952_000,
     )
-    told = refused("set token_ms=2000 --yes")
-    assert "n2: its clock is 5 years off" in told and "n2: its key differs from that of n1" in told
+    error = refused("set token_ms=2000 --yes")
+    assert "n2: its clock is 5 years off" in error and "n2: its key differs from that of n1" in error
     cluster.says, cluster.silent = {}, {"n2": "it did not answer in time"}
     assert "n2: it did not answer in time" in refused("set token_ms=2000 --yes")
     assert cluster.did == []
@@ -189,10 +189,10 @@ def test_a_file_that_was_edited_by_hand_comes_first(cluster):
     cluster.says["n2"] = CheckSettingsResult(
         key_fingerprints=("k",), file_settings=other, wall_ms=int(time.time() * 1000)
     )
-    told = refused("node remove n2 --stop --yes")
-    assert "edited by hand (token_ms is 500 instead of 1000); first `quorate settings adopt n2`" in told
-    found = quorate("settings diff")
-    assert found.return_value == 1 and found.stdout.startswith("n2: token_ms is 500 instead of 1000\n")
+    error = refused("node remove n2 --stop --yes")
+    assert "edited by hand (token_ms is 500 instead of 1000); first `quorate settings adopt n2`" in error
+    result = quorate("settings diff")
+    assert result.return_value == 1 and result.stdout.startswith("n2: token_ms is 500 instead of 1000\n")
     assert quorate("settings discard --yes").return_value == 0 and cluster.did == ["write"]
     assert quorate("settings adopt n2 --yes").return_value == 0
     assert cluster.shared_settings.token_ms == 500 and cluster.shared_settings.cluster_id == "x"
@@ -234,8 +234,8 @@ def test_a_node_leaves_before_it_is_removed(cluster):
 def test_a_node_is_not_stopped_for_removal_if_the_rest_would_lose_quorum(cluster):
     assert quorate("node add n3 10.0.0.3 --yes --no-invite").return_value == 0
     cluster.up, cluster.did = ["n1", "n3"], []
-    told = refused("node remove n3 --stop --yes --force")
-    assert "without n3, the nodes that are up would have 1 of 3 votes" in told and "first start n2" in told
+    error = refused("node remove n3 --stop --yes --force")
+    assert "without n3, the nodes that are up would have 1 of 3 votes" in error and "first start n2" in error
     assert cluster.did == []
 
 
@@ -262,11 +262,11 @@ def test_a_node_is_renamed_or_replaced_while_it_is_off(cluster):
     assert "there is no node n2; there are n1, db2" in refused("node replace n2 --yes")
 
 
-def test_what_costs_the_quorum_is_refused_before_anybody_is_asked(cluster):
+def test_a_change_that_loses_quorum_is_refused_before_any_node_is_asked(cluster):
     quorate("node add n3 10.0.0.3 --yes --no-invite")
     cluster.up = ["n1", "n2"]
-    told = refused("set votes.n3=5 --yes")
-    assert told.startswith(
+    error = refused("set votes.n3=5 --yes")
+    assert error.startswith(
         "error: the nodes that are up would have 2 of 7 votes, and 4 are needed, so everything would stop"
     )
     cluster.refusal = "n3 is away and not known to be off"
@@ -295,16 +295,16 @@ def test_a_wrong_argument_is_named(cluster):
 
 
 def test_this_node_leaves_for_good(cluster, monkeypatch):
-    asked = []
+    requests = []
 
     def ask_peers(environ, work, nodes, *, timeout_seconds):
-        asked.append((work, nodes))
+        requests.append((work, nodes))
         raise CommandFailed(Exit.DISCONNECT, "it went away with this node")
 
     monkeypatch.setattr(leave_command, "ask_peers", ask_peers)
     monkeypatch.setattr(leave_command, "has_stack_exited", lambda settings: True)
     assert "leaves for good" in refused("leave --yes")
-    assert quorate("leave --forget -n").return_value == 0 and not asked
+    assert quorate("leave --forget -n").return_value == 0 and not requests
     done = quorate("leave --forget --yes")
     assert (
         done.return_value == 0
@@ -312,7 +312,7 @@ def test_this_node_leaves_for_good(cluster, monkeypatch):
         and "n1 has left" in done.stdout
     )
     assert "warning: fence device (pcmk_host_list) power still names n1" in done.stderr
-    assert asked == [(RemoveNodeRequest(node="n1"), ("n2",))]
+    assert requests == [(RemoveNodeRequest(node="n1"), ("n2",))]
     assert not cluster.path.exists() and cluster.path.with_name("quorate.toml.left").exists()
 
 

@@ -62,9 +62,9 @@ def test_only_what_is_new_here_is_tried(home):
     port = agreed.links[0].port
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as engine:  # this node's own engine
         engine.bind(("127.0.0.2", port))
-        found = check_proposed_settings(home / "quorate.toml", add_node(agreed, "n3", ["127.0.0.3"]))
-        assert (found.objections, found.warnings, found.file_settings) == ((), (), agreed)
-        assert len(found.key_fingerprints) == 1 and found.wall_ms
+        result = check_proposed_settings(home / "quorate.toml", add_node(agreed, "n3", ["127.0.0.3"]))
+        assert (result.objections, result.warnings, result.file_settings) == ((), (), agreed)
+        assert len(result.key_fingerprints) == 1 and result.wall_ms
         busy = check_proposed_settings(
             home / "quorate.toml",
             add_link(agreed, "net1", {"n1": "127.0.0.9", "n2": "127.0.0.2"}, {"port": str(port + 1)}),
@@ -73,8 +73,8 @@ def test_only_what_is_new_here_is_tried(home):
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as other:
             other.bind(("127.0.0.2", 0))
             taken = str(other.getsockname()[1])
-            found = check_proposed_settings(home / "quorate.toml", change_link(agreed, "net0", {}, {"port": taken}))
-            assert f"link net0: port {taken} of 127.0.0.2 is in use by another program" in found.objections[0]
+            result = check_proposed_settings(home / "quorate.toml", change_link(agreed, "net0", {}, {"port": taken}))
+            assert f"link net0: port {taken} of 127.0.0.2 is in use by another program" in result.objections[0]
 
 
 @pytest.mark.parametrize(
@@ -110,8 +110,8 @@ def test_a_node_that_is_being_removed_has_no_objections(home):
 
 def test_a_new_arbiter_is_asked_by_each_node(home):
     options = {"url": f"http://127.0.0.1:{free_port()}", "token_file": "/nowhere/token", "insecure": "true"}
-    found = check_proposed_settings(home / "quorate.toml", add_arbiter(present(home), "office", "lock", options))
-    assert found.objections == () and found.warnings[0].startswith("arbiter office: ")
+    result = check_proposed_settings(home / "quorate.toml", add_arbiter(present(home), "office", "lock", options))
+    assert result.objections == () and result.warnings[0].startswith("arbiter office: ")
 
 
 def test_no_key_and_no_configuration(home):
@@ -119,8 +119,8 @@ def test_no_key_and_no_configuration(home):
     agreed = present(home)
     assert "there is no key file" in check_proposed_settings(home / "quorate.toml", agreed).objections[0]
     (home / "quorate.toml").write_text("cluster = 5\n")
-    found = check_proposed_settings(home / "quorate.toml", agreed)
-    assert found.file_settings is None and found.objections[0].startswith("its configuration cannot be used: ")
+    result = check_proposed_settings(home / "quorate.toml", agreed)
+    assert result.file_settings is None and result.objections[0].startswith("its configuration cannot be used: ")
 
 
 def test_another_engine_needs_its_program_file_and_key(home, monkeypatch):
@@ -132,9 +132,9 @@ def test_another_engine_needs_its_program_file_and_key(home, monkeypatch):
         f"{home}/corosync.conf: there is no such file; `quorate engine corosync --files` writes Corosync's file and key for all nodes",
     )
     assert corosync.write_corosync_files(wanted.apply_to(Settings.parse(config.read_text(), "")), None, False) == 0
-    found = check_proposed_settings(config, wanted)
-    assert (found.objections, len(found.key_fingerprints)) == ((), 1)
-    assert found.key_fingerprints != check_proposed_settings(config, present(home)).key_fingerprints
+    result = check_proposed_settings(config, wanted)
+    assert (result.objections, len(result.key_fingerprints)) == ((), 1)
+    assert result.key_fingerprints != check_proposed_settings(config, present(home)).key_fingerprints
     monkeypatch.setattr(locations, "is_corosync_running", lambda: True)
     assert (
         "Corosync is already running here, but not for this cluster"

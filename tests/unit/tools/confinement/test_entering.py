@@ -69,12 +69,12 @@ def test_it_enters_where_all_is_allowed_and_leaves_no_file(tmp_path: Path) -> No
 def test_it_stays_unconfined_if_a_path_would_be_denied_and_names_the_resolved_path(tmp_path: Path, use: str) -> None:
     (tmp_path / "real").mkdir()
     (tmp_path / "elsewhere").symlink_to("real")
-    has_entered, told, note = enter(tmp_path, "", f"{use}:{tmp_path}/elsewhere")
-    assert not has_entered and f"would deny it {tmp_path}/real;" in told
+    has_entered, logged, note = enter(tmp_path, "", f"{use}:{tmp_path}/elsewhere")
+    assert not has_entered and f"would deny it {tmp_path}/real;" in logged
     assert note == Unconfined("need", Need(use, f"{tmp_path}/real"))  # type: ignore[arg-type]
 
 
-def test_what_fails_without_the_policy_too_is_no_reason(tmp_path: Path) -> None:
+def test_a_path_that_also_fails_unconfined_does_not_prevent_entering(tmp_path: Path) -> None:
     assert enter(tmp_path, "", f"read:{tmp_path}/closed", f"read:{tmp_path}/missing")[0]
 
 
@@ -82,12 +82,12 @@ def test_what_fails_without_the_policy_too_is_no_reason(tmp_path: Path) -> None:
     ("case", "error"), [("hangs", "did not finish"), ("dies", "has failed"), ("threads", "several threads")]
 )
 def test_it_stays_unconfined_if_the_trial_fails(tmp_path: Path, case: str, error: str) -> None:
-    has_entered, told, note = enter(tmp_path, case)
-    assert not has_entered and error in told and note is not None and note.why == "failed"
+    has_entered, logged, note = enter(tmp_path, case)
+    assert not has_entered and error in logged and note is not None and note.why == "failed"
 
 
 @pytest.mark.parametrize("case", ["not-loaded", "container", "off", "no-module"])
-def test_what_is_no_fault_is_not_logged(tmp_path: Path, case: str) -> None:
+def test_staying_unconfined_on_purpose_is_not_logged(tmp_path: Path, case: str) -> None:
     if case == "off":
         (tmp_path / "unconfined").touch()
     assert enter(tmp_path, case) == (False, "", None if case == "no-module" else Unconfined(case))  # type: ignore[arg-type]

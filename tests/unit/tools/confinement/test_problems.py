@@ -67,7 +67,7 @@ def test_denials_are_read_from_the_audit_log_and_from_the_journal() -> None:
         "quorate",
     ],
 )
-def test_these_are_no_denials_of_a_running_process(line: str) -> None:
+def test_unrelated_log_lines_are_not_denials(line: str) -> None:
     assert list(parse_denials([line])) == []
 
 
@@ -76,8 +76,8 @@ def test_a_denial_counts_for_a_day_or_until_the_process_is_replaced() -> None:
 
     def found(began: float, at: float) -> list[str]:
         return [
-            each.code
-            for each in check_processes(
+            problem.code
+            for problem in check_processes(
                 SELINUX, [process("engine", is_confined=True, began=began)], [Denial("engine", at, "read")]
             )
         ]
@@ -94,9 +94,9 @@ def test_processes_with_one_reason_are_one_piece_of_advice() -> None:
     ]
     problems = tuple(check_processes(APPARMOR, running, ()))
     (finding,) = [
-        each
-        for each in examine_cluster(facts(machine=MachineFacts(problems=problems))).findings
-        if each.code == "unconfined"
+        result
+        for result in examine_cluster(facts(machine=MachineFacts(problems=problems))).findings
+        if result.code == "unconfined"
     ]
     assert finding.severity == Severity.ADVICE
     assert finding.remedy_lines == ("quorate confinement on", "quorate reload", "systemctl restart quorate-arbiter")
@@ -146,7 +146,7 @@ def test_it_says_when_somebody_has_switched_it_off(tmp_path: Path) -> None:
         (SELINUX, "console", Need("log", "/data/q.log"), "semanage fcontext -a -t var_log_t '/data/q\\.log'"),
     ],
 )
-def test_a_place_that_would_be_denied_has_its_command(module: str, role: str, need: Need, first: str) -> None:
+def test_a_path_that_would_be_denied_comes_with_a_remedy(module: str, role: str, need: Need, first: str) -> None:
     (problem,) = check_processes(module, [process(role, Unconfined("need", need))], ())
     assert problem.lines[0] == first and need.path in in_words(problem.said)
 
@@ -172,5 +172,5 @@ def test_only_the_processes_of_this_machine_that_face_a_network_count(tmp_path: 
     put(14, "quorate-arbiter", "unconfined\n", "quorate-arbiter\0check\0")
     put(15, "quorate-witness", "unconfined\n", "quorate-witness\0run\0")
     put(16, "quorated", "unconfined\n")
-    found = [(each.pid, each.is_confined, each.is_enforced) for each in running_processes(APPARMOR, tmp_path)]
-    assert found == [(10, True, False), (15, False, True)]
+    states = [(entry.pid, entry.is_confined, entry.is_enforced) for entry in running_processes(APPARMOR, tmp_path)]
+    assert states == [(10, True, False), (15, False, True)]

@@ -96,7 +96,7 @@ def test_firewalld_gets_the_zone_of_the_interface() -> None:
     zones = {"firewall-cmd": "internal\n  interfaces: eth0\npublic (default)\n  interfaces: eth1\n"}
     (problem,) = found(listed(ZONES % "tcp dport 5405 accept") | zones)
     assert problem.lines == tuple(
-        f"firewall-cmd {each}--zone=internal --add-service=quorate" for each in ("", "--permanent ")
+        f"firewall-cmd {option}--zone=internal --add-service=quorate" for option in ("", "--permanent ")
     )
     assert not found(listed(ZONES % "udp dport 5404-5412 accept") | zones)
 
@@ -120,7 +120,7 @@ def test_firewalld_gets_the_zone_of_the_interface() -> None:
 def test_a_port_closed_by_nftables_is_found_and_the_remedy_opens_it(rules: str, is_closed: bool) -> None:
     problems = found(listed(OWN % rules))
     assert bool(problems) is is_closed
-    assert not found(listed(OWN % rules, *(line for each in problems for line in each.lines)))
+    assert not found(listed(OWN % rules, *(line for problem in problems for line in problem.lines)))
 
 
 @pytest.mark.parametrize(

@@ -82,8 +82,8 @@ def test_a_stored_configuration_is_read_with_its_journal_and_nothing_is_changed(
     storage.append([(Position(3, 8), change(f"<resources>{WEB}</resources>".encode()))])
     storage.close()
     files = {path: path.read_bytes() for path in (tmp_path / "cib").iterdir()}
-    found = read_stored_cib(tmp_path / "cib")
-    assert found is not None and found.find_id("power") is not None and found.find_id("web") is not None
+    stored = read_stored_cib(tmp_path / "cib")
+    assert stored is not None and stored.find_id("power") is not None and stored.find_id("web") is not None
     assert files == {path: path.read_bytes() for path in (tmp_path / "cib").iterdir()}
 
 
@@ -95,8 +95,8 @@ def test_a_damaged_generation_is_passed_over(tmp_path: Path) -> None:
     storage.close()
     newest = max(tmp_path.glob("cib-*.xml"), key=lambda path: int(path.stem[4:]))
     newest.write_bytes(newest.read_bytes()[:100])
-    found = read_stored_cib(tmp_path)
-    assert found is not None and found.find_id("web") is None
+    stored = read_stored_cib(tmp_path)
+    assert stored is not None and stored.find_id("web") is None
 
 
 def test_a_newcomer_is_led_from_step_to_step(home: Path, quorate: Run) -> None:
@@ -139,7 +139,7 @@ def test_a_given_configuration_is_judged(home: Path, quorate: Run) -> None:
     assert quorate("doctor", "--cib", str(home / "none.xml"))[0] == 3
 
 
-def test_what_is_too_large_for_a_cluster_is_not_read(home: Path, quorate: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_oversized_configuration_is_not_read(home: Path, quorate: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(invocation, "INPUT_BYTES_MAX", 100)
     (home / "good.xml").write_bytes(pair_cib(POWER, WEB).serialize())
     code, _, err = quorate("doctor", "--cib", str(home / "good.xml"))
@@ -149,9 +149,9 @@ def test_what_is_too_large_for_a_cluster_is_not_read(home: Path, quorate: Run, m
 def test_json_has_what_a_program_needs(home: Path, quorate: Run) -> None:
     quorate("keygen")
     code, out, _ = quorate("doctor", "--json")
-    told = json.loads(out)
-    assert (code, told["exit_code"], told["running"]) == (2, 2, False)
-    assert [(each["code"], each["severity"]) for each in told["findings"]] == [("no-fencing", "unsafe")]
+    report = json.loads(out)
+    assert (code, report["exit_code"], report["running"]) == (2, 2, False)
+    assert [(finding["code"], finding["severity"]) for finding in report["findings"]] == [("no-fencing", "unsafe")]
 
 
 def test_unreadable_settings_give_the_verdict_unknown(home: Path, quorate: Run) -> None:
@@ -183,9 +183,9 @@ def test_every_finding_is_in_the_list_and_on_the_page(quorate: Run) -> None:
 
 
 def test_a_node_answers_the_doctor_on_another(home: Path) -> None:
-    told = gathering.examine_for_peer(home / "quorate.toml")
-    assert told.digest == Settings.parse((home / "quorate.toml").read_text(), "f").digest()
-    assert [problem.is_fatal for problem in told.problems] == [True]  # no key file yet
+    report = gathering.examine_for_peer(home / "quorate.toml")
+    assert report.digest == Settings.parse((home / "quorate.toml").read_text(), "f").digest()
+    assert [problem.is_fatal for problem in report.problems] == [True]  # no key file yet
     (home / "quorate.toml").write_text("cluster = 7\n")
     changed = gathering.examine_for_peer(home / "quorate.toml")
     assert changed.digest == "" and changed.problems and all(problem.is_fatal for problem in changed.problems)
@@ -201,7 +201,7 @@ def test_the_interface_below_a_vlan_is_found() -> None:
             **link,
         }
 
-    found = machine.parse_interfaces(
+    interfaces = machine.parse_interfaces(
         [
             interface("eth0", "10.0.0.1"),
             interface("eth0.7", "10.0.7.1", "vlan", "eth0"),
@@ -210,11 +210,11 @@ def test_the_interface_below_a_vlan_is_found() -> None:
             interface("veth1", "10.0.5.1", "veth", "veth0"),
         ]
     )
-    assert found["10.0.7.1"] == NetworkInterface(interface="eth0.7", network="10.0.7.0/24", underlying_nic="eth0")
-    assert (found["10.0.9.1"].underlying_nic, found["10.0.5.1"].underlying_nic) == ("", "veth1")
+    assert interfaces["10.0.7.1"] == NetworkInterface(interface="eth0.7", network="10.0.7.0/24", underlying_nic="eth0")
+    assert (interfaces["10.0.9.1"].underlying_nic, interfaces["10.0.5.1"].underlying_nic) == ("", "veth1")
 
 
-def test_what_only_root_may_see_is_no_fault_of_the_node(
+def test_a_file_that_only_root_may_read_is_not_a_fault_of_the_node(
     home: Path, quorate: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Monitoring runs as a non-root user, so the result is unknown rather than unsafe."""

@@ -64,7 +64,7 @@ def test_a_code_is_read_however_it_is_typed() -> None:
     assert len(enrolment.CODE_ALPHABET) ** enrolment.CODE_LENGTH > 2**128
     plain = CODE.replace("-", "")
     assert enrolment.parse_code(CODE) == enrolment.parse_code(f" {plain.upper()} ") == plain.encode()
-    for typed, said, text in (
+    for typed, sentence, text in (
         (
             plain[1:],
             say("enrolment.code-length", count=27, wanted=28),
@@ -78,7 +78,7 @@ def test_a_code_is_read_however_it_is_typed() -> None:
     ):
         with pytest.raises(SaidError) as refused:
             enrolment.parse_code(typed)
-        assert refused.value.said == said and str(refused.value) == text
+        assert refused.value.said == sentence and str(refused.value) == text
 
 
 def test_the_new_file_differs_in_its_own_lines_only(tmp_path: Path) -> None:
@@ -303,8 +303,8 @@ def test_idle_connections_lock_out_no_node(tmp_path: Path) -> None:
         async def visits() -> None:
             silent = [await asyncio.open_connection("127.0.0.1", both.port) for _ in range(3 * invite.CONNECTIONS_MAX)]
             await both.fetch("n2")
-            for _, each in silent:
-                each.close()
+            for _, stream in silent:
+                stream.close()
 
         await both.run(visits)
         return (tmp_path / "new").exists()
@@ -352,16 +352,16 @@ def test_an_idle_connection_is_closed_when_the_invitation_ends(
 ) -> None:
     async def run() -> bytes:
         both = Both(tmp_path, ["n2"])
-        heard: list[bytes] = []
+        received: list[bytes] = []
 
         async def visits() -> None:
             reader, writer = await asyncio.open_connection("127.0.0.1", both.port)
             await both.fetch("n2")
-            heard.append(await reader.read())
+            received.append(await reader.read())
             writer.close()
 
         await both.run(visits)
-        return b"".join(heard)
+        return b"".join(received)
 
     assert asyncio.run(run()) == b"" and not caplog.records
 
@@ -423,23 +423,23 @@ def opened_with(code: bytes, joiner: bytes, inviter: bytes) -> bytes:
     """
     nonces = inviter[16:48] + joiner[16:48]
     key = AESGCM(HKDF(SHA256(), 32, nonces, b"quorate enrolment 1\0invites").derive(code))
-    found, at = b"", 48
+    plaintext, at = b"", 48
     for number in range(1, 10):
         size = int.from_bytes(inviter[at : at + 4], "big")
         with suppress(InvalidTag, ValueError):
-            found += key.decrypt(number.to_bytes(12, "big"), inviter[at + 4 : at + 4 + size], None)
+            plaintext += key.decrypt(number.to_bytes(12, "big"), inviter[at + 4 : at + 4 + size], None)
         at += 4 + size
-    return found
+    return plaintext
 
 
 def test_a_recorded_invitation_cannot_be_decrypted_with_the_code_later(tmp_path: Path) -> None:
     async def run() -> tuple[bytes, bytes]:
         both = Both(tmp_path, ["n2"])
-        heard, over = {"joiner": b"", "inviter": b""}, asyncio.Event()
+        recorded, over = {"joiner": b"", "inviter": b""}, asyncio.Event()
 
         async def pass_on(who: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
             while data := await reader.read(65536):
-                heard[who] += data
+                recorded[who] += data
                 writer.write(data)
             writer.close()
             await writer.wait_closed()
@@ -464,7 +464,7 @@ def test_a_recorded_invitation_cannot_be_decrypted_with_the_code_later(tmp_path:
                 await over.wait()
 
         await both.run(visits)
-        return heard["joiner"], heard["inviter"]
+        return recorded["joiner"], recorded["inviter"]
 
     joiner, inviter = asyncio.run(run())
     code = enrolment.parse_code(CODES["n2"])
@@ -536,9 +536,9 @@ def test_an_objection_of_the_joining_node_is_shown_on_both_sides(tmp_path: Path)
         await both.run(visits)
         return both
 
-    said = asyncio.run(run()).said
-    said = [line for line in said if "but is not" not in line]
-    assert "has not taken the files: n9 is not a node" in said[0] and "has not taken the files: üü" in said[1]
+    lines = asyncio.run(run()).said
+    lines = [line for line in lines if "but is not" not in line]
+    assert "has not taken the files: n9 is not a node" in lines[0] and "has not taken the files: üü" in lines[1]
 
 
 def test_a_write_error_is_shown_on_both_sides(tmp_path: Path) -> None:
@@ -580,12 +580,12 @@ def quorate(home: Path, *arguments: str, **more: Any) -> Iterator[subprocess.Pop
 
 def line_to_type(inviting: subprocess.Popen[str]) -> list[str]:
     assert inviting.stdout is not None
-    said = []
+    invite_lines = []
     for line in inviting.stdout:
-        said.append(line)
+        invite_lines.append(line)
         if line.startswith("    quorate join "):
             return line.split()[1:]
-    raise AssertionError("".join(said))
+    raise AssertionError("".join(invite_lines))
 
 
 def test_a_second_node_by_two_commands(tmp_path: Path) -> None:
@@ -598,17 +598,17 @@ def test_a_second_node_by_two_commands(tmp_path: Path) -> None:
         typed = line_to_type(inviting)
         places = ["--key-file", f"{new}/authkey", "--state-dir", f"{new}/lib", "--run-dir", f"{new}/run"]
         with quorate(new, *typed, *places) as joining:
-            said, _ = joining.communicate(timeout=PATIENCE)
-        assert joining.returncode == 0 and "written for node n2 of cluster web" in said and "quorate check" in said, (
-            said
-        )
-        assert said.count("every user of this machine can see a code in a command line") == 1
-        told, _ = inviting.communicate(timeout=PATIENCE)
-    assert inviting.returncode == 0 and "n2 (127.0.0.2) has its files" in told
+            output, _ = joining.communicate(timeout=PATIENCE)
+        assert (
+            joining.returncode == 0 and "written for node n2 of cluster web" in output and "quorate check" in output
+        ), output
+        assert output.count("every user of this machine can see a code in a command line") == 1
+        invite_output, _ = inviting.communicate(timeout=PATIENCE)
+    assert inviting.returncode == 0 and "n2 (127.0.0.2) has its files" in invite_output
     assert stat.S_IMODE((new / "authkey").stat().st_mode) == 0o600
     with quorate(new, "check") as checking:
-        said, _ = checking.communicate(timeout=PATIENCE)
-    assert checking.returncode == 0 and "node n2 (id 2) of cluster web" in said and "usable" in said, said
+        output, _ = checking.communicate(timeout=PATIENCE)
+    assert checking.returncode == 0 and "node n2 (id 2) of cluster web" in output and "usable" in output, output
 
 
 def test_the_code_comes_from_standard_input_or_a_terminal_that_does_not_show_it(tmp_path: Path) -> None:
@@ -624,12 +624,16 @@ def test_the_code_comes_from_standard_input_or_a_terminal_that_does_not_show_it(
         quorate(old, "invite", "--port", port, stdout=terminal) as inviting,
         os.fdopen(screen, "rb", buffering=0) as shown,
     ):
-        said = ""
-        while "Ctrl-C" not in said:
-            said += shown.read(4096).decode()
-        assert f"    quorate join --port {port} 127.0.0.1\r\n" in said
+        screen_text = ""
+        while "Ctrl-C" not in screen_text:
+            screen_text += shown.read(4096).decode()
+        assert f"    quorate join --port {port} 127.0.0.1\r\n" in screen_text
         codes = dict(
-            zip(re.findall(r"on (\w+), as root", said), re.findall(r"^    ([a-z2-9-]{34})\r$", said, re.M), strict=True)
+            zip(
+                re.findall(r"on (\w+), as root", screen_text),
+                re.findall(r"^    ([a-z2-9-]{34})\r$", screen_text, re.M),
+                strict=True,
+            )
         )
         assert codes.keys() == {"n2", "n3"}
         for node, code in codes.items():
@@ -646,7 +650,7 @@ def test_the_code_comes_from_standard_input_or_a_terminal_that_does_not_show_it(
             ]
             if node == "n2":
                 with quorate(new, "join", "--port", port, "127.0.0.1", *places, stdin=subprocess.PIPE) as joining:
-                    told, _ = joining.communicate(f"{code}\n", timeout=PATIENCE)
+                    output, _ = joining.communicate(f"{code}\n", timeout=PATIENCE)
             else:
                 with quorate(
                     new, "join", "--port", port, "127.0.0.1", *places, stdin=keyboard, start_new_session=True
@@ -654,20 +658,20 @@ def test_the_code_comes_from_standard_input_or_a_terminal_that_does_not_show_it(
                     # Input typed before the prompt is discarded.
                     assert joining.stdout is not None and joining.stdout.read(5) == "Code:"
                     os.write(person, f"{code}\n".encode())
-                    told, _ = joining.communicate(timeout=PATIENCE)
+                    output, _ = joining.communicate(timeout=PATIENCE)
                 os.set_blocking(person, False)
                 with suppress(BlockingIOError):
                     assert code.encode() not in os.read(person, 4096)
             assert (
                 joining.returncode == 0
-                and f"written for node {node}" in told
-                and code not in told
-                and "warning" not in told
-            ), told
+                and f"written for node {node}" in output
+                and code not in output
+                and "warning" not in output
+            ), output
         inviting.wait(PATIENCE)
     assert inviting.returncode == 0
-    for each in (terminal, person, keyboard):
-        os.close(each)
+    for descriptor in (terminal, person, keyboard):
+        os.close(descriptor)
 
 
 def test_an_invitation_is_withdrawn_by_ctrl_c(tmp_path: Path) -> None:
@@ -678,8 +682,10 @@ def test_an_invitation_is_withdrawn_by_ctrl_c(tmp_path: Path) -> None:
     with quorate(tmp_path / "old", "invite", "n3", "--port", str(free_port())) as inviting:
         line_to_type(inviting)
         inviting.send_signal(signal.SIGINT)
-        said, _ = inviting.communicate(timeout=PATIENCE)
-    assert inviting.returncode == 1 and "withdrawn, and n3 did not get its files" in said and "Traceback" not in said
+        output, _ = inviting.communicate(timeout=PATIENCE)
+    assert (
+        inviting.returncode == 1 and "withdrawn, and n3 did not get its files" in output and "Traceback" not in output
+    )
 
 
 def test_join_without_arguments_points_to_invite(

@@ -68,8 +68,8 @@ def test_failures_and_their_clean_up() -> None:
         status={1: attributes(1, fail_count_a__monitor_10000="3", last_failure_a__monitor_10000=str(NOW - 9))},
     )
     view, moves = asked(root, "a")
-    found = next(one for one in view_of(view, "n1").causes if one.kind == "fail-count")
-    assert (found.subject, found.detail) == ("fail-count-a", "3 of migration-threshold 1")
+    cause = next(one for one in view_of(view, "n1").causes if one.kind == "fail-count")
+    assert (cause.subject, cause.detail) == ("fail-count-a", "3 of migration-threshold 1")
     cleaned = next(move for move in moves if move.kind == "cleaned-up")
     assert cleaned.target_nodes == ("n1",) and cleaned.remedy == "crm_resource --cleanup -r a -N n1"
 
@@ -77,8 +77,8 @@ def test_failures_and_their_clean_up() -> None:
 def test_a_failure_is_shown_even_if_it_has_no_effect() -> None:
     failed = history("a", 1, "stop", rc=1, reason="umount: /data: target is busy")
     view, _ = asked(scenario(primitive("a"), status={1: failed}), "a")
-    said = [text.format_cause(one) for one in (*view.blocked, *view.failures)]
-    assert said == ["a is blocked by the failed a_stop_0 on n1: rc=1 umount: /data: target is busy"]
+    lines = [text.format_cause(one) for one in (*view.blocked, *view.failures)]
+    assert lines == ["a is blocked by the failed a_stop_0 on n1: rc=1 umount: /data: target is busy"]
     failed = history("a", 1, "monitor", rc=1, reason="no answer").replace('interval="0"', 'interval="10000"')
     view, _ = asked(scenario(primitive("a"), status={1: failed}), "a")
     assert [text.format_cause(one) for one in view.failures] == ["a_monitor_0 failed on n1: rc=1 no answer"]
@@ -89,8 +89,8 @@ def test_a_reached_limit_says_what_the_last_failure_was() -> None:
         1, fail_count_a__start_0="INFINITY", last_failure_a__start_0=str(NOW - 60)
     )
     view, _ = asked(scenario(primitive("a"), status={1: failed}), "a")
-    said = [text.format_cause(one) for one in view_of(view, "n1").causes]
-    assert said == [
+    lines = [text.format_cause(one) for one in view_of(view, "n1").causes]
+    assert lines == [
         "fail-count-a has reached the limit: INFINITY of migration-threshold INFINITY",
         "a_start_0 failed on n1: rc=1 no such address",
     ]
@@ -109,10 +109,10 @@ def test_stickiness_preference_and_standby_are_named_as_reasons() -> None:
     assert view.running_on == ["n1"] and view.node == "n1"
     assert [one.kind for one in view_of(view, "n1").causes] == ["stickiness"]
     assert view_of(view, "n3").causes[0] == causes.ExplainedCause(kind="standby", subject="standby", node="n3")
-    told = [(move.kind, move.subject, move.target_nodes) for move in moves]
-    assert ("meta", "resource-stickiness=0 of a", ("n2",)) in told
-    assert ("preference", "a prefers n2 by 31", ("n2",)) in told
-    assert ("standby", "standby", ("n2",)) in told
+    summary = [(move.kind, move.subject, move.target_nodes) for move in moves]
+    assert ("meta", "resource-stickiness=0 of a", ("n2",)) in summary
+    assert ("preference", "a prefers n2 by 31", ("n2",)) in summary
+    assert ("standby", "standby", ("n2",)) in summary
 
 
 @pytest.mark.parametrize(
@@ -152,7 +152,7 @@ STOPPED = meta("a", target_role="Stopped")
         '<rsc_colocation id="o" rsc="a" with-rsc="b" score="INFINITY"/>',
     ],
 )
-def test_what_waits_for_a_stopped_resource_comes_with_its_start_and_with_nothing_else(constraint: str) -> None:
+def test_a_resource_that_waits_for_a_stopped_one_needs_only_its_start(constraint: str) -> None:
     view, moves = asked(scenario(primitive("b", STOPPED) + primitive("a"), constraint), "a")
     assert view.node is None or view.not_running
     assert {(move.kind, move.subject) for move in moves} == {
@@ -181,16 +181,18 @@ def test_the_connection_to_a_remote_node_comes_before_a_start_there() -> None:
     far = '<primitive id="far" class="ocf" provider="pacemaker" type="remote"/>'
     root = scenario(far + primitive("a"), '<rsc_location id="there" rsc="a" node="far" score="INFINITY"/>')
     view, _ = asked(root, "a")
-    assert view.node == "far" and [(each.kind, each.resource) for each in view.prerequisites] == [("connection", "far")]
+    assert view.node == "far" and [
+        (prerequisite.kind, prerequisite.resource) for prerequisite in view.prerequisites
+    ] == [("connection", "far")]
     assert "  first the cluster connects to far; if that fails, it does not start\n" in told(root, "a")
 
 
-def test_what_runs_and_loses_quorum_does_not_stay() -> None:
+def test_a_running_resource_stops_without_quorum() -> None:
     root = scenario(primitive("a"), quorum=0, status={1: history("a", 1)})
-    said = command.format_explanation(root, NOW, "a", None, False)
+    output = command.format_explanation(root, NOW, "a", None, False)
     assert (
-        said.startswith("a: is Started on n1, will be Stopped\n  does not keep running: ")
-        and "bring back enough nodes" in said
+        output.startswith("a: is Started on n1, will be Stopped\n  does not keep running: ")
+        and "bring back enough nodes" in output
     )
 
 
@@ -202,9 +204,9 @@ def test_a_member_of_a_group_waits_for_the_one_before_it() -> None:
 def test_an_error_that_counts_for_all_nodes_is_named_where_it_was() -> None:
     failed = history("a", 2, rc=6, reason="no such card") + attributes(2, fail_count_a__start_0="INFINITY")
     view, _ = asked(scenario(primitive("a"), status={2: failed}), "a")
-    told = "a_start_0 failed on n2: rc=6 no such card"
-    assert [text.format_cause(one) for one in view_of(view, "n1").causes] == [f"{told} (this counts for all nodes)"]
-    assert [text.format_cause(one) for one in view_of(view, "n2").causes].count(told) == 1
+    expected = "a_start_0 failed on n2: rc=6 no such card"
+    assert [text.format_cause(one) for one in view_of(view, "n1").causes] == [f"{expected} (this counts for all nodes)"]
+    assert [text.format_cause(one) for one in view_of(view, "n2").causes].count(expected) == 1
 
 
 def test_a_limit_of_a_clone_and_a_group() -> None:
@@ -231,11 +233,11 @@ DATABASE = f'<clone id="c">{meta("c", promotable="true")}{primitive("db")}</clon
 
 
 def test_the_attribute_that_a_rule_tests_is_named() -> None:
-    said = told(
+    output = told(
         scenario(primitive("a"), PING, status={1: attributes(1, pingd="0"), 2: attributes(2, pingd="1000")}), "a"
     )
-    assert "pingd is 0 on n1: location constraint connected (-INFINITY)" in said
-    assert "if that were different: pingd is 0 on n1 -> n1" in said and "delete" not in said
+    assert "pingd is 0 on n1: location constraint connected (-INFINITY)" in output
+    assert "if that were different: pingd is 0 on n1 -> n1" in output and "delete" not in output
     assert "pingd is not set on n2: location" in told(
         scenario(primitive("a"), PING, status={1: attributes(1, pingd="0")}), "a"
     )
@@ -243,19 +245,19 @@ def test_the_attribute_that_a_rule_tests_is_named() -> None:
 
 def test_the_health_of_a_node_is_named() -> None:
     option = '<nvpair id="h" name="node-health-strategy" value="migrate-on-red"/>'
-    said = told(scenario(primitive("a"), options=option, status={1: attributes(1, __health_disk="red")}), "a")
-    assert "the health of n1: #health-disk is red (node-health-strategy=migrate-on-red) (-INFINITY)" in said
-    assert "if that were different: #health-disk is red on n1 -> n1" in said
+    output = told(scenario(primitive("a"), options=option, status={1: attributes(1, __health_disk="red")}), "a")
+    assert "the health of n1: #health-disk is red (node-health-strategy=migrate-on-red) (-INFINITY)" in output
+    assert "if that were different: #health-disk is red on n1 -> n1" in output
 
 
 def test_the_capacity_that_is_short_is_named() -> None:
     needs = '<utilization id="u"><nvpair id="um" name="memory" value="4096"/></utilization>'
     has = {n: f'<utilization id="n{n}"><nvpair id="nm{n}" name="memory" value="{n}024"/></utilization>' for n in (1, 2)}
     option = '<nvpair id="p" name="placement-strategy" value="utilization"/>'
-    said = told(scenario(primitive("a", needs), options=option, configured=has), "a")
+    output = told(scenario(primitive("a", needs), options=option, configured=has), "a")
     assert (
-        "no capacity left (utilization): memory: 4096 needed, 1024 left" in said
-        and "memory: 4096 needed, 2024 left" in said
+        "no capacity left (utilization): memory: 4096 needed, 1024 left" in output
+        and "memory: 4096 needed, 2024 left" in output
     )
 
 
@@ -273,9 +275,9 @@ def test_a_missing_promotion_score_is_named_for_the_clone_and_its_dependents() -
 
 def test_instances_are_counted_that_an_order_waits_for() -> None:
     clone = f'<clone id="c">{meta("c", clone_min="3")}{primitive("b")}</clone>'
-    said = told(scenario(clone + primitive("a"), '<rsc_order id="o" first="c" then="a"/>'), "a")
-    assert "order constraint o needs 3 instances of c first (clone-min): 2 can run, 1 missing" in said
-    assert said.startswith("a: is and stays Stopped")
+    output = told(scenario(clone + primitive("a"), '<rsc_order id="o" first="c" then="a"/>'), "a")
+    assert "order constraint o needs 3 instances of c first (clone-min): 2 can run, 1 missing" in output
+    assert output.startswith("a: is and stays Stopped")
 
 
 @pytest.mark.parametrize(
@@ -287,33 +289,33 @@ def test_instances_are_counted_that_an_order_waits_for() -> None:
     ],
 )
 def test_nobody_is_advised_to_delete_a_safeguard(constraint: str) -> None:
-    said = told(scenario(primitive("a"), constraint), "a")
-    assert "delete" not in said and "clear" not in said
+    output = told(scenario(primitive("a"), constraint), "a")
+    assert "delete" not in output and "clear" not in output
     if "ticket" in constraint:
-        assert "if this site had the ticket T -> " in said and "crm_ticket --ticket T --grant --force" in said
+        assert "if this site had the ticket T -> " in output and "crm_ticket --ticket T --grant --force" in output
     if "drbd" in constraint:
-        assert "if the constraint" not in said
+        assert "if the constraint" not in output
 
 
 def test_no_start_is_promised_of_what_cannot_be_started() -> None:
     inside = '<bundle id="b"><rkt image="x"/><network ip-range-start="10.0.0.9"/>' + primitive("far") + "</bundle>"
-    said = told(scenario(inside), "far")
-    assert said.startswith("far:0: is and stays Stopped\n  does not run: resources inside rkt bundles")
+    output = told(scenario(inside), "far")
+    assert output.startswith("far:0: is and stays Stopped\n  does not run: resources inside rkt bundles")
 
 
 def test_a_service_inside_a_bundle_needs_its_container_and_no_other_node_is_named() -> None:
     box = '<bundle id="b"><podman image="x"/><network control-port="3124"/>' + primitive("inner") + "</bundle>"
     bans = "".join(f'<rsc_location id="not-{node}" rsc="b" node="{node}" score="-INFINITY"/>' for node in ("n1", "n2"))
     root = scenario(box + primitive("a"), bans, options='<nvpair id="v" name="dc-version" value="quorate-0.1.0"/>')
-    said = told(root, "inner")
-    assert "b-podman-0" in said.splitlines()[1] and "not-n1" in said and "symmetric" not in said, said
+    output = told(root, "inner")
+    assert "b-podman-0" in output.splitlines()[1] and "not-n1" in output and "symmetric" not in output, output
     assert "b-0" not in told(root, "a")
 
 
 def test_no_start_is_promised_while_the_cluster_waits() -> None:
     waits = protocol.WaitReason(code="nodes", text="WAITING FOR n2. Start it", blocks_all_starts=True)
-    said = told(scenario(primitive("a")), "a", (waits,))
-    assert said.startswith("a: is and stays Stopped\n  does not run: the cluster waits") and said.endswith(
+    output = told(scenario(primitive("a")), "a", (waits,))
+    assert output.startswith("a: is and stays Stopped\n  does not run: the cluster waits") and output.endswith(
         "! WAITING FOR n2. Start it"
     )
     lost = protocol.WaitReason(code="fencing", text="n9 was lost and is not fenced")
@@ -348,8 +350,8 @@ def test_explain_and_dot_work_on_a_file(tmp_path) -> None:  # type: ignore[no-un
     file.write_bytes(
         etree.tostring(scenario(primitive("a") + primitive("b"), '<rsc_order id="o" first="a" then="b"/>'))
     )
-    told = CliRunner().invoke(explain_resource.explain, ["b", "-x", str(file)])
-    assert told.exit_code == 0 and told.output.startswith("b: is Stopped, will be Started on n2")
+    result = CliRunner().invoke(explain_resource.explain, ["b", "-x", str(file)])
+    assert result.exit_code == 0 and result.output.startswith("b: is Stopped, will be Started on n2")
     assert CliRunner().invoke(explain_resource.explain, ["b", "-x", str(tmp_path / "none")]).exit_code == 66
     drawn = CliRunner().invoke(dot.dot, ["--svg", "-x", str(file)])
     tree = etree.fromstring(drawn.output.encode())

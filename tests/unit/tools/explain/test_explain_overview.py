@@ -80,8 +80,8 @@ def said(name: str) -> list[str]:
     ],
 )
 def test_what_matters_most_comes_first(name: str, lines: list[str]) -> None:
-    told = said(name)
-    assert [line for line in told if not line.startswith("`quorate explain NAME`")] == lines
+    output = said(name)
+    assert [line for line in output if not line.startswith("`quorate explain NAME`")] == lines
 
 
 def test_an_online_standby_node_is_the_cause_rather_than_an_offline_one() -> None:
@@ -101,7 +101,7 @@ def test_a_user_who_may_not_read_the_status_is_told_only_that() -> None:
 
 
 @pytest.mark.parametrize("name", MATRIX)
-def test_whatever_does_not_run_has_a_cause(name: str) -> None:
+def test_every_stopped_resource_has_a_cause(name: str) -> None:
     state, _, _ = MATRIX[name]
     done = schedule(state.cib.root, NOW, record_causes=True)
     assert done.working_set is not None
@@ -117,8 +117,8 @@ def test_the_overview_of_a_file_says_where_each_resource_runs_and_why_not(tmp_pa
     )
     file = tmp_path / "cib.xml"
     file.write_bytes(etree.tostring(root))
-    told = CliRunner().invoke(explain_resource.explain, ["-x", str(file)])
-    assert told.output.splitlines() == [
+    result = CliRunner().invoke(explain_resource.explain, ["-x", str(file)])
+    assert result.output.splitlines() == [
         "c  has failed: c_start_0 failed on n2: rc=1 it says why",
         "b  is blocked on n1: b_stop_0 failed on n1: rc=1 it says why",
         "a  runs on n1; it has failed on n2",
@@ -126,7 +126,7 @@ def test_the_overview_of_a_file_says_where_each_resource_runs_and_why_not(tmp_pa
         "`quorate explain NAME` explains one resource, and what would move it.",
     ]
     values = json.loads(CliRunner().invoke(explain_resource.explain, ["--json", "-x", str(file)]).output)
-    assert values["points"] == [] and [each["resource"] for each in values["resources"]] == ["c", "b", "a", "d"]
+    assert values["points"] == [] and [resource["resource"] for resource in values["resources"]] == ["c", "b", "a", "d"]
     assert values["resources"][2] == {
         "resource": "a",
         "state": "running",

@@ -20,19 +20,21 @@ def test_an_instance_that_has_failed_too_often_has_a_reason_and_a_cleanup() -> N
     clone = f'<clone id="c">{primitive("d", meta("d", migration_threshold="1"))}</clone>'
     there = histories(1, d=("monitor", 7, 10_000)) + attributes(1, fail_count_d__monitor_10000="1")
     root = scenario(clone, status={1: there, 2: histories(2, d=("start", 0, 0))})
-    said = told(root, "c")
-    assert said.count("d_monitor_10000 failed on n1: rc=7 it says why") == 2 and "1 of migration-threshold 1" in said
+    output = told(root, "c")
+    assert (
+        output.count("d_monitor_10000 failed on n1: rc=7 it says why") == 2 and "1 of migration-threshold 1" in output
+    )
     assert remedies(root, "c")[0] == ("crm_resource --cleanup -r c -N n1", ("n1", "n2"))
 
 
 def test_a_wrong_parameter_closes_a_node_to_all_instances_by_name() -> None:
     clone = f'<clone id="c">{meta("c", promotable="true")}{primitive("d")}</clone>'
     root = scenario(clone, status={1: failed(1, "d", rc=2), 2: histories(2, d=("start", 0, 0))})
-    said = told(root, "c")
-    assert "d_start_0 failed on n1: rc=2 it says why" in said and "crm_resource --cleanup -r c -N n1" in said
+    output = told(root, "c")
+    assert "d_start_0 failed on n1: rc=2 it says why" in output and "crm_resource --cleanup -r c -N n1" in output
 
 
-def test_what_on_fail_keeps_stopped_says_so() -> None:
+def test_a_resource_stopped_by_on_fail_is_explained() -> None:
     monitor = '<operations><op id="o" name="monitor" interval="10s" on-fail="stop"/></operations>'
     root = scenario(primitive("s", monitor), status={1: histories(1, s=("monitor", 7, 10_000))})
     assert "does not run: on-fail=stop keeps s stopped after its failure\n" in told(root, "s")
@@ -79,15 +81,15 @@ def test_a_member_of_a_group_names_the_ban_on_its_group() -> None:
 def test_the_last_member_of_a_group_names_the_one_that_is_down() -> None:
     group = f'<group id="g">{primitive("d1")}{primitive("d2")}{primitive("d3")}</group>'
     root = scenario(group, status={1: failed(1, "d2"), 2: failed(2, "d2")})
-    said = told(root, "d3")
+    output = told(root, "d3")
     assert (
         "it needs d2, and that does not run: d2 has failed on every node that is available: d2_start_0 failed on n1: rc=1"
-        in said
+        in output
     )
-    assert "crm_resource --cleanup -r d2 -N n1" in said
+    assert "crm_resource --cleanup -r d2 -N n1" in output
 
 
-def test_what_needs_a_failed_resource_gets_its_cleanup_and_keeps_its_constraint() -> None:
+def test_a_dependent_of_a_failed_resource_gets_its_cleanup_and_keeps_its_constraint() -> None:
     root = scenario(
         primitive("store") + primitive("web"),
         '<rsc_colocation id="with" rsc="web" with-rsc="store" score="INFINITY"/>',
@@ -104,21 +106,21 @@ def test_an_option_that_nobody_has_set_is_not_blamed() -> None:
     option = root.find(".//nvpair[@name='fencing-enabled']")
     assert option is not None
     option.set("value", "true")
-    said = told(root, "a")
-    assert "does not run: no fencing device is configured" in said and "is-managed" not in said
-    assert "if there were a fence device -> n1" in said
+    output = told(root, "a")
+    assert "does not run: no fencing device is configured" in output and "is-managed" not in output
+    assert "if there were a fence device -> n1" in output
 
 
 def test_a_failure_that_affects_all_nodes_is_shown_once() -> None:
-    said = told(scenario(primitive("a"), status={2: failed(2, "a", rc=6)}), "a")
-    assert "does not run: a_start_0 failed on n2: rc=6 it says why (this counts for all nodes)\n" in said
+    output = told(scenario(primitive("a"), status={2: failed(2, "a", rc=6)}), "a")
+    assert "does not run: a_start_0 failed on n2: rc=6 it says why (this counts for all nodes)\n" in output
 
 
 def test_two_causes_have_two_remedies() -> None:
     root = scenario(primitive("a", meta("a", target_role="Stopped")), status={1: failed(1, "a"), 2: failed(2, "a")})
-    said = told(root, "a")
-    assert "these together would, to n2:\n  * if target-role=Started of a were set\n" in said
-    assert said.endswith("crm_resource --cleanup -r a -N n2")
+    output = told(root, "a")
+    assert "these together would, to n2:\n  * if target-role=Started of a were set\n" in output
+    assert output.endswith("crm_resource --cleanup -r a -N n2")
 
 
 @pytest.mark.parametrize(
@@ -147,10 +149,10 @@ def test_an_automatic_retry_is_shown_with_its_time() -> None:
 
 
 def test_the_command_that_lifts_a_ban_is_named() -> None:
-    said = told(
+    output = told(
         scenario(primitive("a"), '<rsc_location id="cli-ban-a-on-n1" rsc="a" node="n1" score="-INFINITY"/>'), "a"
     )
-    assert "somebody has set this ban: ask why before you lift it: crm_resource --clear -r a\n" in said
+    assert "somebody has set this ban: ask why before you lift it: crm_resource --clear -r a\n" in output
 
 
 def test_nothing_is_reported_as_running_on_a_lost_node() -> None:
@@ -163,10 +165,10 @@ def test_nothing_is_reported_as_running_on_a_lost_node() -> None:
     option.set("value", "true")
     for name, value in {"in_ccm": "false", "crmd": "offline", "join": "down", "expected": "member"}.items():
         state.set(name, value)
-    said = command.format_explanation(root, NOW, "a", None, False)
-    assert said.startswith("a: was Started on n2, which is lost; will be Started on n1\n")
-    assert "--cleanup" not in said  # the lost node cannot report whether it still runs
-    assert "were higher by" not in said and "put in standby" not in said  # no preference helps before the fencing
+    output = command.format_explanation(root, NOW, "a", None, False)
+    assert output.startswith("a: was Started on n2, which is lost; will be Started on n1\n")
+    assert "--cleanup" not in output  # the lost node cannot report whether it still runs
+    assert "were higher by" not in output and "put in standby" not in output  # no preference helps before the fencing
 
 
 def test_a_connection_that_waits_before_it_is_tried_again_says_so() -> None:
@@ -177,9 +179,9 @@ def test_a_connection_that_waits_before_it_is_tried_again_says_so() -> None:
     root = scenario(far, status={1: histories(1, far=("monitor", 1, 10_000))})
     for entry in root.iter("lrm_rsc_op"):
         entry.set("last-rc-change", str(NOW - 5))
-    said = told(root, "far")
-    assert "does not run: the connection to far has failed, and is tried again after its reconnect_interval\n" in said
-    assert "  * automatically, in 55 s -> n1\n" in said
+    output = told(root, "far")
+    assert "does not run: the connection to far has failed, and is tried again after its reconnect_interval\n" in output
+    assert "  * automatically, in 55 s -> n1\n" in output
 
 
 def test_a_node_that_only_the_rest_of_its_group_keeps_it_from_is_not_called_impossible() -> None:

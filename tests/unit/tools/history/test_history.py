@@ -142,8 +142,8 @@ def test_a_change_that_an_agent_may_have_made_names_no_user(node: Node) -> None:
             f'<nodes><node id="1"><instance_attributes id="a">{pair.format(name)}</instance_attributes></node></nodes>'
         )
         written = msgspec.structs.replace(changed(xml, "nodes"), command=f"crm_attribute -n {name}", origin="n1")
-        told = format_heading(_change_entry(entries.encode_change(written), Position(1, number), 1))
-        assert f"{'on n1' if name == 'data-status' else 'root@n1'}  crm_attribute" in told
+        heading = format_heading(_change_entry(entries.encode_change(written), Position(1, number), 1))
+        assert f"{'on n1' if name == 'data-status' else 'root@n1'}  crm_attribute" in heading
 
 
 def test_secrets_are_masked(node: Node) -> None:
@@ -155,8 +155,8 @@ def test_secrets_are_masked(node: Node) -> None:
 def test_a_report_has_the_changes_of_its_time(node: Node) -> None:
     for name in ("a", "b", "c"):
         node.change(dummy(name, community="hush"))
-    asked = peer_requests.CollectFilesRequest(since=NOON + 7200, until=NOON + 8000, name_prefixes=("changes",))
-    text = collection.collect_node_report(os.environ["QUORATE_CONFIG"], asked, pacemaker_commands.execute)[
+    request = peer_requests.CollectFilesRequest(since=NOON + 7200, until=NOON + 8000, name_prefixes=("changes",))
+    text = collection.collect_node_report(os.environ["QUORATE_CONFIG"], request, pacemaker_commands.execute)[
         "changes.txt"
     ].decode()
     assert "+ primitive b" in text and "primitive a" not in text and "primitive c" not in text and "hush" not in text
@@ -166,8 +166,8 @@ def test_a_time_selects_the_configuration_in_force_then(node: Node) -> None:
     for name in ("a", "b", "c"):
         node.change(dummy(name))
     book = ConfigurationHistory(node.state / "history")
-    found = [book.entry_at_time(NOON + later) for later in (0, 3600, 7000, 10**6)]
-    assert [entry.number for entry in found if entry is not None] == ["0", "1", "1", "3"]
+    selected = [book.entry_at_time(NOON + later) for later in (0, 3600, 7000, 10**6)]
+    assert [entry.number for entry in selected if entry is not None] == ["0", "1", "1", "3"]
     assert book.entry_at_time(NOON - 1) is None
     assert "nothing as old as '2020-01-01'; the history of this node begins at 2026-11-21 12:00:00" in failed(
         "show", "2020-01-01"
@@ -244,7 +244,7 @@ def test_restoring_leaves_nodes_votes_and_status_as_they_are(node: Node) -> None
     present.invalidate_caches()
     staged = restore.stage_change(present, restore.with_past_configuration(present, past), NOON)
     assert staged is not None
-    assert [each.get("uname") for each in staged.new_cib.configuration.iterfind("nodes/node")] == ["n1", "n3"]
+    assert [element.get("uname") for element in staged.new_cib.configuration.iterfind("nodes/node")] == ["n1", "n3"]
     assert staged.new_cib.find_id("s-old") is not None and staged.new_cib.find_id("s-new") is None
     assert len(staged.new_cib.status) == 1
 
@@ -299,7 +299,11 @@ def test_changes_of_a_fork_are_merged_with_later_ones(node: Node) -> None:
         assert apply_stored_change(cib, changed(dummy(name))) == ""
     staged = restore.stage_change(present, restore.merge_fork(present, base, fork), NOON)
     assert staged is not None and staged.diff_lines == ["+ primitive mine ocf:quorate:Dummy"]
-    assert {each.get("id") for each in staged.new_cib.configuration.iter("primitive")} == {"common", "mine", "theirs"}
+    assert {element.get("id") for element in staged.new_cib.configuration.iter("primitive")} == {
+        "common",
+        "mine",
+        "theirs",
+    }
 
 
 def test_a_loss_is_reported_until_it_is_reviewed(node: Node) -> None:

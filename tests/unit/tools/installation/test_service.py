@@ -29,5 +29,5 @@ def test_init_says_how_the_node_is_started_here(
         (tmp_path / UNIT).touch()
     nodes = ["--cluster", "web", "--node", "n1=127.0.0.1", "--node", "n2=127.0.0.2", "--this", "n1"]
     files = ["--config", str(tmp_path / "quorate.toml"), "--key-file", str(tmp_path / "authkey")]
-    told = CliRunner().invoke(init, [*nodes, *files], standalone_mode=False)
-    assert f"\n  4. {expected}  " in told.output
+    result = CliRunner().invoke(init, [*nodes, *files], standalone_mode=False)
+    assert f"\n  4. {expected}  " in result.output

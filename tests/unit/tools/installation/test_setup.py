@@ -52,13 +52,13 @@ def setup(machine: Path, *words: str) -> str:
 
 def placed(machine: Path) -> dict[str, str]:
     """Return the files outside the installation, with the target of each link and the last line of each regular file."""
-    found = {}
+    entries = {}
     for directory, _, names in os.walk(machine):
         for path in (Path(directory, name) for name in names):
             place = "/" + str(path.relative_to(machine))
             if not place.startswith(f"{PREFIX}/"):
-                found[place] = os.readlink(path) if path.is_symlink() else path.read_text().splitlines()[-1]
-    return found
+                entries[place] = os.readlink(path) if path.is_symlink() else path.read_text().splitlines()[-1]
+    return entries
 
 
 PLACED = {
@@ -208,8 +208,8 @@ def test_programs_that_tools_call_in_the_directory_of_the_daemons_are_there(
     (machine / directory[1:]).mkdir(parents=True)
     (machine / directory[1:] / "pacemaker-based").write_text("Pacemaker's")
     assert "pacemaker-based. They stay as they are" in setup(machine, "--quiet")
-    found = {Path(place).name: end for place, end in placed(machine).items() if place.startswith(directory)}
-    assert found == {
+    links = {Path(place).name: end for place, end in placed(machine).items() if place.startswith(directory)}
+    assert links == {
         "pacemaker-based": "Pacemaker's",
         **dict.fromkeys(
             ("pacemaker-controld", "pacemaker-fenced", "pacemaker-schedulerd"), "/opt/quorate/bin/crm_attribute"
@@ -234,15 +234,15 @@ def test_the_users_and_the_group_that_the_docs_name_are_made(machine: Path) -> N
     assert "would make in /etc/group: haclient" in setup(machine, "--dry-run")
     assert set(accounts(machine)) == {"root"}
     setup(machine)
-    found = accounts(machine)
-    assert {"haclient", "hacluster", "quorate-console", "quorate-answers", "quorate-store"} <= set(found)
-    assert found["hacluster"][1] == found["haclient"][0] and found["hacluster"][3:] == [
+    created = accounts(machine)
+    assert {"haclient", "hacluster", "quorate-console", "quorate-answers", "quorate-store"} <= set(created)
+    assert created["hacluster"][1] == created["haclient"][0] and created["hacluster"][3:] == [
         "/var/lib/pacemaker",
         "/usr/sbin/nologin",
     ]
     assert "made in /etc" not in setup(machine)
     setup(machine, "--remove")
-    assert accounts(machine) == found
+    assert accounts(machine) == created
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can make users")
@@ -259,7 +259,7 @@ def test_the_accounts_of_pacemakers_package_stay_as_they_are(machine: Path) -> N
 NEEDRESTART = REPO_ROOT / "packages/needrestart"
 
 
-@pytest.mark.parametrize("unit", sorted(each.name for each in (NEEDRESTART.parents[1] / "systemd").iterdir()))
+@pytest.mark.parametrize("unit", sorted(unit_file.name for unit_file in (NEEDRESTART.parents[1] / "systemd").iterdir()))
 def test_needrestart_moves_no_service(unit: str) -> None:
     """After an update of libc or OpenSSL, needrestart restarts each unit unless there is a script with the unit's name."""
     program = NEEDRESTART / unit

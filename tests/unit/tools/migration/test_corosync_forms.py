@@ -68,7 +68,9 @@ def said(found: ImportedSettings) -> str:
 
 
 def codes(found: ImportedSettings) -> set[str]:
-    return {each.consequence.code for each in found.differences if isinstance(each.consequence, Sentence)}
+    return {
+        difference.consequence.code for difference in found.differences if isinstance(difference.consequence, Sentence)
+    }
 
 
 def addresses(found: ImportedSettings) -> list[dict[str, str]]:
@@ -76,14 +78,14 @@ def addresses(found: ImportedSettings) -> list[dict[str, str]]:
 
 
 def test_a_usual_corosync_conf_is_imported() -> None:
-    found = take(PLAIN)
-    settings = found.settings
+    imported = take(PLAIN)
+    settings = imported.settings
     assert (settings.cluster, settings.node, settings.token_ms) == ("shop", "n1", 1000)
     assert [(node.name, node.id, node.votes) for node in settings.nodes] == [("n1", 1, 1), ("n2", 2, 1)]
-    assert addresses(found) == [{"n1": "10.0.0.1", "n2": "10.0.0.2"}, {"n1": "fd00::1", "n2": "fd00::2"}]
+    assert addresses(imported) == [{"n1": "10.0.0.1", "n2": "10.0.0.2"}, {"n1": "fd00::1", "n2": "fd00::2"}]
     assert [link.port for link in settings.links if isinstance(link, UdpLink)] == [5405, 5406]
     assert settings.quorum.two_node and settings.quorum.wait_for_all
-    [only] = found.differences
+    [only] = imported.differences
     assert only.place == "totem.token"
     assert str(only) == (
         "totem.token: a lost node is noticed after 1000 ms; Corosync waits for its token (3000 ms), and for consensus"
@@ -144,11 +146,11 @@ def test_meaningless_options_are_dropped_and_reported() -> None:
     ],
 )
 def test_conflicting_options_are_resolved_as_corosync_does(text: str, chosen: tuple[bool, ...], told: set[str]) -> None:
-    found = take(text)
-    quorum = found.settings.quorum
+    imported = take(text)
+    quorum = imported.settings.quorum
     assert (quorum.two_node, quorum.wait_for_all, quorum.last_man_standing, quorum.auto_tie_breaker) == chosen
     others = {"migration.token-default", "migration.device-idle"}
-    assert codes(found) - others == {f"migration.{code}" for code in told}
+    assert codes(imported) - others == {f"migration.{code}" for code in told}
 
 
 @pytest.mark.parametrize(
@@ -158,8 +160,8 @@ def test_a_quorum_device_becomes_an_arbiter_to_be_set_up(text: str, two_node: bo
     device = (
         "device {\n model: net\n net {\n host: q.example.net\n algorithm: ffsplit\n }\n heuristics {\n mode: on\n }\n }"
     )
-    found = take(text.replace("DEVICE", device))
-    assert found.settings.quorum.two_node is two_node and not found.settings.arbiters
+    imported = take(text.replace("DEVICE", device))
+    assert imported.settings.quorum.two_node is two_node and not imported.settings.arbiters
     until = (
         "until then each node may continue once the other is fenced (two_node)"
         if two_node
@@ -169,8 +171,8 @@ def test_a_quorum_device_becomes_an_arbiter_to_be_set_up(text: str, two_node: bo
         "quorum.device: the quorum device on q.example.net does not vote here; in its place run a lock service there and enable the "
         f"[[arbiters]] at the end of quorate.toml (docs/lock-service.md), {until}; its heuristics become an arbiter of "
         "kind command"
-    ) in said(found)
-    assert '# url = "https://q.example.net:5480"' in found.text
+    ) in said(imported)
+    assert '# url = "https://q.example.net:5480"' in imported.text
 
 
 def test_a_time_that_somebody_chose_is_kept() -> None:
@@ -190,9 +192,9 @@ def test_host_names_are_resolved_to_addresses() -> None:
 
 
 def test_a_link_that_does_not_reach_all_is_left_out() -> None:
-    found = take(PLAIN.replace("        ring1_addr: fd00::2\n", ""))
-    assert len(found.settings.links) == 1 and "migration.ring-of-some" in codes(found)
-    assert "ring 1: n2 has no address on it" in said(found)
+    imported = take(PLAIN.replace("        ring1_addr: fd00::2\n", ""))
+    assert len(imported.settings.links) == 1 and "migration.ring-of-some" in codes(imported)
+    assert "ring 1: n2 has no address on it" in said(imported)
 
 
 MULTICAST = """
@@ -212,20 +214,20 @@ totem {
 def test_corosync_1_with_multicast() -> None:
     """The file lists no nodes. The CIB has them, with IDs derived from their addresses in either byte order."""
     names = {"1084783175": "n1", "1215998144": "n2", "3": "n3"}
-    found = take(MULTICAST.replace("MEMBERS", ""), names)
-    assert addresses(found) == [{"n1": "192.168.122.71", "n2": "192.168.122.72", "n3": "10.0.0.3"}]
-    assert [link.port for link in found.settings.links if isinstance(link, UdpLink)] == [5415]
-    assert codes(found) >= {"migration.no-group", "migration.no-encryption"}
+    imported = take(MULTICAST.replace("MEMBERS", ""), names)
+    assert addresses(imported) == [{"n1": "192.168.122.71", "n2": "192.168.122.72", "n3": "10.0.0.3"}]
+    assert [link.port for link in imported.settings.links if isinstance(link, UdpLink)] == [5415]
+    assert codes(imported) >= {"migration.no-group", "migration.no-encryption"}
 
 
 def test_corosync_1_with_members_in_the_interface() -> None:
     members = "member {\n memberaddr: 192.168.122.71\n }\n member {\n memberaddr: 192.168.122.72\n }"
     names = {"1084783175": "n1", "3232266824": "n2"}
-    found = take(MULTICAST.replace("MEMBERS", members), names)
-    assert addresses(found) == [{"n1": "192.168.122.71", "n2": "192.168.122.72"}]
-    assert found.settings.id_of("n2") == 3232266824 - (1 << 31) and "node n2: its id 3232266824 is too large" in said(
-        found
-    )
+    imported = take(MULTICAST.replace("MEMBERS", members), names)
+    assert addresses(imported) == [{"n1": "192.168.122.71", "n2": "192.168.122.72"}]
+    assert imported.settings.id_of("n2") == 3232266824 - (
+        1 << 31
+    ) and "node n2: its id 3232266824 is too large" in said(imported)
 
 
 @pytest.mark.parametrize(
@@ -281,8 +283,8 @@ def test_nodes_that_are_not_named_are_asked_for(text: str, node: str, said: str)
 
 
 def test_an_invalid_cluster_name_is_adjusted() -> None:
-    found = take(PLAIN.replace("cluster_name: shop", "cluster_name: my shop!"))
-    assert found.settings.cluster == "my-shop" and "migration.other-name" in codes(found)
+    imported = take(PLAIN.replace("cluster_name: shop", "cluster_name: my shop!"))
+    assert imported.settings.cluster == "my-shop" and "migration.other-name" in codes(imported)
 
 
 RINGS = """
@@ -302,17 +304,17 @@ totem {
 
 
 def test_a_ring_whose_addresses_are_not_known_is_named() -> None:
-    found = take(RINGS, {"1": "n1", "2": "n2"})
-    assert addresses(found) == [{"n1": "10.0.0.1", "n2": "10.0.0.2"}]
-    assert "ring 1: is not imported (10.1.0.0)" in said(found) and "migration.other-network" not in codes(found)
+    imported = take(RINGS, {"1": "n1", "2": "n2"})
+    assert addresses(imported) == [{"n1": "10.0.0.1", "n2": "10.0.0.2"}]
+    assert "ring 1: is not imported (10.1.0.0)" in said(imported) and "migration.other-network" not in codes(imported)
 
 
 @pytest.mark.parametrize(
     "network", ["bindnetaddr: 10.7.0.0", "member {\n memberaddr: 10.7.0.1\n }\n member {\n memberaddr: 10.7.0.2\n }"]
 )
 def test_an_address_outside_the_network_of_the_ring_is_reported(network: str) -> None:
-    found = take(RINGS.replace("bindnetaddr: 10.0.0.0", network), {"1": "n1", "2": "n2"})
-    assert "10.0.0.1 of n1 is perhaps not the address that Corosync uses (10.7.0." in said(found)
+    imported = take(RINGS.replace("bindnetaddr: 10.0.0.0", network), {"1": "n1", "2": "n2"})
+    assert "10.0.0.1 of n1 is perhaps not the address that Corosync uses (10.7.0." in said(imported)
 
 
 def test_two_node_is_mentioned_only_if_it_is_set() -> None:

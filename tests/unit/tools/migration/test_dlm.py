@@ -32,8 +32,8 @@ def resource(agent: str, **values: str) -> bytes:
     ],
 )
 def test_resources_that_need_the_dlm_are_named(xml: bytes, begins: str) -> None:
-    told = [in_words(said) for _, said in unsupported.dlm_resources(parse_fragment(xml))]
-    assert [text[: len(begins)] for text in told] == ([begins] if begins else [])
+    messages = [in_words(sentence) for _, sentence in unsupported.dlm_resources(parse_fragment(xml))]
+    assert [text[: len(begins)] for text in messages] == ([begins] if begins else [])
 
 
 def test_its_daemon_is_refused_unless_it_is_forced_or_there_already() -> None:

@@ -45,8 +45,8 @@ def written(cib: Cib) -> dict[str, dict[str, str]]:
 
 def test_they_are_defaults_of_resources_and_operations():
     assert old_defaults(document().root) == MEANT
-    [made] = old_default_sets(document().root, "op_defaults")
-    assert [(pair.get("name"), pair.get("value")) for pair in made] == [("timeout", "90s")]
+    [default_set] = old_default_sets(document().root, "op_defaults")
+    assert [(pair.get("name"), pair.get("value")) for pair in default_set] == [("timeout", "90s")]
     assert old_default_sets(document("pacemaker-3.0").root, "op_defaults") == []
 
 
@@ -56,11 +56,17 @@ def test_a_default_at_its_new_place_counts():
 
 
 def test_an_import_moves_them_to_their_new_section():
-    made = build_first_cib(document(), MEMBERS, cluster="web", version="1", engine="heartbeat")
-    assert written(made) == MEANT
-    assert made.configuration.find("crm_config//nvpair[@name='is_managed_default']") is None
-    told = {str(each.place): each.consequence for each in configuration_differences(document(), MEMBERS, 0)}
-    assert getattr(told["default-action-timeout"], "fields", None) == {"section": "op_defaults", "name": "timeout"}
+    imported = build_first_cib(document(), MEMBERS, cluster="web", version="1", engine="heartbeat")
+    assert written(imported) == MEANT
+    assert imported.configuration.find("crm_config//nvpair[@name='is_managed_default']") is None
+    consequences = {
+        str(difference.place): difference.consequence
+        for difference in configuration_differences(document(), MEMBERS, 0)
+    }
+    assert getattr(consequences["default-action-timeout"], "fields", None) == {
+        "section": "op_defaults",
+        "name": "timeout",
+    }
 
 
 @pytest.mark.parametrize("words", [("cibadmin", "--upgrade", "--force"), ("crm", "configure", "upgrade")])

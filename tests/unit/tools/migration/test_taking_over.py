@@ -69,13 +69,13 @@ class Place:
     def run(self, *words: str, node: str = "n1") -> Result:
         """Run the command with temporary directories, because the default paths in quorate.toml are this machine's."""
         own = self.directory / node
-        given = (
+        defaults = (
             {"--corosync-conf": "corosync.conf", "--cib": "cib.xml"}
             if not {"--undo", "switch", "hold", "manage"} & set(words)
             else {}
         )
         files = [
-            part for name, file in given.items() if name not in words for part in (name, str(self.directory / file))
+            part for name, file in defaults.items() if name not in words for part in (name, str(self.directory / file))
         ]
         places = [
             "--config",
@@ -161,8 +161,8 @@ def test_a_date_that_is_interpreted_differently_is_reported(place: Place) -> Non
     section.append(parse_fragment(f'<rsc_location id="l" rsc="web">{rule}</rsc_location>'.encode()))
     dated = place.directory / "dated.xml"
     dated.write_bytes(cib.serialize())
-    told = place.run("--cib", str(dated), "--dry-run").output
-    assert "autumn" in told and "2026-09-01" in told, told
+    output = place.run("--cib", str(dated), "--dry-run").output
+    assert "autumn" in output and "2026-09-01" in output, output
 
 
 def test_a_compressed_scheduler_input_is_a_cib(place: Place) -> None:
@@ -225,15 +225,15 @@ def test_what_cannot_be_imported_is_reported() -> None:
     role = '<acls><acl_role id="r"><acl_permission id="all-but" kind="deny" xpath="//nvpair/.."/></acl_role></acls>'
     cib.configuration.append(cib.configuration.makeelement("acls"))
     cib.configuration[-1].append(parse_fragment(role.encode())[0])
-    said = "\n".join(str(each) for each in configuration_differences(cib, MEMBERS, 0))
-    assert "all-but: '//nvpair/..' in an ACL may be slow" in said
-    for what in (
+    notes = "\n".join(str(difference) for difference in configuration_differences(cib, MEMBERS, 0))
+    assert "all-but: '//nvpair/..' in an ACL may be slow" in notes
+    for expected in (
         "r2: remote nodes are served by `quorate remote`",
         "r3: stonith:external/ipmi is not supported",
         "have-watchdog: SBD is not used here",
         "node n4: is in the configuration only",
     ):
-        assert what in said
+        assert expected in notes
     first = build_first_cib(cib, MEMBERS, cluster="shop", version="1", engine="heartbeat")
     assert [node.get("uname") for node in first.configuration.iterfind("nodes/node")] == ["n1", "n2"]
     assert active_nodes_by_resource(first) == {"web": {"n1"}}

@@ -89,8 +89,8 @@ def test_maintenance_is_in_the_xml_only_if_the_installed_schema_has_it(
         "crm_mon", "-1r", "--output-as=xml", environ={"CIB_file": str(tmp_path / "cib.xml")}
     )
     assert pacemaker_commands.execute(call) == 0
-    found = list(etree.fromstring(out.getvalue().encode()).find("resources").iter("resource", "group"))
-    assert [each.get("maintenance") for each in found] == [told] * 3
+    elements = list(etree.fromstring(out.getvalue().encode()).find("resources").iter("resource", "group"))
+    assert [element.get("maintenance") for element in elements] == [told] * 3
 
 
 @pytest.mark.parametrize(
@@ -222,7 +222,7 @@ def test_a_part_of_a_bundle_is_shown_by_itself() -> None:
             parse_fragment(two_nodes(BUNDLE)), NOW, options=DisplayOptions(inactive=True, only_resource="web-docker-1")
         ),
     )
-    assert [[part.get("id") for part in each] for each in root.iter("replica")] == [["web-docker-1"]]
+    assert [[part.get("id") for part in replica] for replica in root.iter("replica")] == [["web-docker-1"]]
 
 
 def test_a_tag_stands_for_its_nodes_by_name_and_by_id() -> None:
@@ -260,7 +260,10 @@ def test_a_description_is_shown_by_node_or_when_asked_for() -> None:
     xml.add_status_sections(
         root, build_status(parse_fragment(data), NOW, options=DisplayOptions(show_descriptions=True))
     )
-    assert [each.get("description") for each in root.iterfind("resources//*[@managed]")] == ["all of it", "the shop"]
+    assert [element.get("description") for element in root.iterfind("resources//*[@managed]")] == [
+        "all of it",
+        "the shop",
+    ]
 
 
 def test_sections_are_chosen_from_left_to_right() -> None:
@@ -288,7 +291,7 @@ def fence(number: int, state: str, target: str = "node2") -> protocol.FenceRecor
     )
 
 
-def test_banners_stand_on_top_and_fencing_at_the_end(tmp_path: Path) -> None:
+def test_banners_are_at_the_top_and_fencing_at_the_end(tmp_path: Path) -> None:
     with FakeManager(str(tmp_path)) as manager:
         manager.banners = ("FENCING IS DISABLED", "no arbiter")
         manager.fences = (fence(1, "success"), fence(2, "failed"), fence(3, "pending"), fence(4, "success"))
@@ -315,7 +318,7 @@ def test_the_later_of_two_fencings_within_one_second_is_first(tmp_path: Path) ->
     with FakeManager(str(tmp_path)) as manager:
         manager.fences = (fence(0, "failed"), fence(0, "success"), fence(0, "failed", "node1"))
         shown = etree.fromstring(run(tmp_path, "-m", "3", "--output-as=xml").encode()).findall(".//fence_event")
-    assert [(each.get("target"), each.get("status")) for each in shown] == [
+    assert [(event.get("target"), event.get("status")) for event in shown] == [
         ("node1", "failed"),
         ("node2", "success"),
         ("node2", "failed"),
@@ -377,7 +380,7 @@ def test_a_fencing_for_a_failed_resource_names_it_for_a_day(tmp_path: Path) -> N
             tmp_path, "-1", "--show-detail"
         )
         events = etree.fromstring(run(tmp_path, "--output-as=xml").encode()).iter("fence_event")
-        assert sorted((each.get("status"), each.get("exit-reason")) for each in events) == [
+        assert sorted((event.get("status"), event.get("exit-reason")) for event in events) == [
             ("failed", "no power"),
             ("pending", cause),
             ("success", cause),

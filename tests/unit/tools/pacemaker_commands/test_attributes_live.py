@@ -87,8 +87,8 @@ def test_nodes_in_xml_are_as_pacemaker_has_them(manager: FakeManager, words: str
     code, out, err = run(manager, "crm_node", *words.split(), "--output-as=xml")
     root = etree.fromstring(out)
     root[0].tail = None
-    for each in root[0].iter():
-        each.text = each.tail = None
+    for element in root[0].iter():
+        element.text = element.tail = None
     assert (code, err, etree.tostring(root[0]).decode()) == (0, "", answer)
     assert (root.get("api-version"), root.find("status").get("code")) == ("2.32", "0")
 
@@ -133,8 +133,8 @@ def test_cleaning_up_and_fencing(manager: FakeManager) -> None:
     assert run(manager, "stonith_admin", "-Q", "fd")[0] == 0
     assert run(manager, "stonith_admin", "-Q", "none")[0] == 105
     assert run(manager, "stonith_admin", "-B", "node2", "-t", "5")[0] == 0
-    asked = next(r for r in manager.asked if isinstance(r, protocol.FenceNodeRequest))
-    assert (asked.target, asked.action, asked.timeout_ms) == ("node2", "reboot", 5000)
+    sent = next(r for r in manager.asked if isinstance(r, protocol.FenceNodeRequest))
+    assert (sent.target, sent.action, sent.timeout_ms) == ("node2", "reboot", 5000)
     manager.refuse["fence"] = protocol.Reply(serial=0, rc=1, message="no device")
     assert run(manager, "stonith_admin", "-F", "unknown")[0] == 105
     assert run(manager, "stonith_admin", "-F", "node2")[0] == 1

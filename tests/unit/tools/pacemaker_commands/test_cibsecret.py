@@ -14,9 +14,9 @@ from .cibsecret_helpers import CIB, Nodes
 
 @pytest.fixture
 def nodes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Nodes:
-    made = Nodes(tmp_path)
-    monkeypatch.setattr(cibsecret, "ask_peers", made.errand)
-    return made
+    instance = Nodes(tmp_path)
+    monkeypatch.setattr(cibsecret, "ask_peers", instance.errand)
+    return instance
 
 
 def test_set_get_check_delete(nodes: Nodes) -> None:

@@ -24,9 +24,9 @@ def asked(directory: Path, rc: bytes, *words: str) -> list[tuple[str | None, str
         call, _, err = capturing_invocation("crm_resource", *words, environ={"QUORATE_RUN": manager.directory})
         assert pacemaker_commands.execute(call) == 0, err.getvalue()
         return [
-            (each.resource, each.node, each.failures_only)
-            for each in manager.asked
-            if isinstance(each, protocol.ClearHistory)
+            (request.resource, request.node, request.failures_only)
+            for request in manager.asked
+            if isinstance(request, protocol.ClearHistory)
         ]
 
 
@@ -44,9 +44,9 @@ def asked(directory: Path, rc: bytes, *words: str) -> list[tuple[str | None, str
 def test_the_whole_history_is_cleared_where_a_monitor_keeps_failing(
     tmp_path: Path, words: tuple[str, ...], whole: bool
 ) -> None:
-    found = asked(tmp_path, b"7", *words)
-    assert (("web", "node1", False) in found) == whole
-    assert [each[2] for each in found] == [*([False] if whole else []), True]
+    requests = asked(tmp_path, b"7", *words)
+    assert (("web", "node1", False) in requests) == whole
+    assert [request[2] for request in requests] == [*([False] if whole else []), True]
 
 
 def test_a_healthy_monitor_keeps_running(tmp_path: Path) -> None:

@@ -32,7 +32,7 @@ def document(*words: str, cib: str = CIB % "") -> tuple[int, etree._Element]:
 
 
 def errors(root: etree._Element) -> list[str | None]:
-    return [each.text for each in root.iterfind("status/errors/error")]
+    return [error.text for error in root.iterfind("status/errors/error")]
 
 
 def test_a_configuration_from_standard_input_is_read_and_not_changed() -> None:
@@ -51,9 +51,9 @@ def test_the_last_rule_that_is_not_in_effect_gives_the_exit_code() -> None:
     ("rule", "code", "why"), [("none", 105, "Rule not found"), ("no-date", 3, "Rule does not have a date expression")]
 )
 def test_the_document_says_why_nothing_is_known_of_a_rule(rule: str, code: int, why: str) -> None:
-    found, root = document("crm_rule", "-c", "-r", rule)
-    assert found == code
-    assert [each.attrib for each in root.iterfind("rule-check")] == [{"rule-id": rule, "rc": str(code)}]
+    exit_code, root = document("crm_rule", "-c", "-r", rule)
+    assert exit_code == code
+    assert [check.attrib for check in root.iterfind("rule-check")] == [{"rule-id": rule, "rc": str(code)}]
     assert errors(root) == [f"Could not determine whether rule {rule} is in effect: {why}"]
 
 
@@ -79,9 +79,9 @@ def test_the_document_of_crm_verify_lists_each_error() -> None:
     call = ("crm_verify", "--xml-pipe")
     code, root = document(*call, cib=broken)
     assert code == 78
-    told = errors(root)
-    assert "error: c is ignored: only OCF agents can be promoted" in told and len(told) == 2
-    assert errors(document(*call, "--quiet", cib=broken)[1]) == told[:1]
+    messages = errors(root)
+    assert "error: c is ignored: only OCF agents can be promoted" in messages and len(messages) == 2
+    assert errors(document(*call, "--quiet", cib=broken)[1]) == messages[:1]
     assert run(*call, "--quiet", "-V", cib=broken) == (78, "", "")
     assert errors(document(*call)[1]) == []
 

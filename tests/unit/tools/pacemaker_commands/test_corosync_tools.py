@@ -64,12 +64,12 @@ def node(tmp_path: Path) -> Node:
 
 @pytest.fixture
 def manager(tmp_path: Path) -> Iterator[FakeManager]:
-    with FakeManager(str(tmp_path)) as made:
-        made.links = (
+    with FakeManager(str(tmp_path)) as fake:
+        fake.links = (
             protocol.LinkState(peer="node2", link="net1", kind="udp", address="192.0.2.2:5405", up=True),
             protocol.LinkState(peer="node2", link="cable", kind="serial", address="/dev/ttyS0", up=False),
         )
-        yield made
+        yield fake
 
 
 def test_quorum_is_shown_in_the_format_of_corosync(node: Node, manager: FakeManager) -> None:
@@ -139,9 +139,7 @@ def test_without_a_manager_they_fail_as_without_corosync(node: Node, argv: tuple
     "argv",
     [("corosync-quorumtool", "-e", "5"), ("corosync-cfgtool", "-R"), ("corosync-cmapctl", "-s", "a", "u8", "1")],
 )
-def test_what_would_change_something_is_refused_in_words(
-    node: Node, manager: FakeManager, argv: tuple[str, ...]
-) -> None:
+def test_modifying_commands_are_refused_with_a_message(node: Node, manager: FakeManager, argv: tuple[str, ...]) -> None:
     code, out, err = node.run(*argv)
     assert code == 1
     assert out == ""

@@ -36,7 +36,7 @@ def test_a_list_has_all_numbers_of_its_kind_in_order() -> None:
 
 
 @pytest.mark.parametrize("word", ["5x", "", "1" * 40, "٣"])
-def test_what_is_no_number_is_refused(word: str) -> None:
+def test_a_non_numeric_code_is_refused(word: str) -> None:
     call, out, err = capturing_invocation("crm_error", word)
     assert pacemaker_commands.execute(call) == 64
     assert "must be a whole number" in err.getvalue()

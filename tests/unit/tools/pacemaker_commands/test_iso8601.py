@@ -79,8 +79,8 @@ def test_the_same_as_xml() -> None:
     code, out, _ = run("--output-as=xml", "-d", "2024-03-05", "-D", "P1D", "-p", "2024-065/P1D")
     assert code == 0
     assert [
-        (each.tag, each.text)
-        for each in etree.fromstring(out).iter("date", "duration", "duration_ends", "start", "end")
+        (element.tag, element.text)
+        for element in etree.fromstring(out).iter("date", "duration", "duration_ends", "start", "end")
     ] == [
         ("date", "2024-03-05 00:00:00Z"),
         ("duration", " 1 day "),

@@ -45,9 +45,9 @@ def planned(shell: Shell, now: int) -> set[tuple[str, str | None]]:
 def test_a_ban_of_the_promoted_role_keeps_the_replica(tmp_path: Path, lifetime: list[str]) -> None:
     shell = Shell(tmp_path / "cib.xml")
     shell.ok("crm_resource", "-r", "cl", "--ban", "--promoted", "--node", "node1", *lifetime)
-    found = planned(shell, LATER)
-    assert ("demote", "node1") in found and ("promote", "node2") in found
-    assert ("stop", "node1") not in found
+    actions = planned(shell, LATER)
+    assert ("demote", "node1") in actions and ("promote", "node2") in actions
+    assert ("stop", "node1") not in actions
     if lifetime:
         assert ("demote", "node1") not in planned(shell, LATER + 3_600)
 
@@ -57,7 +57,9 @@ def test_a_move_of_the_promoted_role_draws_no_other_replica_along(tmp_path: Path
     shell = Shell(tmp_path / "cib.xml")
     shell.ok("crm_resource", "-r", "cl", "--move", "--promoted", "--node", "node2", *lifetime)
     assert {("demote", "node1"), ("promote", "node2")} <= planned(shell, LATER)
-    roles = {each.get("role") for each in etree.fromstring(shell.path.read_bytes()).iter("rsc_location", "rule")}
+    roles = {
+        constraint.get("role") for constraint in etree.fromstring(shell.path.read_bytes()).iter("rsc_location", "rule")
+    }
     assert roles == {"Promoted"}
     shell.ok("crm_resource", "-r", "cl", "--clear", "--node", "node2")
     assert "cli-prefer" not in shell.text

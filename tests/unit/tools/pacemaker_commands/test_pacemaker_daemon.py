@@ -17,29 +17,29 @@ def parameters(daemon: str) -> dict[str, etree._Element]:
     assert pacemaker_commands.execute(call) == 0, err.getvalue()
     agent = etree.fromstring(out.getvalue())
     assert agent.get("name") == daemon and agent.findtext("version") == "1.1"
-    return {str(each.get("name")): each for each in agent.iterfind("parameters/parameter")}
+    return {str(parameter.get("name")): parameter for parameter in agent.iterfind("parameters/parameter")}
 
 
 @pytest.mark.parametrize("daemon", PACEMAKER_DAEMONS)
 def test_the_form_is_one_that_pcs_accepts(daemon: str) -> None:
-    found = parameters(daemon)
-    assert found
-    for each in found.values():
-        assert each.keys() == ["name"]
-        content = each.find("content")
+    by_name = parameters(daemon)
+    assert by_name
+    for parameter in by_name.values():
+        assert parameter.keys() == ["name"]
+        content = parameter.find("content")
         assert content is not None and content.get("type") in TYPES
         assert (content.get("type") == "select") == bool(content.findall("option"))
 
 
 def test_each_option_is_listed_by_one_daemon() -> None:
-    told = [name for daemon in PACEMAKER_DAEMONS if daemon != "pacemaker-fenced" for name in parameters(daemon)]
-    assert len(told) == len(set(told))
-    assert {each.name for each in CLUSTER_OPTIONS} <= set(told)
-    assert {each.name for each in FENCING_OPTIONS} == set(parameters("pacemaker-fenced"))
+    listed = [name for daemon in PACEMAKER_DAEMONS if daemon != "pacemaker-fenced" for name in parameters(daemon)]
+    assert len(listed) == len(set(listed))
+    assert {option.name for option in CLUSTER_OPTIONS} <= set(listed)
+    assert {option.name for option in FENCING_OPTIONS} == set(parameters("pacemaker-fenced"))
     assert "enable-acl" in parameters("pacemaker-based") and "dc-deadtime" in parameters("pacemaker-controld")
 
 
-def test_the_version_stands_where_crmsh_looks_for_it() -> None:
+def test_the_version_is_where_crmsh_looks_for_it() -> None:
     call, out, _ = capturing_invocation("pacemaker-controld", "version")
     assert pacemaker_commands.execute(call) == 0
     assert out.getvalue().split()[2][0].isdigit()

@@ -52,7 +52,7 @@ def test_attributes_of_the_element_itself(path: Path) -> None:
     assert "not found" in run(path, *element, "-g", "description")[2]
     assert run(path, *element, "-p", "nonsense", "-v", "1")[0] == 78  # the schema has no such attribute
     assert run(path, *element, "-p", "id", "-v", "z")[0] == 64
-    assert [each.get("id") for each in etree.parse(path).iterfind(".//resources/*")] == ["a", "b", "sturdy", "many"]
+    assert [child.get("id") for child in etree.parse(path).iterfind(".//resources/*")] == ["a", "b", "sturdy", "many"]
 
 
 def test_the_document_says_what_was_set_and_where(path: Path) -> None:
@@ -84,8 +84,8 @@ def test_a_loop_of_colocations_is_shown_where_it_closes(path: Path) -> None:
 
 
 def test_why_names_the_health_of_a_node(path: Path) -> None:
-    told = "'a' cannot run on unhealthy nodes due to node-health-strategy='migrate-on-red'"
-    assert told in run(path, "--why", "-r", "a", "-N", "n2")[1]
+    expected = "'a' cannot run on unhealthy nodes due to node-health-strategy='migrate-on-red'"
+    assert expected in run(path, "--why", "-r", "a", "-N", "n2")[1]
     assert "unhealthy" not in run(path, "--why", "-r", "a", "-N", "n1")[1]
     assert "unhealthy" not in run(path, "--why", "-r", "a")[1]
     assert "unhealthy" not in run(path, "--why", "-r", "sturdy", "-N", "n2")[1]

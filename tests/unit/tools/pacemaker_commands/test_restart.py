@@ -85,13 +85,13 @@ def test_a_clones_primitive_is_all_of_its_instances() -> None:
         ] == ["n2"]
 
 
-def test_what_somebody_else_is_stopping_is_left_to_them(tmp_path: Path) -> None:
+def test_a_resource_that_somebody_else_is_stopping_is_left_alone(tmp_path: Path) -> None:
     """It may be another restart. Restoring the target role seen now would keep the resource stopped permanently."""
     with Busy(str(tmp_path), idle=True, stuck=True) as manager:
         assert run(manager, "crm_resource", "-r", "web", "--meta", "-p", "target-role", "-v", "Stopped")[0] == 0
         changes = sum(isinstance(request, protocol.CibChange) for request in manager.asked)
-        code, _, told = run(manager, "crm_resource", "--restart", "-r", "web")
-        assert code == 107 and "web is being stopped" in told
+        code, _, err = run(manager, "crm_resource", "--restart", "-r", "web")
+        assert code == 107 and "web is being stopped" in err
         assert changes == sum(isinstance(request, protocol.CibChange) for request in manager.asked)
 
 
@@ -120,8 +120,8 @@ def test_a_resource_that_does_not_stop_gives_a_timeout_error(
     tmp_path: Path, idle: bool, words: tuple[str, ...]
 ) -> None:
     with Busy(str(tmp_path), idle=idle, stuck=True) as manager:
-        code, _, told = run(manager, "crm_resource", "--restart", "-r", "web", *words)
-        assert code == 124 and "web has not stopped" in told and "quorate explain web" in told
+        code, _, err = run(manager, "crm_resource", "--restart", "-r", "web", *words)
+        assert code == 124 and "web has not stopped" in err and "quorate explain web" in err
         assert manager.role is None
 
 

@@ -71,8 +71,8 @@ def with_device(manager: FakeManager, ip: str) -> None:
 )
 def test_validate_lets_the_agent_judge(manager: FakeManager, words: list[str], code: int, text: str) -> None:
     environ = {"OCF_RESKEY_ip": "1.2.3.4"} if "-e" in words else {}
-    found, out, _ = run(manager, "-K", "-a", "fence_try", *words, **environ)
-    assert (found, out) == (code, text)
+    exit_code, out, _ = run(manager, "-K", "-a", "fence_try", *words, **environ)
+    assert (exit_code, out) == (code, text)
     assert manager.asked == []
 
 
@@ -80,8 +80,8 @@ def test_validate_as_xml_and_of_an_agent_that_is_not_there(manager: FakeManager)
     code, out, _ = run(manager, "-K", "-a", "fence_try", "--output-as=xml")
     assert code == 1
     assert '<validate agent="fence_try" valid="false">' in out and '<output source="stderr">ip is missing' in out
-    code, _, said = run(manager, "-K", "-a", "fence_none")
-    assert code == 105 and "Agent fence_none not found" in said
+    code, _, err = run(manager, "-K", "-a", "fence_none")
+    assert code == 105 and "Agent fence_none not found" in err
     assert run(manager, "-K")[0] == 64
     assert run(manager, "-K", "-a", "fence_try", "-o", "novalue")[0] == 64
 
@@ -91,9 +91,9 @@ def test_validate_as_xml_and_of_an_agent_that_is_not_there(manager: FakeManager)
 )
 def test_query_asks_the_device_itself(manager: FakeManager, ip: str, code: int, words: str) -> None:
     with_device(manager, ip)
-    found, _, said = run(manager, "-Q", "fd", "-t", "500ms" if ip == "slow" else "10")
-    assert found == code
-    assert words in said
+    exit_code, _, err = run(manager, "-Q", "fd", "-t", "500ms" if ip == "slow" else "10")
+    assert exit_code == code
+    assert words in err
 
 
 def test_a_device_whose_secrets_are_kept_elsewhere_is_not_asked_with_wrong_ones(manager: FakeManager) -> None:
@@ -103,8 +103,8 @@ def test_a_device_whose_secrets_are_kept_elsewhere_is_not_asked_with_wrong_ones(
 
 def test_levels_and_devices_are_configuration(manager: FakeManager) -> None:
     for option, words in (("-R", "crm configure primitive x"), ("-r", "crm configure fencing_topology x")):
-        code, _, said = run(manager, option, "x")
-        assert code == 3 and words in said
+        code, _, err = run(manager, option, "x")
+        assert code == 3 and words in err
 
 
 def record(number: int, state: str, **changes: object) -> protocol.FenceRecord:
@@ -125,7 +125,7 @@ def record(number: int, state: str, **changes: object) -> protocol.FenceRecord:
     return protocol.FenceRecord(**(facts | changes))  # type: ignore[arg-type]
 
 
-def test_the_history_tells_causes_when_asked_for_all(manager: FakeManager) -> None:
+def test_the_verbose_history_shows_causes(manager: FakeManager) -> None:
     manager.fences = (record(1, "failed"), record(2, "success"))
     code, out, _ = run(manager, "-H", "*")
     assert code == 0
@@ -151,8 +151,8 @@ def test_a_failed_fencing_says_what_has_settled_it(manager: FakeManager) -> None
 def test_its_cleanup_goes_through_the_log(manager: FakeManager) -> None:
     code, out, _ = run(manager, "-H", "node2", "-c")
     assert (code, out) == (0, "cleaning up fencing-history for node node2\n")
-    (asked,) = [each for each in manager.asked if isinstance(each, protocol.FenceHistoryRequest)]
-    assert asked.clear and asked.target == "node2" and asked.request
+    (request,) = [sent for sent in manager.asked if isinstance(sent, protocol.FenceHistoryRequest)]
+    assert request.clear and request.target == "node2" and request.request
 
 
 def test_the_last_fencing_by_name_or_node_id(manager: FakeManager) -> None:
@@ -164,11 +164,11 @@ def test_the_last_fencing_by_name_or_node_id(manager: FakeManager) -> None:
 
 def test_tolerance_delay_and_tag_are_passed_on(manager: FakeManager) -> None:
     assert run(manager, "-F", "node2", "--tolerance", "30", "-y", "5", "-T", "backup")[0] == 0
-    asked = next(each for each in manager.asked if isinstance(each, protocol.FenceNodeRequest))
-    assert (asked.action, asked.tolerance_ms, asked.delay_ms) == ("off", 30_000, 5_000)
-    assert asked.client == "stonith_admin.backup"
+    request = next(sent for sent in manager.asked if isinstance(sent, protocol.FenceNodeRequest))
+    assert (request.action, request.tolerance_ms, request.delay_ms) == ("off", 30_000, 5_000)
+    assert request.client == "stonith_admin.backup"
     assert run(manager, "-F", "node2", "-y", "-1")[0] == 0
-    assert [each.delay_ms for each in manager.asked if isinstance(each, protocol.FenceNodeRequest)][-1] == -1
+    assert [sent.delay_ms for sent in manager.asked if isinstance(sent, protocol.FenceNodeRequest)][-1] == -1
 
 
 @pytest.mark.parametrize(
@@ -194,8 +194,8 @@ def test_a_failover_is_shown_step_by_step() -> None:
         (1_699_999_000, "old", "node1", False),
         (1_700_000_012, "there", "node2", False),
     ]
-    told = [line.split("  ", 1)[1].split(None, 1)[1] for line in format_failover(record(0, "success"), starts)]
-    assert told == [
+    steps = [line.split("  ", 1)[1].split(None, 1)[1] for line in format_failover(record(0, "success"), starts)]
+    assert steps == [
         "lost or marked for fencing: the node is gone without a word",
         "+  0 s  reboot asked of node1",
         "+ 10 s  the power is off (device fd); no access from here on",

@@ -122,11 +122,12 @@ def test_built_in_names_are_not_masked() -> None:
 @pytest.mark.parametrize("passwd", ["hush", "changed"])
 def test_a_masked_input_leads_to_the_same_decision(passwd: str) -> None:
     """A report's scheduler inputs are meant for `crm_simulate`. They cannot show whether a secret was changed."""
-    given = {"ip": "10.0.0.1", "passwd": "hush"}
-    everything, public = parameters_digest(given), secure_digest(given, ["passwd"])
+    parameters = {"ip": "10.0.0.1", "passwd": "hush"}
+    everything, public = parameters_digest(parameters), secure_digest(parameters, ["passwd"])
     digests = f'op-digest="{everything}" op-restart-digest="{everything}" op-secure-params=" passwd " op-secure-digest="{public}"'
     pairs = "".join(
-        f'<nvpair id="p-{name}" name="{name}" value="{value}"/>' for name, value in (given | {"passwd": passwd}).items()
+        f'<nvpair id="p-{name}" name="{name}" value="{value}"/>'
+        for name, value in (parameters | {"passwd": passwd}).items()
     )
     resource = primitive("a", f'<instance_attributes id="i">{pairs}</instance_attributes>')
     status = {
@@ -159,16 +160,16 @@ def node(place: Path) -> str:
 
 
 def test_what_a_node_collects(tmp_path: Path) -> None:
-    asked = peer_requests.CollectFilesRequest(since=NOON - 5400, until=NOON - 1800)
-    found = collection.collect_node_report(node(tmp_path), asked, pacemaker_commands.execute)
-    assert found["log.txt"].decode().splitlines() == [
+    request = peer_requests.CollectFilesRequest(since=NOON - 5400, until=NOON - 1800)
+    files = collection.collect_node_report(node(tmp_path), request, pacemaker_commands.execute)
+    assert files["log.txt"].decode().splitlines() == [
         "2026-11-21T11:00:00.500Z n1 manager error agent-failed: passwd=****** rejected, login=me",
         "  a line that belongs to it",
     ]
-    assert [name for name in found if name.startswith("pengine/")] == ["pengine/pe-input-1.bz2"]
-    assert b"hush" not in bz2.decompress(found["pengine/pe-input-1.bz2"])
-    assert b"not running" in found["cib.xml"] and b"node: n1" in found["system.txt"]
-    assert found["masked.txt"].decode().splitlines() == ["passwd 2", "snmp_secret_key 1"]
+    assert [name for name in files if name.startswith("pengine/")] == ["pengine/pe-input-1.bz2"]
+    assert b"hush" not in bz2.decompress(files["pengine/pe-input-1.bz2"])
+    assert b"not running" in files["cib.xml"] and b"node: n1" in files["system.txt"]
+    assert files["masked.txt"].decode().splitlines() == ["passwd 2", "snmp_secret_key 1"]
 
 
 def test_an_input_that_cannot_be_unpacked_is_named(tmp_path: Path) -> None:
@@ -176,17 +177,17 @@ def test_an_input_that_cannot_be_unpacked_is_named(tmp_path: Path) -> None:
     path = tmp_path / "state" / "pengine" / "pe-input-1.bz2"
     path.write_bytes(b"BZh9 no more")
     os.utime(path, (NOON - 3600, NOON - 3600))
-    found = collection.collect_node_report(
+    files = collection.collect_node_report(
         config,
         peer_requests.CollectFilesRequest(since=NOON - 5400, until=NOON - 1800, name_prefixes=("pengine",)),
         pacemaker_commands.execute,
     )
-    assert list(found) == ["pengine/pe-input-1.bz2.DAMAGED"]
+    assert list(files) == ["pengine/pe-input-1.bz2.DAMAGED"]
 
 
 def test_only_what_is_asked_for_is_collected(tmp_path: Path) -> None:
-    asked = peer_requests.CollectFilesRequest(since=0, until=NOON, name_prefixes=("log.txt",), logs=("/nonexistent",))
-    assert list(collection.collect_node_report(node(tmp_path), asked, pacemaker_commands.execute)) == ["log.txt"]
+    request = peer_requests.CollectFilesRequest(since=0, until=NOON, name_prefixes=("log.txt",), logs=("/nonexistent",))
+    assert list(collection.collect_node_report(node(tmp_path), request, pacemaker_commands.execute)) == ["log.txt"]
 
 
 def test_the_logs_of_all_nodes_are_merged_by_time() -> None:
@@ -265,14 +266,14 @@ def test_without_a_cluster_it_is_what_this_node_has(tmp_path: Path) -> None:
 def test_files_from_a_node_stay_inside_the_report(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str) -> None:
     node(tmp_path)
     sent = {"n1": {"cib.xml": b"<a/>", "pengine/pe-input-1.bz2": b"x"}, "n2": {name: b"evil", "cib.xml": b"<a/>"}}
-    answers = {each: peer_requests.NodeAnswer(data=msgspec.msgpack.encode(parts)) for each, parts in sent.items()}
+    answers = {item: peer_requests.NodeAnswer(data=msgspec.msgpack.encode(parts)) for item, parts in sent.items()}
     monkeypatch.setattr(
         crm_report, "ask_peers", lambda *given, **more: peer_requests.PeerAnswers(node="n1", answers=answers)
     )
     code, _, err = report(tmp_path, "-f", "2h", "-d", "--dest", "tree")
     assert code == 0 and f"n2 is missing: it sent {name!r}, which is a path outside the report" in err
     assert (tmp_path / "tree/n1/pengine/pe-input-1.bz2").is_file() and not list(tmp_path.rglob("evil"))
-    assert [each.name for each in (tmp_path / "tree/n2").iterdir()] == ["MISSING.txt"]
+    assert [item.name for item in (tmp_path / "tree/n2").iterdir()] == ["MISSING.txt"]
 
 
 def test_a_report_is_written_as_a_directory_on_request(tmp_path: Path) -> None:

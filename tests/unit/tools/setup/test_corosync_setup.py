@@ -37,9 +37,9 @@ def write(place: Path, *more: str) -> Result:
 def errors(place: Path) -> list[str]:
     settings = Settings.parse((place / "quorate.toml").read_text(), "quorate.toml")
     return [
-        in_words(found.full_message)
-        for found in examine_corosync(settings)
-        if found.is_fatal and found.message_code != "machine.no-corosync"
+        in_words(problem.full_message)
+        for problem in examine_corosync(settings)
+        if problem.is_fatal and problem.message_code != "machine.no-corosync"
     ]
 
 
@@ -48,7 +48,7 @@ def test_file_and_key_are_written_and_fit(place: Path) -> None:
     assert done.return_value == 0, done.output
     assert (place / "authkey").stat().st_mode & 0o777 == 0o400
     assert (place / "authkey").stat().st_size == 256
-    owner = [each for each in errors(place) if "chown" not in each]  # the user who runs the tests owns them
+    owner = [error for error in errors(place) if "chown" not in error]  # the user who runs the tests owns them
     assert owner == []
 
 
@@ -100,9 +100,9 @@ def test_the_example_of_the_package_gives_way_and_a_file_of_a_cluster_does_not(p
 def test_a_readable_key_is_refused(place: Path) -> None:
     write(place)
     (place / "authkey").chmod(0o644)
-    assert any("others may read or write it" in each for each in errors(place))
+    assert any("others may read or write it" in error for error in errors(place))
     (place / "authkey").unlink()
-    assert any("there is no key file" in each for each in errors(place))
+    assert any("there is no key file" in error for error in errors(place))
 
 
 def test_a_serial_line_is_refused(place: Path) -> None:
@@ -125,7 +125,7 @@ def test_times_of_an_earlier_version_are_corrected_before_corosync_starts(
     # The user who runs the tests owns the key.
     monkeypatch.setattr(corosync_process, "key_file_problem", lambda key: "")
     corosync_process.check_configuration(settings)
-    warnings = [found.message_code for found in examine_corosync(settings) if not found.is_fatal]
+    warnings = [problem.message_code for problem in examine_corosync(settings) if not problem.is_fatal]
     if runs:
         assert conf.read_text() == former and warnings == ["conf.link-shaky", "conf.link-shaky"]
     else:
@@ -144,7 +144,7 @@ def test_corosync_finds_the_directories_that_only_its_unit_makes(
     (tmp_path / "corosync").write_text("#!/bin/sh\n")
     (tmp_path / "corosync").chmod(0o755)
     assert corosync_process.child_commands()[0][:2] == [str(tmp_path / "corosync"), "-f"]
-    assert all(each.is_dir() for each in wanted)
+    assert all(directory.is_dir() for directory in wanted)
     (tmp_path / "file").touch()
     monkeypatch.setattr(corosync_process, "COROSYNC_DIRECTORIES", (tmp_path / "file/corosync",))
     with pytest.raises(PlaceError, match="cannot be created"):
@@ -192,4 +192,4 @@ def test_a_symlinked_corosync_conf_keeps_its_link_and_mode(
     corosync_process.check_configuration(following)
     assert conf.read_text() == plan_reloads(former, settings, following).final_text != former
     assert link.is_symlink() and stat.S_IMODE(conf.stat().st_mode) == 0o640
-    assert [each.name for each in conf.parent.iterdir()] == ["ours.conf"]
+    assert [entry.name for entry in conf.parent.iterdir()] == ["ours.conf"]

@@ -29,9 +29,9 @@ def write(machine: Path, place: str, text: str) -> None:
 
 
 def test_the_commands_of_the_finding_fix_it(machine: Path) -> None:
-    (found,) = networkd.examine_networkd()
-    assert NAME in str(found) and not found.is_fatal
-    for line in found.lines:
+    (finding,) = networkd.examine_networkd()
+    assert NAME in str(finding) and not finding.is_fatal
+    for line in finding.lines:
         subprocess.run(["sh", "-c", line.replace("/etc/", f"{machine}/etc/")], check=True)
     assert (machine / f"etc/systemd/network/{NAME}.d/keep.conf").read_text() == "[Network]\nKeepConfiguration=static\n"
     assert list(networkd.examine_networkd()) == []

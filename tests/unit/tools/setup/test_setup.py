@@ -35,9 +35,9 @@ def quorate(*arguments: str) -> int:
 
 def init(home: Path, *more: str, n1: str = "127.0.0.1", n2: str = "127.0.0.2") -> int:
     places = (("key-file", "authkey"), ("state-dir", "lib"), ("run-dir", "run"))
-    given = [part for option, name in places for part in (f"--{option}", str(home / name))]
+    options = [part for option, name in places for part in (f"--{option}", str(home / name))]
     return quorate(
-        "init", "--cluster", "demo", "--node", f"n1={n1}", "--node", f"n2={n2}", "--this", "n1", *given, *more
+        "init", "--cluster", "demo", "--node", f"n1={n1}", "--node", f"n2={n2}", "--this", "n1", *options, *more
     )
 
 
@@ -107,9 +107,9 @@ def test_init_writes_what_check_accepts(home: Path, capsys: pytest.CaptureFixtur
 
 def test_init_without_arguments_shows_its_usage(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert quorate("init") == 64
-    told = capsys.readouterr().err
-    assert "name the cluster and each node" in told
-    assert quorate(*told.partition(": quorate ")[2].split(), "--this", "n1") == 0
+    err = capsys.readouterr().err
+    assert "name the cluster and each node" in err
+    assert quorate(*err.partition(": quorate ")[2].split(), "--this", "n1") == 0
 
 
 def test_init_of_two_nodes_is_a_two_node_cluster(home: Path) -> None:
@@ -325,16 +325,16 @@ def test_the_change_of_a_key_is_not_finished_before_the_running_node_has_it(
         )
         for number, name in enumerate(("n1", "n2", "n3"), start=1)
     )
-    told = protocol.StatusReply(serial=1, key_epoch=1, nodes=nodes)
-    monkeypatch.setattr(keygen, "query_manager_status", lambda settings: told)
+    status = protocol.StatusReply(serial=1, key_epoch=1, nodes=nodes)
+    monkeypatch.setattr(keygen, "query_manager_status", lambda settings: status)
     capsys.readouterr()
     assert quorate("keygen", "--finish") == 75 and "`quorate key reload` here" in capsys.readouterr().err
-    told = protocol.StatusReply(serial=1, key_epoch=2, nodes_with_old_key=("n2", "n3"), nodes=nodes)
+    status = protocol.StatusReply(serial=1, key_epoch=2, nodes_with_old_key=("n2", "n3"), nodes=nodes)
     assert quorate("keygen", "--finish") == 75
-    said = capsys.readouterr().err
-    assert "n2" in said and "n3" not in said  # an offline node needs the file later, and is not waited for
+    err = capsys.readouterr().err
+    assert "n2" in err and "n3" not in err  # an offline node needs the file later, and is not waited for
     assert (home / "authkey").read_text() == both
-    told = protocol.StatusReply(serial=1, key_epoch=2, nodes_with_old_key=("n3",), nodes=nodes)
+    status = protocol.StatusReply(serial=1, key_epoch=2, nodes_with_old_key=("n3",), nodes=nodes)
     assert quorate("keygen", "--finish") == 0
 
 
@@ -343,8 +343,8 @@ def test_keygen_does_not_guess_a_place_when_the_configuration_cannot_be_read(
 ) -> None:
     (home / "quorate.toml").write_text("cluster = ")
     assert quorate("keygen") == 78
-    said = capsys.readouterr().err
-    assert "quorate.toml" in said and "name the key file" in said
+    err = capsys.readouterr().err
+    assert "quorate.toml" in err and "name the key file" in err
 
 
 def test_check_takes_the_file_as_the_other_commands_do(home: Path) -> None:

@@ -40,7 +40,7 @@ def test_bundles_that_share_the_port_of_their_daemons_are_warned_of(shell: Shell
     assert done.code == 0 and "in-y: in-x has control-port=3124 too" in done.out
 
 
-def test_what_needs_the_dlm_is_warned_of(shell: Shell) -> None:
+def test_a_resource_that_needs_the_dlm_gives_a_warning(shell: Shell) -> None:
     assert (
         "f: fstype=gfs2 usually needs the DLM"
         in shell.configure("primitive f Filesystem device=/dev/x directory=/srv fstype=gfs2").out
@@ -65,8 +65,8 @@ def test_an_address_that_would_not_start_is_reported_at_the_commit(shell: Shell)
 
 
 def test_an_unmonitored_service_is_reported_once(shell: Shell) -> None:
-    told = "x has no monitor: if the service fails while its node stays up, the cluster does not notice (`crm configure monitor x 20s:30s`)"
-    assert told in shell.run("configure", "primitive", "x", "Dummy").err
+    note = "x has no monitor: if the service fails while its node stays up, the cluster does not notice (`crm configure monitor x 20s:30s`)"
+    assert note in shell.run("configure", "primitive", "x", "Dummy").err
     assert "no monitor" not in shell.run("configure", "primitive", "y", "Dummy", "op", "monitor", "interval=10s").err
     assert "no monitor" not in shell.run("resource", "param", "x", "set", "fake", "b").err
     # A clone's other instances keep serving.
@@ -74,13 +74,13 @@ def test_an_unmonitored_service_is_reported_once(shell: Shell) -> None:
 
 
 def test_a_database_whose_data_does_not_move_with_it_is_reported(shell: Shell) -> None:
-    told, monitored = "db is a database, and its data does not move with it", "op monitor interval=10s"
-    assert told in shell.run("configure", "primitive", "db", "pgsql", *monitored.split()).err
+    warning, monitored = "db is a database, and its data does not move with it", "op monitor interval=10s"
+    assert warning in shell.run("configure", "primitive", "db", "pgsql", *monitored.split()).err
     done = shell.configure(f"primitive db pgsql {monitored}", "group dbs db")
-    assert (done.out + done.err).count(told) == 1
+    assert (done.out + done.err).count(warning) == 1
     disk = f"primitive disk Filesystem device=/dev/vg/data directory=/srv fstype=ext4 {monitored}"
     done = shell.configure(disk, f"primitive db pgsql {monitored}", "group dbs disk db")
-    assert told not in done.out + done.err
+    assert warning not in done.out + done.err
 
 
 def test_a_requirement_of_an_operation_becomes_the_resources(shell: Shell) -> None:

@@ -26,9 +26,9 @@ from .shells import Shell
 def test_an_action_that_the_agent_lacks_is_named(shell: Shell, lines: list[str], note: str) -> None:
     done = shell.configure(*lines)
     assert done.code == 0, done.err
-    said = [
+    notes = [
         line
         for line in (done.err + done.out).splitlines()
         if has_message(line, "reasons.no-action") or "allow-migrate" in line
     ]
-    assert [note in line for line in said] == ([True] if note else [])
+    assert [note in line for line in notes] == ([True] if note else [])

@@ -192,7 +192,7 @@ def test_sets_of_other_programs_are_left_alone(shell: Shell) -> None:
     )
 
 
-def test_what_is_hidden_besides_passwords(shell: Shell) -> None:
+def test_show_hides_other_sensitive_values_too(shell: Shell) -> None:
     shell.configure("primitive x IPaddr2 ip=10.0.0.5 nic=eth0 op monitor interval=10s api_token=secret password=secret")
     for words in (("obscure:ip*",), ("xml", "obscure:ip*"), ()):
         shown = shell.run("configure", "show", *words, "x").out
@@ -200,7 +200,7 @@ def test_what_is_hidden_besides_passwords(shell: Shell) -> None:
 
 
 @pytest.mark.parametrize("form", [(), ("xml",)])
-def test_what_show_has_hidden_comes_back_as_it_was(shell: Shell, tmp_path: Path, form: tuple[str, ...]) -> None:
+def test_values_hidden_by_show_are_restored_on_load(shell: Shell, tmp_path: Path, form: tuple[str, ...]) -> None:
     shell.configure(
         "primitive x IPaddr2 ip=10.0.0.5 nic=eth0 op monitor interval=10s key_file=/etc/x.key",
         "alert duty /bin/true attributes password=secret to r attributes token=abc",
@@ -244,7 +244,7 @@ def test_show_by_kind_pattern_and_reference(shell: Shell) -> None:
     assert shell.run("configure", "show", "xml", "a").out.startswith('<?xml version="1.0" ?>\n<cib ')
 
 
-def test_what_is_saved_can_be_loaded(shell: Shell) -> None:
+def test_a_saved_configuration_can_be_loaded(shell: Shell) -> None:
     before = shell.run("configure", "show").out
     assert shell.run("configure", "save", "copy.crm").code == 0
     assert shell.run("configure", "erase").find("resources") is not None
@@ -252,7 +252,7 @@ def test_what_is_saved_can_be_loaded(shell: Shell) -> None:
     assert shell.run("configure", "show").out == before
 
 
-def test_lines_of_a_file_may_stand_in_any_order(shell: Shell) -> None:
+def test_lines_of_a_file_may_be_in_any_order(shell: Shell) -> None:
     (shell.directory / "f").write_text(
         "location l h 1: node1\ngroup h x y\nprimitive y Dummy\n# why\nprimitive x Dummy\n"
     )
@@ -423,7 +423,9 @@ def test_the_line_to_blame_is_named_at_the_commit(shell: Shell) -> None:
 )
 def test_resource_sets_are_updated_after_a_deletion(shell: Shell, line: str, gone: str, left: str) -> None:
     done = shell.configure(line, f"delete {gone}", "show type:colocation type:order type:location")
-    assert [each for each in done.out.splitlines() if each.split()[1:2] == ["c"]] == ([left] if left else [])
+    assert [shown_line for shown_line in done.out.splitlines() if shown_line.split()[1:2] == ["c"]] == (
+        [left] if left else []
+    )
 
 
 def test_members_of_a_new_group_are_named_once(shell: Shell) -> None:
@@ -445,7 +447,7 @@ def test_an_invalid_time_is_reported(shell: Shell) -> None:
     assert done.code == 0 and "interval=banana of monitor is not a valid time" in done.out
 
 
-def test_the_words_of_operations_are_no_attributes(shell: Shell) -> None:
+def test_operation_keywords_are_not_attributes(shell: Shell) -> None:
     done = shell.run("configure", "primitive", "x", "Dummy", "meta", "priority=1", "op_params", "depth=1")
     assert done.code == 1 and "op_params" in done.err and done.text == CIB
 

@@ -34,8 +34,8 @@ def shown(line: str) -> str:
     for mark in list(element.iter("member")):
         mark.tag = "primitive"
     kind = parsed_object_kind(words, element)
-    found = ConfigObject(kind=kind, id=element.get("uname") or element.get("id") or "", element=element)
-    return render(found, RenderOptions(nodes=["node1", "node2"]), single_line=True)
+    config_object = ConfigObject(kind=kind, id=element.get("uname") or element.get("id") or "", element=element)
+    return render(config_object, RenderOptions(nodes=["node1", "node2"]), single_line=True)
 
 
 @pytest.mark.parametrize(
@@ -93,7 +93,7 @@ def shown(line: str) -> str:
         'alert a "/x" attributes a=b meta timeout=1s select nodes attributes { x y } to "/r" attributes z=1 to "/s"',
     ],
 )
-def test_what_is_parsed_is_shown_the_same(line: str) -> None:
+def test_a_parsed_line_is_rendered_unchanged(line: str) -> None:
     assert shown(line) == line
 
 
@@ -202,7 +202,7 @@ def test_ids_are_made_of_their_parents() -> None:
         "primitive d Dummy params rule #uname eq node1 fake=1 params fake=2 op monitor interval=10s x=1"
     )
     assign_ids(element, {"d"})
-    assert [each.get("id") for each in element.iter(etree.Element) if each.get("id")] == [
+    assert [child.get("id") for child in element.iter(etree.Element) if child.get("id")] == [
         "d",
         "d-instance_attributes",
         "d-instance_attributes-rule",
@@ -228,7 +228,7 @@ def test_names_that_cannot_be_ids_are_sanitized() -> None:
     assert element[0][0].get("id") == "n-instance_attributes-_health-x"
 
 
-def test_what_the_language_cannot_say_is_shown_as_xml() -> None:
+def test_elements_that_the_language_cannot_express_are_shown_as_xml() -> None:
     text = '<rsc_location id="l" rsc="a"><rule id="r" score="1"><rule id="s" score="2"/></rule></rsc_location>'
     element = etree.fromstring(text)
     line = render(ConfigObject(kind=KIND_BY_KEYWORD["location"], id="l", element=element), RenderOptions())
@@ -239,11 +239,11 @@ def test_what_the_language_cannot_say_is_shown_as_xml() -> None:
 def test_passwords_are_obscured_in_both_forms() -> None:
     element = element_of("primitive f stonith:fence_x params password=secret")
     assign_ids(element, {"f"})
-    found = ConfigObject(kind=KIND_BY_KEYWORD["primitive"], id="f", element=element)
+    config_object = ConfigObject(kind=KIND_BY_KEYWORD["primitive"], id="f", element=element)
     how = RenderOptions(is_hidden=lambda name: name == "password")
-    assert 'password="******"' in render(found, how)
+    assert 'password="******"' in render(config_object, how)
     element.set("unknown", "attribute")
-    assert "secret" not in render(found, how)
+    assert "secret" not in render(config_object, how)
 
 
 def test_a_document_type_is_not_accepted() -> None:
@@ -257,8 +257,8 @@ def test_a_pair_with_an_id_that_others_refer_to() -> None:
     assign_ids(element, {"d"})
     pairs = {pair.get("id"): (pair.get("name"), pair.get("value")) for pair in element.iter("nvpair")}
     assert pairs == {"shared": ("state", "1"), "depth": ("depth", "2")}
-    found = ConfigObject(kind=KIND_BY_KEYWORD["primitive"], id="d", element=element)
-    assert render(found, RenderOptions(referenced_ids={"shared"}), single_line=True).startswith(
+    config_object = ConfigObject(kind=KIND_BY_KEYWORD["primitive"], id="d", element=element)
+    assert render(config_object, RenderOptions(referenced_ids={"shared"}), single_line=True).startswith(
         "primitive d Dummy params $shared:state=1 op"
     )
 
@@ -268,13 +268,13 @@ def test_an_id_that_loading_makes_again_is_not_shown() -> None:
     group = etree.Element("group", id="g")
     group.append(element)
     assign_ids(element, {"d"})
-    found = ConfigObject(kind=KIND_BY_KEYWORD["primitive"], id="d", element=element)
+    config_object = ConfigObject(kind=KIND_BY_KEYWORD["primitive"], id="d", element=element)
     referenced = {"d-instance_attributes-state"}
     assert (
-        render(found, RenderOptions(referenced_ids=referenced), single_line=True)
+        render(config_object, RenderOptions(referenced_ids=referenced), single_line=True)
         == "primitive d Dummy params state=1 fake=2"
     )
     element[0].set("id", "other")
     assert "$d-instance_attributes-state:state=1 fake=2" in render(
-        found, RenderOptions(referenced_ids=referenced), single_line=True
+        config_object, RenderOptions(referenced_ids=referenced), single_line=True
     )

@@ -67,10 +67,10 @@ def test_an_apostrophe_inside_a_word_is_not_a_quote() -> None:
     assert normalize_typography("fake=it’s") == ("fake=it’s", "")
 
 
-def test_lines_go_on_and_keep_their_number_and_comments() -> None:
+def test_continued_lines_keep_their_number_and_comments() -> None:
     text = "# first\nprimitive x \\\n  Dummy \\\n  params a=1\n\ngroup g x\n"
-    found = list(logical_lines(text))
-    assert [(line.number, line.text, line.comments) for line in found] == [
+    lines = list(logical_lines(text))
+    assert [(line.number, line.text, line.comments) for line in lines] == [
         (2, "primitive x Dummy params a=1", ("# first",)),
         (6, "group g x", ()),
     ]

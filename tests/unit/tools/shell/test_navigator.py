@@ -48,9 +48,9 @@ def test_names_within_a_level_are_unique() -> None:
     for name in levels.MODULE_BY_LEVEL:
         seen: set[str] = set()
         for command in levels.load_level(name).commands:
-            for each in {spelled.replace("-", "_") for spelled in command.names}:
-                assert each not in seen, (name, each)
-                seen.add(each)
+            for name_key in {spelled.replace("-", "_") for spelled in command.names}:
+                assert name_key not in seen, (name, name_key)
+                seen.add(name_key)
 
 
 @pytest.mark.parametrize(

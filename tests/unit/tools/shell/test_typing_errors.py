@@ -20,7 +20,7 @@ from .shells import CIB, Shell
         ("primitive x Dumy", "there is no such agent; did you mean Dummy?"),
     ],
 )
-def test_what_does_not_exist_is_refused_with_a_suggestion(shell: Shell, line: str, complaint: str) -> None:
+def test_an_unknown_name_is_refused_with_a_suggestion(shell: Shell, line: str, complaint: str) -> None:
     done = shell.configure(line)
     assert (done.code, done.text) == (1, CIB)
     assert complaint in done.err
@@ -72,8 +72,8 @@ def test_correct_input_gives_no_warning(shell: Shell, line: str) -> None:
 
 def test_a_duplicate_address_gives_a_warning(shell: Shell) -> None:
     assert "WARNING" not in shell.configure("primitive v IPaddr2 ip=1.2.3.4 op monitor interval=10s").out
-    told = "w: v has ip=1.2.3.4 too, and loses it when w stops"
-    assert told in shell.configure("primitive w IPaddr2 ip=1.2.3.4 op monitor interval=10s").out
+    warning = "w: v has ip=1.2.3.4 too, and loses it when w stops"
+    assert warning in shell.configure("primitive w IPaddr2 ip=1.2.3.4 op monitor interval=10s").out
     assert "too, and loses it" not in shell.configure("primitive u IPaddr2 ip=1.2.3.5 op monitor interval=10s").out
 
 

@@ -62,8 +62,8 @@ def test_events_are_listed_after_the_status_and_in_order(tmp_path: Path) -> None
 
 
 def test_the_simulated_time_is_shown_again_after_changes(tmp_path: Path) -> None:
-    told = "Using the original execution date of"
-    assert [run(tmp_path, "-R", *args).count(told) for args in ((), ("-d", "n1"))] == [1, 2]
+    notice = "Using the original execution date of"
+    assert [run(tmp_path, "-R", *args).count(notice) for args in ((), ("-d", "n1"))] == [1, 2]
 
 
 @pytest.mark.parametrize(
@@ -120,9 +120,9 @@ def test_a_cancelled_monitor_has_a_result(tmp_path: Path) -> None:
         ).replace('node="n1" score="10"', 'node="n2" score="10"')
     )
     assert "cancel=9000 on n2" in run(tmp_path, "-S", "-O", "out.xml")
-    found = etree.parse(tmp_path / "out.xml").find('.//lrm_rsc_op[@id="a_cancel_9000"]')
-    assert found is not None
-    assert found.get("rc-code") == "0"
+    operation = etree.parse(tmp_path / "out.xml").find('.//lrm_rsc_op[@id="a_cancel_9000"]')
+    assert operation is not None
+    assert operation.get("rc-code") == "0"
 
 
 def test_input_output_graph_and_dot_files_are_written(tmp_path: Path) -> None:

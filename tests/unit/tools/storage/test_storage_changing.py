@@ -41,7 +41,8 @@ def test_undoing_a_replacement_reuses_the_old_disk(site: Site) -> None:  # noqa:
     site.md("dev-sdd/state", "faulty,want_replacement")
     assert call("replace", "md11", OLD, NEW, "--yes").return_value == 0
     assert site.done == [
-        f"mdadm /dev/md11 {each}" for each in (f"--remove {NEW}", f"--add {NEW}", f"--replace {OLD} --with {NEW}")
+        f"mdadm /dev/md11 {arguments}"
+        for arguments in (f"--remove {NEW}", f"--add {NEW}", f"--replace {OLD} --with {NEW}")
     ]
 
 
@@ -96,8 +97,8 @@ def test_a_volume_comes_goes_and_comes_back(site: Site) -> None:  # noqa: F811
     done = call("add-volume", "md11", "mail:5G", "--yes")
     assert (done.return_value, done.stderr) == (0, "")
     assert site.done == ["lvcreate --yes --name mail --size 5G vmd11"] and site.sets() == {"md11": ["lun", "mail"]}
-    given = {pair.get("id"): pair.get("value") for pair in site.manager.cib.root.iter("nvpair")}
-    assert given["front-md11-mail-instance_attributes-portals"] == f"{A}:10.0.0.1;{B}:10.0.0.2"
+    values = {pair.get("id"): pair.get("value") for pair in site.manager.cib.root.iter("nvpair")}
+    assert values["front-md11-mail-instance_attributes-portals"] == f"{A}:10.0.0.1;{B}:10.0.0.2"
     site.manager.settle()
     site.volume("mail")
     done = call("remove-volume", "md11", "mail", "--yes")
@@ -134,7 +135,7 @@ def test_loosely_related_resources_stay_when_a_set_is_deleted(site: Site) -> Non
     site.manager.cib = Cib.parse(with_more.replace(b"</resources>", dummies + b"</resources>"))
     assert call("delete", "md11", "--yes").return_value == 0
     assert site.sets() == {}
-    assert {each.get("id") for each in site.manager.cib.root.iter("primitive")} >= {"md12", "md13", "job"}
+    assert {element.get("id") for element in site.manager.cib.root.iter("primitive")} >= {"md12", "md13", "job"}
 
 
 @pytest.mark.parametrize("trouble", [KeyboardInterrupt(), CommandFailed(Exit.DISCONNECT, "the manager is gone")])
@@ -157,10 +158,8 @@ def test_a_set_goes_on_when_its_deletion_is_interrupted(
 
 def test_a_volume_that_cannot_be_extended_leaves_nothing_to_do(site: Site) -> None:  # noqa: F811
     site.broken = "lvextend"
-    said = call("extend", "md11", "lun", "+10T", "--yes").stderr
-    assert (
-        "lvextend --size +10T vmd11/lun` failed" in said and "nothing was changed" in said and "left to do" not in said
-    )
+    err = call("extend", "md11", "lun", "+10T", "--yes").stderr
+    assert "lvextend --size +10T vmd11/lun` failed" in err and "nothing was changed" in err and "left to do" not in err
 
 
 @pytest.mark.parametrize(
@@ -183,10 +182,10 @@ def test_a_volume_that_cannot_be_extended_leaves_nothing_to_do(site: Site) -> No
 def test_bad_input_changes_nothing(site: Site, words: tuple[str, ...], sentence: str) -> None:  # noqa: F811
     before = site.manager.cib.serialize()
     try:
-        said = call(*words, "--yes").stderr
+        error_text = call(*words, "--yes").stderr
     except Exception as error:  # an exception of click
-        said = str(error)
-    assert sentence in said and site.done == [] and site.manager.cib.serialize() == before
+        error_text = str(error)
+    assert sentence in error_text and site.done == [] and site.manager.cib.serialize() == before
 
 
 def test_a_command_must_run_on_the_controller_that_has_the_set(site: Site) -> None:  # noqa: F811

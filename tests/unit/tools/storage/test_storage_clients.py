@@ -51,7 +51,7 @@ def test_a_password_reaches_the_nodes_before_the_configuration_refers_to_it(
     monkeypatch.setattr("quorate.tools.invocation._read_stdin", lambda: b"twelve-signs\n")
     done = call("password", "md11", "web", "--yes")
     assert (done.return_value, done.stderr) == (0, "")
-    assert [(each.resource, each.parameter, each.value) for each in kept] == [
+    assert [(stored.resource, stored.parameter, stored.value) for stored in kept] == [
         ("front-md11", "password", "twelve-signs")
     ]
     assert (given(site, "front-md11", "user"), given(site, "front-md11", "password")) == ("web", "lrm://")
@@ -67,7 +67,7 @@ def test_a_volume_with_files_comes_and_goes(files: Site) -> None:  # noqa: F811
     group = files.manager.cib.root.find(".//group")
     assert group is not None
     members = ["fs-md11-home", "fs-md11-mail", "clients-md11", "export-md11-home", "export-md11-mail", "VIP-11"]
-    assert [each.get("id") for each in group] == members
+    assert [member.get("id") for member in group] == members
     assert given(files, "clients-md11", "directories") == "/srv/md11/home /srv/md11/mail"
     assert given(files, "export-md11-mail", "fsid") == "2"
     files.manager.settle()
@@ -75,8 +75,8 @@ def test_a_volume_with_files_comes_and_goes(files: Site) -> None:  # noqa: F811
     done = call("remove-volume", "md11", "home", "--yes")
     assert (done.return_value, done.stderr) == (0, "")
     assert given(files, "clients-md11", "directories") == "/srv/md11/mail"
-    (found,) = storage_of(files.manager.cib.root).sets
-    assert found.exported_names == ("mail",)
+    (storage_set,) = storage_of(files.manager.cib.root).sets
+    assert storage_set.exported_names == ("mail",)
     files.volume("home")
     assert call("add-volume", "md11", "home", "--yes").return_value == 0 and len(files.done) == 4
 
@@ -92,8 +92,8 @@ def test_a_lost_controller_may_still_serve_files(
     monkeypatch.setenv("CIB_file", str(pair.file))
     pair.event("node-fail", A)
     assert "home: not known whether clients reach the files\n" in call("status").output
-    (told,) = json.loads(call("status", "--json").output)["sets"]
-    assert (told["state"], told["unsure"], told["files"]["home"]["missing"]) == ("unknown", ["home"], [])
+    (status,) = json.loads(call("status", "--json").output)["sets"]
+    assert (status["state"], status["unsure"], status["files"]["home"]["missing"]) == ("unknown", ["home"], [])
     pair.event("node-down", A)
     assert "home: no client reaches the files, because fs-md11-home does not run" in call("status").output
 

@@ -36,13 +36,13 @@ def test_one_command_writes_all_that_a_set_needs(pair: Controllers) -> None:
     assert (done.return_value, done.stderr) == (0, ""), done.output
     storage = storage_of(pair.root)
     assert storage.disk_claim_resources == {A: "c1", B: "c2"}
-    (found,) = storage.sets
-    assert (found.name, found.home_node, found.disks) == ("md11", A, tuple(DISKS.split(",")))
-    assert [(port.interface, port.attribute) for port in found.ports] == [("san1", "port-san1")]
-    assert [(volume.name, volume.export_resource, volume.clone) for volume in found.volumes] == [
+    (storage_set,) = storage.sets
+    assert (storage_set.name, storage_set.home_node, storage_set.disks) == ("md11", A, tuple(DISKS.split(",")))
+    assert [(port.interface, port.attribute) for port in storage_set.ports] == [("san1", "port-san1")]
+    assert [(volume.name, volume.export_resource, volume.clone) for volume in storage_set.volumes] == [
         ("lun", "front-md11", "cache-md11")
     ]
-    orders = {each.get("id"): each.get("kind") for each in pair.root.iter("rsc_order")}
+    orders = {order.get("id"): order.get("kind") for order in pair.root.iter("rsc_order")}
     assert orders == {"md11-after-c1": "Optional", "md11-after-c2": "Optional", "md11-then-front": "Mandatory"}
 
 
@@ -82,7 +82,7 @@ def test_a_second_set_uses_the_claims_and_ports_that_are_there(pair: Controllers
     assert second.return_value == 0, second.stderr
     storage = storage_of(pair.root)
     assert storage.disk_claim_resources == {A: "c1", B: "c2"} and len(storage.monitored_ports) == 1
-    volumes = [volume for each in storage.sets for volume in each.volumes]
+    volumes = [volume for storage_set in storage.sets for volume in storage_set.volumes]
     assert [volume.clone for volume in volumes] == ["cache-md11", "cache-md21", "cache-md21-b"]
     assert len({volume.serial for volume in volumes}) == 3
     assert "mdadm --create /dev/md21 --level=1 " in second.output
@@ -91,8 +91,8 @@ def test_a_second_set_uses_the_claims_and_ports_that_are_there(pair: Controllers
 def test_clients_may_be_kept_to_some_addresses(pair: Controllers) -> None:
     done = call("create", "md11", *ISCSI, "--portal", f"{B}:10.0.0.2", "--portal", f"{A}:10.0.0.1,10.0.1.1", "--yes")
     assert done.return_value == 0, done.stderr
-    given = {pair.get("name"): pair.get("value") for pair in pair.root.iter("nvpair")}
-    assert given["portals"] == f"{A}:10.0.0.1,10.0.1.1;{B}:10.0.0.2"
+    values = {pair.get("name"): pair.get("value") for pair in pair.root.iter("nvpair")}
+    assert values["portals"] == f"{A}:10.0.0.1,10.0.1.1;{B}:10.0.0.2"
 
 
 def test_files_are_served_by_a_group_whose_address_comes_last(pair: Controllers) -> None:
@@ -115,13 +115,13 @@ def test_files_are_served_by_a_group_whose_address_comes_last(pair: Controllers)
     group = pair.root.find(".//group")
     assert group is not None
     files = ["fs-md11-home", "fs-md11-mail", "clients-md11", "export-md11-home", "export-md11-mail", "VIP-11"]
-    assert [each.get("id") for each in group] == files
-    given = {pair.get("id"): pair.get("value") for pair in group.iter("nvpair")}
-    assert given["export-md11-home-instance_attributes-clientspec"] == "10.0.0.0/24"
-    numbers = [given[f"export-md11-{name}-instance_attributes-fsid"] for name in ("home", "mail")]
+    assert [member.get("id") for member in group] == files
+    values = {pair.get("id"): pair.get("value") for pair in group.iter("nvpair")}
+    assert values["export-md11-home-instance_attributes-clientspec"] == "10.0.0.0/24"
+    numbers = [values[f"export-md11-{name}-instance_attributes-fsid"] for name in ("home", "mail")]
     assert numbers == ["1", "2"]
     starts = [act.split()[0] for act in pair.settle() if " start " in act]
-    assert starts[-7:] == ["md11", *(each.get("id") for each in group)]
+    assert starts[-7:] == ["md11", *(member.get("id") for member in group)]
 
 
 def test_drbd_has_its_address_where_the_set_is(pair: Controllers) -> None:
@@ -151,13 +151,14 @@ def test_drbd_has_its_address_where_the_set_is(pair: Controllers) -> None:
 def advised_seconds(root: str, primitive: etree._Element) -> dict[str, int]:
     """Return the timeout that the agent's metadata advises for each action."""
     agent = Path(root, "resource.d", primitive.get("provider", ""), primitive.get("type", ""))
-    told = subprocess.run([agent, "meta-data"], capture_output=True, check=True, timeout=PATIENCE_SECONDS).stdout
+    metadata = subprocess.run([agent, "meta-data"], capture_output=True, check=True, timeout=PATIENCE_SECONDS).stdout
     return {
-        each.get("name", ""): int(each.get("timeout", "").rstrip("s")) for each in etree.fromstring(told).iter("action")
+        action.get("name", ""): int(action.get("timeout", "").rstrip("s"))
+        for action in etree.fromstring(metadata).iter("action")
     }
 
 
-@pytest.mark.parametrize("export", [each.value for each in ExportProtocol])
+@pytest.mark.parametrize("export", [export_protocol.value for export_protocol in ExportProtocol])
 def test_each_step_has_the_time_that_its_agent_advises(pair: Controllers, export: str) -> None:
     """A stop that times out too early gets the node fenced."""
     words = () if export == "iscsi" else ("--address", "10.0.0.11/24")
@@ -180,11 +181,11 @@ def test_each_step_has_the_time_that_its_agent_advises(pair: Controllers, export
     assert done.return_value == 0, done.stderr
     short = []
     for primitive in pair.root.iterfind("configuration/resources//primitive[@class='ocf']"):
-        given = {op.get("name"): int((op.get("timeout") or "20s").rstrip("s")) for op in primitive.iter("op")}
+        timeouts = {op.get("name"): int((op.get("timeout") or "20s").rstrip("s")) for op in primitive.iter("op")}
         advised = advised_seconds(os.environ["OCF_ROOT"], primitive)
         for name in ("start", "stop", "promote", "demote", "notify", "monitor"):
-            if given.get(name, 20) < advised.get(name, 0):
-                short.append(f"{primitive.get('id')} {name}: {given.get(name, 20)} of {advised[name]} s")
+            if timeouts.get(name, 20) < advised.get(name, 0):
+                short.append(f"{primitive.get('id')} {name}: {timeouts.get(name, 20)} of {advised[name]} s")
     assert short == []
 
 

@@ -37,11 +37,11 @@ def prepared(tmp_path_factory: pytest.TempPathFactory) -> Path:
     The port is back.
     """
     place = tmp_path_factory.mktemp("away")
-    found = Controllers(place / "cib.xml")
-    found.file.write_text(BARE)
+    controllers = Controllers(place / "cib.xml")
+    controllers.file.write_text(BARE)
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("OCF_ROOT", install(place / "ocf"))
-        patch.setenv("CIB_file", str(found.file))
+        patch.setenv("CIB_file", str(controllers.file))
         words = (
             "--disks",
             DISKS,
@@ -58,20 +58,20 @@ def prepared(tmp_path_factory: pytest.TempPathFactory) -> Path:
         )
         assert call("create", "md11", *words, "--yes").return_value == 0
         for value in ("1", "0", "1"):
-            found.port(B, "1")
-            found.port(A, value)
-            found.settle()
+            controllers.port(B, "1")
+            controllers.port(A, value)
+            controllers.settle()
     return place
 
 
 @pytest.fixture
 def away(prepared: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Controllers:
     """Return controllers on a copy of the prepared CIB."""
-    found = Controllers(tmp_path / "cib.xml")
-    found.file.write_bytes((prepared / "cib.xml").read_bytes())
+    controllers = Controllers(tmp_path / "cib.xml")
+    controllers.file.write_bytes((prepared / "cib.xml").read_bytes())
     monkeypatch.setenv("OCF_ROOT", str(prepared / "ocf"))
-    monkeypatch.setenv("CIB_file", str(found.file))
-    return found
+    monkeypatch.setenv("CIB_file", str(controllers.file))
+    return controllers
 
 
 @pytest.fixture
@@ -91,15 +91,15 @@ def test_status_says_where_a_set_is_in_plain_words(away: Controllers) -> None:
     assert f"port san1: up on {A}, up on {B}\n" in out
     assert f"write cache on (write-back): an answer means that both controllers have the data in {JOURNAL}\n" in out
     assert "give it back: quorate storage give-back md11" in out
-    (told,) = json.loads(call("status", "--json").output)["sets"]
-    assert (told["set"], told["state"], told["node"], told["home"], told["cache"]) == (
+    (status,) = json.loads(call("status", "--json").output)["sets"]
+    assert (status["set"], status["state"], status["node"], status["home"], status["cache"]) == (
         "md11",
         "away",
         B,
         A,
         "write-back",
     )
-    assert told["volumes"] == {
+    assert status["volumes"] == {
         "lun": [{"node": B, "best": True, "worry": None}, {"node": A, "best": False, "worry": None}]
     }
 
@@ -121,7 +121,7 @@ def test_without_sets_status_says_so(away: Controllers) -> None:
     assert json.loads(call("status", "--json").output) == {"sets": []}
 
 
-def test_crm_mon_has_a_section_for_sets_that_are_away_and_none_otherwise(away: Controllers) -> None:
+def test_crm_mon_has_a_section_only_for_sets_that_are_not_at_home(away: Controllers) -> None:
     def shown() -> str:
         invocation, out, err = capturing_invocation("crm_mon", "-1", environ={"CIB_file": str(away.file)})
         assert execute(invocation) == 0, err.getvalue()
@@ -172,10 +172,10 @@ def standby(cib: Cib) -> None:
 def looked(cib: Cib, node: str, resource: str, reason: str) -> None:
     """Make the resource's last monitor on the node report a degraded state."""
     for state in cib.root.iter("node_state"):
-        for each in state.iter("lrm_rsc_op") if state.get("uname") == node else ():
-            if each.get("interval") != "0" and (each.get("id") or "").startswith(f"{resource}_monitor"):
-                each.set("rc-code", "190")
-                each.set("exit-reason", reason)
+        for operation in state.iter("lrm_rsc_op") if state.get("uname") == node else ():
+            if operation.get("interval") != "0" and (operation.get("id") or "").startswith(f"{resource}_monitor"):
+                operation.set("rc-code", "190")
+                operation.set("exit-reason", reason)
     cib.invalidate_caches()
 
 
@@ -192,8 +192,8 @@ def test_metrics_match_the_status(away: Controllers) -> None:
     def rows(cib: Cib) -> list[str]:
         sheet = MetricSamples()
         metrics.add_storage_samples(sheet, "shop", unpack(cib.root, NOW))
-        told = sheet.render().decode().replace('cluster="shop",', "").replace("quorate_storage_", "")
-        return [line for line in told.splitlines() if not line.startswith("#")]
+        text = sheet.render().decode().replace('cluster="shop",', "").replace("quorate_storage_", "")
+        return [line for line in text.splitlines() if not line.startswith("#")]
 
     cib = Cib.parse(away.file.read_bytes())
     assert rows(cib) == [
@@ -214,14 +214,14 @@ def test_metrics_match_the_status(away: Controllers) -> None:
 
 def test_a_warning_ends_when_the_monitor_recovers(cluster: LivingManager) -> None:
     """The last failure stays in the history, ahead of the same monitor's later result."""
-    for each in list(cluster.cib.root.iter("lrm_rsc_op")):
-        if each.get("id") == "md11_monitor_10000":
-            failure = copy.copy(each)
+    for operation in list(cluster.cib.root.iter("lrm_rsc_op")):
+        if operation.get("id") == "md11_monitor_10000":
+            failure = copy.copy(operation)
             failure.attrib.update(
                 {"id": "md11_last_failure_0", "rc-code": "190", "exit-reason": "md11 runs, but a disk is being rebuilt"}
             )
-            each.addprevious(failure)
-            each.set("last-rc-change", str(int(failure.get("last-rc-change") or 0) + 60))
+            operation.addprevious(failure)
+            operation.set("last-rc-change", str(int(failure.get("last-rc-change") or 0) + 60))
     cluster.cib.invalidate_caches()
     assert "being rebuilt" not in call("status").output
     assert call("give-back", "md11", "--dry-run").return_value == 0
@@ -232,18 +232,18 @@ def unattached(cib: Cib) -> None:
 
 
 def homeless(cib: Cib) -> None:
-    found = cib.find_id("md11-home")
-    assert found is not None and found.getparent() is not None
-    found.getparent().remove(found)  # type: ignore[union-attr]
+    element = cib.find_id("md11-home")
+    assert element is not None and element.getparent() is not None
+    element.getparent().remove(element)  # type: ignore[union-attr]
     cib.invalidate_caches()
 
 
 def gone(cib: Cib) -> None:
-    for each in cib.root.iter("node_state"):
-        if each.get("uname") == A:
-            each.attrib.update({"in_ccm": "false", "crmd": "offline", "join": "down", "expected": "down"})
-            for child in list(each):
-                each.remove(child)
+    for node_state in cib.root.iter("node_state"):
+        if node_state.get("uname") == A:
+            node_state.attrib.update({"in_ccm": "false", "crmd": "offline", "join": "down", "expected": "down"})
+            for child in list(node_state):
+                node_state.remove(child)
     cib.invalidate_caches()
 
 
@@ -270,7 +270,7 @@ def test_each_trouble_is_one_sentence_and_nothing_is_touched(
     assert cluster.cib.serialize() == before
 
 
-def test_whatever_else_the_cluster_has_against_it_is_found_before_it_moves(cluster: LivingManager) -> None:
+def test_other_obstacles_are_found_before_the_set_moves(cluster: LivingManager) -> None:
     constraints = cluster.cib.section("constraints")
     assert constraints is not None
     ban = {"id": "ban", "rsc": "md11", "node": A, "score": "-INFINITY"}
@@ -329,8 +329,8 @@ def test_a_new_set_on_a_running_cluster_is_validated_by_its_agent(
     before = cluster.cib.serialize()
     with pytest.raises(CommandFailed) as failed:
         create_set(invocation, wanted, dry_run=False, yes=True, devices=LocalDevices(str(machine.root)))
-    said = "/dev/disk/by-id/a /dev/disk/by-id/b are reserved by another cluster; nothing was changed"
-    assert failed.value.message == said and cluster.cib.serialize() == before
+    expected = "/dev/disk/by-id/a /dev/disk/by-id/b are reserved by another cluster; nothing was changed"
+    assert failed.value.message == expected and cluster.cib.serialize() == before
     stand_in(tmp_path / "ocf", "heartbeat/makeRAID")
     assert create_set(invocation, wanted, dry_run=False, yes=True, devices=LocalDevices(str(machine.root))) == 0
     assert "md12" in call("status").output

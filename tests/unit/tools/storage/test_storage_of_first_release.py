@@ -74,13 +74,13 @@ def type_in(lines: str) -> None:
 @pytest.fixture(scope="module")
 def made(tmp_path_factory: pytest.TempPathFactory) -> Path:
     place = tmp_path_factory.mktemp("first-release")
-    found = Controllers(place / "cib.xml")
-    found.file.write_text(BARE)
+    controllers = Controllers(place / "cib.xml")
+    controllers.file.write_text(BARE)
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("OCF_ROOT", install(place / "ocf"))
-        patch.setenv("CIB_file", str(found.file))
+        patch.setenv("CIB_file", str(controllers.file))
         type_in(MADE)
-        found.settle()
+        controllers.settle()
     return place
 
 
@@ -138,8 +138,8 @@ def test_a_set_with_exports_in_use_is_deleted_only_if_its_stop_can_succeed(runni
     refused = call("delete", "md21", "--yes")
     assert refused.return_value == Exit.UNSAFE and "the controller would be fenced" in refused.stderr
     assert running.manager.cib.serialize() == before
-    (found,) = storage.nfs_export_findings(facts(configuration=running.manager.cib))
-    primitive, member = (line.removeprefix("crm configure ") for line in found.remedy_lines)
+    (finding,) = storage.nfs_export_findings(facts(configuration=running.manager.cib))
+    primitive, member = (line.removeprefix("crm configure ") for line in finding.remedy_lines)
     type_in(primitive)
     _, group, _, name, _, beside = member.split()
     session = Session(invocation_from_process("crm", []))
@@ -150,6 +150,8 @@ def test_a_set_with_exports_in_use_is_deleted_only_if_its_stop_can_succeed(runni
     finally:
         session.close()
     running.manager.settle()
-    (share,) = next(each for each in storage_of(running.manager.cib.root).sets if each.name == "md21").shares
+    (share,) = next(
+        storage_set for storage_set in storage_of(running.manager.cib.root).sets if storage_set.name == "md21"
+    ).shares
     assert share.nfs_state_resource == name
     assert call("delete", "md21", "--yes").return_value == 0

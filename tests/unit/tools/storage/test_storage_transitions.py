@@ -43,11 +43,11 @@ def prepared(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.fixture
 def new(prepared: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Controllers:
     """Return controllers on a copy of the prepared CIB."""
-    found = Controllers(tmp_path / "cib.xml")
-    found.file.write_bytes((prepared / "cib.xml").read_bytes())
-    monkeypatch.setenv("CIB_file", str(found.file))
+    controllers = Controllers(tmp_path / "cib.xml")
+    controllers.file.write_bytes((prepared / "cib.xml").read_bytes())
+    monkeypatch.setenv("CIB_file", str(controllers.file))
     monkeypatch.setenv("OCF_ROOT", str(prepared / "ocf"))
-    return found
+    return controllers
 
 
 @pytest.fixture

@@ -53,8 +53,8 @@ def test_a_claim_held_by_another_node_exits_with_1(store: Played) -> None:
 
 def test_an_undecided_claim_exits_with_75(store: Played) -> None:
     store.answer = lambda request: rq.UnavailableReply("not-off", subject="n2")
-    code, said = run("backup")
-    assert code == 75 and said.startswith("error: the store waits until n2 is known to be off")
+    code, err = run("backup")
+    assert code == 75 and err.startswith("error: the store waits until n2 is known to be off")
 
 
 def test_a_command_runs_and_the_claim_is_given_back(store: Played) -> None:
@@ -69,15 +69,15 @@ def test_a_command_runs_and_the_claim_is_given_back(store: Played) -> None:
 
 def test_a_command_ends_when_the_claim_is_lost(store: Played) -> None:
     store.answer = lambda request: rq.ClaimStatus("backup", "n1", is_held_by_requester=len(store.asked) < 3)
-    code, said = run("backup", "--", "sleep", "60")
-    assert code == 75 and "the command was ended" in said
+    code, err = run("backup", "--", "sleep", "60")
+    assert code == 75 and "the command was ended" in err
 
 
 def test_without_a_store_it_says_what_to_do(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("QUORATE_RUN", str(tmp_path))
     monkeypatch.setattr(holding, "BRIEF_OUTAGE_SECONDS", 0.0)
-    code, said = run("backup")
-    assert code == 102 and "[store]" in said
+    code, err = run("backup")
+    assert code == 102 and "[store]" in err
 
 
 def test_a_program_has_the_claim_within_a_block(store: Played) -> None:
@@ -108,7 +108,7 @@ def test_a_claim_is_given_back_after_a_long_fencing(store: Played, monkeypatch: 
     assert run("backup", "--", "true")[0] == 0 and len(store.asked) == 10
 
 
-def test_the_claim_of_a_command_that_was_ended_is_given_back(store: Played) -> None:
+def test_the_claim_of_a_terminated_command_is_released(store: Played) -> None:
     """A restarted store still has the claim."""
     store.answer = lambda request: rq.ClaimStatus("backup", "n1", is_held_by_requester=len(store.asked) < 2)
     assert run("backup", "--", "sleep", "60")[0] == 75 and isinstance(store.asked[-1], rq.ReleaseClaimRequest)
@@ -131,11 +131,11 @@ def test_a_delayed_release_is_reported_and_can_be_interrupted(store: Played, mon
     store.answer = lambda request: (
         mine if isinstance(request, rq.ClaimRequest) else rq.UnavailableReply("not-off", subject="n2")
     )
-    code, said = run("backup", "--", "sh", "-c", "exit 3")
-    assert code == 3 and said.count("for two minutes") == 1 and "quorate claim backup --release" in said
+    code, err = run("backup", "--", "sh", "-c", "exit 3")
+    assert code == 3 and err.count("for two minutes") == 1 and "quorate claim backup --release" in err
 
 
-def test_what_a_program_raises_is_not_hidden(store: Played) -> None:
+def test_an_exception_of_the_program_is_not_hidden(store: Played) -> None:
     mine = rq.ClaimStatus("backup", "n1", is_held_by_requester=True)
 
     def refuse_the_program(request: object) -> object:
@@ -169,14 +169,14 @@ def test_a_command_reads_from_the_terminal(store: Played) -> None:
     )
     os.close(end)
     os.write(terminal, b"secret\n")
-    said = b""
+    output = b""
     with contextlib.suppress(OSError):  # raised when the terminal closes
-        while b"got secret" not in said and select.select([terminal], [], [], 60)[0]:
-            said += os.read(terminal, 1024)
+        while b"got secret" not in output and select.select([terminal], [], [], 60)[0]:
+            output += os.read(terminal, 1024)
     process.kill()
     process.wait()
     os.close(terminal)
-    assert b"got secret" in said
+    assert b"got secret" in output
 
 
 def test_a_name_may_follow_the_end_of_the_options(store: Played) -> None:
@@ -195,13 +195,13 @@ def test_the_guardian_releases_a_name_after_a_lost_answer(store: Played, monkeyp
     until(lambda: rq.ReleaseClaimRequest("backup", first.holder) in store.asked, "it is released")
 
 
-def test_a_time_that_is_no_number_is_refused(store: Played) -> None:
+def test_a_non_numeric_time_is_refused(store: Played) -> None:
     store.answer = lambda request: rq.ClaimStatus("backup", "n2", is_held_by_requester=False)
-    code, said = run("backup", "--wait", "nan")
-    assert code == 64 and "nan" in said
+    code, err = run("backup", "--wait", "nan")
+    assert code == 64 and "nan" in err
 
 
 def test_a_claim_is_not_given_back_under_a_running_command(store: Played) -> None:
     store.answer = lambda request: rq.RefusedReply(code="held-by-command", subject="backup")
-    code, said = run("backup", "--release")
-    assert code == 1 and has_message(said, "store.held-by-command")
+    code, err = run("backup", "--release")
+    assert code == 1 and has_message(err, "store.held-by-command")

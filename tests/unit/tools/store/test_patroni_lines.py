@@ -54,7 +54,7 @@ def test_the_lines_name_the_address_of_the_store() -> None:
         ('allow = "postgres"', "is not a table"),
     ],
 )
-def test_a_wrong_place_or_user_is_refused(line: str, words: str) -> None:
+def test_a_wrong_address_or_user_is_refused(line: str, words: str) -> None:
     with pytest.raises(SettingsError, match=words):
         with_store(line)
 
@@ -80,9 +80,9 @@ def test_another_program_on_the_port_is_reported(tmp_path: Path) -> None:
     assert has_message(patroni.probe_endpoint(("127.0.0.1", port)), "store.no-answer")
     closed, store = Alone(), Alone()
     store.open()
-    for each, words in ((closed, "no store data yet"), (store, "")):
+    for server, words in ((closed, "no store data yet"), (store, "")):
         directory = tmp_path / (words.split()[0] if words else "open")
         directory.mkdir()
-        with served(each, directory) as client:
-            said = patroni.probe_endpoint(("127.0.0.1", client.port))
-            assert words in said and bool(words) == bool(said)
+        with served(server, directory) as client:
+            problem = patroni.probe_endpoint(("127.0.0.1", client.port))
+            assert words in problem and bool(words) == bool(problem)

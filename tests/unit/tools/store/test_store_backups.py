@@ -84,7 +84,7 @@ def test_two_restores_at_once_do_not_mix() -> None:
     assert [*store.table.rows] == [b"leader", b"b"]
 
 
-def test_what_is_too_large_for_the_store_changes_nothing() -> None:
+def test_an_oversized_backup_changes_nothing() -> None:
     store = Store()
     with pytest.raises(CommandFailed, match=pattern_of("store.full")):
         backups.restore_values(store, {b"%04d" % number: bytes(50_000) for number in range(90)})  # type: ignore[arg-type]

@@ -24,7 +24,10 @@ def told(one: Incident) -> str:
 
 def away(one: Incident) -> list[tuple[str, float, float | None]]:
     """Return (resource, noticed, until) of each interruption, with times in seconds."""
-    return [(each.resource, each.noticed / SECOND, each.until and each.until / SECOND) for each in one.interruptions]
+    return [
+        (interruption.resource, interruption.noticed / SECOND, interruption.until and interruption.until / SECOND)
+        for interruption in one.interruptions
+    ]
 
 
 def test_each_interruption_counts_and_not_the_time_between_them() -> None:
@@ -123,7 +126,7 @@ def test_the_services_of_a_node_whose_manager_is_started_again_run_on() -> None:
 
 def _attempts(*seconds: int) -> list[Fact]:
     """Return failed fencing attempts at the given times."""
-    asked = [
+    requests = [
         fact(
             at,
             FactKind.FENCING_REQUESTED,
@@ -136,7 +139,7 @@ def _attempts(*seconds: int) -> list[Fact]:
         for at in seconds
     ]
     failed = [fact(at + 5, FactKind.FENCING_FAILED, node="n2", key=f"f{at}", reason_text="no answer") for at in seconds]
-    return sorted(asked + failed, key=lambda each: each.at)
+    return sorted(requests + failed, key=lambda each: each.at)
 
 
 def test_an_outage_is_not_over_and_further_attempts_belong_to_it() -> None:
@@ -145,21 +148,27 @@ def test_an_outage_is_not_over_and_further_attempts_belong_to_it() -> None:
         [known, fact(0, FactKind.NODE_LOST, node="n2", last_healthy_at=-SECOND), *_attempts(1, 31, 61, 91, 121)]
     )
     assert one.ended_at is None and away(one) == [("goods", -1, None)]
-    said = told(one)
-    assert "NOT OVER: goods is down since" in said and "n2 is lost and not fenced" in said and "over after" not in said
-    assert said.count("fencing of n2 FAILED: no answer") == 2 and "(5 times until now)" in said
-    assert said.endswith("then n2 could not be fenced, then goods is down")
+    report = told(one)
+    assert (
+        "NOT OVER: goods is down since" in report
+        and "n2 is lost and not fenced" in report
+        and "over after" not in report
+    )
+    assert report.count("fencing of n2 FAILED: no answer") == 2 and "(5 times until now)" in report
+    assert report.endswith("then n2 could not be fenced, then goods is down")
 
 
-def test_what_a_person_has_confirmed_was_not_fenced() -> None:
+def test_a_manual_confirmation_is_not_reported_as_a_fencing() -> None:
     """The confirmation comes after 70 s, and the wait belongs to the incident."""
     known = [runs(("goods", "n2")), fact(0, FactKind.NODE_LOST, node="n2"), *_attempts(1)]
     (one,) = group_into_incidents(
         [*known, fact(70, FactKind.CONFIRMED_OFF, node="n2", actor="manual"), *done(70.1, "start", "n1", "goods")]
     )
     assert away(one) == [("goods", 0, 71.1)] and one.ended_at == int(71.1 * SECOND)
-    said = told(one)
-    assert "a person has confirmed that n2 is off" in said and "was fenced" not in said and "IS FENCED" not in said
+    report = told(one)
+    assert (
+        "a person has confirmed that n2 is off" in report and "was fenced" not in report and "IS FENCED" not in report
+    )
 
 
 def test_the_wait_for_a_manual_decision_belongs_to_the_incident() -> None:
@@ -180,9 +189,9 @@ def test_the_wait_for_a_manual_decision_belongs_to_the_incident() -> None:
 def test_without_a_time_the_outage_comes_before_what_is_newer_and_over() -> None:
     lost = [fact(0, FactKind.NODE_LOST, node="n2"), *_attempts(1)]
     later = [dies(300, "n1", "mail"), *done(300, "stop", "n1", "mail"), *done(301, "start", "n1", "mail")]
-    found = group_into_incidents([runs(("goods", "n2"), ("mail", "n1")), *lost, *later])
-    assert [one.ended_at is None for one in found] == [True, False]
-    assert select_incident(found, None) is found[0] and select_incident(found, 301 * SECOND) is found[1]
+    incidents = group_into_incidents([runs(("goods", "n2"), ("mail", "n1")), *lost, *later])
+    assert [one.ended_at is None for one in incidents] == [True, False]
+    assert select_incident(incidents, None) is incidents[0] and select_incident(incidents, 301 * SECOND) is incidents[1]
 
 
 def test_a_service_that_nobody_can_start_is_down_until_somebody_can() -> None:
@@ -206,10 +215,10 @@ def test_attributes_written_by_agents_keep_no_incident_open_and_are_not_shown() 
         for at in range(-60, 60, 5)
     ]
     died = [each for at in (0, 32) for each in (dies(at, "n1"), *done(at, "stop", "n1"), *done(at + 1, "start", "n1"))]
-    found = group_into_incidents(sorted([runs(("web", "n1")), *written, *died], key=lambda each: each.at))
-    assert [one.cause for one in found] == [IncidentCause.SERVICE_FAILED, IncidentCause.SERVICE_FAILED]
-    assert all("data-status" not in told(one) and "typed" not in told(one) for one in found)
-    assert told(found[0]).endswith("In short: monitor of web failed on n1, then web runs on n1")
+    incidents = group_into_incidents(sorted([runs(("web", "n1")), *written, *died], key=lambda each: each.at))
+    assert [one.cause for one in incidents] == [IncidentCause.SERVICE_FAILED, IncidentCause.SERVICE_FAILED]
+    assert all("data-status" not in told(one) and "typed" not in told(one) for one in incidents)
+    assert told(incidents[0]).endswith("In short: monitor of web failed on n1, then web runs on n1")
 
 
 def test_an_attribute_that_moved_a_service_is_its_cause() -> None:
@@ -222,13 +231,13 @@ def test_an_attribute_that_moved_a_service_is_its_cause() -> None:
 
 
 def test_a_service_that_runs_on_two_nodes_is_reported_as_such() -> None:
-    found = [
+    results = [
         fact(at, FactKind.MONITOR_RESULT, node=node, resource="svc", operation="monitor", rc=0)
         for at, node in ((0, "n1"), (0.1, "n2"))
     ]
     known = runs(wanted=("svc",))
     stops = [*done(1, "stop", "n1", "svc"), *done(1, "stop", "n2", "svc")]
-    (one,) = group_into_incidents([known, *found, *stops, *done(3, "start", "n1", "svc")])
+    (one,) = group_into_incidents([known, *results, *stops, *done(3, "start", "n1", "svc")])
     assert (
         one.cause is IncidentCause.MULTIPLE_ACTIVE
         and "svc WAS FOUND RUNNING on n1 and n2 at once" in told(one)
@@ -290,7 +299,7 @@ def test_a_pending_action_keeps_an_incident_open() -> None:
     assert one.facts == tuple(facts) and away(one) == [("web", 0, None)]
 
 
-def test_what_comes_after_a_quiet_time_has_a_cause_of_its_own() -> None:
+def test_facts_after_a_quiet_period_start_a_new_incident() -> None:
     pause = QUIET_PERIOD_NS / SECOND + 1
     first, second = group_into_incidents(
         [fact(0, FactKind.NODE_LOST, node="n1"), fact(pause, FactKind.NODE_LOST, node="n2")]
@@ -328,7 +337,7 @@ def test_a_failed_stop_follows_from_the_last_command_and_not_from_earlier_ones()
     failed = fact(5, FactKind.ACTION_FAILED, operation="stop", node="n1", resource="web")
     moves = [typed(at, "crm resource move web") for at in (4, 4.1)]
     (one,) = group_into_incidents([typed(0, "crm configure primitive web"), *moves, failed])
-    assert [each.reason_text for each in one.facts] == ["crm resource move web", "crm resource move web", ""]
+    assert [entry.reason_text for entry in one.facts] == ["crm resource move web", "crm resource move web", ""]
     assert told(one).count("typed: crm resource move web") == 1
 
 

@@ -72,8 +72,8 @@ def test_the_dc_records_it_until_somebody_cleans_up() -> None:
     rig.all_online()
     for node, key in (("n1", "1:1:7:u"), ("n2", "2:1:7:u")):
         rig.foreign(replace(probe(key=key), node=node, executor=node))
-    (found,) = multiple_active_findings(rig.state.cib.root)
-    assert (found.resource, found.nodes, found.recording_nodes) == ("app", ("n1", "n2"), ("n1", "n2"))
+    (finding,) = multiple_active_findings(rig.state.cib.root)
+    assert (finding.resource, finding.nodes, finding.recording_nodes) == ("app", ("n1", "n2"), ("n1", "n2"))
     for cleared in (
         entries.HistoryCleared(request="r1", node=None, resource="other"),
         entries.HistoryCleared(
@@ -83,7 +83,7 @@ def test_the_dc_records_it_until_somebody_cleans_up() -> None:
         internal_cleanup(probe()),
     ):
         rig.foreign(cleared)
-        assert multiple_active_findings(rig.state.cib.root) == (found,)
+        assert multiple_active_findings(rig.state.cib.root) == (finding,)
     rig.foreign(entries.HistoryCleared(request="r3", node=None, resource="app"))
     assert multiple_active_findings(rig.state.cib.root) == ()
 
@@ -96,18 +96,20 @@ def test_it_outlives_the_restart_of_one_node() -> None:
     one = cluster("", "", resources=APP, attributes=ENDED)
     both = cluster("", "", resources=APP, attributes={1: {"#found-twice-app": f"{AT + 9} n1 n2"}, **ENDED})
     assert [
-        (each.at, each.recording_nodes) for state in (one, both) for each in multiple_active_findings(state.cib.root)
+        (finding.at, finding.recording_nodes)
+        for state in (one, both)
+        for finding in multiple_active_findings(state.cib.root)
     ] == [
         (AT, ("n2",)),
         (AT + 9, ("n1", "n2")),
     ]
 
 
-def test_the_doctor_asks_for_a_look_at_the_data() -> None:
+def test_the_doctor_asks_for_a_check_of_the_data() -> None:
     def told(state: State) -> list[tuple[str, Severity]]:
         known = facts(configuration=state.cib, running_cluster=RunningClusterFacts(status=state.reply()), now=NOW)
-        found = [each for each in examine_cluster(known).findings if each.code == "service-twice"]
-        return [(in_words(each.problem), each.severity) for each in found]
+        findings = [finding for finding in examine_cluster(known).findings if finding.code == "service-twice"]
+        return [(in_words(finding.problem), finding.severity) for finding in findings]
 
     assert told(after()) == [("app was found running on n1 and n2 at once: its data may be damaged", Severity.WARNING)]
     ((still, severity),) = told(cluster(up("power", "app"), up("app"), resources=APP + POWER, attributes=ENDED))

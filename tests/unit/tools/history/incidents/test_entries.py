@@ -22,8 +22,8 @@ def attribute(name: str) -> bytes:
 
 def test_an_attribute_written_by_an_agent_is_not_a_user_command() -> None:
     """The PostgreSQL and RabbitMQ agents write such attributes."""
-    (found,) = change(attribute("data-status"), "crm_attribute -l forever -N n1 -n data-status -v LATEST")
-    assert (found.kind, found.node, found.reason_text, found.actor) == (
+    (fact,) = change(attribute("data-status"), "crm_attribute -l forever -N n1 -n data-status -v LATEST")
+    assert (fact.kind, fact.node, fact.reason_text, fact.actor) == (
         FactKind.ATTRIBUTE,
         "n1",
         "data-status is LATEST",
@@ -43,8 +43,8 @@ def test_an_attribute_written_by_an_agent_is_not_a_user_command() -> None:
     ],
 )
 def test_a_command_is_reported_with_its_user(xml: bytes) -> None:
-    (found,) = change(xml, "crm node standby n1")
-    assert (found.kind, found.actor, found.reason_text) == (FactKind.COMMAND, "root@n1", "crm node standby n1")
+    (fact,) = change(xml, "crm node standby n1")
+    assert (fact.kind, fact.actor, fact.reason_text) == (FactKind.COMMAND, "root@n1", "crm node standby n1")
 
 
 def result(rc: int, target: int, interval_ms: int = 0, operation: str = "monitor") -> list[Fact]:
@@ -81,13 +81,13 @@ def result(rc: int, target: int, interval_ms: int = 0, operation: str = "monitor
     ],
 )
 def test_a_monitor_that_finds_something_has_not_failed(rc: int, target: int, interval_ms: int, kind: FactKind) -> None:
-    (found,) = result(rc, target, interval_ms)
-    assert found.kind is kind
+    (fact,) = result(rc, target, interval_ms)
+    assert fact.kind is kind
 
 
 def test_a_failed_monitor_records_the_last_healthy_time() -> None:
-    (found,) = result(7, 0, 10_000)
-    assert found.last_healthy_at == 49_900_000_000
+    (fact,) = result(7, 0, 10_000)
+    assert fact.last_healthy_at == 49_900_000_000
 
 
 @pytest.mark.parametrize(
@@ -105,5 +105,5 @@ def test_a_manual_confirmation_is_not_a_fencing(by_hand: bool, confirmed: bool, 
         confirmed=confirmed,
         by_hand=by_hand,
     )
-    (found,) = facts_of_entry(0, message)
-    assert found.kind is kind
+    (fact,) = facts_of_entry(0, message)
+    assert fact.kind is kind

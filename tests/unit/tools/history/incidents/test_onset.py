@@ -72,7 +72,7 @@ def test_an_unconfirmed_event_is_only_the_earliest_beginning() -> None:
     assert "counts from the event" in lines[-3] and lines[-1].startswith("In short: monitor")
 
 
-def test_events_stand_in_their_own_order_and_not_in_that_of_the_results() -> None:
+def test_events_are_listed_in_their_own_order_and_not_in_that_of_the_results() -> None:
     lines = account(runs(("web", "n1"), ("db", "n1")), failed(105, 0, resource="db"), failed(115, 15))
     assert [line.partition(" s  ")[2][:16] for line in lines[2:6]] == [
         "a process of web",
