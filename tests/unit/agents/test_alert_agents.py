@@ -1,4 +1,4 @@
-"""Tests of the alert agents in agents/alert, run against loopback servers with the environment that Pacemaker provides."""
+"""Tests of the agents in agents/alert, run against loopback servers with the environment that Pacemaker provides."""
 
 from __future__ import annotations
 
@@ -147,7 +147,7 @@ def test_an_agent_exits_with_tempfail_before_its_timeout(agent: str):
 
 @pytest.fixture
 def strict_python(tmp_path: Path) -> dict[str, str]:
-    """Make any Python version verify as strictly as 3.13, which by default rejects certificates made by plain openssl."""
+    """Make any Python verify as strictly as 3.13, which by default rejects certificates made by plain openssl."""
     (tmp_path / "sitecustomize.py").write_text(
         "import ssl\nmake = ssl.create_default_context\n\ndef strictly(*arguments, **options):\n"
         "    context = make(*arguments, **options)\n    context.verify_flags |= ssl.VERIFY_X509_STRICT\n"

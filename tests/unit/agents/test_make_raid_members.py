@@ -1,4 +1,4 @@
-"""Tests of ocf:heartbeat:makeRAID when disks were replaced or respond late, and `disks=` still lists the original ones."""
+"""Tests of ocf:heartbeat:makeRAID when disks were replaced or respond late, and `disks=` lists the original ones."""
 
 from __future__ import annotations
 

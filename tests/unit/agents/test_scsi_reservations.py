@@ -1,4 +1,4 @@
-"""Tests of the raw SCSI persistent reservation commands: what is sent to the disk, and how its replies are interpreted."""
+"""Tests of the raw SCSI persistent reservation commands: what is sent, and how the replies are interpreted."""
 
 from __future__ import annotations
 

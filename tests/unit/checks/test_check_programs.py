@@ -1,4 +1,7 @@
-"""Checks start programs only through `quorate.checks.programs.run`, which runs nothing that a less privileged user can change."""
+"""Checks start programs only through `quorate.checks.programs.run`.
+
+It runs nothing that a less privileged user can change.
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,6 @@
-"""Tests of API actions against a real manager core: the effects are previewed, and then exactly those are applied,
-once.
+"""Tests of API actions against a real manager core.
+
+The effects are previewed, and then exactly those are applied, once.
 """
 
 from __future__ import annotations
@@ -379,7 +380,7 @@ BANS = b"""<constraints><rsc_location id="b2" rsc="web" node="n2" score="-INFINI
 def test_effects_of_a_forced_reboot(
     tmp_path: Path, action: str, changes: Any, lost: tuple[int, ...], said: str
 ) -> None:
-    """The preview shows a loss of quorum, services failing back after the boot, and that no device can fence the node."""
+    """The preview shows a loss of quorum, failback after the boot, and that no device can fence the node."""
     backend = cluster(3)
     for xml, section in ((device("n1", "n2", "n3"), "resources"), *changes):
         backend.flush()  # so that each change gets its own ID

@@ -1,5 +1,6 @@
-"""Tests of the Prometheus text format and of the route that serves it. tests/contract/test_metrics.py uses a real
-Prometheus.
+"""Tests of the Prometheus text format and of the route that serves it.
+
+tests/contract/test_metrics.py uses a real Prometheus.
 """
 
 from __future__ import annotations

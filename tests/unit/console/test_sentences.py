@@ -1,6 +1,4 @@
-"""Every message that the console uses has a template in each language, and is passed the fields that the template
-names.
-"""
+"""Every console message has a template in each language, and is passed the fields that the template names."""
 
 from __future__ import annotations
 

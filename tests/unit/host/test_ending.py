@@ -15,9 +15,7 @@ from tests import REPO_ROOT
 
 @pytest.fixture
 def ended(monkeypatch: pytest.MonkeyPatch) -> list[bool]:
-    """Stub the fallback, which would reboot this machine, and return a list that records its `off` argument for each
-    call.
-    """
+    """Stub the fallback, which would reboot this machine, and return a list of its `off` arguments."""
     calls: list[bool] = []
     monkeypatch.setattr(clock, "in_own_pid_namespace", lambda: True)
     monkeypatch.setattr(realtime, "end_pid_namespace", lambda off: calls.append(off) or "not permitted")

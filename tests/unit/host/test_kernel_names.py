@@ -1,4 +1,7 @@
-"""Any user can choose the names of mounts, files and processes. None of them makes a reader raise or yields text that cannot be sent."""
+"""Any user can choose the names of mounts, files and processes.
+
+No such name makes a reader raise, or yields text that cannot be sent.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A process with locked memory has all its code resident, except for the unused parts of the cryptographic libraries."""
+"""A process with locked memory has all its code resident, except for unused parts of the crypto libraries."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""The reserves of the run directory and of the state directory, and the check that reports a full one, on a tmpfs of the test's own."""
+"""Tests of the reserves in the run and state directories, and of the check that reports a full one.
+
+They use a private tmpfs.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +27,10 @@ from quorate.model.messages import protocol
 
 @pytest.fixture
 def run(tmp_path: Path) -> Iterator[Path]:
-    """A directory on a small tmpfs. It is mounted in the namespace of a child, so that nothing stays mounted after a crash."""
+    """Yield a directory on a small tmpfs.
+
+    It is mounted in the namespace of a child, so that nothing stays mounted after a crash.
+    """
     script = 'mount -t tmpfs -o size=6m,nr_inodes=200 test "$0" && mkdir "$0/quorate" && echo ready && exec cat'
     command = ["unshare", "--mount", "sh", "-c", script, str(tmp_path)]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:

@@ -1,6 +1,4 @@
-"""Tests of the files that the peer RPC service provides to the console: certificates from one CA, and the access
-registry.
-"""
+"""Tests of the console's files from the peer RPC service: certificates from one CA, and the access registry."""
 
 from __future__ import annotations
 

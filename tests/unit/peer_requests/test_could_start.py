@@ -1,5 +1,6 @@
-"""A node reports what it could start, using the cluster's configuration and its own agents, without changing the
-machine.
+"""A node reports what it could start, using the cluster's configuration and its own agents.
+
+The check does not change the machine.
 """
 
 from __future__ import annotations

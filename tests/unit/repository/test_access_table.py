@@ -1,4 +1,4 @@
-"""The authorization table has every listening socket and every request type of the source, and the servers consult it."""
+"""The authorization table has every listening socket and request type in the source, and the servers consult it."""
 
 from __future__ import annotations
 
@@ -45,8 +45,11 @@ def sources() -> dict[str, str]:
 
 
 def count_opened(text: str) -> int:
-    """Count the calls that open a listening socket. One that only serves an open socket (`sock=`) does not count, nor does a socket's
-    own `bind`, which takes one argument."""
+    """Count the calls that open a listening socket.
+
+    A call that only serves an open socket (`sock=`) does not count, nor does a socket's own `bind`, which takes one
+    argument.
+    """
     calls = [node for node in ast.walk(ast.parse(text)) if isinstance(node, ast.Call)] if OPENING.search(text) else []
     names = [(getattr(call.func, "attr", None) or getattr(call.func, "id", ""), call) for call in calls]
     return sum(

@@ -106,7 +106,10 @@ def parses_raw_xml(source: str) -> bool:
 
 
 def reads_kernel_strictly(source: str) -> bool:
-    """Return whether a program's output, or a file in a module that knows /proc or /sys, is read as text without a choice of `errors`."""
+    """Return whether the source reads kernel or program output as text without setting `errors`.
+
+    Kernel output means any file in a module that mentions /proc or /sys.
+    """
     knows_kernel = bool(KERNEL_PATH.search(source))
     if "text=True" not in source and not (knows_kernel and re.search(r"read_text\(|\bopen\(", source)):
         return False

@@ -32,8 +32,9 @@ LAYERS = layer_numbers()
 
 
 def is_forbidden(package: str, name: str) -> bool:
-    """Return whether `package` must not name the module: it is a campaign, or in another package of the same or a
-    higher layer.
+    """Return whether `package` must not name the module.
+
+    That applies to campaigns, and to other packages of the same or a higher layer.
     """
     name = current_name(name) or name
     target = name.split(".")[1]

@@ -1,4 +1,4 @@
-"""The tables of tests/long.py name tests that exist, so that a rename cannot take a live failover out of `make test`."""
+"""The tests that tests/long.py names exist, so a rename cannot take a live failover out of `make test`."""
 
 import re
 

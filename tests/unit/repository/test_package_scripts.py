@@ -1,4 +1,4 @@
-"""Tests of the Debian maintainer scripts on a fake root directory: whose node they stop, and whose files they delete."""
+"""Tests of the Debian maintainer scripts on a fake root: whose node they stop, and whose files they delete."""
 
 from __future__ import annotations
 

@@ -36,8 +36,9 @@ def test_the_storage_below_the_services_outlives_them() -> None:
 
 @pytest.mark.parametrize("name", ["quorate", "quorate-remote"])
 def test_agent_dependencies_outlive_the_services(name: str) -> None:
-    """As with Pacemaker, administrators and the distribution's VM and LVM agents declare dependencies in drop-ins of
-    this target.
+    """Drop-ins of this target declare what agents need, as they do for Pacemaker.
+
+    Administrators and the distribution's VM and LVM agents write them.
     """
     lines = (UNIT.parent / f"{name}.service").read_text().splitlines()
     assert {"Wants=resource-agents-deps.target", "After=resource-agents-deps.target"} <= set(lines)
@@ -45,8 +46,9 @@ def test_agent_dependencies_outlive_the_services(name: str) -> None:
 
 @pytest.mark.parametrize("name", ["quorate", "quorate-remote"])
 def test_no_cgroup_controller_is_delegated(name: str) -> None:
-    """`Delegate=yes` would enable them, and on a kernel with CONFIG_RT_GROUP_SCHED the engine would get no real-time
-    priority.
+    """`Delegate=yes` would enable the controllers.
+
+    On a kernel with CONFIG_RT_GROUP_SCHED, the engine would then get no real-time priority.
     """
     lines = (UNIT.parent / f"{name}.service").read_text().splitlines()
     assert [line for line in lines if line.startswith("Delegate")] == ["Delegate="]

@@ -1,6 +1,4 @@
-"""The supervisor starts the console when quorate.toml enables it, even at run time, without touching the other
-children.
-"""
+"""The supervisor starts the console when quorate.toml enables it, even at run time, and leaves the others alone."""
 
 from __future__ import annotations
 

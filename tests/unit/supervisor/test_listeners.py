@@ -1,6 +1,4 @@
-"""The supervisor owns the listening sockets, so a port is never free while a child or the supervisor itself is
-replaced.
-"""
+"""The supervisor owns the listening sockets, so no port is free while a child or the supervisor is replaced."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Tests of the supervisor with fake children: restarts, clean shutdown, a hung manager, and the supervisor's own death."""
+"""Tests of the supervisor with fake children: restarts, clean shutdown, a hung manager, and its own death."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""An upgrade replaces the files under a running node, so its processes must already have loaded what they need later."""
+"""An upgrade replaces the files under a running node, so its processes must preload what they need later."""
 
 from __future__ import annotations
 

@@ -1,5 +1,6 @@
-"""Each error in a CIB is reported with its location, a remedy and Pacemaker's exit code, and starts nothing that it
-should not.
+"""Each error in a CIB is reported with its location, a remedy and Pacemaker's exit code.
+
+No error starts anything that should not run.
 """
 
 from __future__ import annotations

@@ -57,7 +57,7 @@ def test_a_manager_that_is_being_started_again_is_waited_for(tmp_path: Path) -> 
 
 
 def test_a_command_outlives_a_manager_that_ends(tmp_path: Path) -> None:
-    """Commands keep the default SIGPIPE action for `crm_mon | head`, so a closed connection must not raise that signal."""
+    """Commands keep the default SIGPIPE action for `crm_mon | head`, so a closed connection must not raise it."""
     code = """
 import signal, socket, sys
 from quorate.model.messages import protocol

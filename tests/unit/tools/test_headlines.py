@@ -1,4 +1,4 @@
-"""Tests of the headlines of `crm_mon` and `quorate status`: what is down, and what the next node loss would take down."""
+"""Tests of the headlines of `crm_mon` and `quorate status`: what is down, and what the next loss would take down."""
 
 from __future__ import annotations
 

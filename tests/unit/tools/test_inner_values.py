@@ -118,9 +118,7 @@ def test_groups_that_go_with_it_are_changed_whole(cib: Path) -> None:
 
 
 def test_a_stop_without_effect_is_reported(cib: Path) -> None:
-    """The stop of an unmanaged resource is only stored for later, so the user must not think that the service has
-    stopped.
-    """
+    """The stop of an unmanaged resource is only stored for later, so the user must not think that it has stopped."""
     history = """<status><node_state id="1" uname="n1" in_ccm="true" crmd="online" join="member" expected="member">
         <transient_attributes id="1"/><lrm id="1"><lrm_resources><lrm_resource id="srv" class="ocf" provider="heartbeat" type="Dummy">
         <lrm_rsc_op id="srv_last_0" operation="start" call-id="1" rc-code="0" op-status="0" interval="0"

@@ -1,4 +1,4 @@
-"""Settings that a schema has dropped, or that have no meaning where they are, are refused or reported as in Pacemaker."""
+"""Settings that a schema has dropped, or that are meaningless in context, are refused or reported as in Pacemaker."""
 
 from __future__ import annotations
 

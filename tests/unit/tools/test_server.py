@@ -410,8 +410,9 @@ def test_words_that_are_not_utf_8(tmp_path: Path) -> None:
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="being somebody else needs root")
 def test_unauthorized_users_cannot_take_connection_slots(server: ToolServer) -> None:
-    """Each connection holds one of CALLS_MAX slots until it sends its request, so agents would wait behind unauthorized
-    users.
+    """Each connection holds one of CALLS_MAX slots until it sends its request.
+
+    Agents would otherwise wait behind unauthorized users.
     """
     for directory in (Path(server.directory), *Path(server.directory).parents):
         if not directory.stat().st_mode & 0o001:

@@ -1,6 +1,4 @@
-"""Tests of `crm cluster remove`, crmsh's form of `quorate node remove`, with its exit codes, and of what `crm_node
---remove` leaves.
-"""
+"""Tests of `crm cluster remove`, crmsh's form of `quorate node remove`, and of what `crm_node --remove` leaves."""
 
 from __future__ import annotations
 

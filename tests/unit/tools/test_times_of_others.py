@@ -1,6 +1,4 @@
-"""A timestamp in the status section, from a ticket or a remote node's result, cannot keep others from reading the
-status.
-"""
+"""A bad timestamp from a ticket or a remote node's result cannot keep others from reading the status."""
 
 from __future__ import annotations
 

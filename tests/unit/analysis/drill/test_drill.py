@@ -1,5 +1,6 @@
-"""Tests of `quorate drill`: when it refuses, what it writes, and that the service returns home if a drill is stopped at
-any step.
+"""Tests of `quorate drill`: when it refuses, and what it writes.
+
+If a drill is stopped at any step, the service still returns home.
 """
 
 from __future__ import annotations

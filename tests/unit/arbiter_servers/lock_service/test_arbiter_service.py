@@ -1,5 +1,6 @@
-"""Tests of the lock service's queue: replies follow the write, a failed write grants nothing, and a disk failure stops
-the service.
+"""Tests of the lock service's queue.
+
+Replies follow the write, a failed write grants nothing, and a disk failure stops the service.
 """
 
 from __future__ import annotations

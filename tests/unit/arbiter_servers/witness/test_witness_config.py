@@ -1,4 +1,4 @@
-"""Tests of witness.toml, the witness's fence agents, its audit log, and the state that it reads from a node's manager."""
+"""Tests of witness.toml, the witness's fence agents, its audit log, and the state that it reads from a manager."""
 
 from __future__ import annotations
 

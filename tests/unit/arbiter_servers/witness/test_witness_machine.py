@@ -1,4 +1,4 @@
-"""Tests of the witness's decisions: which partition continues, which nodes are powered off, and who may request that."""
+"""Tests of the witness's decisions: which partition continues, which nodes are powered off, and on whose request."""
 
 from __future__ import annotations
 

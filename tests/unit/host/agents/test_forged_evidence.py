@@ -1,4 +1,4 @@
-"""What another user writes into a pid file or into the environment of a process is no evidence about a service or an agent."""
+"""A PID file or process environment that another user wrote is no evidence about a service or an agent."""
 
 from __future__ import annotations
 

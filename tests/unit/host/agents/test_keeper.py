@@ -1,6 +1,4 @@
-"""A service's processes are found after its start, moved out of login sessions, and killed if a stop leaves them
-behind.
-"""
+"""A service's processes are found after its start, moved out of login sessions, and killed if a stop leaves them."""
 
 from __future__ import annotations
 

@@ -141,9 +141,7 @@ def test_the_manager_runs_agents_only(rig: AgentRig, ran: Callable[[], list[str]
 
 
 def test_commands_run_agents_only(rig: AgentRig, ran: Callable[[], list[str]], monkeypatch: pytest.MonkeyPatch) -> None:
-    """`crm configure verify` on an untrusted file runs installed agents for their metadata, and nothing else that the
-    file names.
-    """
+    """`crm configure verify` on an untrusted file runs installed agents for metadata, and no other program."""
     environ = {"OCF_ROOT": str(rig.root / "ocf"), "CIB_file": str(rig.root / "cib.xml")}
     up = out_of(str(rig.root / "ocf/resource.d"), rig.root)
     monkeypatch.setattr(agents, "FENCE_DIRECTORIES", (str(rig.root / "fence"),))

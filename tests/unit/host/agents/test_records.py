@@ -30,8 +30,9 @@ def test_a_record_of_a_later_format_is_not_used(tmp_path: Path) -> None:
 
 
 def test_a_service_with_a_record_of_format_1_is_watched_and_gets_its_session(rig: AgentRig) -> None:
-    """A stop finds the workers of a crashed main process by its session ID, which can only be read while the process
-    lives.
+    """A stop finds the workers of a crashed main process by its session ID.
+
+    That ID can only be read while the process lives.
     """
     rig.ocf(ALONE)
     assert rig.exited(agent("start")).rc == 0

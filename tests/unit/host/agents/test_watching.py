@@ -227,8 +227,9 @@ def test_a_monitor_reports_whether_the_resource_can_only_be_polled(rig: AgentRig
 
 
 def test_no_foreign_descriptor_is_closed_after_shutdown(rig: AgentRig) -> None:
-    """The manager still writes to disk after the agent runner has closed, and a service that has just started is
-    checked once more.
+    """The manager still writes to disk after the agent runner has closed.
+
+    A service that has just started is also checked once more.
     """
     rig.ocf(ALONE)
 

@@ -114,7 +114,7 @@ def test_a_reply_is_read_as_mail_programs_send_it(
 
 
 class Manager:
-    """A fake manager that handles tokens like the real one: it makes the driver's check, and then accepts each ID once."""
+    """A fake manager that handles tokens like the real one: it makes the driver's check, and accepts each ID once."""
 
     def __init__(self, root: Path) -> None:
         self.root = root

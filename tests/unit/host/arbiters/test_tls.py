@@ -47,8 +47,9 @@ def strict(monkeypatch: pytest.MonkeyPatch) -> None:
 def _sign(
     directory: Path, name: str, issuer: str, signed_by: ec.EllipticCurvePrivateKey | None
 ) -> ec.EllipticCurvePrivateKey:
-    """Create a certificate like `openssl x509 -req`, or like `openssl req -x509` with one extension if `signed_by` is
-    None.
+    """Create a certificate like `openssl x509 -req`.
+
+    If `signed_by` is None, it is self-signed like `openssl req -x509` with one extension.
     """
     key = ec.generate_private_key(ec.SECP256R1())
     subject, by = (x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, common_name)]) for common_name in (name, issuer))

@@ -1,5 +1,6 @@
-"""Tests of the one-time trial of each arbiter: problems are reported, and a witness is queried without being sent this
-node's state.
+"""Tests of the one-time trial of each arbiter.
+
+Problems are reported, and a witness is queried without being sent this node's state.
 """
 
 from __future__ import annotations

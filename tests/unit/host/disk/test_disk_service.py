@@ -343,8 +343,9 @@ def test_another_machine_in_the_same_slot_is_found_and_nothing_is_granted(house:
 
 
 def test_the_old_disk_does_not_answer_for_its_replacement(house: House) -> None:
-    """The new settings apply but the process has not restarted yet, so its grant would come from a different disk than
-    the peer's.
+    """The new settings apply, but the process has not restarted yet.
+
+    Its grant would come from a different disk than the peer's.
     """
     house.start("n1")
     house.granted("n1")
@@ -445,9 +446,7 @@ def test_a_poison_pill_fences_the_node_and_the_sender_gets_confirmation(house: H
 
 
 def test_a_node_that_reaches_the_disk_late_is_not_assumed_off(house: House) -> None:
-    """The node has rebooted and runs services, but its slot still shows the previous boot when the poison pill is
-    written.
-    """
+    """The node has rebooted and runs services, but its slot still shows the previous boot when the pill is written."""
     house.start("n2", boot="1")
     house.until(lambda: house.asked("n2", Operation.LOOK).verdict is Verdict.FREE)
     house.stop("n2")
@@ -617,7 +616,7 @@ def test_init_refuses_a_file_system_that_begins_late(house: House, at: int) -> N
 
 
 def test_init_refuses_what_another_machine_writes_even_with_force(house: House) -> None:
-    """It could be the disk of another cluster, whose key is unknown here, or a file system that is mounted elsewhere."""
+    """It could be another cluster's disk, whose key is unknown here, or a file system that is mounted elsewhere."""
     path = house.place / "other"
     path.write_bytes(bytes(DISK_BYTES))
     disk_setup.create_disk(path, "other", (1,), (form.derive_key(b"o" * 32),))

@@ -1,4 +1,4 @@
-"""Settings and Corosync configurations that do not match are refused with an explanation, at startup and at run time."""
+"""Mismatched settings and Corosync configurations are refused with an explanation, at startup and at run time."""
 
 from __future__ import annotations
 

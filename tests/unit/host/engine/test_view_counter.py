@@ -16,8 +16,9 @@ from tests.waiting import PATIENCE_SECONDS
 
 
 class Disk:
-    """A directory that keeps only what was flushed: contents after an fsync of the file, and names after an fsync of
-    the directory.
+    """A directory that keeps only what was flushed.
+
+    Contents need an fsync of the file, and names need an fsync of the directory.
     """
 
     def __init__(self, directory: Path) -> None:

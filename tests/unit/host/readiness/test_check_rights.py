@@ -1,5 +1,6 @@
-"""A readiness check runs a service's programs with no more privileges than the users who can change them, and discards
-their writes.
+"""A readiness check runs a service's programs with no more privileges than the users who can change them.
+
+Whatever the programs write is discarded.
 """
 
 from __future__ import annotations

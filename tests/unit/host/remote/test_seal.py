@@ -1,5 +1,6 @@
-"""Tests of the encrypted connection to a remote node: only a holder of its key can connect or send anything that is
-read.
+"""Tests of the encrypted connection to a remote node.
+
+Only a holder of its key can connect or send anything that is read.
 """
 
 from __future__ import annotations

@@ -33,7 +33,7 @@ def groups(path: Path, request: protocol.Request) -> tuple[str, ...]:
 
 
 def stranger(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Make every client appear as another user than the manager's, in the groups FIRST, SECOND and one without a name."""
+    """Make every client appear as a user other than the manager's, in FIRST, SECOND and a group without a name."""
     monkeypatch.setattr(ipc, "peer_of", lambda connection: (os.getpid(), 4_711, FIRST.gr_gid))
     monkeypatch.setattr(ipc, "is_in_group", lambda *_: True)
     monkeypatch.setattr(ipc, "peer_groups", lambda connection: (SECOND.gr_gid, NOBODYS))

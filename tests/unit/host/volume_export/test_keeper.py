@@ -1,5 +1,6 @@
-"""Tests of the agent together with the keeper, on a fake kernel made of directories: exit codes, bad parameters and
-keeper restarts.
+"""Tests of the agent together with the keeper: exit codes, bad parameters and keeper restarts.
+
+The kernel is faked with directories.
 """
 
 from __future__ import annotations
@@ -51,10 +52,10 @@ def test_a_known_front_needs_one_request_and_most_notifications_none(
         "quorate.host.volume_export.keeper.IDLE_EXIT_DELAY_NS", PATIENCE_SECONDS * SECOND
     )  # the next action may come late
     node.start_keeper()
-    assert node.agent("monitor", serial="wrong")[0] == 6  # with a changed parameter, the full request is sent
+    assert node.agent("monitor", serial="wrong")[0] == 6  # the front is unknown, so the full request is sent
     assert node.agent("start") == (0, "")
     assert node.agent("monitor", serial="wrong") == (0, "")
-    # This notification changes nothing that must be recorded.
+    # A value that would need escaping in JSON does not break the request.
     assert node.agent("monitor", CRM_meta_notify_inactive_resource='"') == (
         0,
         "",

@@ -1,5 +1,6 @@
-"""Tests of what the export steps do to the kernel (tables, targets, sessions), on two fake controllers made of
-directories.
+"""Tests of what the export steps do to the kernel: tables, targets and sessions.
+
+The two controllers are faked with directories.
 """
 
 from __future__ import annotations

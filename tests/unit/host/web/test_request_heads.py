@@ -41,7 +41,7 @@ async def page(request: Request) -> Response:
 
 
 def answered(raw: bytes) -> tuple[int, str]:
-    """Return the status and body of the reply from the server that the console, metrics, lock service and witness use."""
+    """Return the status and body of the reply from the server behind the console, metrics, lock service and witness."""
 
     async def main() -> bytes:
         server = make_server(Starlette(routes=[Route("/", page, methods=["GET", "POST"])]))

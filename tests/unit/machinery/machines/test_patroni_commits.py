@@ -1,5 +1,6 @@
-"""Tests of how the Patroni soak test reads the writers' logs: it detects two primaries, and does not mistake a failover
-for them.
+"""Tests of how the Patroni soak test reads the writers' logs.
+
+It detects two primaries, and does not mistake a failover for them.
 """
 
 from __future__ import annotations

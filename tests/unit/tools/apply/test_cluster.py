@@ -1,5 +1,6 @@
-"""Tests of `quorate apply` against a manager: settings and nodes, clusters that must not be changed, and concurrent
-changes.
+"""Tests of `quorate apply` against a manager.
+
+They cover settings and nodes, clusters that must not be changed, and concurrent changes.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The doctor names a port that the firewall blocks, with the command that opens it, and never a port that may be open."""
+"""The doctor names a port that the firewall blocks, with the command to open it, but no port that may be open."""
 
 from __future__ import annotations
 

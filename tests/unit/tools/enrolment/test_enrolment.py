@@ -1,6 +1,4 @@
-"""Tests of `quorate invite` and `quorate join`: their decisions, the protocol over loopback, and both commands end to
-end.
-"""
+"""Tests of `quorate invite` and `quorate join`: their decisions, the protocol over loopback, and full runs."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Tests of `quorate explain` and `quorate dot`: each cause is named correctly, and each suggested change was simulated."""
+"""Tests of `quorate explain` and `quorate dot`: causes are named correctly, and suggestions were simulated."""
 
 from __future__ import annotations
 
@@ -152,7 +152,7 @@ STOPPED = meta("a", target_role="Stopped")
         '<rsc_colocation id="o" rsc="a" with-rsc="b" score="INFINITY"/>',
     ],
 )
-def test_a_resource_that_waits_for_a_stopped_one_needs_only_its_start(constraint: str) -> None:
+def test_a_resource_that_waits_for_a_stopped_one_gets_only_helpful_suggestions(constraint: str) -> None:
     view, moves = asked(scenario(primitive("b", STOPPED) + primitive("a"), constraint), "a")
     assert view.node is None or view.not_running
     assert {(move.kind, move.subject) for move in moves} == {

@@ -1,5 +1,6 @@
-"""The next step that `quorate init` and `quorate join` print starts a service where there is one, not a foreground
-process.
+"""The next step that `quorate init` and `quorate join` print starts a service, where there is one.
+
+It does not start a foreground process in the user's terminal.
 """
 
 from __future__ import annotations

@@ -51,7 +51,7 @@ def setup(machine: Path, *words: str) -> str:
 
 
 def placed(machine: Path) -> dict[str, str]:
-    """Return the files outside the installation, with the target of each link and the last line of each regular file."""
+    """Return the files outside the installation, with each link's target and each regular file's last line."""
     entries = {}
     for directory, _, names in os.walk(machine):
         for path in (Path(directory, name) for name in names):
@@ -225,8 +225,9 @@ def accounts(machine: Path) -> dict[str, list[str]]:
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can make users")
 def test_the_users_and_the_group_that_the_docs_name_are_made(machine: Path) -> None:
-    """Without them, `usermod -a -G haclient USER` fails on a machine that never had Pacemaker, and the answer receiver
-    stays root.
+    """A machine that never had Pacemaker lacks these accounts.
+
+    Without them, `usermod -a -G haclient USER` fails and the answer receiver stays root.
     """
     (machine / "etc").mkdir()
     (machine / "etc/passwd").write_text("root:x:0:0::/root:/bin/sh\n")
@@ -261,7 +262,7 @@ NEEDRESTART = REPO_ROOT / "packages/needrestart"
 
 @pytest.mark.parametrize("unit", sorted(unit_file.name for unit_file in (NEEDRESTART.parents[1] / "systemd").iterdir()))
 def test_needrestart_moves_no_service(unit: str) -> None:
-    """After an update of libc or OpenSSL, needrestart restarts each unit unless there is a script with the unit's name."""
+    """After a libc or OpenSSL update, needrestart restarts each unit unless there is a script with the unit's name."""
     program = NEEDRESTART / unit
     assert os.access(program, os.X_OK)
     if unit in ("quorate.service", "quorate-remote.service"):

@@ -1,4 +1,4 @@
-"""Tests of importing corosync.conf in its historical formats: the resulting settings, and the notes that are printed."""
+"""Tests of importing corosync.conf in its historical formats: the resulting settings, and the printed notes."""
 
 from __future__ import annotations
 

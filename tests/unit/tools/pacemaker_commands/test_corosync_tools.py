@@ -1,5 +1,4 @@
-"""Tests of corosync-quorumtool, -cfgtool and -cmapctl on the embedded engine, and of when the real commands run
-instead.
+"""Tests of corosync-quorumtool, -cfgtool and -cmapctl on the embedded engine, and of when the real ones run.
 
 tests/cluster/test_corosync_tools.py compares the output formats with the real commands.
 """

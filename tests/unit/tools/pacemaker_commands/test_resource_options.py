@@ -1,6 +1,4 @@
-"""Tests of Pacemaker 3's crm_resource options: element attributes, clone instances, colocation loops, health and
-digests.
-"""
+"""Tests of Pacemaker 3's crm_resource: element attributes, clone instances, colocation loops, health and digests."""
 
 from __future__ import annotations
 

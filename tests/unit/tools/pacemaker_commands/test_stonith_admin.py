@@ -1,6 +1,4 @@
-"""Tests of stonith_admin: manual device queries, the history and its cleanup, and options that belong in the
-configuration.
-"""
+"""Tests of stonith_admin: device queries, the history and its cleanup, and options that belong in the CIB."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Tests of `quorate init --engine corosync`, and of how `quorate check` judges Corosync's configuration file and key."""
+"""Tests of `quorate init --engine corosync`, and of how `quorate check` judges corosync.conf and the key."""
 
 from __future__ import annotations
 

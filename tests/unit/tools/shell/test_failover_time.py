@@ -1,6 +1,4 @@
-"""Tests of the `failover-time` option in the shell and the commands: its values, and when a new cluster's `auto` is
-kept.
-"""
+"""Tests of `failover-time` in the shell and the commands: its values, and when a new cluster's `auto` is kept."""
 
 from __future__ import annotations
 

@@ -190,8 +190,9 @@ def test_each_step_has_the_time_that_its_agent_advises(pair: Controllers, export
 
 
 def test_the_commands_for_empty_disks_are_complete(pair: Controllers) -> None:
-    """A mirrored journal is writable only on its primary, and a volume group that udev activates keeps the array from
-    stopping.
+    """A mirrored journal is writable only on its primary.
+
+    A volume group that udev activates keeps the array from stopping.
     """
     disks = ("--disks", DISKS, "--volume", "lun:500G", "--home", A, "--export", "iscsi")
     for journal, mirror in (("/dev/drbd11", "minor-11"), ("/dev/drbd/by-res/cache/0", "cache")):

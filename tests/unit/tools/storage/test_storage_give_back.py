@@ -1,4 +1,4 @@
-"""Tests of `quorate storage status` and `give-back`: what they print, what they refuse, and that no constraint is left."""
+"""Tests of `quorate storage status` and `give-back`: their output and refusals, and that no constraint is left."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Storage sets made by `quorate storage create` of release 0.1.0 still start, move, are taken over, and can be changed."""
+"""Storage sets that release 0.1.0 created still start, move, are taken over, and can be changed."""
 
 from __future__ import annotations
 

@@ -1,6 +1,4 @@
-"""Tests of the scheduler's transitions for a configuration written by `quorate storage create`: scenarios D2, D3 and
-D4.
-"""
+"""Tests of the transitions for a configuration written by `quorate storage create`: scenarios D2, D3 and D4."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Tests of `quorate store status --patroni`: the configuration lines that it prints, and the problems that it reports."""
+"""Tests of `quorate store status --patroni`: the configuration that it prints, and the problems that it reports."""
 
 from __future__ import annotations
 

@@ -1,6 +1,4 @@
-"""Tests of incident reports: which facts belong together, which services were unavailable for how long, and what is
-over.
-"""
+"""Tests of incident reports: which facts belong together, what was unavailable for how long, and what is over."""
 
 from __future__ import annotations
 
