@@ -79,7 +79,7 @@ asyncio.run(main())
 @pytest.mark.parametrize(
     "room", ["quorate.core.manager", "quorate.core.controller", "quorate.simulation", "quorate.analysis"]
 )
-def test_unneeded_modules_are_not_loaded(room: str) -> None:
+def test_what_it_does_not_need_is_not_loaded(room: str) -> None:
     result = subprocess.run([sys.executable, "-c", PROGRAM, room], capture_output=True, text=True, check=True)
     assert result.stdout.strip() == "[]"
 

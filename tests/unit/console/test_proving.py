@@ -109,7 +109,7 @@ def test_a_timeout_or_crash_of_the_worker_is_reported(
     proved(monkeypatch, tmp_path, program, work)
 
 
-def test_the_real_worker_simulates_faults(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_the_worker_plays_faults_and_compares(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     async def work(found: LiveCluster) -> None:
         await found.prove(ROOT)
         (nothing,) = (await ended(found)).faults

@@ -21,7 +21,7 @@ def wrong(command: str) -> str:
     return ""
 
 
-def test_every_printed_command_is_valid() -> None:
+def test_every_printed_command_is_one() -> None:
     mentions = printed()
     assert len({mention.text for mention in mentions}) > 120  # make sure that the search finds them
     assert [

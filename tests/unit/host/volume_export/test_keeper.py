@@ -55,7 +55,7 @@ def test_a_known_front_needs_one_request_and_most_notifications_none(
     assert node.agent("monitor", serial="wrong")[0] == 6  # the front is unknown, so the full request is sent
     assert node.agent("start") == (0, "")
     assert node.agent("monitor", serial="wrong") == (0, "")
-    # A value that would need escaping in JSON does not break the request.
+    # A value that would need escaping in JSON falls back to the full agent.
     assert node.agent("monitor", CRM_meta_notify_inactive_resource='"') == (
         0,
         "",
