@@ -1,4 +1,4 @@
-"""The decision which processes belong to a service, over plain records."""
+"""Tests for deciding which processes belong to a service, using plain process records."""
 
 from __future__ import annotations
 
@@ -83,7 +83,7 @@ def test_the_report_of_what_is_left_running_is_bounded_and_harmless() -> None:
     processes = {f"r{number}": ["7 (\x1b[2J\n" + "x" * 200 + ")"] * 10 for number in range(100)}
     value = left_running.format_attribute(processes)
     assert value is not None and len(value) < 8000
-    for text in (value, json.dumps(processes)):  # the second is from a remote node that bounds nothing
+    for text in (value, json.dumps(processes)):  # the second is from a remote node that applies no limits
         lines = [in_words(sentence) for sentence in left_running.status_messages("n1", text)]
         assert len(lines) == left_running.RESOURCES_MAX
         assert all(line.isprintable() and len(line) < 400 and line.endswith("...") for line in lines)
@@ -92,5 +92,5 @@ def test_the_report_of_what_is_left_running_is_bounded_and_harmless() -> None:
 
 
 @pytest.mark.parametrize("value", [None, "", "[]", '{"r": 1}', "{"])
-def test_a_report_that_cannot_be_read_says_nothing(value: str | None) -> None:
+def test_an_unreadable_report_is_ignored(value: str | None) -> None:
     assert left_running.status_messages("n1", value) == []

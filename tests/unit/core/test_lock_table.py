@@ -1,4 +1,4 @@
-"""The lock table: grants, refusals, tokens, epochs, restarts."""
+"""Tests for the lock table: grants, refusals, tokens, epochs and restarts."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def test_a_free_lock_is_granted_with_a_new_token():
     assert (reply.outcome, reply.lock.token, reply.lock.expires_at) == (LockOutcome.GRANTED, 101, 8_005 * MS)
 
 
-def test_another_is_refused_until_the_lease_has_run_out_and_then_gets_a_higher_token():
+def test_another_client_is_refused_until_the_lease_has_expired_and_then_gets_a_higher_token():
     locks = table()
     first = locks.handle(ask(ACQUIRE), 0).lock
     refused = locks.handle(ask(ACQUIRE, "n2"), 7_999 * MS)
@@ -48,13 +48,13 @@ def test_a_lease_is_never_made_shorter():
     locks.handle(ask(ACQUIRE), 0)
     shorter = locks.handle(ask(RENEW, token=101, ttl_ms=1_000), 1_000 * MS).lock
     assert shorter.expires_at == 8_000 * MS
-    assert shorter.lease_ms == 7_000  # what must be waited for after a restart
+    assert shorter.lease_ms == 7_000  # the wait that is needed after a restart
 
 
 @pytest.mark.parametrize(
     ("owner", "token", "at_ms"), [("n1", 100, 10), ("n1", 102, 10), ("n2", 101, 10), ("n1", 101, 8_000)]
 )
-def test_renewing_needs_the_owner_its_token_and_a_lease_that_is_out(owner: str, token: int, at_ms: int):
+def test_renewing_needs_the_owner_its_token_and_a_live_lease(owner: str, token: int, at_ms: int):
     locks = table()
     locks.handle(ask(ACQUIRE), 0)
     assert locks.handle(ask(RENEW, owner, token=token), at_ms * MS).outcome is LockOutcome.LOST
@@ -67,7 +67,7 @@ def test_a_released_lock_is_free_at_once_and_releasing_twice_is_no_error():
     assert locks.handle(ask(RELEASE, token=101), MS).outcome is LockOutcome.FREE
     assert locks.handle(ask(LOOK), MS).outcome is LockOutcome.FREE
     assert locks.handle(ask(ACQUIRE, "n2"), MS).outcome is LockOutcome.GRANTED
-    assert locks.handle(ask(RELEASE, token=101), MS).outcome is LockOutcome.LOST  # another has it now
+    assert locks.handle(ask(RELEASE, token=101), MS).outcome is LockOutcome.LOST  # another client holds it now
 
 
 def test_a_release_that_comes_late_does_not_end_the_owners_next_lease():
@@ -80,14 +80,15 @@ def test_a_release_that_comes_late_does_not_end_the_owners_next_lease():
 
 
 @pytest.mark.parametrize(("lineage", "epoch"), [(3, 6), (2, 99), (0, 0)])
-def test_who_comes_with_an_older_configuration_is_refused_whoever_it_is(lineage: int, epoch: int):
+def test_a_client_with_an_older_configuration_is_always_refused(lineage: int, epoch: int):
     locks = table()
     locks.handle(ask(ACQUIRE, lineage=3, epoch=7), 0)
     older = {"lineage": lineage, "epoch": epoch}
     assert locks.handle(ask(RENEW, token=101, **older), MS).outcome is LockOutcome.STALE
     assert locks.handle(ask(ACQUIRE, **older), MS).outcome is LockOutcome.STALE
     assert locks.handle(ask(ACQUIRE, "n2", **older), 9_000 * MS).outcome is LockOutcome.STALE  # also when it is free
-    assert locks.handle(ask(RELEASE, token=101, **older), MS).outcome is LockOutcome.RELEASED  # that gives only up
+    # A release only gives something up.
+    assert locks.handle(ask(RELEASE, token=101, **older), MS).outcome is LockOutcome.RELEASED
 
 
 def test_a_newer_configuration_waits_for_the_lease_as_well_and_is_recorded_only_when_granted():
@@ -99,7 +100,7 @@ def test_a_newer_configuration_waits_for_the_lease_as_well_and_is_recorded_only_
     assert (taken.outcome, taken.lock.lineage, taken.lock.epoch) == (LockOutcome.GRANTED, 4, 1)
 
 
-def test_after_a_restart_nothing_new_is_granted_until_every_lease_may_have_run_out():
+def test_after_a_restart_nothing_new_is_granted_until_every_lease_may_have_expired():
     stored = (
         Lock(name="web", owner="n1", token=90, lease_ms=8_000),
         Lock(name="db", owner="n2", token=91, lease_ms=20_000),
@@ -127,14 +128,14 @@ def test_a_new_store_waits_although_it_knows_of_no_lease():
 
 
 def test_in_doubt_the_recorded_owner_gets_more_time_only_for_the_token_that_it_still_has():
-    """The disk is an old one: since then n2 may have had the lock, and may have it now."""
+    """The disk is outdated. n2 may have held the lock since, and may hold it now."""
     locks = table(Lock(name="web", owner="n1", token=90, lease_ms=8_000), settle_ms=60_000)
     for request in (ask(ACQUIRE), ask(ACQUIRE, token=89), ask(ACQUIRE, "n2"), ask(ACQUIRE, "n2", token=90)):
         reply = locks.handle(request, 1_000 * MS)
         assert (reply.outcome, reply.wait_ms) == (LockOutcome.SETTLING, 59_000)
     assert locks.handle(ask(RENEW, token=90), 1_000 * MS).outcome is LockOutcome.GRANTED
     assert locks.handle(ask(ACQUIRE, token=90), 1_000 * MS).lock.token == 101
-    assert locks.handle(ask(ACQUIRE, token=101), 9_000 * MS).outcome is LockOutcome.SETTLING  # that lease has run out
+    assert locks.handle(ask(ACQUIRE, token=101), 9_000 * MS).outcome is LockOutcome.SETTLING  # that lease has expired
     assert locks.handle(ask(ACQUIRE, "n2"), 60_000 * MS).outcome is LockOutcome.GRANTED
 
 
@@ -149,7 +150,7 @@ def test_tokens_go_on_above_the_highest_on_the_disk():
     assert locks.handle(ask(ACQUIRE), 0).lock.token == 501
 
 
-def test_what_did_not_get_to_the_disk_is_undone_but_its_token_is_not_given_again():
+def test_a_change_that_was_not_stored_is_undone_but_its_token_is_not_reused():
     locks = table()
     locks.handle(ask(ACQUIRE), 0)
     locks.undo(locks.take_changes())
@@ -157,7 +158,7 @@ def test_what_did_not_get_to_the_disk_is_undone_but_its_token_is_not_given_again
     assert locks.handle(ask(ACQUIRE, "n2"), 0).lock.token == 102
 
 
-def test_there_is_room_for_so_many_locks_and_looking_takes_none():
+def test_the_number_of_locks_is_limited_and_a_query_takes_no_slot():
     locks = table(locks_max=1)
     assert locks.handle(LockRequest(lock="other", operation=LOOK, owner="n1"), 0).outcome is LockOutcome.FREE
     assert locks.handle(ask(ACQUIRE), 0).outcome is LockOutcome.GRANTED

@@ -1,4 +1,4 @@
-"""The plain interface's words, as scripts expect them (S5)."""
+"""Tests for the replies of the plain lock interface, as scripts expect them (scenario S5)."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ MS = 1_000_000
 
 
 class Script:
-    """Two clients, a and b, at instants in milliseconds."""
+    """Two clients, a and b, that send requests at given times in milliseconds."""
 
     def __init__(self, *locks: Lock, settle_ms: int = 0) -> None:
         self.table = LockTable(locks=locks, last_token=0, now=0, settle_ms=settle_ms)
@@ -53,7 +53,7 @@ def test_the_holder_may_come_back_late_as_long_as_nobody_has_taken_it():
     assert script("b", "lock", 21_000) == (403, "lock is hold by other")
 
 
-def test_after_a_restart_the_other_waits_and_the_holder_goes_on():
+def test_after_a_restart_the_other_waits_and_the_holder_continues():
     script = Script(Lock(name="default", owner="a", token=1, lease_ms=8_000))
     assert script("b", "lock", 7_999) == (403, "lock is hold by other")
     assert script("a", "updatelock", 7_999) == (200, "ok,update")

@@ -1,4 +1,6 @@
-"""Facts that this machine's kernel cannot make, and facts of which no sentence may come. The others are in tests/contract."""
+"""Tests for diagnosing slow actions from samples that a test cannot get from the real kernel, or that must give no
+diagnosis. The other cases are in tests/contract.
+"""
 
 from __future__ import annotations
 
@@ -40,8 +42,8 @@ def changed(process: ProcessSample, **fields: object) -> ProcessSample:
 
 
 def look(*processes: ProcessSample, **device: object) -> WaitSample:
-    found = msgspec.structs.replace(BlockDevice(name="/dev/mapper/data", completed_requests=9), **device)
-    return WaitSample(main_pid=1, window_ms=1000, processes=(SHELL, *processes), devices={"253:0": found})
+    disk = msgspec.structs.replace(BlockDevice(name="/dev/mapper/data", completed_requests=9), **device)
+    return WaitSample(main_pid=1, window_ms=1000, processes=(SHELL, *processes), devices={"253:0": disk})
 
 
 @pytest.mark.parametrize(
@@ -86,13 +88,13 @@ def look(*processes: ProcessSample, **device: object) -> WaitSample:
     ],
 )
 def test_the_cause_of_slowness_has_its_sentence(seen: WaitSample, text: str) -> None:
-    found = diagnose_wait(seen)
-    assert found is not None and in_words(found.said) == text
+    diagnosis = diagnose_wait(seen)
+    assert diagnosis is not None and in_words(diagnosis.said) == text
 
 
 def readers(*more: ProcessSample) -> WaitSample:
-    """Twenty of a service that all read from one pipe, into which each of them may write, as of `make -j`."""
-    everybody = [*range(10, 30), *(each.pid for each in more)]
+    """Return a sample of twenty processes that all read from one pipe and may all write to it, as with `make -j`."""
+    everybody = [*range(10, 30), *(process.pid for process in more)]
     first = ProcessSample(pid=2, parent=1, name="make", states="SSSS", call="read", awaited_pids=tuple(everybody))
     many = [
         ProcessSample(
@@ -101,35 +103,37 @@ def readers(*more: ProcessSample) -> WaitSample:
             name="make",
             states="SSSS",
             call="read",
-            awaited_pids=(2, *(each for each in everybody if each != pid)),
+            awaited_pids=(2, *(process for process in everybody if process != pid)),
         )
         for pid in range(10, 30)
     ]
     return look(first, *many, *more, is_suspended=True, completed_requests=0)
 
 
-def test_processes_that_all_wait_for_each_other_are_judged_once() -> None:
-    """One after the other, there are more ways through them than anybody can go."""
+def test_processes_that_all_wait_for_each_other_are_visited_once() -> None:
+    """There are far too many paths through them to follow each one."""
     assert diagnose_wait(readers()) is None
-    found = diagnose_wait(readers(changed(CAT, pid=30, parent=10)))
+    diagnosis = diagnose_wait(readers(changed(CAT, pid=30, parent=10)))
     assert (
-        found is not None and found.code == "disk-suspended" and found.subject == ("disk-suspended", "/dev/mapper/data")
+        diagnosis is not None
+        and diagnosis.code == "disk-suspended"
+        and diagnosis.subject == ("disk-suspended", "/dev/mapper/data")
     )
 
 
-def test_a_process_of_which_not_all_moments_are_known() -> None:
-    """It was found at the end of a socket before it was known to belong to the operation."""
+def test_a_process_with_incomplete_samples() -> None:
+    """It was found at the other end of a socket before it was known to belong to the operation."""
     child = ProcessSample(pid=2, parent=1, name="sh", states="RR", cpu_ms=900)
     assert diagnose_wait(look(child)) is None
-    found = diagnose_wait(look(child, changed(child, pid=3, states="RRRR")))
-    assert found is not None and found.code == "busy"
+    diagnosis = diagnose_wait(look(child, changed(child, pid=3, states="RRRR")))
+    assert diagnosis is not None and diagnosis.code == "busy"
 
 
 @pytest.mark.parametrize(
     "seen",
     [
         look(),
-        look(CURL, SLEEP),  # which of them is waited for?
+        look(CURL, SLEEP),  # which of them is awaited?
         look(changed(CURL, sockets=(*CURL.sockets, Socket(kind="tcp", state="open", peer="10.0.0.8:80")))),  # of whom?
         look(changed(CAT, states="DSDR")),  # it works
         look(changed(CAT, kernel_stack=("rwsem_down_write_slowpath",))),  # another process has the file

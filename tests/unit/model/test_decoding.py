@@ -1,4 +1,6 @@
-"""Whatever is wrong with JSON or msgpack is a DecodeError, and names from the kernel become text that can be sent."""
+"""Tests that every fault in JSON or msgpack is a DecodeError, and that names from the kernel become text that can be
+sent.
+"""
 
 from __future__ import annotations
 
@@ -48,22 +50,22 @@ def test_an_attribute_is_bounded_and_has_only_characters() -> None:
     assert decode_attribute('["\\uffff\\u00e9"]', list[str]) == ["\ufffd\u00e9"]
 
 
-def test_bytes_of_a_name_that_are_no_text_are_written_out() -> None:
+def test_bytes_of_a_name_that_are_not_text_are_escaped() -> None:
     assert kernel.decode_name(b"caf\xe9") == kernel.decode_name(os.fsdecode(b"caf\xe9")) == "caf\\xe9"
 
 
-def test_a_pid_file_whose_name_is_no_text_is_passed_over(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_pid_file_whose_name_is_not_text_is_skipped(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for name in (b"caf\xe9.pid", b"web.pid"):
         (tmp_path / os.fsdecode(name)).write_text(f"{os.getpid()}\n")
     monkeypatch.setattr(survey, "PID_DIRECTORY", str(tmp_path))
     assert list(survey.find_pid_files(lambda path: False)) == [str(tmp_path / "web.pid")]
 
 
-def test_link_faults_that_are_not_sound_count_as_none() -> None:
+def test_malformed_link_faults_count_as_none() -> None:
     assert link_faults.decode_faults('[["small-mtu","a","n2",0,"",' + "[" * 3000) == ()
     assert link_faults.decode_faults(f'[["small-mtu","a","n2",{10**30}]]') == ()
 
 
-def test_names_are_written_out_at_every_depth() -> None:
+def test_names_are_escaped_at_every_depth() -> None:
     name = os.fsdecode(b"caf\xe9")
     assert kernel.decode_names({name: [(name, 1, None)]}) == {"caf\\xe9": [["caf\\xe9", 1, None]]}

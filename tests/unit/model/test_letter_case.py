@@ -1,4 +1,4 @@
-"""NODE1 is node1, wherever people, files and hypervisors write it."""
+"""Tests that node names are case-insensitive in commands, files and hypervisors: NODE1 is node1."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from tests.unit.core.manager.rig import ManagerRig
 from tests.unit.core.scheduler.schedule_helpers import actions
 
 
-def test_each_name_is_found_in_whatever_letters() -> None:
+def test_each_name_is_found_in_any_case() -> None:
     ports = ByNodeName({"Node1": "7", "node2": "8", "NODE2": "9"})
     assert (ports["node1"], ports.get("NODE1"), ports.get("node3"), "nOdE1" in ports, "node3" in ports) == (
         "7",
@@ -46,7 +46,7 @@ def test_a_device_fences_the_node_that_it_lists_in_capitals() -> None:
     assert results(rig)[0].confirmed
 
 
-def test_a_hypervisor_has_its_own_letters() -> None:
+def test_a_hypervisor_has_its_own_letter_case() -> None:
     rig = rig_with(device("f"))
     lost(rig)
     want(rig)
@@ -57,13 +57,13 @@ def test_a_hypervisor_has_its_own_letters() -> None:
 
 def test_bans_mean_the_node() -> None:
     ban = '<rsc_location id="ban" rsc="{}" node="N1" score="-INFINITY"/>'
-    (found,) = read_devices(cib_with(resources=device("f"), constraints=ban.format("f")))
-    assert found.banned_nodes == {"n1"}
+    (parsed,) = read_devices(cib_with(resources=device("f"), constraints=ban.format("f")))
+    assert parsed.banned_nodes == {"n1"}
     by_name = scheduled(primitive("web"), '<rsc_location id="ban" rsc="web" node="N1" score="-INFINITY"/>', nodes=2)
     assert ("web_start_0", "n2") in actions(by_name)
 
 
-def test_who_asks_in_capitals_means_the_node() -> None:
+def test_a_request_in_capitals_means_the_node() -> None:
     node = ManagerRig("n1", "n2")
     node.form(2)
     assert node.ask(protocol.AttributeSet(serial=1, request="a", name="rack", value="7", node="N1")).rc == 0

@@ -1,4 +1,6 @@
-"""Parsers accept or reject huge numbers and long texts without an unexpected exception, and without much work."""
+"""Tests that parsers accept or reject huge numbers and long texts without an unexpected exception, and without much
+work.
+"""
 
 from __future__ import annotations
 

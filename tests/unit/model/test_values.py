@@ -1,4 +1,6 @@
-"""Words of the configuration: what Pacemaker 2.1.5 makes of each (crm_simulate and crm_verify were asked)."""
+"""Tests that configuration values are parsed as Pacemaker 2.1.5 parses them, according to crm_simulate and
+crm_verify.
+"""
 
 from __future__ import annotations
 
@@ -90,14 +92,14 @@ def test_meta_attributes_are_read_as_values_of_their_type(name: str, text: str |
     assert resource_option_value(name, text) == value
 
 
-def test_nobody_else_keeps_a_list_of_true_and_false() -> None:
-    """Of the configuration's words; the simulator's checkers judge by lists of their own."""
+def test_no_other_module_keeps_a_list_of_true_and_false() -> None:
+    """This is about the boolean values of the configuration. The simulator's checkers use their own lists."""
     lists = re.compile(
         r"""["'](true|false)["'], ?["'](yes|no|on|off|y|n)["']|["'](yes|no|on|off|y|n|1|0)["'], ?["'](true|false)["']"""
     )
-    found = [
+    paths = [
         str(path.relative_to(SOURCE))
         for path in sorted(SOURCE.rglob("*.py"))
         if path.relative_to(SOURCE).parts[0] in ("core", "model", "tools", "host") and lists.search(path.read_text())
     ]
-    assert found == ["model/values.py"], "it has them"
+    assert paths == ["model/values.py"], "it has them"

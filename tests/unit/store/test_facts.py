@@ -1,4 +1,4 @@
-"""When the other node counts as off for the store."""
+"""Tests for when the store counts the other node as off."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def is_off(reply: StatusReply) -> bool:
     return peer_report(reply, "n2", is_power_fencing=lambda fence: fence.device in ("power", "manual")).is_off
 
 
-def test_a_power_switch_and_a_person_are_believed() -> None:
+def test_a_power_fence_device_and_an_operator_are_believed() -> None:
     assert is_off(status("down")) and is_off(status("down", "manual"))
 
 
@@ -83,23 +83,26 @@ def test_no_other_state_counts_as_off(reply: StatusReply) -> None:
         ("left", False, "its store has not announced that it is leaving"),
     ],
 )
-def test_who_is_refused_hears_what_the_cluster_waits_for(presence: str, is_maintenance: bool, words: str) -> None:
+def test_a_refused_client_learns_what_the_cluster_waits_for(presence: str, is_maintenance: bool, words: str) -> None:
     sentences = [say("manager.being-fenced", node=name, devices=("power",)) for name in ("n3", "n2")]
-    waiting = [protocol.WaitReason(code="device", text="", said=said) for said in sentences]
+    waiting = [protocol.WaitReason(code="device", text="", said=message) for message in sentences]
     because = store_wait_reason(
         msgspec.structs.replace(status(presence), wait_reasons=tuple(waiting)),
         "n2",
         is_off=False,
         is_maintenance=is_maintenance,
     )
-    said = in_words(unavailable_message(UnavailableReply("not-off", subject="n2", because=because)))
-    assert said.startswith("the store waits until n2 is known to be off") and words in said
+    message = in_words(unavailable_message(UnavailableReply("not-off", subject="n2", because=because)))
+    assert message.startswith("the store waits until n2 is known to be off") and words in message
     assert words not in in_words(unavailable_message(UnavailableReply("disk", subject="n2", because=because)))
 
 
 class Asked(ManagerStatusFollower):
-    """`agents`: of the devices in the configuration. `answers`: whether agents tell their metadata. `silent`: one that does not, `hangs`:
-    not even that it cannot."""
+    """A status follower with a fake manager.
+
+    `agents` are the agents of the configured devices, and `answers` says whether agents return their metadata. `silent`
+    names one that does not. With `hangs`, that one does not even return an error.
+    """
 
     def __init__(self, **agents: str) -> None:
         super().__init__(Path("none"), "n2", lambda known: None)
@@ -146,8 +149,8 @@ def levels_of(levels: list[str]) -> str:
     )
 
 
-def test_a_device_that_gets_another_agent_is_asked_for_anew() -> None:
-    """Else a lost disk would count as a lost power, and both nodes could go on."""
+def test_a_device_that_gets_another_agent_is_queried_again() -> None:
+    """Otherwise storage fencing would count as power fencing, and both nodes could continue."""
     follower = Asked(fencing="fence_ipmilan")
     assert follower.learns(fenced("1", "fencing"))
     follower.agents = {"fencing": "fence_scsi"}
@@ -159,7 +162,7 @@ def test_a_device_that_gets_another_agent_is_asked_for_anew() -> None:
     [(["ipmi,disks"], True), (["disks"], False), (["ipmi", "disks"], False), (["ipmi,disks", "disks"], False)],
 )
 def test_a_level_of_several_devices_cuts_the_power_if_one_of_them_does(levels: list[str], is_power: bool) -> None:
-    """The record names the last one."""
+    """The fencing record names only the last device."""
     follower = Asked(ipmi="fence_ipmilan", disks="fence_scsi")
     follower.levels = levels_of(levels)
     assert follower.learns(fenced("1", "disks")) is is_power
@@ -175,16 +178,16 @@ def test_a_level_of_several_devices_cuts_the_power_if_one_of_them_does(levels: l
         (["ipmi,other", "pdu,other"], "fence_a", True),
     ],
 )
-def test_an_agent_that_tells_nothing_hides_no_power_cut(
+def test_an_agent_without_metadata_hides_no_power_cut(
     levels: list[str], silent: str, is_power: bool, hangs: bool
 ) -> None:
-    """Else the store stays closed although the other node is off."""
+    """Otherwise the store stays closed although the other node is off."""
     follower = Asked(ipmi="fence_ipmilan", pdu="fence_pdu", other="fence_a" if silent == "fence_a" else "fence_scsi")
     follower.levels = levels_of(levels)
     follower.silent, follower.hangs = silent, hangs
     assert follower.learns(fenced("1", "other")) is is_power
     follower.silent = ""
-    assert follower.learns(fenced("1", "other"))  # what was not known is asked again
+    assert follower.learns(fenced("1", "other"))  # what was unknown is queried again
 
 
 def test_what_cannot_be_known_is_asked_for_once_and_what_can_be_again() -> None:
@@ -205,7 +208,7 @@ def test_a_manager_that_is_not_in_the_cluster_knows_nothing() -> None:
 
 
 def test_the_next_manager_is_asked_at_once(tmp_path: Path) -> None:
-    """The former one has died with a question open, perhaps together with the other node."""
+    """The previous manager died with a request pending, perhaps together with the other node."""
 
     async def act() -> None:
         asked = asyncio.Queue[float]()
@@ -226,11 +229,11 @@ def test_the_next_manager_is_asked_at_once(tmp_path: Path) -> None:
     asyncio.run(act())
 
 
-def test_the_managers_hear_what_this_node_has_won(tmp_path: Path) -> None:
-    """Only what has changed; a new manager may know it already."""
+def test_the_managers_learn_what_this_node_has_won(tmp_path: Path) -> None:
+    """Only changes are sent, because a new manager may know the value already."""
 
     async def act() -> None:
-        told = asyncio.Queue[str]()
+        values = asyncio.Queue[str]()
 
         async def manage(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
             value = "1,0,,"
@@ -244,7 +247,7 @@ def test_the_managers_hear_what_this_node_has_won(tmp_path: Path) -> None:
                     elif isinstance(request, protocol.AttributeSet):
                         assert request.private and request.name == won.ATTRIBUTE
                         value = request.value or ""
-                        told.put_nowait(value)
+                        values.put_nowait(value)
                     writer.write(frames.frame(protocol.encode(answer)))
 
         async with await asyncio.start_unix_server(manage, tmp_path / "manager.sock"):
@@ -253,9 +256,9 @@ def test_the_managers_hear_what_this_node_has_won(tmp_path: Path) -> None:
             following = asyncio.create_task(follower.run())
             await asyncio.sleep(0)
             follower.set_holdings(won.WonKeysReport(won_keys=2, claims=1))
-            assert await told.get() == "2,1,,"
+            assert await values.get() == "2,1,,"
             follower.set_holdings(won.WonKeysReport())
-            assert await told.get() == "0,0,,"
+            assert await values.get() == "0,0,,"
             following.cancel()
             await asyncio.gather(following, return_exceptions=True)
 

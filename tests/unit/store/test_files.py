@@ -1,4 +1,4 @@
-"""The store's files: what a power cut, a full disk and a damaged file leave behind."""
+"""Tests for the store's files after a power cut, a full disk or damage."""
 
 from __future__ import annotations
 
@@ -18,17 +18,17 @@ NEWER = StoreSnapshot(store_id=9, replica_set=ReplicaSet(7, ("d1",)))
 
 @pytest.fixture
 def directory(tmp_path: Path) -> Path:
-    """With an image and a journal of two entries and a crew."""
-    found = tmp_path / "store"
-    writer = StoreFileWriter(found, StoreFiles(found).image_number)
+    """Return a store directory with an image, and a journal of two entries and a replica set."""
+    path = tmp_path / "store"
+    writer = StoreFileWriter(path, StoreFiles(path).image_number)
     writer.replace(IMAGE, 1)
     writer.append([EntryRecord(1, b"one"), ReplicaSetRecord(ReplicaSet(2, ("d1",)))])
     writer.append([EntryRecord(2, b"two")])
     writer.close()
-    return found
+    return path
 
 
-def test_what_was_written_is_there_again(directory: Path) -> None:
+def test_written_data_is_read_back(directory: Path) -> None:
     files = StoreFiles(directory)
     assert (
         files.image.tail == (b"one", b"two")
@@ -37,7 +37,7 @@ def test_what_was_written_is_there_again(directory: Path) -> None:
     )
 
 
-def test_a_torn_last_record_is_cut_off_and_the_journal_goes_on(directory: Path) -> None:
+def test_a_torn_last_record_is_cut_off_and_the_journal_continues(directory: Path) -> None:
     journal = directory / "journal-1"
     journal.write_bytes(journal.read_bytes()[:-2])
     files = StoreFiles(directory)
@@ -75,7 +75,7 @@ def test_zeros_at_the_end_of_the_journal_are_a_torn_record(directory: Path, cut:
 
 
 def test_a_disk_whose_image_is_missing_is_no_member_any_more(directory: Path) -> None:
-    """With its former identity, the other node would take it for the disk that has the newest values."""
+    """With its old identity, the other node would take it for the disk that has the newest values."""
     former = StoreFiles(directory).disk_id
     (directory / "image-1").unlink()
     files = StoreFiles(directory)
@@ -93,14 +93,14 @@ def test_a_late_write_of_a_hanging_writer_lands_in_an_old_file(directory: Path) 
     assert after_a_late_write(directory) == NEWER
 
 
-def test_the_planted_bug_late_write_in_new_file_is_caught(directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The simulator has no files, so it is planted here: the new image keeps the number of the former one."""
+def test_the_mutant_late_write_in_new_file_is_caught(directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The simulator has no files, so the mutant is applied here: the new image keeps the number of the previous one."""
     replace = StoreFileWriter.replace
     monkeypatch.setattr(StoreFileWriter, "replace", lambda self, image, number: replace(self, image, 1))
     assert after_a_late_write(directory) != NEWER
 
 
-def test_after_an_error_nothing_is_appended_until_all_is_written_anew(tmp_path: Path) -> None:
+def test_after_an_error_nothing_is_appended_until_all_is_rewritten(tmp_path: Path) -> None:
     directory = tmp_path / "store"
     StoreFiles(directory)
     answers: list[WriteCompleted | WriteFailed] = []

@@ -1,4 +1,6 @@
-"""Attributes for won keys: they follow the keys, also over a new process and a manager that refuses."""
+"""Tests that the node attributes for won keys follow the keys, even across a process restart or a manager that refuses
+them.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +12,7 @@ LEADER = "service-main-leader"
 
 
 class Manager:
-    """`refused`: an attribute that cannot be set now."""
+    """A fake manager. `refused` names an attribute that cannot be set at the moment."""
 
     def __init__(self) -> None:
         self.values: dict[str, str] = {}
@@ -39,11 +41,11 @@ def test_a_key_has_a_name_that_rules_can_ask_for() -> None:
 
 
 def test_many_locks_do_not_push_out_the_leader() -> None:
-    found = attribute_names([*(b"/locks/%d" % number for number in range(100)), b"/service/main/leader"])
-    assert len(found) == 10 and LEADER in found
+    names = attribute_names([*(b"/locks/%d" % number for number in range(100)), b"/service/main/leader"])
+    assert len(names) == 10 and LEADER in names
 
 
-def test_no_key_becomes_an_order_to_the_cluster() -> None:
+def test_no_key_becomes_a_command_to_the_cluster() -> None:
     keys = (
         b"/standby",
         b"/maintenance/",
@@ -56,7 +58,7 @@ def test_no_key_becomes_an_order_to_the_cluster() -> None:
     assert attribute_names(keys) == frozenset()
 
 
-def test_nothing_is_deleted_before_it_is_known_what_counts() -> None:
+def test_nothing_is_deleted_before_the_valid_state_is_known() -> None:
     manager = Manager()
     manager.values = {LEADER: "1", INDEX_ATTRIBUTE: LEADER}
     assert tell(PublishedKeys(), manager) == {LEADER: "1", INDEX_ATTRIBUTE: LEADER}
@@ -71,7 +73,7 @@ def test_an_attribute_comes_and_goes_with_its_key() -> None:
 
 
 def test_the_next_process_deletes_what_has_gone_meanwhile() -> None:
-    """Else the address would stay where the primary was."""
+    """Otherwise the virtual IP would stay where the primary was."""
     manager = Manager()
     former = PublishedKeys()
     former.desired_names = frozenset({LEADER})
@@ -81,7 +83,7 @@ def test_the_next_process_deletes_what_has_gone_meanwhile() -> None:
     assert tell(later, manager) == {}
 
 
-def test_what_was_refused_is_tried_again() -> None:
+def test_a_refused_attribute_is_retried() -> None:
     shown, manager = PublishedKeys(), Manager()
     shown.desired_names, manager.refused = frozenset({LEADER}), LEADER
     assert tell(shown, manager) == {INDEX_ATTRIBUTE: LEADER}

@@ -1,4 +1,6 @@
-"""quorate.store: which nodes hear each other, what happens when a message is lost, and when a node may leave."""
+"""Tests for `quorate.store`: which nodes share a group, what happens when a message is lost, and when a node
+may leave.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +23,7 @@ VIEW = (1, 1, 1, 1)
 
 
 class Members(group.Group):
-    """A membership that loses each message. `present`: the view that has come since."""
+    """A group membership that loses every message. `present` is the view that has arrived since."""
 
     def __init__(self, present: tuple[int, int, int, int]) -> None:
         super().__init__("store")
@@ -36,16 +38,16 @@ class Members(group.Group):
 
 
 def test_two_nodes_have_a_group_of_their_own() -> None:
-    """Where a third node, whose quorate.toml is older, was in it too, two nodes got the same claim."""
+    """If a third node with an outdated quorate.toml were in the group too, two nodes could get the same claim."""
     assert group_name("n1", "n2") == group_name("n2", "n1") != group_name("n1", "n3")
     assert len(group_name("n" * 200, "m" * 200)) <= 64
 
 
 @pytest.mark.parametrize(("present", "is_left"), [(VIEW, True), ((2, 1, 1, 1), False)])
-def test_the_two_meet_anew_when_a_message_was_lost_without_a_new_view(
+def test_the_nodes_meet_again_when_a_message_was_lost_without_a_new_view(
     present: tuple[int, int, int, int], is_left: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Else both would wait for each other for ever."""
+    """Otherwise each would wait for the other forever."""
     monkeypatch.setattr(module, "VIEW_CHANGE_WAIT_SECONDS", 0.0)
     service, members = made(), Members(present)
     service._group = members
@@ -62,7 +64,7 @@ def test_a_node_whose_disk_is_in_trouble_has_not_left_the_store() -> None:
 
 
 def test_a_process_that_applies_a_long_journal_is_not_taken_for_stalled(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Its loop does not tick for 50 s. It exits 3 s after the last entry."""
+    """Its event loop does not tick for 50 s. It exits 3 s after the last entry."""
     service, now = made(), [0]
     service._store, service._ticked_at = Store("n1", "n2", "b1", "d1", StoreSnapshot(), None, seed=1, now=0), 0
 

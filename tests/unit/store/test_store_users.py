@@ -1,4 +1,6 @@
-"""The store's sockets apply the authorization table, and no user can take what root or another user needs."""
+"""Tests that the store's sockets apply the authorization table, and that no user can take what root or another user
+needs.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""However many watches follow however many changes, one turn of the event loop delivers a bounded part of them."""
+"""Tests that one turn of the event loop delivers a bounded number of events, however many watches and changes there
+are.
+"""
 
 from __future__ import annotations
 

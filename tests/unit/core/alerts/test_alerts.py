@@ -1,4 +1,6 @@
-"""core/alerts: what is news, to whom it goes and in which order, and what a restart must neither lose nor repeat."""
+"""Tests for `core/alerts`: which events are sent, to whom and in which order, and that a restart neither loses nor
+repeats them.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +28,7 @@ def kinds(node: AlertsRig) -> list[str]:
     return [call.event.kind for call in node.all_told()]
 
 
-def test_an_operation_is_told_in_pacemakers_words():
+def test_an_operation_alert_uses_pacemakers_wording():
     node = AlertsRig(PLAIN)
     node.result("start")
     [call] = node.all_told()
@@ -47,7 +49,7 @@ def test_an_operation_is_told_in_pacemakers_words():
     assert [call.event.values["desc"] for call in node.all_told()] == ["not running", "Timed Out"]
 
 
-def test_probes_that_find_what_was_expected_and_what_was_refused_are_no_news():
+def test_expected_probe_results_and_refused_actions_send_no_alert():
     node = AlertsRig(PLAIN)
     node.result("monitor", 7, target=7)
     node.result("start", 99, status=4)
@@ -57,7 +59,7 @@ def test_probes_that_find_what_was_expected_and_what_was_refused_are_no_news():
     assert kinds(node) == ["resource"], "something runs where nothing was expected"
 
 
-def test_a_monitor_that_is_cancelled_is_told_and_its_next_result_too():
+def test_a_cancelled_monitor_and_its_next_result_send_alerts():
     node = AlertsRig(PLAIN)
     node.result("monitor", interval_ms=10_000)
     node.result("monitor", interval_ms=10_000, uuid="same again")
@@ -66,7 +68,7 @@ def test_a_monitor_that_is_cancelled_is_told_and_its_next_result_too():
     assert [c.event.values["desc"] for c in node.all_told()] == ["ok", "Cancelled", "ok"]
 
 
-def test_a_failure_is_told_as_the_fail_count_that_it_raises():
+def test_a_failure_is_reported_as_the_raised_fail_count():
     node = AlertsRig('<alert id="a" path="/x"><select><select_attributes/></select></alert>')
     result = action("monitor", 7, interval_ms=10_000, changed_at=node.wall)
     status.set_attribute(node.state.cib, "n1", "fail-count-web#monitor_10000", "1")
@@ -83,14 +85,14 @@ def test_a_failure_is_told_as_the_fail_count_that_it_raises():
     )
 
 
-def test_a_result_that_is_given_to_the_log_again_is_told_once():
+def test_a_resubmitted_result_sends_one_alert():
     node = AlertsRig(PLAIN)
     node.result("start")
     node.result("start")
     assert kinds(node) == ["resource"]
 
 
-def test_every_node_tells_of_nodes_and_of_fencing():
+def test_every_node_sends_node_and_fencing_alerts():
     node = AlertsRig(PLAIN)
     node.view(1, 2, 3)
     assert [(c.event.values["node"], c.event.values["desc"], c.event.values["nodeid"]) for c in node.all_told()] == [
@@ -112,7 +114,7 @@ def test_every_node_tells_of_nodes_and_of_fencing():
     assert (failed.event.values["rc"], "No such device" in failed.event.values["desc"]) == ("1", True)
 
 
-def test_a_void_fencing_and_the_same_one_again_are_no_news():
+def test_a_void_or_repeated_fencing_sends_no_alert():
     node = AlertsRig(PLAIN)
     node.situate("n1", dc="n2")
     node.fenced(void=True)
@@ -122,7 +124,7 @@ def test_a_void_fencing_and_the_same_one_again_are_no_news():
     assert kinds(node) == ["fencing"]
 
 
-def test_attributes_are_told_to_those_who_select_them_by_the_node_where_they_were_set():
+def test_attribute_alerts_go_from_the_node_that_set_them_to_recipients_that_select_them():
     only = '<select><select_attributes><attribute id="x1" name="ping"/></select_attributes></select>'
     node = AlertsRig(f'<alert id="a" path="/bin/true">{only}</alert><alert id="b" path="/bin/true"/>')
 
@@ -145,7 +147,7 @@ def test_attributes_are_told_to_those_who_select_them_by_the_node_where_they_wer
     assert node.all_told()[0].event.values["attribute_value"] == ""
 
 
-def test_a_link_that_is_lost_is_told_once_and_its_return_too():
+def test_a_lost_link_and_its_recovery_are_each_reported_once():
     node = AlertsRig(PLAIN)
     node.report("link-up", peer="n2", link="net1", cause="heard")
     assert node.all_told() == [], "that a link works is no news"
@@ -153,11 +155,11 @@ def test_a_link_that_is_lost_is_told_once_and_its_return_too():
     node.report("link-down", peer="n2", link="net1", cause="silent")
     node.report("link-down", peer="n2", link="net2", cause="silent")
     node.report("link-up", peer="n2", link="net1", cause="heard")
-    told = [(c.event.kind, c.event.values["task"], c.event.fields["link"]) for c in node.all_told()]
-    assert told == [("link", "down", "net1"), ("link", "down", "net2"), ("link", "up", "net1")]
+    events = [(c.event.kind, c.event.values["task"], c.event.fields["link"]) for c in node.all_told()]
+    assert events == [("link", "down", "net1"), ("link", "down", "net2"), ("link", "up", "net1")]
 
 
-def test_quorum_is_told_by_the_dc_of_each_partition():
+def test_quorum_is_reported_by_the_dc_of_each_partition():
     node = AlertsRig(PLAIN)
     node.situate("n1", "n2", "n3", dc="n2")
     node.situate("n1", quorate=False, dc="n1")
@@ -174,7 +176,7 @@ def test_quorum_is_told_by_the_dc_of_each_partition():
     assert fresh.all_told() == [], "a cluster that starts has lost nothing"
 
 
-def test_a_fencing_that_is_owed_is_told_and_that_it_is_settled():
+def test_a_pending_fencing_and_its_resolution_are_reported():
     node = AlertsRig(PLAIN)
     node.situate("n1", "n2")
     node.lost("n3")
@@ -188,7 +190,7 @@ def test_a_fencing_that_is_owed_is_told_and_that_it_is_settled():
     assert (call.event.kind, call.event.values["task"]) == ("fencing-owed", "settled")
 
 
-def test_what_the_wire_says_again_and_again_is_told_once_an_hour():
+def test_a_repeated_network_problem_is_reported_once_an_hour():
     node = AlertsRig(PLAIN)
     for _ in range(5):
         node.report("wire-wrong-key", peer="", link="net0", source="10.0.0.9")
@@ -200,7 +202,7 @@ def test_what_the_wire_says_again_and_again_is_told_once_an_hour():
     assert kinds(node) == ["link", "split-brain"]
 
 
-def test_a_test_goes_to_everybody():
+def test_a_test_alert_goes_to_every_recipient():
     node = AlertsRig(TWO.replace("<recipient", meta("m", quorate_kinds="none") + "<recipient", 1))
     number, effects = node.alerts.on_alert_raised(
         protocol.RaiseAlertRequest(serial=1, text="hello"), node.now, node.wall, node.state
@@ -209,14 +211,14 @@ def test_a_test_goes_to_everybody():
     assert (number, [c.event.values["desc"] for c in node.all_told()]) == (2, ["hello", "hello"])
 
 
-def test_filters_let_through_what_is_selected_and_own_kinds_by_class_or_by_name():
+def test_filters_pass_selected_events_and_own_kinds_by_class_or_by_name():
     def alert(inside: str) -> model.Alert:
-        [found] = model.read_alerts(AlertsRig(f'<alert id="a" path="/x">{inside}</alert>').state.cib, 0)
-        return found
+        [parsed] = model.read_alerts(AlertsRig(f'<alert id="a" path="/x">{inside}</alert>').state.cib, 0)
+        return parsed
 
     def passed(inside: str) -> set[str]:
-        found = alert(inside)
-        return {kind for kind in (*model.PACEMAKER_KINDS, *model.QUORATE_KINDS) if found.accepts(kind, "name")}
+        parsed = alert(inside)
+        return {kind for kind in (*model.PACEMAKER_KINDS, *model.QUORATE_KINDS) if parsed.accepts(kind, "name")}
 
     always = {"alerts", "test"}
     fencing = {"fencing", "fencing-owed", "takeover"}
@@ -250,11 +252,15 @@ def test_a_recipients_attributes_override_those_of_its_alert_and_may_be_switched
         + "</alert>"
     )
     [alert] = model.read_alerts(AlertsRig(text).state.cib, 0)
-    [one] = alert.recipients
-    assert (one.timeout_ms, one.timestamp_format, one.parameters) == (60_000, "%H", {"host": "mail", "port": "587"})
+    [first_recipient] = alert.recipients
+    assert (first_recipient.timeout_ms, first_recipient.timestamp_format, first_recipient.parameters) == (
+        60_000,
+        "%H",
+        {"host": "mail", "port": "587"},
+    )
 
 
-def test_what_is_referred_to_counts_as_if_it_stood_there():
+def test_references_are_resolved():
     text = (
         f'<alert id="a" path="/x">{attribute_set("instance_attributes", "a-i", {"smtp-host": "mail", "smtp-port": "25"})}</alert>'
         '<alert id="b" path="/x"><instance_attributes id-ref="a-i"/></alert>'
@@ -266,7 +272,7 @@ def test_what_is_referred_to_counts_as_if_it_stood_there():
     assert third == {"smtp-host": "mail", "port": "25"}
 
 
-def test_a_rule_says_who_is_on_duty():
+def test_a_rule_selects_who_is_on_duty():
     hours = '<date_expression id="de" operation="date_spec"><date_spec id="ds" hours="8-17"/></date_expression>'
     rule = f'<rule id="ru" score="0">{hours}</rule>'
     day = (
@@ -281,7 +287,7 @@ def test_a_rule_says_who_is_on_duty():
     assert [len(model.read_alerts(cib, midnight + hour * 3600)[0].recipients) for hour in (3, 12, 20)] == [1, 2, 1]
 
 
-def test_each_recipient_is_told_in_order_one_after_the_other_and_nobody_waits_for_another():
+def test_each_recipient_gets_its_alerts_in_order_and_independently_of_the_others():
     node = AlertsRig(TWO)
     for number in range(3):
         node.result("start", uuid=str(number))
@@ -291,17 +297,17 @@ def test_each_recipient_is_told_in_order_one_after_the_other_and_nobody_waits_fo
     assert [(c.recipient.value, c.event.sequence) for c in node.running] == [("one", 1), ("two", 3)]
 
 
-def test_with_more_recipients_than_may_run_at_once_everybody_has_his_turn():
+def test_every_recipient_is_served_when_there_are_more_than_may_run_at_once():
     people = [str(number) for number in range(RUNNING_AGENTS_MAX + 4)]
     recipients = "".join(f'<recipient id="r{n}" value="{n}"/>' for n in people)
     node = AlertsRig(f'<alert id="a" path="/x">{recipients}</alert>')
     for number in range(3):
         node.result("start", uuid=str(number))
-    told = [call.recipient.value for call in node.all_told()]
-    assert sorted(told[: len(people)], key=int) == people
+    served = [call.recipient.value for call in node.all_told()]
+    assert sorted(served[: len(people)], key=int) == people
 
 
-def test_an_agent_that_asks_for_it_is_called_again_later_and_the_order_stays():
+def test_an_agent_that_requests_a_retry_is_called_again_later_in_the_same_order():
     node = AlertsRig(PLAIN)
     node.result("start", uuid="1")
     node.result("start", uuid="2")
@@ -324,18 +330,18 @@ def test_other_failures_and_the_timeout_end_a_call_and_are_reported():
     assert node.running == [] and len(node.alerts._queue) == 0
 
 
-def test_a_full_lane_leaves_out_the_oldest_and_tells_how_many():
+def test_a_full_lane_drops_the_oldest_events_and_reports_how_many():
     node = AlertsRig(PLAIN)
     for number in range(LANE_EVENTS_MAX + 5):
         node.result("start", uuid=str(number))
-    told = node.all_told()
-    assert len(told) == LANE_EVENTS_MAX + 1
-    assert told[0].event.sequence == 1, "the one that was being told"
-    assert told[1].event.kind == "alerts" and told[1].event.values["desc"].startswith("5 alerts")
-    assert [c.event.sequence for c in told[2:]] == list(range(7, LANE_EVENTS_MAX + 6))
+    calls = node.all_told()
+    assert len(calls) == LANE_EVENTS_MAX + 1
+    assert calls[0].event.sequence == 1, "the one that was being told"
+    assert calls[1].event.kind == "alerts" and calls[1].event.values["desc"].startswith("5 alerts")
+    assert [c.event.sequence for c in calls[2:]] == list(range(7, LANE_EVENTS_MAX + 6))
 
 
-def test_what_is_too_old_is_left_out_and_that_is_told():
+def test_expired_events_are_dropped_and_that_is_reported():
     node = AlertsRig('<alert id="a" path="/x">' + meta("a", quorate_max_age="10min") + "</alert>")
     node.result("start", uuid="1")
     node.result("start", uuid="2")
@@ -347,7 +353,7 @@ def test_what_is_too_old_is_left_out_and_that_is_told():
     assert [c.event.kind for c in node.running] == ["alerts"]
 
 
-def test_an_alert_that_is_removed_is_not_told_any_more():
+def test_a_removed_alert_receives_no_more_events():
     node = AlertsRig(TWO)
     node.result("start", uuid="1")
     node.result("start", uuid="2")
@@ -360,20 +366,20 @@ def test_an_alert_that_is_removed_is_not_told_any_more():
     assert node.running == [] and len(node.alerts._queue) == 0
 
 
-def test_the_event_is_kept_before_its_result_may_be_given_to_the_log():
+def test_the_event_is_stored_before_its_result_is_submitted_to_the_log():
     node = AlertsRig(PLAIN)
     effects = node.result("start")
     names = [type(effect).__name__ for effect in effects]
     assert names.index("JournalAlert") < names.index("RunAlert")
 
 
-def test_a_killed_manager_loses_nothing_and_repeats_only_what_it_does_not_know_to_be_told():
+def test_a_killed_manager_loses_nothing_and_repeats_only_unconfirmed_alerts():
     node = AlertsRig(TWO)
     node.view(1, 2, 3)
     for number in range(3):
         node.result("start", uuid=str(number))
-    told = [node.end(index=0) for _ in range(5)]
-    waiting = {(c.recipient.value, c.event.sequence) for c in told}
+    ended_calls = [node.end(index=0) for _ in range(5)]
+    waiting = {(c.recipient.value, c.event.sequence) for c in ended_calls}
     after = restarted(node, TWO)
     every = {(value, sequence) for value in ("one", "two") for sequence in range(1, 6)}
     assert {(c.recipient.value, c.event.sequence) for c in after.all_told()} == every - waiting
@@ -382,7 +388,7 @@ def test_a_killed_manager_loses_nothing_and_repeats_only_what_it_does_not_know_t
     assert {c.event.sequence for c in after.all_told()} == {6}, "the sequence goes on"
 
 
-def test_after_a_restart_old_news_are_no_news_and_what_has_changed_meanwhile_is():
+def test_a_restarted_manager_reports_only_what_changed_meanwhile():
     node = AlertsRig(PLAIN)
     node.view(1, 2, 3)
     node.situate("n1", "n2", "n3")
@@ -402,14 +408,14 @@ def test_after_a_restart_old_news_are_no_news_and_what_has_changed_meanwhile_is(
     after.situate("n1", "n2")
     after.result("monitor", 0, target=7, uuid="probe")
     after.result("monitor", 0, interval_ms=10_000, uuid="again")
-    told = [(c.event.kind, c.event.values.get("desc", "")) for c in after.all_told()]
-    assert told == [
+    events = [(c.event.kind, c.event.values.get("desc", "")) for c in after.all_told()]
+    assert events == [
         ("node", "lost"),
         ("fencing", "Operation reboot of n3 by n2 for pacemaker-controld.1@n1: OK (ref=new)"),
     ]
 
 
-def test_after_a_boot_the_queue_goes_on_and_how_things_stood_counts_no_more():
+def test_after_a_boot_the_queue_continues_and_the_previous_state_is_discarded():
     node = AlertsRig(PLAIN)
     node.view(1, 2, 3)
     node.result("start")
@@ -423,7 +429,7 @@ def test_after_a_boot_the_queue_goes_on_and_how_things_stood_counts_no_more():
     assert [c.event.kind for c in much_later.all_told()] == ["alerts"], "too old to be news; how many is told"
 
 
-def test_a_joining_node_does_not_tell_the_clusters_history():
+def test_a_joining_node_does_not_report_the_cluster_history():
     node = AlertsRig(PLAIN)
     node.state.fences = AlertsRig(PLAIN).state.fences
     donor = AlertsRig(PLAIN)
@@ -433,7 +439,7 @@ def test_a_joining_node_does_not_tell_the_clusters_history():
     assert node.all_told() == []
 
 
-def test_nothing_is_kept_while_no_alert_is_configured():
+def test_nothing_is_stored_while_no_alert_is_configured():
     node = AlertsRig("")
     node.view(1, 2, 3)
     node.result("start")
@@ -441,7 +447,7 @@ def test_nothing_is_kept_while_no_alert_is_configured():
     assert node.kept == [] and node.running == []
 
 
-def test_the_journal_is_written_anew_before_it_grows_without_end():
+def test_the_journal_is_compacted_to_bound_its_size():
     node = AlertsRig(PLAIN)
     for number in range(3_000):
         node.result("start", uuid=str(number))
@@ -450,18 +456,21 @@ def test_the_journal_is_written_anew_before_it_grows_without_end():
     assert isinstance(node.kept[0], model.JournalSnapshot) and node.kept[0].sequence > 500
 
 
-def test_the_cause_is_told_beside_pacemakers_words():
+def test_the_cause_is_reported_beside_pacemakers_wording():
     node = AlertsRig(PLAIN)
     node.result("stop", 1, reason="umount: /data: target is busy")
     node.fenced()
-    told, fencing = node.all_told()
-    assert (told.event.values["desc"], told.event.fields) == ("error", {"reason": "umount: /data: target is busy"})
+    node_call, fencing = node.all_told()
+    assert (node_call.event.values["desc"], node_call.event.fields) == (
+        "error",
+        {"reason": "umount: /data: target is busy"},
+    )
     assert fencing.event.fields == {"cause": "lost"}
 
 
 @pytest.mark.parametrize("reloaded", ["n1", "n2"])
-def test_a_node_that_is_reloaded_is_not_told_as_lost_unless_it_stays_away(reloaded: str) -> None:
-    """Who is reloaded itself misses the others."""
+def test_a_reloaded_node_is_not_reported_as_lost_unless_it_stays_offline(reloaded: str) -> None:
+    """The node that is being reloaded does not see the others either, and must not report them as lost."""
     node = AlertsRig(PLAIN)
     node.view(1, 2, 3)
     node.all_told()
@@ -481,7 +490,7 @@ def test_a_node_that_is_reloaded_is_not_told_as_lost_unless_it_stays_away(reload
 
 
 @pytest.mark.parametrize(("reloaded", "cause"), [("n2", "the peer said good-bye"), ("n1", "as found")])
-def test_links_are_no_news_while_one_end_is_reloaded_unless_they_stay_down(reloaded: str, cause: str) -> None:
+def test_links_of_a_reloaded_node_are_not_reported_unless_they_stay_down(reloaded: str, cause: str) -> None:
     node = AlertsRig(PLAIN)
     set_private_attribute(node.state.cib, reloaded, RELOAD_ATTRIBUTE, "1")
     for link in ("net1", "net2"):
@@ -495,7 +504,7 @@ def test_links_are_no_news_while_one_end_is_reloaded_unless_they_stay_down(reloa
     assert [call.event.values["task"] for call in node.all_told()] == ["up"]
 
 
-def test_a_link_that_fails_by_itself_meanwhile_is_told() -> None:
+def test_an_unrelated_link_failure_during_a_reload_is_reported() -> None:
     node = AlertsRig(PLAIN)
     set_private_attribute(node.state.cib, "n2", RELOAD_ATTRIBUTE, "1")
     node.report("link-down", peer="n2", link="net1", cause="silent")
@@ -503,7 +512,7 @@ def test_a_link_that_fails_by_itself_meanwhile_is_told() -> None:
     assert [call.event.values["node"] for call in node.all_told()] == ["n2", "n3"]
 
 
-def test_what_was_so_before_the_first_alert_was_configured_is_no_news_for_the_next_manager() -> None:
+def test_the_next_manager_does_not_report_the_state_from_before_the_first_alert_was_configured() -> None:
     node = AlertsRig("")
     node.situate("n1", "n2", "n3")
     node.view(1, 2, 3)

@@ -1,4 +1,4 @@
-"""core/alerts: questions to people on duty, who is asked next, and what ends a question."""
+"""Tests for questions to the operators on duty (`core/alerts`): who is asked next, and what closes a question."""
 
 from __future__ import annotations
 
@@ -23,10 +23,10 @@ DUTY = (
 
 @pytest.fixture
 def node() -> AlertsRig:
-    made = AlertsRig(DUTY)
-    made.situate("n1", "n2")
-    made.lost("n3")
-    return made
+    rig = AlertsRig(DUTY)
+    rig.situate("n1", "n2")
+    rig.lost("n3")
+    return rig
 
 
 def postpone(node: AlertsRig) -> None:
@@ -34,7 +34,7 @@ def postpone(node: AlertsRig) -> None:
 
 
 def told(node: AlertsRig) -> list[tuple[str, str, bool]]:
-    """(recipient, task, is asked) of each call, all of which end well."""
+    """Let all pending agent calls succeed, and return (recipient, task, whether it is a question) for each."""
     return [(c.recipient.value or "", c.event.values["task"], c.event.question is not None) for c in node.all_told()]
 
 
@@ -43,7 +43,7 @@ def word(node: AlertsRig, said: str = "no", by: str = "anna@x") -> None:
     node.give(ev.EntryApplied(entry=entry, view_index=1, is_own=False))
 
 
-def test_everybody_is_told_and_the_first_on_duty_is_asked(node: AlertsRig):
+def test_everybody_is_notified_and_the_first_on_duty_is_asked(node: AlertsRig):
     postpone(node)
     postpone(node)
     assert sorted(told(node)) == [("anna@x", "question", True), ("log", "postponed", False)]
@@ -55,16 +55,16 @@ def test_the_question_names_its_node_its_boot_and_its_end(node: AlertsRig):
     assert (asked.target, asked.boot_id, asked.fail_over_at) == ("n3", "b3", WALL + 300)
 
 
-def test_a_question_does_not_wait_behind_what_else_is_to_be_told(node: AlertsRig):
+def test_a_question_does_not_wait_behind_other_alerts(node: AlertsRig):
     for number in range(3):
         node.result("start", uuid=str(number))
     postpone(node)
-    told = [c.event.values["task"] for c in node.all_told() if c.recipient.value == "anna@x"]
-    assert told == ["start", "question", "start", "start"], "but for the one that is being told"
+    tasks = [c.event.values["task"] for c in node.all_told() if c.recipient.value == "anna@x"]
+    assert tasks == ["start", "question", "start", "start"], "but for the one that is being told"
 
 
 @pytest.mark.parametrize("storm_first", [True, False])
-def test_a_full_lane_leaves_out_no_question(node: AlertsRig, storm_first: bool):
+def test_a_full_lane_drops_no_question(node: AlertsRig, storm_first: bool):
     node.result("start", uuid="running")
     if not storm_first:
         postpone(node)
@@ -72,13 +72,15 @@ def test_a_full_lane_leaves_out_no_question(node: AlertsRig, storm_first: bool):
         node.result("start", uuid=str(number))
     if storm_first:
         postpone(node)
-    told = [c.event.question is not None for c in node.all_told() if c.recipient.value == "anna@x"]
-    assert told.count(True) == 1 and len(told) == LANE_EVENTS_MAX + 1, "and one that tells how many were left out"
+    are_questions = [c.event.question is not None for c in node.all_told() if c.recipient.value == "anna@x"]
+    assert are_questions.count(True) == 1 and len(are_questions) == LANE_EVENTS_MAX + 1, (
+        "and one that tells how many were left out"
+    )
 
 
-def test_a_lane_full_of_questions_leaves_out_the_oldest(node: AlertsRig):
+def test_a_lane_full_of_questions_drops_the_oldest(node: AlertsRig):
     postpone(node)
-    node.wait(seconds=(LANE_EVENTS_MAX + 5) * 360)  # anna's agent never ends, and it is her turn every six minutes
+    node.wait(seconds=(LANE_EVENTS_MAX + 5) * 360)  # anna's agent never exits, and it is her turn every six minutes
     [hers] = [lane for lane in node.alerts._queue._lanes.values() if lane.recipient == "anna"]
     assert len(hers.waiting_sequences) == LANE_EVENTS_MAX
     assert hers.waiting_sequences[1] > hers.waiting_sequences[-1] > hers.waiting_sequences[0], (
@@ -86,7 +88,7 @@ def test_a_lane_full_of_questions_leaves_out_the_oldest(node: AlertsRig):
     )
 
 
-def test_an_alert_that_asks_nobody_is_told_like_the_others():
+def test_an_alert_that_asks_nobody_is_notified_like_the_others():
     node = AlertsRig('<alert id="duty" path="/bin/true">' + meta("duty", quorate_ask="true") + "</alert>")
     node.situate("n1", "n2")
     node.lost("n3")
@@ -94,7 +96,7 @@ def test_an_alert_that_asks_nobody_is_told_like_the_others():
     assert told(node) == [("", "postponed", False)]
 
 
-def test_unanswered_it_goes_to_the_next_on_duty_and_round_again(node: AlertsRig):
+def test_an_unanswered_question_goes_to_the_next_on_duty_and_wraps_around(node: AlertsRig):
     postpone(node)
     node.all_told()
     node.wait(seconds=299)
@@ -107,7 +109,7 @@ def test_unanswered_it_goes_to_the_next_on_duty_and_round_again(node: AlertsRig)
     assert told(node) == [("anna@x", "question", True)]
 
 
-def test_an_answer_ends_it_and_who_was_asked_is_told(node: AlertsRig):
+def test_an_answer_closes_the_question_and_notifies_those_who_were_asked(node: AlertsRig):
     postpone(node)
     node.wait(seconds=300)
     node.all_told()
@@ -123,7 +125,7 @@ def test_an_answer_ends_it_and_who_was_asked_is_told(node: AlertsRig):
     assert told(node) == []
 
 
-def test_who_was_not_asked_is_not_told_that_it_is_over(node: AlertsRig):
+def test_a_recipient_that_was_not_asked_is_not_notified_of_the_end(node: AlertsRig):
     postpone(node)
     node.all_told()
     node.state.record("n3").presence = Presence.ONLINE
@@ -147,7 +149,7 @@ def test_a_restart_of_the_manager_asks_nobody_twice_and_forgets_nobody(node: Ale
     assert told(after) == [("bob@x", "question", True)]
 
 
-def test_a_node_that_is_not_the_dc_any_more_asks_nobody(node: AlertsRig):
+def test_a_former_dc_asks_nobody(node: AlertsRig):
     postpone(node)
     node.all_told()
     node.situate("n1", "n2", dc="n2")

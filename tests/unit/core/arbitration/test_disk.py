@@ -1,5 +1,6 @@
-"""A node's part on the quorum disk, by events and effects: beats, letters, what is seen of the others, content; and eviction
-and the sums of the times."""
+"""Tests for a node's state machine for the quorum disk: heartbeats, poison pills, monitoring of peers and health. Also
+covers eviction and the consistency of the timeouts.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +39,7 @@ PEER = Record(node_id=2, boot=b"p" * 16, sequence=1, interval_ms=500, manager=Tr
 
 
 class DiskRig(Rig):
-    """The machine with a disk of two slots and a letter box."""
+    """Runs the state machine against a disk with two slots and a mailbox."""
 
     TIMER_FIRED = disk.TimerFired
 
@@ -59,7 +60,7 @@ class DiskRig(Rig):
             self.pending = effect
 
     def serve(self) -> None:
-        """Carry out what is under way until nothing is."""
+        """Complete the pending disk operations until there are none."""
         while self.pending is not None:
             done, self.pending = self.pending, None
             self.now += MILLISECOND
@@ -81,9 +82,9 @@ class DiskRig(Rig):
 
 
 def begun(setup: disk.Setup = SETUP, own: Record | Fault | None = None) -> DiskRig:
-    made = DiskRig(setup, own)
-    made.give(disk.DiskOpened())
-    return made
+    rig = DiskRig(setup, own)
+    rig.give(disk.DiskOpened())
+    return rig
 
 
 def question(operation: Operation = Operation.ACQUIRE, holder: str = "n1") -> Question:
@@ -134,7 +135,7 @@ def test_the_own_slot_is_read_before_it_is_written_and_promises_are_kept() -> No
     )
 
 
-def test_a_damaged_own_slot_is_not_written_over() -> None:
+def test_a_damaged_own_slot_is_not_overwritten() -> None:
     machine = begun(own=Fault(what=DAMAGED, is_damaged=True))
     machine.serve()
     machine.beat()
@@ -142,7 +143,7 @@ def test_a_damaged_own_slot_is_not_written_over() -> None:
     assert machine.said("disk-fails")[0]["error"] == say("disk.own-slot", fault=DAMAGED)
 
 
-def test_an_operation_that_hangs_is_answered_in_time_and_nothing_else_is_begun() -> None:
+def test_a_hanging_operation_is_answered_in_time_and_no_other_is_started() -> None:
     machine = begun()
     machine.serve()
     machine.give(disk.QuestionReceived(client=5, question=question()))
@@ -158,7 +159,7 @@ def test_an_operation_that_hangs_is_answered_in_time_and_nothing_else_is_begun()
     assert machine.pending is hanging
 
 
-def test_a_question_of_another_node_and_a_second_question() -> None:
+def test_a_request_of_another_node_and_a_second_request() -> None:
     machine = begun()
     machine.serve()
     machine.give(disk.QuestionReceived(client=1, question=question(holder="n2")))
@@ -173,7 +174,7 @@ def test_a_question_of_another_node_and_a_second_question() -> None:
     assert (replies[3].verdict, replies[3].token) == (Verdict.GRANTED, 11)
 
 
-def test_a_letter_is_answered_and_obeyed_once() -> None:
+def test_a_poison_pill_is_acknowledged_and_obeyed_once() -> None:
     machine = begun()
     machine.serve()
     machine.letter = letter()
@@ -194,7 +195,7 @@ def test_a_letter_is_answered_and_obeyed_once() -> None:
     assert answer.end_failed
 
 
-def test_a_letter_is_obeyed_though_the_answer_cannot_be_written() -> None:
+def test_a_poison_pill_is_obeyed_even_if_the_acknowledgement_cannot_be_written() -> None:
     machine = begun()
     machine.serve()
     machine.letter = letter()
@@ -211,7 +212,7 @@ def test_a_letter_is_obeyed_though_the_answer_cannot_be_written() -> None:
     assert len(machine.all_of(disk.EndNode)) == 1
 
 
-def test_a_letter_is_read_and_obeyed_though_nothing_can_be_written() -> None:
+def test_a_poison_pill_is_read_and_obeyed_even_if_nothing_can_be_written() -> None:
     machine = begun()
     machine.serve()
     machine.is_read_only = True
@@ -226,7 +227,7 @@ def test_a_letter_is_read_and_obeyed_though_nothing_can_be_written() -> None:
     assert len(machine.all_of(disk.EndNode)) == 1
 
 
-def test_a_disk_that_fails_in_two_ways_is_told_once() -> None:
+def test_a_disk_that_fails_in_two_ways_is_reported_once() -> None:
     machine = begun()
     machine.serve()
     for _ in range(3):
@@ -238,7 +239,7 @@ def test_a_disk_that_fails_in_two_ways_is_told_once() -> None:
     assert machine.said("disk-fails") == [{"arbiter": "qd", "error": "Write failed"}]
 
 
-def test_a_letter_to_another_boot_is_none_and_one_that_waits_is_answered() -> None:
+def test_a_poison_pill_for_another_boot_is_ignored_and_a_waiting_one_is_acknowledged() -> None:
     machine = DiskRig(own=Record(node_id=1, boot=FORMER, sequence=9))
     machine.letter = letter(boot=FORMER)
     machine.give(disk.DiskOpened())
@@ -255,7 +256,7 @@ def test_a_letter_to_another_boot_is_none_and_one_that_waits_is_answered() -> No
     assert (answer.answered, answer.ending) == (77, True)
 
 
-def test_content_follows_the_letter_box_and_the_majority() -> None:
+def test_health_follows_the_mailbox_and_the_majority() -> None:
     machine = begun()
     assert not machine.machine.is_healthy(machine.now)
     machine.serve()
@@ -271,7 +272,7 @@ def test_content_follows_the_letter_box_and_the_majority() -> None:
     assert machine.said("disk-fails")[-1]["error"] == say("disk.box", fault=DAMAGED)
 
 
-def test_only_an_armed_watchdog_is_told_to_the_others() -> None:
+def test_only_an_armed_watchdog_is_announced_to_peers() -> None:
     machine = begun()
     machine.serve()
     assert isinstance(machine.slots[0], Record)
@@ -282,7 +283,7 @@ def test_only_an_armed_watchdog_is_told_to_the_others() -> None:
     assert (machine.slots[0].watchdog_ms, machine.slots[0].death_ms) == (5_000, 9_000)
 
 
-def test_peers_that_live_and_fall_silent_are_told_and_named_in_answers() -> None:
+def test_live_and_silent_peers_are_reported_and_named_in_answers() -> None:
     machine = begun()
     machine.serve()
     for sequence in range(2, 4):
@@ -299,7 +300,7 @@ def test_peers_that_live_and_fall_silent_are_told_and_named_in_answers() -> None
     assert machine.said("disk-peer-silent") == [{"arbiter": "qd", "node": "n2"}]
 
 
-def test_a_second_machine_in_the_slot_stops_the_writing_for_good() -> None:
+def test_a_second_machine_in_the_slot_stops_all_further_writes() -> None:
     machine = begun()
     machine.serve()
     machine.now += 500 * MILLISECOND
@@ -320,7 +321,7 @@ def test_a_second_machine_in_the_slot_stops_the_writing_for_good() -> None:
     assert has_message(reply.answer.detail, "disk.foreign")
 
 
-def test_a_disk_that_lags_is_found_by_what_it_reads() -> None:
+def test_a_lagging_disk_is_detected_by_reading_back() -> None:
     machine = begun()
     machine.serve()
     before = machine.slots[0]
@@ -337,7 +338,7 @@ def test_a_disk_that_lags_is_found_by_what_it_reads() -> None:
     assert machine.all_of(disk.DiskReply) == []
 
 
-def test_a_node_that_came_later_may_hold_the_lease() -> None:
+def test_a_node_added_later_may_hold_the_lease() -> None:
     machine = begun()
     machine.serve()
     holder = form.LeaseHolder(slot=2, boot=b"3" * 16)
@@ -365,18 +366,18 @@ def eviction(record: Record = TARGET, is_named: bool = False) -> PoisonPillEvict
 
 
 def look(made: PoisonPillEviction, record: Record, box: Letter | None, at: int) -> EvictionResult | None:
-    """A reading that takes no time."""
+    """Check the eviction with a read that takes no time."""
     return made.check(record, box, at, at)
 
 
-def test_an_answer_and_then_silence_is_off() -> None:
-    made = eviction()
-    assert made.needs_rewrite
+def test_an_acknowledgement_followed_by_silence_means_off() -> None:
+    attempt = eviction()
+    assert attempt.needs_rewrite
     answered = msgspec.structs.replace(TARGET, sequence=11, answered=77, ending=True)
-    assert look(made, answered, TO_TARGET, SECOND) is None
-    assert not made.needs_rewrite
-    assert look(made, answered, TO_TARGET, SECOND + disk_timing.QUIET_MS * MILLISECOND - 1) is None
-    outcome = look(made, answered, TO_TARGET, 4 * SECOND)
+    assert look(attempt, answered, TO_TARGET, SECOND) is None
+    assert not attempt.needs_rewrite
+    assert look(attempt, answered, TO_TARGET, SECOND + disk_timing.QUIET_MS * MILLISECOND - 1) is None
+    outcome = look(attempt, answered, TO_TARGET, 4 * SECOND)
     assert outcome is not None
     assert outcome.is_off
 
@@ -390,29 +391,29 @@ def test_an_answer_and_then_silence_is_off() -> None:
     ],
     ids=["slow beats", "a command that ends it", "slow beats and no watchdog"],
 )
-def test_silence_is_longer_than_beats_and_the_nodes_end_take(target: Record, needs: int) -> None:
-    made = eviction(target)
+def test_the_required_silence_is_longer_than_heartbeats_and_self_fencing_take(target: Record, needs: int) -> None:
+    attempt = eviction(target)
     answered = msgspec.structs.replace(target, sequence=11, answered=77, ending=True)
-    assert look(made, answered, TO_TARGET, 0) is None
-    assert look(made, answered, TO_TARGET, needs * MILLISECOND - 1) is None
-    outcome = look(made, answered, TO_TARGET, needs * MILLISECOND)
+    assert look(attempt, answered, TO_TARGET, 0) is None
+    assert look(attempt, answered, TO_TARGET, needs * MILLISECOND - 1) is None
+    outcome = look(attempt, answered, TO_TARGET, needs * MILLISECOND)
     assert outcome is not None
     assert outcome.is_off
 
 
-def test_a_reading_that_takes_long_is_not_the_nodes_silence() -> None:
-    made = eviction()
+def test_a_slow_read_does_not_count_as_silence_of_the_node() -> None:
+    attempt = eviction()
     answered = msgspec.structs.replace(TARGET, sequence=11, answered=77, ending=True)
-    assert made.check(answered, TO_TARGET, SECOND, 4 * SECOND) is None
-    assert made.check(answered, TO_TARGET, 5 * SECOND, 9 * SECOND) is None
-    assert made.check(answered, TO_TARGET, 6 * SECOND, 6 * SECOND) is not None
+    assert attempt.check(answered, TO_TARGET, SECOND, 4 * SECOND) is None
+    assert attempt.check(answered, TO_TARGET, 5 * SECOND, 9 * SECOND) is None
+    assert attempt.check(answered, TO_TARGET, 6 * SECOND, 6 * SECOND) is not None
 
 
-def test_who_answers_and_writes_on_is_not_off() -> None:
-    made = eviction()
+def test_a_node_that_acknowledges_and_keeps_writing_is_not_off() -> None:
+    attempt = eviction()
     for second in range(1, 40):
         record = msgspec.structs.replace(TARGET, sequence=10 + second, answered=77, ending=True, end_failed=True)
-        outcome = look(made, record, TO_TARGET, second * SECOND)
+        outcome = look(attempt, record, TO_TARGET, second * SECOND)
         if outcome is not None:
             break
     assert outcome is not None
@@ -420,32 +421,32 @@ def test_who_answers_and_writes_on_is_not_off() -> None:
     assert has_message(outcome.text, "disk.disobeys")
 
 
-def test_silence_is_off_after_what_the_watchdog_needs_and_not_before() -> None:
-    made = eviction()
+def test_silence_means_off_only_after_the_watchdog_wait() -> None:
+    attempt = eviction()
     wait = disk_timing.pill_wait_ms(9_000, 10_000) * MILLISECOND
-    assert look(made, TARGET, TO_TARGET, 0) is None
-    assert look(made, TARGET, TO_TARGET, wait - 1) is None
-    outcome = look(made, TARGET, TO_TARGET, wait)
+    assert look(attempt, TARGET, TO_TARGET, 0) is None
+    assert look(attempt, TARGET, TO_TARGET, wait - 1) is None
+    outcome = look(attempt, TARGET, TO_TARGET, wait)
     assert outcome is not None
     assert outcome.is_off
 
 
-def test_time_counts_only_while_the_letter_is_in_the_box() -> None:
-    made = eviction()
-    assert look(made, TARGET, TO_TARGET, 0) is None
-    assert look(made, TARGET, letter(boot=b"z" * 16), 5 * SECOND) is None
-    assert made.needs_rewrite
-    assert look(made, TARGET, TO_TARGET, 6 * SECOND) is None
-    assert look(made, TARGET, TO_TARGET, 12 * SECOND) is None
-    outcome = look(made, TARGET, TO_TARGET, 17 * SECOND)
+def test_time_counts_only_while_the_poison_pill_is_in_the_mailbox() -> None:
+    attempt = eviction()
+    assert look(attempt, TARGET, TO_TARGET, 0) is None
+    assert look(attempt, TARGET, letter(boot=b"z" * 16), 5 * SECOND) is None
+    assert attempt.needs_rewrite
+    assert look(attempt, TARGET, TO_TARGET, 6 * SECOND) is None
+    assert look(attempt, TARGET, TO_TARGET, 12 * SECOND) is None
+    outcome = look(attempt, TARGET, TO_TARGET, 17 * SECOND)
     assert outcome is not None
     assert outcome.is_off
 
 
 def test_without_a_watchdog_silence_is_a_failure() -> None:
-    made = eviction(msgspec.structs.replace(TARGET, death_ms=0))
-    assert look(made, msgspec.structs.replace(TARGET, death_ms=0), TO_TARGET, SECOND) is None
-    outcome = look(made, msgspec.structs.replace(TARGET, death_ms=0), TO_TARGET, NO_WATCHDOG_WAIT_MS * MILLISECOND)
+    attempt = eviction(msgspec.structs.replace(TARGET, death_ms=0))
+    assert look(attempt, msgspec.structs.replace(TARGET, death_ms=0), TO_TARGET, SECOND) is None
+    outcome = look(attempt, msgspec.structs.replace(TARGET, death_ms=0), TO_TARGET, NO_WATCHDOG_WAIT_MS * MILLISECOND)
     assert outcome is not None
     assert not outcome.is_off
     assert has_message(outcome.text, "disk.not-answered")
@@ -454,41 +455,41 @@ def test_without_a_watchdog_silence_is_a_failure() -> None:
 @pytest.mark.parametrize(
     ("is_named", "writes", "off"), [(True, False, True), (False, True, True), (False, False, False)]
 )
-def test_another_boot_in_the_slot_is_the_end_of_the_one_that_was_certainly_meant(
+def test_another_boot_in_the_slot_means_off_only_if_the_target_boot_is_certain(
     is_named: bool, writes: bool, off: bool
 ) -> None:
-    """Else it may be the one that was meant, which has come to the disk late."""
-    made = eviction(is_named=is_named)
+    """Otherwise the new boot may be the intended target, which reached the disk late."""
+    attempt = eviction(is_named=is_named)
     if writes:
-        assert look(made, msgspec.structs.replace(TARGET, sequence=11), TO_TARGET, SECOND) is None
-    outcome = look(made, msgspec.structs.replace(TARGET, boot=b"q" * 16, sequence=12), TO_TARGET, 2 * SECOND)
+        assert look(attempt, msgspec.structs.replace(TARGET, sequence=11), TO_TARGET, SECOND) is None
+    outcome = look(attempt, msgspec.structs.replace(TARGET, boot=b"q" * 16, sequence=12), TO_TARGET, 2 * SECOND)
     assert outcome is not None
     assert outcome.is_off is off
 
 
-def test_the_boot_that_is_meant_may_come_to_the_disk_after_its_letter() -> None:
-    """The slot shows the former one, whose silence proves nothing."""
+def test_the_target_boot_may_reach_the_disk_after_its_poison_pill() -> None:
+    """The slot still shows the previous boot, whose silence proves nothing."""
     former = msgspec.structs.replace(TARGET, boot=FORMER)
-    made = eviction(former, is_named=True)
-    assert made.wait_ms == 0
-    assert look(made, former, TO_TARGET, 5 * SECOND) is None
-    assert look(made, msgspec.structs.replace(TARGET, sequence=11), TO_TARGET, 6 * SECOND) is None
-    assert made.wait_ms > 9_000
+    attempt = eviction(former, is_named=True)
+    assert attempt.wait_ms == 0
+    assert look(attempt, former, TO_TARGET, 5 * SECOND) is None
+    assert look(attempt, msgspec.structs.replace(TARGET, sequence=11), TO_TARGET, 6 * SECOND) is None
+    assert attempt.wait_ms > 9_000
     outcome = look(
-        made, msgspec.structs.replace(TARGET, sequence=11), TO_TARGET, 7 * SECOND + made.wait_ms * MILLISECOND
+        attempt, msgspec.structs.replace(TARGET, sequence=11), TO_TARGET, 7 * SECOND + attempt.wait_ms * MILLISECOND
     )
     assert outcome is not None
     assert outcome.is_off
 
 
-def test_a_node_that_never_wrote_gets_no_letter() -> None:
+def test_a_node_that_never_wrote_gets_no_poison_pill() -> None:
     assert PoisonPillEviction.refusal_reason("n2", Record(node_id=2, boot=form.NO_BOOT)) == say(
         "disk.never-written", node="n2"
     )
     assert PoisonPillEviction.refusal_reason("n2", Fault(what=DAMAGED)) == say("disk.slot", node="n2", fault=DAMAGED)
 
 
-def test_the_defaults_add_up() -> None:
+def test_the_default_timeouts_are_consistent() -> None:
     assert disk_timing.timing_problems(DiskTimeouts(token_ms=1_000, watchdog_ms=15_000, fence_timeout_ms=60_000)) == ()
 
 
@@ -505,13 +506,16 @@ def test_the_defaults_add_up() -> None:
         (DiskTimeouts(token_ms=1_000, watchdog_ms=90_000), "shorten timeout_ms under [watchdog]"),
     ],
 )
-def test_times_that_do_not_add_up_are_named_with_the_remedy(times: DiskTimeouts, said: str) -> None:
+def test_inconsistent_timeouts_are_reported_with_a_remedy(times: DiskTimeouts, said: str) -> None:
     assert any(said in in_words(problem.message) for problem in disk_timing.timing_problems(times))
 
 
-def test_a_letters_time_covers_the_slowest_way_to_the_end() -> None:
-    """A node loses disk and peers in the same moment: it is content for `watch_ms` or until its manager has said that the
-    view is smaller, stale for the watchdog `LIVENESS_STALE_MS` later, and then its watchdog runs."""
+def test_the_poison_pill_wait_covers_the_slowest_way_to_self_fence() -> None:
+    """The slowest case is a node that loses the disk and its peers at once.
+
+    It stays healthy for `watch_ms` or until its manager reports the smaller view. Its liveness timestamp is stale
+    `LIVENESS_STALE_MS` later, and only then does its watchdog run down.
+    """
     times = DiskTimeouts(token_ms=1_000, watchdog_ms=15_000)
     slowest = max(times.watch_ms, times.token_ms + disk_timing.VIEW_CHANGE_MS) + disk_timing.LIVENESS_STALE_MS + 15_000
     assert disk_timing.death_ms(times) > slowest

@@ -1,6 +1,7 @@
-"""A grant that is held always (`hold`): the members of a cluster, their log and one arbiter, which grants to one at a time.
+"""Tests for a grant that is held permanently (`hold`), with several members, their log and one exclusive
+arbiter.
 
-The DC of a side is its first member, and never the one that serves at the beginning.
+The DC of a partition is its first member, and is never the member that runs the services at the start.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ SETTLED_MS = 3 * LOCK.interval_ms
 
 
 class Cluster:
-    """`serving`: the member that serves, as all of them know."""
+    """A cluster with one arbiter. All members know that `serving` is the one that runs the services."""
 
     def __init__(self, *names: str, serving: str) -> None:
         self.now = 1_000 * SECOND
@@ -32,9 +33,9 @@ class Cluster:
         self.epoch = 0
         self.timers: dict[str, int] = {}
         self.asked: list[tuple[str, Operation]] = []
-        self.least: dict[str, int] = {}  # votes of the arbiter, as each has counted them since this was cleared
+        self.least: dict[str, int] = {}  # the fewest arbiter votes that each member counted since this was cleared
         self.released_early = 0
-        self.deaf: set[str] = set()  # members whom the log does not reach, and nobody has noticed yet
+        self.deaf: set[str] = set()  # members that the log does not reach, unnoticed so far
         self.machines = {name: self._machine(name) for name in names}
         self.view(names)
 
@@ -52,23 +53,23 @@ class Cluster:
 
     def view(self, *sides: tuple[str, ...]) -> None:
         self.epoch += 1
-        self.sides = {name: side for side in sides for name in side}
+        self.sides = {name: partition for partition in sides for name in partition}
         for name in self.sides:
             self._carry_out(name, self.machines[name].on_view_changed(self.now))
-        for name, side in self.sides.items():
+        for name, partition in self.sides.items():
             facts = ArbitrationFacts(
                 synced=True,
-                is_dc=side[0] == name,
-                votes=len(side),
+                is_dc=partition[0] == name,
+                votes=len(partition),
                 max_member_votes=1,
-                has_all_voters=len(side) == len(self.names),
-                members=side,
-                lost_nodes=tuple(LostNode(name=other, boot_id="b") for other in self.names if other not in side),
+                has_all_voters=len(partition) == len(self.names),
+                members=partition,
+                lost_nodes=tuple(LostNode(name=other, boot_id="b") for other in self.names if other not in partition),
             )
             self._carry_out(name, self.machines[name].update_facts(facts, self.now))
 
     def restart(self, name: str) -> None:
-        """Its manager is started anew and knows nothing of before."""
+        """Restart the manager of a node, which loses all its state."""
         self.machines[name] = self._machine(name)
         self.timers.pop(name, None)
         self.view(*dict.fromkeys(self.sides.values()))
@@ -76,7 +77,7 @@ class Cluster:
     def leave(self, name: str) -> None:
         self._carry_out(name, self.machines[name].leave(self.now))
         self.timers.pop(name, None)
-        self.view(tuple(each for each in self.sides[name] if each != name))
+        self.view(tuple(peer for peer in self.sides[name] if peer != name))
 
     def _carry_out(self, name: str, effects: list[fx.Effect]) -> None:
         todo = deque((name, effect) for effect in effects)
@@ -94,10 +95,10 @@ class Cluster:
                     assert isinstance(entry, ArbiterGrant)
                     for member in self.sides[by]:
                         if member not in self.deaf:
-                            said = self.machines[member].on_entry_applied(
+                            produced = self.machines[member].on_entry_applied(
                                 entry, self.now, is_from_this_node=member == by, index=1
                             )
-                            todo.extend((member, each) for each in said)
+                            todo.extend((member, each) for each in produced)
                 case fx.SetTimer(at=at):
                     self.timers[by] = at
         for each in self.sides:
@@ -117,11 +118,11 @@ class Cluster:
         return self.model.holder if self.model.is_held_by(self.model.holder, self.now) else ""
 
     def counted(self, name: str) -> int:
-        """The votes of the arbiter, as this member counts them."""
+        """Return the votes of the arbiter as this member counts them."""
         return self.machines[name].status(self.now).granted_votes
 
 
-def test_the_member_that_serves_holds_it_and_all_count_it() -> None:
+def test_the_serving_member_holds_the_grant_and_all_count_it() -> None:
     cluster = Cluster("n1", "n2", serving="n2")
     cluster.wait(SETTLED_MS)
     assert cluster.holder == "n2"
@@ -141,7 +142,7 @@ def test_it_follows_the_service_and_is_given_back_when_nobody_counts_it_any_more
     assert cluster.released_early == 0
 
 
-def test_it_is_not_given_away_while_a_member_counts_it_that_has_not_heard_that_it_was_taken_back() -> None:
+def test_the_grant_is_not_released_while_a_member_has_missed_its_withdrawal() -> None:
     cluster = Cluster("n1", "n2", serving="n2")
     cluster.wait(SETTLED_MS)
     cluster.deaf, cluster.serving = {"n1"}, "n1"
@@ -151,14 +152,14 @@ def test_it_is_not_given_away_while_a_member_counts_it_that_has_not_heard_that_i
     cluster.view(("n2",), ("n1",))  # noticed at last; n1 may be late
     cluster.machines["n2"].electorate = Electorate(
         votes=dict.fromkeys("abcdefg", 1), arbiter_votes=1
-    )  # n2 has no use for it
-    cluster.wait(1_900)  # two tokens are 2 s
+    )  # n2 does not need the grant
+    cluster.wait(1_900)  # two token timeouts are 2 s
     assert cluster.asked.count(("n2", Operation.RELEASE)) == 0
     cluster.wait(2_000)
     assert cluster.asked.count(("n2", Operation.RELEASE)) == 1
 
 
-def test_after_a_cut_the_side_that_serves_has_it_at_once_and_the_other_is_refused() -> None:
+def test_after_a_split_the_serving_partition_has_the_grant_at_once_and_the_other_is_refused() -> None:
     cluster = Cluster("n1", "n2", serving="n2")
     cluster.wait(SETTLED_MS)
     cluster.view(("n1",), ("n2",))
@@ -168,7 +169,7 @@ def test_after_a_cut_the_side_that_serves_has_it_at_once_and_the_other_is_refuse
     assert cluster.holder == "n2" and cluster.counted("n1") == 0 and cluster.least["n2"] == 1
 
 
-def test_two_that_both_think_they_serve_are_not_both_granted_it() -> None:
+def test_two_nodes_that_both_think_they_serve_do_not_both_get_the_grant() -> None:
     cluster = Cluster("n1", "n2", serving="n2")
     cluster.wait(SETTLED_MS)
     cluster.machines["n1"]._is_active_member = lambda: True
@@ -180,19 +181,21 @@ def test_two_that_both_think_they_serve_are_not_both_granted_it() -> None:
 
 
 def test_a_holder_that_is_not_the_dc_of_its_side_goes_on() -> None:
-    """Three of four, then two: their own votes are not enough, so there is no moment in which nobody has it."""
+    """The partition shrinks to three of four nodes, then two. It needs the arbiter's vote, so the grant must be held
+    without a gap.
+    """
     cluster = Cluster("n1", "n2", "n3", "n4", serving="n3")
     cluster.wait(SETTLED_MS)
     for sides in ((("n1", "n2", "n3"), ("n4",)), (("n1", "n3"), ("n2", "n4"))):
         cluster.view(*sides)
         cluster.least.clear()
-        cluster.serving = "n1"  # it moves within its side
+        cluster.serving = "n1"  # the service moves within its partition
         cluster.wait(10 * LOCK.lease_ms)
         assert cluster.holder == "n3" and cluster.least["n1"] == cluster.least["n3"] == 1
         assert cluster.counted("n4") == 0
 
 
-def test_the_side_without_the_holder_gets_it_when_it_has_lapsed() -> None:
+def test_the_partition_without_the_holder_gets_the_grant_when_it_has_expired() -> None:
     cluster = Cluster("n1", "n2", "n3", serving="n3")
     cluster.wait(SETTLED_MS)
     cluster.view(("n1", "n2"))
@@ -202,7 +205,7 @@ def test_the_side_without_the_holder_gets_it_when_it_has_lapsed() -> None:
     assert cluster.holder == "n1" and cluster.counted("n2") == 1
 
 
-def test_a_manager_that_was_restarted_takes_up_what_its_node_holds() -> None:
+def test_a_restarted_manager_resumes_the_grant_that_its_node_holds() -> None:
     cluster = Cluster("n1", "n2", serving="n2")
     cluster.wait(SETTLED_MS)
     token = cluster.model.token
@@ -215,8 +218,10 @@ def test_a_manager_that_was_restarted_takes_up_what_its_node_holds() -> None:
     )  # each acquisition gives a new token
 
 
-def test_a_forgotten_holder_of_the_same_side_keeps_nobody_from_it_for_ever() -> None:
-    """The holder is restarted while a node is absent: the DC asks, and gets it when the former lease has run out."""
+def test_a_forgotten_holder_in_the_same_partition_does_not_block_the_grant_forever() -> None:
+    """The holder restarts while a node is offline. The DC asks for the grant, and gets it when the old lease has
+    expired.
+    """
     cluster = Cluster("n1", "n2", "n3", serving="n2")
     cluster.wait(SETTLED_MS)
     cluster.view(("n1", "n2"))
@@ -227,14 +232,14 @@ def test_a_forgotten_holder_of_the_same_side_keeps_nobody_from_it_for_ever() -> 
     assert cluster.holder == "n1" and cluster.counted("n2") == 1
 
 
-def test_a_holder_that_leaves_gives_it_to_the_others() -> None:
+def test_a_leaving_holder_hands_the_grant_to_the_others() -> None:
     cluster = Cluster("n1", "n2", "n3", serving="n3")
     cluster.wait(SETTLED_MS)
     cluster.leave("n3")
     assert cluster.holder == "n1" and cluster.counted("n1") == cluster.counted("n2") == 1
 
 
-def test_a_grant_that_is_on_its_way_into_the_log_is_not_the_one_that_was_taken_back() -> None:
+def test_a_grant_in_transit_to_the_log_is_not_mistaken_for_the_withdrawn_one() -> None:
     cluster = Cluster("n1", "n2", serving="n2")
     cluster.wait(SETTLED_MS)
     holder = cluster.machines["n2"]

@@ -1,4 +1,4 @@
-"""The waits for a lost node last as long as their table says, and hold back what it says."""
+"""Tests that the waits for a lost node last as long as their table says, and hold back what it says."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def test_an_engine_is_awaited_no_longer_than_a_manager_unless_its_node_must_stop
     ]
 
 
-def test_an_operators_word_ends_the_takeover_delay_or_makes_it_endless() -> None:
+def test_an_operator_decision_ends_the_failover_delay_or_makes_it_indefinite() -> None:
     assert [waits.failover_delay_until(BEGIN, word, ()) for word in ("", "now", "no")] == [0, 0, waits.NEVER]
 
 
@@ -61,7 +61,7 @@ def test_each_wait_holds_back_only_the_nodes_that_it_is_for() -> None:
     assert held(regained=True) == {Presence.UNSEEN, Presence.LOST}
 
 
-def test_a_fencing_that_an_operator_asks_for_is_not_postponed() -> None:
+def test_a_fencing_requested_by_an_operator_is_not_postponed() -> None:
     assert waits.is_request_held_back("n2", ("n2",), by_operator=False)
     assert not waits.is_request_held_back("n2", ("n2",), by_operator=True)
     assert not waits.is_request_held_back("n3", ("n2",), by_operator=False)

@@ -1,4 +1,6 @@
-"""How long a lost node's right may last: the longest stop, wherever its timeout is written."""
+"""Tests for the longest stop timeout, wherever it is configured. It bounds how long a lost node may keep its
+services.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +23,7 @@ RULE = '<rule id="r" score="0"><date_expression id="e" operation="lt" end="2020-
     ],
     ids=["attribute", "meta attribute", "under a rule"],
 )
-def test_the_timeout_counts_wherever_it_stands(stop: str) -> None:
+def test_the_timeout_counts_wherever_it_is_configured(stop: str) -> None:
     cib = Cib.empty()
     resources = cib.section("resources")
     assert resources is not None

@@ -1,4 +1,4 @@
-"""The decision table, looked through in all its rows: two nodes, each arbiter answering them alike or differently."""
+"""Checks every row of the decision table for two nodes, with each arbiter giving them the same or different answers."""
 
 from __future__ import annotations
 
@@ -44,14 +44,18 @@ def electorate(arbiters: tuple[Arbiter, ...], votes: dict[str, int] | None = Non
 
 
 def both_sides(arbiters: tuple[Arbiter, ...], policy: str) -> Iterator[tuple[PartitionDecision, PartitionDecision]]:
-    """Each node alone, each with its own words and its own clock; an arbiter that votes grants to one of them at most."""
+    """Yield the decisions of both isolated nodes for all combinations of verdicts and grace periods. A voting arbiter
+    grants to at most one node.
+    """
     voters = electorate(arbiters)
     asked = answering_arbiters(arbiters)
     words = list(itertools.product(*(VERDICTS[arbiter.nature] for arbiter in asked)))
     rows = {
         node: {
-            (said, thinking): decide_for_partition(voters, arbiters, (node,), said, policy=policy, in_grace=thinking)
-            for said in words
+            (verdicts, thinking): decide_for_partition(
+                voters, arbiters, (node,), verdicts, policy=policy, in_grace=thinking
+            )
+            for verdicts in words
             for thinking in (True, False)
         }
         for node in NODES
@@ -68,24 +72,27 @@ def both_sides(arbiters: tuple[Arbiter, ...], policy: str) -> Iterator[tuple[Par
 @pytest.mark.parametrize("policy", POLICIES)
 def test_two_nodes_never_fence_each_other_and_never_both_take_over(arbiters: tuple[Arbiter, ...], policy: str) -> None:
     rows = 0
-    for one, other in both_sides(arbiters, policy):
+    for first, other in both_sides(arbiters, policy):
         rows += 1
-        assert not (one.rights_while_lost.may_fence and other.rights_while_lost.may_fence), (one, other)
-        assert not (one.rights_while_lost.may_write and other.rights_while_lost.may_write), (one, other)
-        assert not (one.rights_after_fencing.may_take_over and other.rights_after_fencing.may_take_over), (one, other)
-        assert not one.rights_while_lost.may_take_over and not other.rights_while_lost.may_take_over, (
+        assert not (first.rights_while_lost.may_fence and other.rights_while_lost.may_fence), (first, other)
+        assert not (first.rights_while_lost.may_write and other.rights_while_lost.may_write), (first, other)
+        assert not (first.rights_after_fencing.may_take_over and other.rights_after_fencing.may_take_over), (
+            first,
+            other,
+        )
+        assert not first.rights_while_lost.may_take_over and not other.rights_while_lost.may_take_over, (
             "the other is not settled"
         )
     assert rows > 10
 
 
 @pytest.mark.parametrize("arbiters", VOTING, ids=lambda each: "+".join(a.name for a in each))
-def test_at_rest_one_side_keeps_at_most(arbiters: tuple[Arbiter, ...]) -> None:
-    """With the policy stop, once both moments of thought are over."""
-    for one, other in both_sides(arbiters, "stop"):
-        if not one.in_grace and not other.in_grace:
-            assert not (one.rights_while_lost.may_keep_services and other.rights_while_lost.may_keep_services), (
-                one,
+def test_in_the_end_at_most_one_partition_keeps_its_services(arbiters: tuple[Arbiter, ...]) -> None:
+    """This holds with the policy `stop`, once the grace periods of both nodes are over."""
+    for first, other in both_sides(arbiters, "stop"):
+        if not first.in_grace and not other.in_grace:
+            assert not (first.rights_while_lost.may_keep_services and other.rights_while_lost.may_keep_services), (
+                first,
                 other,
             )
 
@@ -93,7 +100,7 @@ def test_at_rest_one_side_keeps_at_most(arbiters: tuple[Arbiter, ...]) -> None:
 @pytest.mark.parametrize("arbiters", [(GATE,), (LOCK, GATE), (GATE, HEALTH)], ids=lambda e: "+".join(a.name for a in e))
 @pytest.mark.parametrize("policy", POLICIES)
 @pytest.mark.parametrize("two_node", [True, False])
-def test_an_objection_takes_all_rights_and_consent_gives_none(
+def test_an_objection_removes_all_rights_and_consent_gives_none(
     arbiters: tuple[Arbiter, ...], policy: str, two_node: bool
 ) -> None:
     votes = any(arbiter.nature is Nature.VOTE for arbiter in arbiters)
@@ -121,14 +128,14 @@ def test_an_objection_takes_all_rights_and_consent_gives_none(
             )
 
 
-def test_while_all_are_here_an_objection_changes_nothing() -> None:
+def test_an_objection_changes_nothing_while_all_nodes_are_online() -> None:
     voters = electorate((GATE,))
     for word in VERDICTS[Nature.VETO]:
         granted = decide_for_partition(voters, (GATE,), ("n1", "n2"), (word,)).rights_while_lost
         assert granted.may_keep_services and granted.may_fence and granted.may_write and granted.may_take_over
 
 
-def test_an_arbiter_that_is_down_costs_nothing_while_both_are_here_and_nothing_is_taken_over_without_it() -> None:
+def test_an_arbiter_that_is_down_is_harmless_while_both_nodes_are_online_but_prevents_failover() -> None:
     voters = electorate((LOCK,))
     assert decide_for_partition(voters, (LOCK,), ("n1", "n2"), ("silent",)).rights_while_lost.may_take_over
     alone = decide_for_partition(voters, (LOCK,), ("n1",), ("silent",))
@@ -139,7 +146,7 @@ def test_an_arbiter_that_is_down_costs_nothing_while_both_are_here_and_nothing_i
     )
 
 
-def test_the_moment_of_thought_gives_the_right_to_keep_alone() -> None:
+def test_the_grace_period_gives_only_the_right_to_keep_services() -> None:
     for arbiters in VOTING:
         for row in decision_table(electorate(arbiters), arbiters):
             if row.rights_while_lost.is_decision_pending:
@@ -152,27 +159,27 @@ def test_the_moment_of_thought_gives_the_right_to_keep_alone() -> None:
 
 
 @pytest.mark.parametrize("size", [2, 4])
-def test_a_tie_is_broken_for_one_side(size: int) -> None:
+def test_a_tie_is_broken_in_favour_of_one_partition(size: int) -> None:
     names = [f"n{i}" for i in range(1, size + 1)]
     voters = Electorate(votes=dict.fromkeys(names, 1), tie_breakers=tuple(names))
-    for side in itertools.combinations(names, size // 2):
-        other = [name for name in names if name not in side]
-        one, two = decide_for_partition(voters, (), side, ()), decide_for_partition(voters, (), other, ())
-        assert one.rights_while_lost.may_fence is ("n1" in side) and two.rights_while_lost.may_fence is (
-            "n1" not in side
+    for partition in itertools.combinations(names, size // 2):
+        other = [name for name in names if name not in partition]
+        first, two = decide_for_partition(voters, (), partition, ()), decide_for_partition(voters, (), other, ())
+        assert first.rights_while_lost.may_fence is ("n1" in partition) and two.rights_while_lost.may_fence is (
+            "n1" not in partition
         )
 
 
-def test_what_a_side_does_is_a_code() -> None:
-    found = {
+def test_the_action_of_a_partition_is_a_code() -> None:
+    outcomes = {
         row.outcome.code
         for policy in POLICIES
         for row in decision_table(electorate((LOCK, GATE)), (LOCK, GATE), policy)
     }
-    assert found >= {f"decisions.{name}" for name in ("deliberates", "takes-over", "keeps", "stops")}
+    assert outcomes >= {f"decisions.{name}" for name in ("deliberates", "takes-over", "keeps", "stops")}
 
 
-def test_the_table_has_every_word_of_every_arbiter() -> None:
+def test_the_table_has_every_verdict_of_every_arbiter() -> None:
     text = format_table(electorate((LOCK, GATE, DELAY)), (LOCK, GATE, DELAY))
     for word in ("granted", "refused", "silent", "clear", "objects", "fences, then fails over", "stops its services"):
         assert word in text

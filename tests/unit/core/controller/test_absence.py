@@ -1,4 +1,4 @@
-"""The controller's patience with those who are away, and the fencing that it asks for."""
+"""Tests for how long the controller waits for absent nodes, and for the fencing that it requests."""
 
 from __future__ import annotations
 
@@ -22,13 +22,13 @@ def test_while_a_manager_is_in_its_grace_nothing_moves() -> None:
     rig.wait(9_000)
     assert rig.logged == []
     rig.wait(2_000)
-    lapsed = rig.logged[0]
-    assert isinstance(lapsed, entries.ManagerLapsed) and lapsed.node == "n3"
+    expiry = rig.logged[0]
+    assert isinstance(expiry, entries.ManagerLapsed) and expiry.node == "n3"
     assert rig.state.presence("n3") is Presence.LOST
 
 
 def test_who_got_its_quorum_back_gives_the_others_a_moment_to_come_back_too() -> None:
-    """A switch is on again: links prove themselves one after the other, and the last one is not shot for it."""
+    """After a network switch comes back, links recover one by one. The last node must not be fenced for that."""
     rig = active(cib_with(resources=device("f", pcmk_host_list="n1 n2 n3")))
     rig.presence(n3="lost", n2="lost")
     rig.rights = msgspec.structs.replace(RIGHTS, may_fence=False, quorate=False, may_take_over=False)
@@ -44,7 +44,7 @@ def test_who_got_its_quorum_back_gives_the_others_a_moment_to_come_back_too() ->
     assert any(isinstance(entry, entries.FenceRequest) for entry in rig.logged)
 
 
-def test_a_manager_back_within_its_grace_costs_nothing() -> None:
+def test_a_manager_that_returns_within_its_grace_period_causes_no_recovery() -> None:
     rig = active()
     rig.presence(n3="graced")
     rig.situation()
@@ -56,7 +56,7 @@ def test_a_manager_back_within_its_grace_costs_nothing() -> None:
     assert rig.runs() == [1, 2]
 
 
-def test_a_graced_manager_does_not_protect_another_that_is_lost() -> None:
+def test_the_grace_period_of_one_manager_does_not_protect_another_that_is_lost() -> None:
     rig = active()
     rig.presence(n3="graced")
     rig.situation()
@@ -66,7 +66,7 @@ def test_a_graced_manager_does_not_protect_another_that_is_lost() -> None:
     assert rig.runs() == [1, 2]
 
 
-def test_the_grace_is_counted_by_all_so_that_a_new_dc_does_not_prolong_it() -> None:
+def test_all_members_count_the_grace_period_so_that_a_new_dc_does_not_extend_it() -> None:
     rig = ControllerRig()
     rig.dc = "n2"
     rig.presence(n1="online", n2="online", n3="graced")
@@ -93,7 +93,7 @@ def test_nodes_never_seen_are_not_shot_while_they_boot() -> None:
     assert any(isinstance(entry, entries.FenceRequest) for entry in rig.logged)
 
 
-def test_patience_ends_when_all_are_there() -> None:
+def test_the_wait_ends_when_all_nodes_are_online() -> None:
     rig = ControllerRig()
     rig.presence(n1="online", n2="online")
     rig.situation()
@@ -108,15 +108,15 @@ def test_without_fencing_the_absent_lapse_with_a_warning() -> None:
     rig = active(cib_with({"stonith-enabled": "false"}))
     rig.presence(n3="lost")
     rig.situation()
-    lapsed = rig.logged[0]
-    assert isinstance(lapsed, entries.PeerLapsed)
-    assert (lapsed.node, lapsed.boot_id, lapsed.cause) == ("n3", "boot-n3", "stonith-disabled")
+    expiry = rig.logged[0]
+    assert isinstance(expiry, entries.PeerLapsed)
+    assert (expiry.node, expiry.boot_id, expiry.cause) == ("n3", "boot-n3", "stonith-disabled")
     assert "fencing-disabled" in rig.codes()
     assert rig.state.presence("n3") is Presence.PRESUMED_OFF
     assert len(rig.runs()) == 2
 
 
-def test_without_fencing_nobody_is_taken_for_off_before_its_right_has_lapsed() -> None:
+def test_without_fencing_no_node_counts_as_off_before_its_rights_have_expired() -> None:
     rig = active(cib_with({"stonith-enabled": "false"}))
     rig.presence(n3="lost")
     rig.situation(self_fence_waits_ms=(("n3", 8_000),), self_fence_deadlines=(("n3", rig.now + 8 * SECOND),))
@@ -126,7 +126,7 @@ def test_without_fencing_nobody_is_taken_for_off_before_its_right_has_lapsed() -
     assert isinstance(rig.logged[0], entries.PeerLapsed) and rig.logged[0].cause == "lapse"
 
 
-def test_without_fencing_nothing_is_computed_before_the_lapse_is_in_the_log() -> None:
+def test_without_fencing_the_scheduler_waits_until_the_expiry_is_in_the_log() -> None:
     rig = active(cib_with({"stonith-enabled": "false"}))
     rig.hold = True
     rig.presence(n3="lost")
@@ -137,7 +137,7 @@ def test_without_fencing_nothing_is_computed_before_the_lapse_is_in_the_log() ->
     assert len(rig.runs()) == 2
 
 
-def test_without_quorum_nobody_lapses() -> None:
+def test_without_quorum_no_node_expires() -> None:
     rig = active(cib_with({"stonith-enabled": "false"}))
     rig.rights = msgspec.structs.replace(RIGHTS, may_fence=False, may_take_over=False, quorate=False)
     rig.presence(n2="lost", n3="lost")
@@ -145,7 +145,7 @@ def test_without_quorum_nobody_lapses() -> None:
     assert rig.logged == []
 
 
-def test_without_fencing_unseen_nodes_get_their_time() -> None:
+def test_without_fencing_unseen_nodes_are_waited_for() -> None:
     rig = ControllerRig(cib_with({"stonith-enabled": "false"}))
     rig.presence(n1="online", n2="online")
     rig.situation()
@@ -169,8 +169,8 @@ def test_starts_wait_for_the_fencing() -> None:
     assert [request.operation for request in rig.requests()] == ["start"]
 
 
-def test_what_was_left_alone_on_a_fenced_node_is_started_at_once() -> None:
-    """In maintenance the graph that fences the node has no start of what ran there: that needs another look."""
+def test_unmanaged_services_of_a_fenced_node_are_started_at_once() -> None:
+    """In maintenance, the graph that fences the node does not start its services, so the scheduler must run again."""
     rig = active(cib_with(resources=device("f", pcmk_host_list="n1 n2 n3")))
     rig.presence(n3="lost")
     rig.situation()
@@ -212,7 +212,7 @@ def test_a_fencing_that_fails_blocks_what_waits_for_it_and_is_tried_again() -> N
         assert not rig.controller.is_idle
 
 
-def test_no_right_no_fencing() -> None:
+def test_no_fencing_without_the_right_to_fence() -> None:
     rig = active(cib_with(resources=device("f", pcmk_host_list="n1 n2 n3")))
     rig.rights = msgspec.structs.replace(RIGHTS, may_fence=False, may_take_over=False, quorate=False)
     rig.presence(n2="lost", n3="lost")
@@ -222,7 +222,7 @@ def test_no_right_no_fencing() -> None:
 
 
 def test_a_confirmation_that_settles_nothing_is_a_failure() -> None:
-    """The target has booted since: a success for its former boot says nothing of it now."""
+    """The target has rebooted since, and a success for its previous boot says nothing about the current one."""
     rig = active(cib_with(resources=device("f", pcmk_host_list="n1 n2 n3")))
     rig.presence(n3="lost")
     rig.situation()

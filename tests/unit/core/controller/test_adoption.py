@@ -1,4 +1,4 @@
-"""The controller: what is under way when a graph is made."""
+"""Tests for how the controller adopts the actions that are in flight when a new graph is computed."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from .rig import (
 
 
 def slow_start() -> ControllerRig:
-    """`slow` is being started on n1, and something else has changed."""
+    """Return a rig in which `slow` is starting on n1 and something else has changed."""
     rig = ControllerRig()
     rig.all_online()
     rig.schedule(synapse(operation(1, "start", "slow", "n1")))
@@ -29,9 +29,9 @@ def slow_start() -> ControllerRig:
     return rig
 
 
-def test_a_slow_action_holds_up_nothing_else() -> None:
+def test_a_slow_action_blocks_nothing_else() -> None:
     rig = slow_start()
-    assert rig.runs() == [1]  # most ends in a moment
+    assert rig.runs() == [1]  # most actions finish in a moment
     rig.wait(1_000)
     assert rig.runs() == [1, 2]
     rig.schedule(
@@ -49,7 +49,7 @@ def test_a_slow_action_holds_up_nothing_else() -> None:
 
 
 def test_a_new_plan_waits_for_what_is_looked_for_but_not_for_ever() -> None:
-    """By a plan that does not know of it yet, the services that need it would be stopped."""
+    """A plan that does not know the probe's result yet would stop the services that depend on the resource."""
     rig = ControllerRig()
     rig.all_online()
     probes = [
@@ -69,7 +69,7 @@ def test_a_new_plan_waits_for_what_is_looked_for_but_not_for_ever() -> None:
     assert rig.runs() == [1, 2, 3]
 
 
-def test_an_agent_that_only_fails_since_the_boot_is_asked_again_and_holds_nobody_up() -> None:
+def test_an_agent_that_has_always_failed_since_boot_is_retried_and_blocks_nothing() -> None:
     rig = ControllerRig()
     rig.all_online()
     rig.schedule(synapse(operation(1, "monitor", "late", "n1", CRM_meta_op_target_rc="7", CRM_meta_asked_again="true")))
@@ -78,7 +78,7 @@ def test_an_agent_that_only_fails_since_the_boot_is_asked_again_and_holds_nobody
     assert rig.runs() == [1, 2]
 
 
-def test_what_ends_while_the_scheduler_runs_is_known_to_its_graph() -> None:
+def test_an_action_that_finishes_during_a_scheduler_run_is_known_to_the_graph() -> None:
     rig = slow_start()
     rig.wait(1_000)
     again = rig.again(operation(1, "start", "slow", "n1"))
@@ -89,8 +89,8 @@ def test_what_ends_while_the_scheduler_runs_is_known_to_its_graph() -> None:
     assert rig.runs() == [1, 2]
 
 
-def test_a_graph_that_does_not_know_of_what_has_ended_begins_nothing() -> None:
-    """The guest has moved from n1 to n3 while the scheduler ran. By its graph it would move from n1 to n2."""
+def test_a_graph_that_missed_a_finished_action_starts_nothing() -> None:
+    """The guest moved from n1 to n3 while the scheduler ran. The new graph would move it from n1 to n2."""
     rig = ControllerRig()
     rig.all_online()
     rig.schedule(
@@ -107,7 +107,7 @@ def test_a_graph_that_does_not_know_of_what_has_ended_begins_nothing() -> None:
     assert rig.runs() == [1, 2, 3]
 
 
-def test_what_ends_while_the_scheduler_runs_and_is_not_in_its_graph() -> None:
+def test_an_action_that_finishes_during_a_scheduler_run_and_is_not_in_the_graph() -> None:
     rig = slow_start()
     rig.wait(1_000)
     rig.result(rig.requests()[0].key)
@@ -126,7 +126,9 @@ def test_a_failure_while_the_scheduler_runs_voids_its_graph() -> None:
 
 
 def test_nothing_overtakes_what_the_graph_has_no_use_for() -> None:
-    """A start that is not wanted any more: its stop is asked for when it has ended, by a graph that knows how."""
+    """A start is no longer wanted. The stop is requested only after the start has finished, by a graph that knows its
+    result.
+    """
     rig = slow_start()
     rig.wait(1_000)
     graph = (synapse(operation(1, "stop", "slow", "n1")), synapse(operation(2, "start", "slow", "n2"), 1))
@@ -143,7 +145,7 @@ def test_nothing_overtakes_what_the_graph_has_no_use_for() -> None:
     assert rig.requests()[-1].operation == "stop"
 
 
-def test_what_was_under_way_on_a_node_that_is_off_is_awaited_by_nobody() -> None:
+def test_actions_in_flight_on_a_node_that_is_off_are_not_awaited() -> None:
     rig = ControllerRig()
     rig.all_online()
     rig.schedule(synapse(operation(1, "start", "a", "n3")))
@@ -151,13 +153,13 @@ def test_what_was_under_way_on_a_node_that_is_off_is_awaited_by_nobody() -> None
     rig.situation()
     rig.schedule(synapse(operation(1, "start", "b", "n1")))
     rig.result(rig.requests()[-1].key)
-    assert not rig.controller.is_idle  # it may run there still
-    mark_stopped(rig.state, "n3", Presence.DOWN)  # as its confirmed fencing does, in the transition that asked for it
+    assert not rig.controller.is_idle  # it may still be running there
+    mark_stopped(rig.state, "n3", Presence.DOWN)  # as the confirmed fencing does in the transition that requested it
     rig.give(ev.TimerFired(name="any"))
     assert rig.controller.is_idle
 
 
-def test_limits_count_what_was_under_way_before() -> None:
+def test_limits_include_actions_that_were_already_in_flight() -> None:
     rig = ControllerRig(cib_with({"node-action-limit": "2"}))
     rig.all_online()
     rig.schedule(*(synapse(operation(n, "start", f"r{n}", "n1")) for n in (1, 2)))
@@ -171,7 +173,7 @@ def test_limits_count_what_was_under_way_before() -> None:
     assert len(rig.requests()) == 2
 
 
-def test_a_migration_to_another_node_is_another_one() -> None:
+def test_a_migration_to_another_node_is_a_different_action() -> None:
     def move(target: str) -> Action:
         return operation(1, "migrate_to", "a", "n1", CRM_meta_migrate_source="n1", CRM_meta_migrate_target=target)
 
@@ -186,7 +188,7 @@ def test_a_migration_to_another_node_is_another_one() -> None:
     assert rig.runs() == [1, 2, 3]
 
 
-def test_a_remote_node_that_is_connected_while_the_scheduler_runs_is_looked_into() -> None:
+def test_a_remote_node_that_connects_during_a_scheduler_run_is_probed() -> None:
     rig = ControllerRig()
     rig.all_online()
     start = msgspec.structs.replace(

@@ -1,4 +1,6 @@
-"""What comes again and again is slowed down wherever it goes, and a change of the configuration does not give it a new row."""
+"""Tests that a repeating action is backed off on whichever node it runs, and that a configuration change does not reset
+the count.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +23,7 @@ ALIKE = {"CRM_meta_clone": "0", "CRM_meta_globally_unique": "false"}
 
 
 class Loop:
-    """A service that dies as soon as it runs, and is tried as soon as that is allowed."""
+    """Simulates a service that dies as soon as it starts, and is restarted as early as allowed."""
 
     def __init__(self, resource: str, **attributes: str) -> None:
         self.told: list[str] = []
@@ -30,7 +32,7 @@ class Loop:
         self._resource, self._attributes = resource, attributes
 
     def held(self, node: str, resource: str = "") -> int:
-        """For how many whole seconds its start is held up there."""
+        """Return for how many whole seconds the start is delayed on `node`."""
         start = operation(1, "start", resource or self._resource, node, **self._attributes)
         return max(0, self.pauses.paused_until(start, self.now) - self.now) // SECOND
 
@@ -40,7 +42,7 @@ class Loop:
         self.now += 300 * MILLISECOND
 
     def run(self, nodes: Sequence[str], seconds: int) -> int:
-        """How often it is started within so long, on one node after another."""
+        """Start the service on one node after another for `seconds`, and return the number of starts."""
         end, times = self.now + seconds * SECOND, 0
         while self.now < end:
             node = nodes[times % len(nodes)]
@@ -51,26 +53,26 @@ class Loop:
         return times
 
 
-def test_an_instance_with_a_number_that_wanders_is_slowed_down_as_if_it_stayed() -> None:
+def test_a_numbered_instance_that_moves_is_backed_off_as_if_it_stayed() -> None:
     nodes = ["n1", "n2", "n3"]
     wanders, stays = (Loop("flaky:1", **UNIQUE).run(where, 30) for where in (nodes, ["n1"]))
     assert wanders <= stays + 1
 
 
-def test_a_service_that_wanders_over_many_nodes_comes_to_rest() -> None:
-    """Each node has it so seldom that it is new there every time."""
+def test_a_service_that_moves_across_many_nodes_is_backed_off() -> None:
+    """It returns to each node so rarely that it looks new there every time."""
     nodes = [f"n{number}" for number in range(40)]
     loop = Loop("a")
     loop.run(nodes, 60)
     assert loop.run(nodes, 600) <= 11
     assert loop.told
-    assert [(said.fields["resource"], said.fields["place"]) for said in loop.pauses.delay_messages(loop.now)] == [
-        ("a", say("manager.node-after-node"))
-    ]
+    assert [
+        (message.fields["resource"], message.fields["place"]) for message in loop.pauses.delay_messages(loop.now)
+    ] == [("a", say("manager.node-after-node"))]
 
 
 @pytest.mark.parametrize("resource, times", [("a", UNDELAYED_CLUSTER_ATTEMPTS + 3), ("a:0", UNDELAYED_ATTEMPTS + 3)])
-def test_the_first_try_on_a_node_waits_for_nothing(resource: str, times: int) -> None:
+def test_the_first_attempt_on_a_node_is_not_delayed(resource: str, times: int) -> None:
     loop = Loop(resource, **(UNIQUE if ":" in resource else {}))
     for _ in range(times):
         loop.begin("n1")
@@ -80,7 +82,7 @@ def test_the_first_try_on_a_node_waits_for_nothing(resource: str, times: int) ->
     assert loop.held("n2")
 
 
-def test_instances_that_are_alike_do_not_wait_for_one_another() -> None:
+def test_identical_instances_do_not_wait_for_one_another() -> None:
     loop = Loop("agent", **ALIKE)
     loop.begin("n2")
     for _ in range(30):
@@ -89,7 +91,7 @@ def test_instances_that_are_alike_do_not_wait_for_one_another() -> None:
     assert not loop.held("n2")
 
 
-def test_looking_for_a_service_on_all_nodes_at_once_is_no_wandering() -> None:
+def test_probing_a_service_on_all_nodes_at_once_does_not_count_as_moving() -> None:
     pauses = ActionBackoff(lambda action, times: None)
     for _ in range(2):
         for number in range(40):
@@ -98,7 +100,7 @@ def test_looking_for_a_service_on_all_nodes_at_once_is_no_wandering() -> None:
             pauses.on_action_request(action_request(probe, "1:1:7:a"), SECOND)
 
 
-def test_after_a_change_of_the_configuration_it_is_tried_once_at_once_and_counted_on() -> None:
+def test_a_configuration_change_allows_one_immediate_attempt_and_keeps_the_count() -> None:
     loop = Loop("a")
     for _ in range(UNDELAYED_ATTEMPTS + 3):
         loop.begin("n1")
@@ -111,9 +113,9 @@ def test_after_a_change_of_the_configuration_it_is_tried_once_at_once_and_counte
     assert loop.pauses.delay_messages(loop.now)
 
 
-def test_a_cleanup_is_about_what_it_names() -> None:
+def test_a_cleanup_resets_only_the_resources_that_it_names() -> None:
     loop = Loop("a")
-    for resource in ("a", "b", "c:0"):  # so often that the pauses are as long as they get
+    for resource in ("a", "b", "c:0"):  # often enough to reach the longest pause
         for node in ("n1", "n2"):
             for _ in range(UNDELAYED_ATTEMPTS + 6):
                 loop.begin(node, resource)
@@ -126,7 +128,7 @@ def test_a_cleanup_is_about_what_it_names() -> None:
     assert [place for place in places if loop.held(place[1], place[0])] == [("a", "n2"), ("b", "n1"), ("b", "n2")]
 
 
-def test_what_was_refused_on_one_node_is_not_held_up_for_it_on_another() -> None:
+def test_a_refusal_on_one_node_does_not_delay_the_action_on_another() -> None:
     loop = Loop("a:0", **UNIQUE)
     loop.begin("n2")
     for _ in range(10):
@@ -138,7 +140,7 @@ def test_what_was_refused_on_one_node_is_not_held_up_for_it_on_another() -> None
 
 
 @pytest.mark.parametrize("writer, waits", [("n1", True), ("n2", False)])
-def test_an_agent_that_writes_to_the_configuration_while_it_runs_has_mended_nothing(writer: str, waits: bool) -> None:
+def test_a_configuration_write_by_the_running_agent_does_not_reset_the_backoff(writer: str, waits: bool) -> None:
     rig = ControllerRig()
     rig.all_online()
     for _ in range(UNDELAYED_ATTEMPTS + 3):
@@ -147,7 +149,7 @@ def test_an_agent_that_writes_to_the_configuration_while_it_runs_has_mended_noth
             rig.wait(500)
         rig.foreign(msgspec.structs.replace(change(), origin=writer))
         rig.result(rig.requests()[-1].key, rc=1)
-        rig.wait(600)  # several writes in a row are scheduled for together
+        rig.wait(600)  # consecutive writes share one scheduler run
     asked = len(rig.requests())
     rig.schedule(synapse(operation(1, "start", "a", "n1")))
     assert (len(rig.requests()) == asked) is waits

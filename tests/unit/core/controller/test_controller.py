@@ -1,4 +1,4 @@
-"""The controller: when it schedules, and by which options."""
+"""Tests for when the controller runs the scheduler, and which options it uses."""
 
 from __future__ import annotations
 
@@ -54,8 +54,9 @@ def test_an_empty_graph_leads_to_idle() -> None:
 
 
 def test_what_changes_nothing_makes_no_new_plan() -> None:
-    """An agent that writes the same attribute at each monitor: each new plan began again with the notifications, which wait for that
-    monitor, so a clone was never stopped."""
+    """An agent may write the same attribute at every monitor. Each new plan would start again with the notifications,
+    which wait for that monitor, so a clone would never be stopped.
+    """
     rig = active()
     rig.foreign(change(number=10_001))
     assert rig.runs() == [1, 2]
@@ -72,19 +73,19 @@ def test_a_change_schedules_without_waiting() -> None:
     assert rig.runs() == [1, 2]
 
 
-def test_a_warning_is_told_when_it_is_new() -> None:
+def test_a_warning_is_reported_when_it_is_new() -> None:
     rig = active()
     for messages in (("a",), ("a",), ("a", "b"), (), ("a",)):
         rig.foreign(change())
         rig.give(ev.SchedulerFinished(key=rig.runs()[-1], graph=Graph(synapses=()), messages=messages))
         rig.wait(1000)
-    told = [
+    reports = [
         effect.fields["text"] for effect in rig.effects if isinstance(effect, fx.Report) and effect.code == "scheduler"
     ]
-    assert told == ["a", "b", "a"]
+    assert reports == ["a", "b", "a"]
 
 
-def test_changes_during_a_run_are_put_together() -> None:
+def test_changes_during_a_run_are_batched() -> None:
     rig = active()
     for _ in range(4):
         rig.foreign(change())
@@ -96,7 +97,7 @@ def test_changes_during_a_run_are_put_together() -> None:
     assert rig.controller.is_idle
 
 
-def test_ceaseless_changes_do_not_starve_the_cluster() -> None:
+def test_continuous_changes_do_not_starve_the_cluster() -> None:
     rig = active()
     rig.foreign(change())
     for _ in range(12):
@@ -105,7 +106,7 @@ def test_ceaseless_changes_do_not_starve_the_cluster() -> None:
         rig.schedule(synapse(operation(1, "start", "a", "n1")), synapse(operation(2, "start", "b", "n1"), 1))
     assert [request.resource for request in rig.requests()] == ["a"]
     rig.result(rig.requests()[0].key)
-    assert [request.resource for request in rig.requests()] == ["a"]  # the rest by a newer graph
+    assert [request.resource for request in rig.requests()] == ["a"]  # a newer graph does the rest
 
 
 def test_the_right_to_take_over_disturbs_no_transition() -> None:
@@ -131,7 +132,7 @@ def test_an_attribute_that_stays_the_same_is_no_change() -> None:
     assert len(rig.runs()) == 3
 
 
-def test_a_private_attribute_is_no_change_but_the_option_hides_none_that_the_cib_has() -> None:
+def test_a_private_attribute_is_no_change_unless_the_cib_already_has_it() -> None:
     rig = active()
     rig.foreign(entries.AttributeUpdate(request="1", node="n2", name="own", value="1", private=True))
     rig.foreign(entries.AttributeUpdate(request="2", node="n2", name="own", value="2"))
@@ -170,7 +171,7 @@ def test_a_date_in_the_graph_schedules_again() -> None:
     assert len(rig.runs()) == 2
 
 
-def test_a_failing_scheduler_is_tried_again_later() -> None:
+def test_a_failing_scheduler_is_retried_later() -> None:
     rig = ControllerRig()
     rig.all_online()
     rig.give(ev.SchedulerFinished(key=1, graph=None, error="boom"))
@@ -201,10 +202,10 @@ def test_effects_for_the_driver_only() -> None:
     assert all(not isinstance(effect, fx.SubmitEntry) for effect in rig.effects)
 
 
-def test_a_stream_of_writes_is_scheduled_for_a_few_times_a_second() -> None:
+def test_a_stream_of_writes_causes_only_a_few_scheduler_runs_a_second() -> None:
     rig = active()
     answered = 0
-    for _ in range(100):  # a write each 10 ms
+    for _ in range(100):  # a write every 10 ms
         rig.foreign(change())
         if len(rig.runs()) > answered:
             answered = len(rig.runs())
@@ -213,8 +214,8 @@ def test_a_stream_of_writes_is_scheduled_for_a_few_times_a_second() -> None:
     assert 5 <= len(rig.runs()) <= 16
 
 
-def test_options_are_those_of_the_present_document_wherever_it_lies_in_memory() -> None:
-    """One document is read, the next is not, and the one after may lie where the first one lay."""
+def test_options_come_from_the_current_document_even_if_its_address_is_reused() -> None:
+    """One document is read and the next is not. The one after that may have the memory address of the first."""
     rig = ControllerRig(cib_with())
     for number in range(40):
         rig.state.cib = cib_with({"stonith-enabled": "true" if number % 4 else "false"})

@@ -1,4 +1,4 @@
-"""Why a node is fenced that is a member: the request names the resource that failed there, and its error."""
+"""Tests for the cause of fencing a member: the request names the resource that failed there, and its error."""
 
 from __future__ import annotations
 
@@ -21,10 +21,10 @@ DEVICE = '<primitive id="f" class="stonith" type="fence_test"/>'
 
 def fenced(root: etree._Element) -> tuple[Action, ReplicatedState]:
     (action,) = (
-        each
+        graph_action
         for synapse in schedule(root, NOW).graph.synapses
-        for each in synapse.actions
-        if each.operation == "stonith"
+        for graph_action in synapse.actions
+        if graph_action.operation == "stonith"
     )
     return action, ReplicatedState(cib=Cib.parse(etree.tostring(root)))
 
@@ -37,7 +37,9 @@ def cause(root: etree._Element, presence: Presence = Presence.ONLINE) -> Localiz
 
 
 def with_failed(*operations: tuple[str, int, int], inner: str = "", **values: str) -> etree._Element:
-    """A node on which the last operation of `a` has failed, and a stop of `b` some time ago that nobody was fenced for."""
+    """Return a CIB in which the last operation of `a` has failed on a node. A stop of `b` failed there earlier, without
+    fencing.
+    """
     blocked = '<operations><op id="b-stop" name="stop" interval="0" on-fail="block"/></operations>'
     status = history("b", ("start", 0, 0), ("stop", 0, 1)) + history("a", ("start", 0, 0), *operations)
     resources = primitive("a", inner) + primitive("b", blocked) + DEVICE
@@ -61,24 +63,24 @@ def with_failed(*operations: tuple[str, int, int], inner: str = "", **values: st
     ],
 )
 def test_a_failed_stop_is_named_with_its_error(values: dict[str, str], told: str) -> None:
-    found = cause(with_failed(("stop", 0, 1), **values))
-    assert in_words(found) == f"a could not be stopped there ({told})"
-    assert failed_resource(found) == failed_resource(in_words(found)) == "a"
+    reason = cause(with_failed(("stop", 0, 1), **values))
+    assert in_words(reason) == f"a could not be stopped there ({told})"
+    assert failed_resource(reason) == failed_resource(in_words(reason)) == "a"
 
 
-def test_any_operation_may_demand_it() -> None:
+def test_any_operation_may_require_fencing() -> None:
     demand = '<operations><op id="a-mon" name="monitor" interval="10s" on-fail="fence"/></operations>'
-    found = cause(with_failed(("monitor", 10_000, 7), inner=demand, exit_reason="no answer"))
-    assert in_words(found) == "monitor of a failed there (exit code 7; no answer)"
-    assert failed_resource(found) == failed_resource(in_words(found)) == "a"
+    reason = cause(with_failed(("monitor", 10_000, 7), inner=demand, exit_reason="no answer"))
+    assert in_words(reason) == "monitor of a failed there (exit code 7; no answer)"
+    assert failed_resource(reason) == failed_resource(in_words(reason)) == "a"
 
 
-def test_of_a_remote_node_the_scheduler_knows_why() -> None:
+def test_the_scheduler_gives_the_cause_for_a_remote_node() -> None:
     action, state = fenced(with_failed(("stop", 0, 1)))
     assert in_words(fence_cause(action, state)) == "a could not be stopped there (exit code 1)"
 
 
-def test_of_a_lost_node_no_failure_is_the_cause() -> None:
-    found = cause(with_failed(("stop", 0, 1)), Presence.LOST)
-    assert in_words(found) == "the node is gone without a word"
-    assert failed_resource(found) == failed_resource(in_words(found)) == ""
+def test_no_resource_failure_is_the_cause_for_a_lost_node() -> None:
+    reason = cause(with_failed(("stop", 0, 1)), Presence.LOST)
+    assert in_words(reason) == "the node is gone without a word"
+    assert failed_resource(reason) == failed_resource(in_words(reason)) == ""

@@ -1,4 +1,4 @@
-"""The controller: requests and results that are lost, refused, or come again and again."""
+"""Tests for how the controller handles requests and results that are lost, refused or repeated."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from .rig import (
 )
 
 
-def test_entries_in_transit_are_awaited_before_computing_anew() -> None:
+def test_entries_in_transit_are_awaited_before_rescheduling() -> None:
     rig = ControllerRig()
     rig.all_online()
     rig.hold = True
@@ -41,7 +41,7 @@ def test_a_lost_request_is_derived_anew_after_a_moment() -> None:
     assert rig.runs() == [1, 2]
 
 
-def test_members_change_nothing_is_awaited_and_nothing_repeated() -> None:
+def test_a_membership_change_neither_awaits_nor_repeats_actions() -> None:
     rig = ControllerRig()
     rig.all_online()
     graph = (synapse(operation(1, "start", "slow", "n1")), synapse(operation(2, "monitor", "slow", "n1", 10_000), 1))
@@ -51,7 +51,7 @@ def test_members_change_nothing_is_awaited_and_nothing_repeated() -> None:
     rig.situation()
     assert rig.runs() == [1, 2]  # the start on n1 is still under way
     rig.schedule(*graph)
-    assert [request.operation for request in rig.requests()] == ["start"]  # adopted, not asked for again
+    assert [request.operation for request in rig.requests()] == ["start"]  # adopted, not requested again
     rig.result(rig.requests()[0].key)
     assert [request.operation for request in rig.requests()] == ["start", "monitor"]
 
@@ -81,7 +81,7 @@ def test_a_new_dc_waits_for_what_the_former_began() -> None:
     assert [request.resource for request in rig.requests()] == ["b"]
 
 
-def test_an_adopted_action_with_other_parameters_is_looked_at_again() -> None:
+def test_an_adopted_action_with_other_parameters_causes_rescheduling() -> None:
     rig = ControllerRig()
     rig.all_online()
     rig.schedule(synapse(operation(1, "start", "a", "n1", ip="10.0.0.1")))
@@ -106,7 +106,7 @@ def test_an_executor_that_never_answers() -> None:
     assert rig.runs() == [1, 2]
 
 
-def test_a_refused_action_is_not_repeated_at_full_speed_and_holds_up_nothing_else() -> None:
+def test_a_refused_action_is_backed_off_and_blocks_nothing_else() -> None:
     rig = ControllerRig()
     rig.all_online()
     graph = synapse(operation(1, "start", "a", "n1"))
@@ -130,17 +130,17 @@ def test_a_refused_action_is_not_repeated_at_full_speed_and_holds_up_nothing_els
     rig.presence(n3="lost")
     rig.situation()
     rig.schedule(graph)
-    assert len(rig.requests()) == asked + 1  # another situation, another right
+    assert len(rig.requests()) == asked + 1  # the rights may differ in a new situation
 
 
 def test_what_comes_again_and_again_is_slowed_down_and_named_and_the_rest_goes_on() -> None:
-    """A service that dies as soon as it runs: each plan is the same as the one before."""
+    """The service dies as soon as it starts, so every plan is the same as the one before."""
     rig = ControllerRig()
     rig.all_online()
     times = []
     for _ in range(12):
         rig.schedule(synapse(operation(1, "stop", "a", "n1")), synapse(operation(2, "start", "a", "n1"), 1))
-        assert rig.requests()[-1].operation == "stop"  # never held up
+        assert rig.requests()[-1].operation == "stop"  # a stop is never delayed
         rig.result(rig.requests()[-1].key)
         while rig.requests()[-1].operation != "start":
             rig.wait(500)
@@ -149,19 +149,19 @@ def test_what_comes_again_and_again_is_slowed_down_and_named_and_the_rest_goes_o
     pauses = [(after - before) // 10**9 for before, after in zip(times, times[1:], strict=False)]
     assert pauses[:3] == [0, 0, 0] and pauses[3:] == [1, 2, 4, 8, 16, 32, 60, 60]
     assert rig.codes().count("action-repeats") == 1
-    assert [(said.fields["resource"], said.fields["place"]) for said in rig.controller.delay_messages()] == [
+    assert [(message.fields["resource"], message.fields["place"]) for message in rig.controller.delay_messages()] == [
         ("a", "n1")
     ]
     rig.schedule(synapse(operation(2, "start", "a", "n1")), synapse(operation(3, "start", "b", "n1")))
     assert rig.requests()[-1].resource == "b"
-    rig.foreign(change())  # somebody has mended it
+    rig.foreign(change())  # somebody has fixed it
     assert rig.controller.delay_messages() == []
     rig.result(rig.requests()[-1].key)
     rig.schedule(synapse(operation(2, "start", "a", "n1")))
     assert rig.requests()[-1].resource == "a"
 
 
-def test_the_dc_that_loses_its_office_forgets() -> None:
+def test_a_node_that_is_no_longer_the_dc_drops_its_state() -> None:
     rig = ControllerRig()
     rig.all_online()
     rig.schedule(synapse(operation(1, "start", "a", "n1")), synapse(operation(2, "start", "b", "n1"), 1))
@@ -190,8 +190,8 @@ def probe(node: str) -> entries.ActionRequest:
 
 
 @pytest.mark.parametrize(("node", "is_met"), [("far", False), ("edge", True)])
-def test_a_probe_of_a_remote_node_that_was_deleted_unmet_leaves_nothing(node: str, is_met: bool) -> None:
-    """The next node of that name would begin with a service of which nobody knows whether it runs."""
+def test_a_probe_of_a_remote_node_deleted_before_it_ever_connected_leaves_no_history(node: str, is_met: bool) -> None:
+    """Otherwise the next node of that name would begin with a service in an unknown state."""
     rig = ControllerRig()
     rig.all_online()
     if is_met:
@@ -199,5 +199,5 @@ def test_a_probe_of_a_remote_node_that_was_deleted_unmet_leaves_nothing(node: st
     rig.foreign(probe(node))
     rig.foreign(msgspec.structs.replace(result_of(probe(node)), rc=1, status=8, reason="no connection"))
     state = status.find_node_state(rig.state.cib, node)
-    known = set() if state is None else {each.get("operation") for each in state.iter("lrm_rsc_op")}
+    known = set() if state is None else {record.get("operation") for record in state.iter("lrm_rsc_op")}
     assert known == ({"monitor"} if is_met else set())

@@ -1,4 +1,4 @@
-"""The DC's looks by itself: by the interval, by dates, and when somebody sets the clock."""
+"""Tests for the DC's periodic rechecks: by interval, by date, and when the clock is set."""
 
 from __future__ import annotations
 
@@ -9,7 +9,9 @@ WALL = 1_700_000_000
 
 
 def looks(recheck: RecheckSchedule, wall_at: dict[int, int], until: int = 4_000) -> int | None:
-    """The second in which it is due; `wall_at`: by how much the clock is ahead from a second on."""
+    """Return the second at which a recheck is due. `wall_at` maps a second to how far the clock is ahead from
+    then on.
+    """
     now = 0
     while (
         at := recheck.next_check_at(now, WALL + now // SECOND + ahead(wall_at, now))
@@ -31,7 +33,7 @@ def made(interval_ms: int = 0, date: int | None = None) -> RecheckSchedule:
     return recheck
 
 
-def test_the_first_of_interval_and_date_counts() -> None:
+def test_the_earlier_of_interval_and_date_counts() -> None:
     assert looks(made(900_000), {}) == 900
     assert looks(made(900_000, WALL + 50), {}) == 50
     assert looks(made(900_000, WALL + 2_000), {}) == 900
@@ -39,10 +41,10 @@ def test_the_first_of_interval_and_date_counts() -> None:
     assert looks(made(), {}) is None
 
 
-def test_a_clock_that_is_put_forward_is_noticed_soon() -> None:
-    found = looks(made(0, WALL + 3_600), {100: 3_600})
-    assert found is not None and 100 <= found <= 100 + WALL_CLOCK_POLL_NS // SECOND
+def test_a_clock_that_is_set_forward_is_noticed_soon() -> None:
+    due_second = looks(made(0, WALL + 3_600), {100: 3_600})
+    assert due_second is not None and 100 <= due_second <= 100 + WALL_CLOCK_POLL_NS // SECOND
 
 
-def test_a_clock_that_is_put_back_does_not_bring_the_date_early() -> None:
+def test_a_clock_that_is_set_back_does_not_trigger_the_date_early() -> None:
     assert looks(made(0, WALL + 300), {100: -1_000}) == 1_300

@@ -1,4 +1,6 @@
-"""The controller's patience with a node that left while services ran there, when they are managed again; and with one that was lost."""
+"""Tests for how long the controller waits for a lost node, and for one that left with services running which are now
+managed again.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +20,7 @@ RESOURCES = device("f", pcmk_host_list="n1 n2 n3")
 
 
 def left(deadtime: str = "20s") -> ControllerRig:
-    """n3 is away with its services, and the scheduler wants to fence it."""
+    """Return a rig in which n3 has left with its services running, and the scheduler wants to fence it."""
     rig = active(cib_with({"dc-deadtime": deadtime}, resources=RESOURCES))
     rig.presence(n3="holding")
     rig.situation()
@@ -27,7 +29,7 @@ def left(deadtime: str = "20s") -> ControllerRig:
 
 
 def is_awaited(rig: ControllerRig) -> bool:
-    """As the scheduler was told last."""
+    """Return whether the latest scheduler input marks n3 as expected back."""
     cib = next(effect.cib for effect in reversed(rig.effects) if isinstance(effect, fx.RunScheduler))
     state = find_node_state(cib, "n3")
     return state is not None and state.get(RETURN_AWAITED_ATTRIBUTE) is not None
@@ -37,7 +39,7 @@ def is_fenced(rig: ControllerRig) -> bool:
     return any(isinstance(entry, entries.FenceRequest) for entry in rig.logged)
 
 
-def test_it_has_its_time_and_is_fenced_then() -> None:
+def test_the_node_is_fenced_when_its_wait_is_over() -> None:
     rig = left()
     assert is_awaited(rig)
     rig.schedule()
@@ -49,7 +51,7 @@ def test_it_has_its_time_and_is_fenced_then() -> None:
     assert is_fenced(rig)
 
 
-def test_it_comes_back_and_its_next_leave_counts_anew() -> None:
+def test_the_wait_restarts_when_the_node_returns_and_leaves_again() -> None:
     rig = left()
     rig.schedule()
     rig.wait(5_000)
@@ -65,14 +67,14 @@ def test_it_comes_back_and_its_next_leave_counts_anew() -> None:
     assert is_awaited(rig) and not is_fenced(rig)
 
 
-def test_another_reason_to_fence_it_waits_for_nothing() -> None:
-    """The scheduler knows that its services are left alone, and wants the fencing all the same."""
+def test_another_reason_to_fence_the_node_is_not_delayed() -> None:
+    """The scheduler knows that the node's services are unmanaged, and still wants it fenced."""
     rig = left()
     rig.schedule(synapse(fencing(1, "n3")))
     assert is_fenced(rig)
 
 
-def test_left_alone_again_it_is_not_fenced() -> None:
+def test_the_node_is_not_fenced_if_its_services_are_unmanaged_again() -> None:
     rig = left()
     rig.schedule()
     rig.foreign(change())
@@ -82,7 +84,7 @@ def test_left_alone_again_it_is_not_fenced() -> None:
     assert not is_fenced(rig) and rig.controller.is_idle
 
 
-def test_without_patience_it_is_fenced_at_once() -> None:
+def test_without_a_wait_the_node_is_fenced_at_once() -> None:
     rig = left("0")
     assert not is_awaited(rig)
     rig.schedule(synapse(fencing(1, "n3")))
@@ -107,14 +109,14 @@ def test_the_scheduler_is_told_of_whom_it_may_not_fence_yet_and_plans_anew_when_
     assert is_fenced(rig)
 
 
-def test_who_is_lost_for_good_is_not_awaited() -> None:
+def test_a_node_that_is_lost_for_good_is_not_awaited() -> None:
     rig = lost()
     rig.situation()
     assert not is_awaited(rig)
 
 
-def test_when_its_time_is_over_the_fencing_does_not_wait_for_the_new_plan() -> None:
-    """This side got its quorum back a moment ago, and nobody tells that the moment is over."""
+def test_when_the_wait_is_over_the_fencing_does_not_wait_for_the_new_plan() -> None:
+    """This partition regained quorum a moment ago, and no event announces the end of that wait."""
     rig = lost()
     rig.rights = msgspec.structs.replace(RIGHTS, may_fence=False, quorate=False, may_take_over=False)
     rig.situation()
@@ -132,7 +134,7 @@ def test_when_its_time_is_over_the_fencing_does_not_wait_for_the_new_plan() -> N
     assert len(rig.runs()) == len(runs) + 1
 
 
-def test_when_somebody_has_it_fenced_all_goes_on() -> None:
+def test_a_fencing_by_somebody_else_ends_the_wait() -> None:
     rig = lost()
     rig.situation(postponed_nodes=("n3",))
     rig.schedule(synapse(fencing(1, "n3")))
@@ -141,8 +143,8 @@ def test_when_somebody_has_it_fenced_all_goes_on() -> None:
     assert is_fenced(rig) and not is_awaited(rig)
 
 
-def test_an_order_for_a_former_boot_changes_nothing() -> None:
-    """It is still being carried out, and what now runs there may go on."""
+def test_a_fencing_request_for_a_previous_boot_changes_nothing() -> None:
+    """The request is still being executed, and the services of the current boot may keep running."""
     rig = lost()
     former = entries.FenceRequest(
         id="late",

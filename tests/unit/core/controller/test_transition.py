@@ -1,4 +1,4 @@
-"""The controller: how it carries a graph out, what it awaits, and what aborts it."""
+"""Tests for how the controller executes a transition graph, what it waits for, and what aborts it."""
 
 from __future__ import annotations
 
@@ -35,10 +35,10 @@ def test_actions_wait_for_their_inputs() -> None:
     rig.result(rig.requests()[-1].key)
     assert rig.requests()[-1].interval_ms == 10_000
     assert rig.controller.is_idle
-    assert rig.runs() == [1]  # own results that the graph expected abort nothing
+    assert rig.runs() == [1]  # results that the graph expected abort nothing
 
 
-def test_transition_keys_are_pacemakers() -> None:
+def test_transition_keys_have_pacemakers_format() -> None:
     rig = ControllerRig()
     rig.all_online()
     rig.schedule(synapse(operation(5, "monitor", "a", "n2", CRM_meta_op_target_rc="7")))
@@ -72,7 +72,7 @@ def test_no_more_actions_run_at_once_than_the_batch_limit() -> None:
     ("options", "limit"), [({}, 64), ({"node-action-limit": "2"}, 2), ({"node-action-limit": "999"}, 64)]
 )
 def test_a_node_is_given_no_more_than_it_runs_at_once(options: dict[str, str], limit: int) -> None:
-    """What waits in the executor's queue would be taken for an action without an answer."""
+    """An action that waits in the executor's queue would be mistaken for an unanswered one."""
     rig = ControllerRig(cib_with(options))
     rig.all_online()
     starts = [synapse(operation(n, "start", f"r{n}", "n1")) for n in range(1, 71)]
@@ -89,7 +89,7 @@ def test_a_node_is_given_no_more_than_it_runs_at_once(options: dict[str, str], l
 
 
 def test_nothing_waits_for_a_monitor_that_begins_later() -> None:
-    """With interval-origin its first run may be a day away."""
+    """With `interval-origin`, its first run may be a day away."""
     rig = ControllerRig()
     rig.all_online()
     daily = synapse(operation(1, "monitor", "a", "n1", 86_400_000, CRM_meta_start_delay="40000000"))
@@ -98,7 +98,7 @@ def test_nothing_waits_for_a_monitor_that_begins_later() -> None:
     rig.result(rig.requests()[1].key)
     assert rig.controller.is_idle
     rig.foreign(change())
-    rig.schedule(daily)  # the next graph has it again: it is under way
+    rig.schedule(daily)  # the next graph has it again, but it is in flight
     assert len(rig.requests()) == 2 and rig.controller.is_idle
 
 
@@ -114,7 +114,7 @@ def test_migration_limit_counts_by_node() -> None:
     assert [request.resource for request in rig.requests()] == ["a", "c"]
 
 
-def test_an_unexpected_probe_is_awaited_by_nobody_and_computed_anew() -> None:
+def test_an_unexpected_probe_result_is_not_awaited_and_causes_rescheduling() -> None:
     rig = ControllerRig()
     rig.all_online()
     rig.schedule(
@@ -126,7 +126,7 @@ def test_an_unexpected_probe_is_awaited_by_nobody_and_computed_anew() -> None:
     assert rig.runs() == [1, 2]
 
 
-def test_a_failure_lets_what_is_under_way_end_before_computing_anew() -> None:
+def test_a_failure_lets_actions_in_flight_finish_before_rescheduling() -> None:
     rig = ControllerRig()
     rig.all_online()
     rig.schedule(
@@ -139,11 +139,11 @@ def test_a_failure_lets_what_is_under_way_end_before_computing_anew() -> None:
     assert rig.runs() == [1]
     assert "action-failed" in rig.codes()
     rig.result(second.key)
-    assert len(rig.requests()) == 2  # c is not begun any more
+    assert len(rig.requests()) == 2  # c is no longer started
     assert rig.runs() == [1, 2]
 
 
-def test_after_a_failure_what_is_more_important_still_begins() -> None:
+def test_after_a_failure_actions_of_higher_priority_still_start() -> None:
     rig = ControllerRig()
     rig.all_online()
     rig.schedule(
@@ -158,7 +158,7 @@ def test_after_a_failure_what_is_more_important_still_begins() -> None:
 
 
 @pytest.mark.parametrize(("interval_ms", "runs"), [(0, [1, 2]), (10_000, [1])])
-def test_a_new_role_without_a_monitor_is_looked_at_again(interval_ms: int, runs: list[int]) -> None:
+def test_a_new_role_without_a_monitor_causes_rescheduling(interval_ms: int, runs: list[int]) -> None:
     rig = ControllerRig()
     rig.all_online()
     rig.schedule(
@@ -221,15 +221,15 @@ def test_cancel_and_history_and_shutdown() -> None:
     assert rig.controller.is_idle
 
 
-def test_a_node_is_let_go_only_when_its_probes_are_known() -> None:
-    """A manager that has just begun knows nothing of what runs: leaving then would leave services behind."""
+def test_a_node_may_shut_down_only_when_its_probe_results_are_known() -> None:
+    """A manager that has just started does not know what is running, so leaving now would abandon services."""
     rig = ControllerRig()
     rig.all_online()
     rig.schedule(
         synapse(operation(1, "monitor", "a", "n3", CRM_meta_op_target_rc="7")), synapse(event(2, "do_shutdown", "n3"))
     )
     assert not any(isinstance(entry, entries.ShutdownDone) for entry in rig.logged)
-    rig.result(rig.requests()[0].key, rc=0)  # it runs there
+    rig.result(rig.requests()[0].key, rc=0)  # the resource is running there
     assert not any(isinstance(entry, entries.ShutdownDone) for entry in rig.logged)
     assert rig.runs() == [1, 2]
     rig.schedule(synapse(operation(1, "stop", "a", "n3")), synapse(event(2, "do_shutdown", "n3"), 1))
@@ -237,7 +237,7 @@ def test_a_node_is_let_go_only_when_its_probes_are_known() -> None:
     assert isinstance(rig.logged[-1], entries.ShutdownDone)
 
 
-def test_a_request_for_a_node_that_is_away_is_held() -> None:
+def test_a_request_for_an_offline_node_is_held() -> None:
     rig = ControllerRig()
     rig.all_online()
     rig.schedule()

@@ -1,11 +1,11 @@
-"""transition-delay: more events are waited for before anything is computed, counted from the first."""
+"""Tests for `transition-delay`: the scheduler run waits for further events, counted from the first one."""
 
 from __future__ import annotations
 
 from .rig import ControllerRig, change, cib_with
 
 
-def test_events_are_gathered_for_as_long_as_it_says() -> None:
+def test_events_are_collected_for_the_configured_delay() -> None:
     rig = ControllerRig(cib_with({"transition-delay": "2s"}))
     rig.all_online()
     assert rig.runs() == []
@@ -21,7 +21,7 @@ def test_events_are_gathered_for_as_long_as_it_says() -> None:
     assert rig.controller.state_name == "S_POLICY_ENGINE"
 
 
-def test_without_it_nothing_waits() -> None:
+def test_without_the_delay_nothing_waits() -> None:
     rig = ControllerRig(cib_with())
     rig.all_online()
     assert len(rig.runs()) == 1

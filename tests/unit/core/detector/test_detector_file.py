@@ -1,4 +1,4 @@
-"""detect.toml, what is printed, and the small parsers of what nodes say."""
+"""Tests for `detect.toml`, the detector's output, and the small parsers for the replies of nodes."""
 
 from __future__ import annotations
 
@@ -83,7 +83,7 @@ def test_a_file_as_editors_save_it(encoding: str) -> None:
     assert detector_file.parse(data, "x") == detector_file.parse(GOOD.encode(), "x")
 
 
-def test_a_file_with_nothing_to_look_at_is_refused() -> None:
+def test_a_file_with_nothing_to_check_is_refused() -> None:
     with pytest.raises(SettingsError, match=pattern_of("detector.nothing")):
         detector_file.parse(b'[[nodes]]\nname = "n1"\naddress = "192.0.2.1"\n', "x")
 
@@ -91,7 +91,7 @@ def test_a_file_with_nothing_to_look_at_is_refused() -> None:
 @pytest.mark.parametrize(
     ("content", "sentence"), [(None, "--example"), (b"\xff", "is not UTF-8"), (b"x = 1", "no such key")]
 )
-def test_a_file_that_cannot_be_used_is_unknown_not_well(tmp_path: Path, content: bytes | None, sentence: str) -> None:
+def test_an_unusable_file_gives_unknown_and_not_ok(tmp_path: Path, content: bytes | None, sentence: str) -> None:
     path = tmp_path / "detect.toml"
     if content is not None:
         path.write_bytes(content)
@@ -122,12 +122,12 @@ def seen() -> ClusterObservation:
     )
 
 
-def test_the_same_is_told_in_each_form() -> None:
+def test_all_output_formats_report_the_same() -> None:
     findings = check_observation(seen())
     assert report.format_text(findings, seen()).splitlines()[0] == "SPLIT BRAIN"
-    told = json.loads(report.format_json(findings, seen()))
-    assert (told["state"], told["exit_code"]) == ("split-brain", 2)
-    assert [f["code"] for f in told["findings"]] == ["split-brain", "look-failed"]
+    document = json.loads(report.format_json(findings, seen()))
+    assert (document["state"], document["exit_code"]) == ("split-brain", 2)
+    assert [f["code"] for f in document["findings"]] == ["split-brain", "look-failed"]
     line = report.format_plugin_line(findings, seen())
     assert line.startswith("DETECT CRITICAL - split-brain: n2 holds") and "\n" not in line and line.count("|") == 1
     metrics = report.format_metrics(findings, seen(), 1_700_000_000)
@@ -138,8 +138,11 @@ def test_the_same_is_told_in_each_form() -> None:
 
 
 class Looks:
-    """Stands for the looker: sees whether the primary's service lives while the standby holds the address (None: all well),
-    one after the other; then the command is to end."""
+    """A fake prober that returns prepared samples in order, and then ends the command.
+
+    Each sample says whether the primary's service is alive while the standby holds the address. None means that all is
+    well.
+    """
 
     def __init__(self, *web: ProbeAnswer | None) -> None:
         self._web = list(web)
@@ -156,25 +159,25 @@ class Looks:
 
 
 def run(monkeypatch: pytest.MonkeyPatch, path: Path, looks: Looks, *more: str) -> tuple[int, list[str]]:
-    """Exit code, and the first word after DETECT of each line."""
+    """Run the command, and return its exit code and the first word after DETECT on each line."""
     path.write_text("confirm_pause_ms = 50\ninterval_ms = 200\n" + GOOD)
     monkeypatch.setattr(command, "Prober", lambda file: looks)
     done = CliRunner().invoke(detect, ["--config", str(path), "--output", "plugin", *more], standalone_mode=False)
     return done.return_value, [line.split()[1] for line in done.output.splitlines()]
 
 
-def test_between_two_troubles_nothing_is_all_well(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    looks = Looks(*[ProbeAnswer.YES] * 3, *[ProbeAnswer.NO] * 3, *[None] * 3)
-    assert run(monkeypatch, tmp_path / "x", looks, "--watch") == (0, ["CRITICAL", "WARNING", "OK"])
+def test_ok_is_not_reported_between_two_problems(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    prober = Looks(*[ProbeAnswer.YES] * 3, *[ProbeAnswer.NO] * 3, *[None] * 3)
+    assert run(monkeypatch, tmp_path / "x", prober, "--watch") == (0, ["CRITICAL", "WARNING", "OK"])
 
 
-def test_one_run_tells_what_it_has_seen_though_it_changes_all_the_time(
+def test_a_single_run_reports_what_it_saw_even_if_the_state_keeps_changing(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     assert run(monkeypatch, tmp_path / "x", Looks(*[ProbeAnswer.YES, ProbeAnswer.NO] * 3)) == (2, ["CRITICAL"])
 
 
-def test_what_nodes_say_is_read_with_care() -> None:
+def test_replies_of_nodes_are_parsed_defensively() -> None:
     shown = (
         "2: eth0    inet 192.0.2.1/24 brd 192.0.2.255 scope global eth0\n2: eth0    inet6 2001:DB8::1/64 scope global\n"
     )
@@ -191,7 +194,10 @@ def test_included_files_are_found_beside_the_one_that_includes_them(tmp_path: Pa
     (tmp_path / "conf.d" / "a.conf").write_text(f"vrrp_instance a {{\ninclude {tmp_path}/ids\n}}\n")
     (tmp_path / "ids").write_text("virtual_router_id 7\n")
     read = read_keepalived(tmp_path / "keepalived.conf", "n1")
-    assert [(each.name, each.router_id) for each in read.instances] == [("a", 7), ("b", 7)] and read.problems == ()
+    assert [(instance.name, instance.router_id) for instance in read.instances] == [
+        ("a", 7),
+        ("b", 7),
+    ] and read.problems == ()
     (tmp_path / "keepalived.conf").unlink()
     with pytest.raises(ProbeError, match="cannot be read"):
         read_keepalived(tmp_path / "keepalived.conf", "n1")

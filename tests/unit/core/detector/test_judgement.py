@@ -1,4 +1,4 @@
-"""The detector's judgement: its table, and every combination of what can be seen of two nodes."""
+"""Tests for the split-brain detector's decision table, with every combination of observations of two nodes."""
 
 from __future__ import annotations
 
@@ -51,22 +51,22 @@ def test_a_standby_that_took_over_from_a_dead_primary_is_a_warning() -> None:
     assert codes(MAC2, first={"web": NO}) == ["standby-holds", "service-silent"]
 
 
-def test_a_standby_beside_a_primary_that_lives_is_a_split_brain() -> None:
+def test_a_standby_beside_a_live_primary_is_a_split_brain() -> None:
     assert codes(MAC2) == ["split-brain"]
 
 
-def test_what_is_unknown_proves_no_split_brain() -> None:
+def test_unknown_observations_prove_no_split_brain() -> None:
     assert codes(MAC2, first={"alive": UNKNOWN}) == ["standby-holds"]
     assert codes(MAC2, first={"web": UNKNOWN}) == ["standby-holds"]
 
 
-def test_two_cards_and_strangers() -> None:
+def test_two_interfaces_and_unknown_hosts() -> None:
     assert codes(MAC1, MAC2) == ["duplicate-address", "two-holders", "split-brain"]
     assert codes(MAC1, STRANGER) == ["duplicate-address", "stranger-holds"]
     assert codes(STRANGER) == ["stranger-holds"]
 
 
-def test_a_virtual_mac_is_no_stranger_and_does_not_say_who_holds_the_address() -> None:
+def test_a_virtual_mac_is_no_unknown_host_and_does_not_identify_the_holder() -> None:
     virtual, yes, no = "00:00:5e:00:01:33", {"held_addresses": {VIP: YES}}, {"held_addresses": {VIP: NO}}
     assert codes(virtual, first=yes, second=no) == []
     assert codes(virtual, first=yes, second=yes) == ["two-holders", "split-brain"]
@@ -74,13 +74,13 @@ def test_a_virtual_mac_is_no_stranger_and_does_not_say_who_holds_the_address() -
     assert codes(virtual, first=no, second=no) == ["stranger-holds"]
 
 
-def test_two_cards_of_one_machine_are_no_duplicate() -> None:
+def test_two_interfaces_of_one_machine_are_no_duplicate() -> None:
     both = NodeObservation(name="n1", role=ExpectedNodeRole.PRIMARY, alive=YES, macs=frozenset({MAC1, MAC2}))
     seen = ClusterObservation(nodes=(both,), addresses=(AddressObservation(address=VIP, macs=frozenset({MAC1, MAC2})),))
     assert check_observation(seen) == ()
 
 
-def test_nobody_holds_it_when_nobody_answers_or_all_say_so() -> None:
+def test_nobody_holds_the_address_when_nobody_answers_or_all_deny_it() -> None:
     assert codes() == ["nobody-holds"]
     both = {"held_addresses": {VIP: NO}}
     unasked = AddressObservation(address=VIP, was_probed=False)
@@ -102,7 +102,7 @@ def test_two_dcs_and_two_holders_of_a_lock() -> None:
     assert codes(MAC1, first={"locks": {"web": YES}}, second={"locks": {"web": UNKNOWN}}) == []
 
 
-def test_a_look_that_failed_is_never_all_well() -> None:
+def test_a_failed_probe_is_never_ok() -> None:
     seen = ClusterObservation(nodes=(), addresses=(), failures=(ProbeFailure(subject="n1", problem="no"),))
     assert worst_state(check_observation(seen)) is PluginState.UNKNOWN
 
@@ -116,18 +116,20 @@ def test_an_address_may_have_its_own_primary() -> None:
 
 
 def test_every_combination_of_two_nodes() -> None:
-    """Split brain exactly when both hold the address, or the standby does beside a primary that serves; all by proof."""
+    """There is a split brain exactly when it is proven that both nodes hold the address, or that the standby holds it
+    while the primary is serving.
+    """
     truths = (YES, NO, UNKNOWN)
     count = 0
     for alive, web, mine, theirs, other_alive in itertools.product(truths, repeat=5):
         for macs in ((), (MAC1,), (MAC2,), (MAC1, MAC2)):
             first = {"alive": alive, "web": web, "held_addresses": {VIP: mine}}
-            found = codes(*macs, first=first, second={"alive": other_alive, "held_addresses": {VIP: theirs}})
+            finding_codes = codes(*macs, first=first, second={"alive": other_alive, "held_addresses": {VIP: theirs}})
             n1_has, n2_has = mine is YES or MAC1 in macs, theirs is YES or MAC2 in macs
             expected = (n1_has and n2_has) or (n2_has and alive is YES and web is YES)
-            is_split = bool({"split-brain", "two-holders", "duplicate-address"} & set(found))
-            assert is_split == expected, (alive, web, mine, theirs, macs, found)
-            assert ("standby-holds" in found) == (n2_has and not (alive is YES and web is YES))
+            is_split = bool({"split-brain", "two-holders", "duplicate-address"} & set(finding_codes))
+            assert is_split == expected, (alive, web, mine, theirs, macs, finding_codes)
+            assert ("standby-holds" in finding_codes) == (n2_has and not (alive is YES and web is YES))
             count += 1
     assert count == 3**5 * 4
 
@@ -141,16 +143,16 @@ NOBODY = DetectorFinding(state=PluginState.WARNING, code="nobody-holds", subject
     [
         ([[SPLIT]], [], True),
         ([[SPLIT], []], [], True),
-        ([[SPLIT], [], []], [], False),  # a takeover was under way
+        ([[SPLIT], [], []], [], False),  # a failover was in progress
         ([[SPLIT], [SPLIT]], [SPLIT], False),
         ([[SPLIT], [SPLIT], []], [SPLIT], True),
         ([[SPLIT], [SPLIT], [], []], [], False),
         ([[SPLIT], [SPLIT], [NOBODY]], [SPLIT], True),
-        ([[SPLIT], [SPLIT], [NOBODY], [NOBODY]], [NOBODY], False),  # never all well between two troubles
+        ([[SPLIT], [SPLIT], [NOBODY], [NOBODY]], [NOBODY], False),  # never OK between two problems
         ([[NOBODY], [SPLIT], [NOBODY], [SPLIT]], [SPLIT, NOBODY], True),  # a service that answers every other time
     ],
 )
-def test_what_is_told_changes_when_it_is_confirmed(
+def test_the_reported_state_changes_only_when_it_is_confirmed(
     looks: list[list[DetectorFinding]], told: list[DetectorFinding], is_waiting: bool
 ) -> None:
     confirmation = FindingDebouncer(2)

@@ -1,4 +1,4 @@
-"""keepalived.conf: what is read of it, and the mismatches between two nodes' files."""
+"""Tests for parsing keepalived.conf, and for the mismatches between the files of two nodes."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ virtual_server 192.0.2.100 80 { lb_algo rr }
 """
 
 
-def test_an_instance_is_read_whole() -> None:
+def test_an_instance_is_parsed_completely() -> None:
     read = parse(FILE, "n1")
     assert read.problems == ()
     (web,) = read.instances
@@ -69,7 +69,7 @@ def test_an_instance_is_read_whole() -> None:
         ("}\n", 1, "a } without its {"),
     ],
 )
-def test_what_cannot_be_read_is_told_with_its_line(text: str, line: int, what: str) -> None:
+def test_a_parse_error_is_reported_with_its_line(text: str, line: int, what: str) -> None:
     problems = parse(text).problems
     assert any(problem.line == line and what in in_words(problem.message) for problem in problems), problems
 
@@ -88,7 +88,7 @@ def included(pattern: str, file: str) -> list[tuple[str, str]]:
     return [(pattern, FILES[pattern])] if pattern in FILES else []
 
 
-def test_what_is_included_stands_in_the_place_of_its_include() -> None:
+def test_included_text_replaces_its_include_line() -> None:
     text = 'include ids.conf\nvrrp_instance a {\n @n1 include "of n1"\n @n2 include "of n2"\n priority 9\n}\n'
     for node, number in (("n1", 51), ("n2", 52)):
         read = parse(text, node, file="top", include=included)
@@ -102,7 +102,7 @@ def test_a_mistake_in_an_included_file_names_that_file() -> None:
     assert in_words(finding.problem).startswith("bad of n1, line 2: virtual_router_id 300")
 
 
-def test_an_include_that_cannot_be_followed_is_told() -> None:
+def test_an_include_that_cannot_be_followed_is_reported() -> None:
     def problems(text: str, include: IncludeReader | None = included) -> list[str]:
         return [
             in_words(problem.message).partition(":")[0] for problem in parse(text, file="top", include=include).problems
@@ -140,7 +140,7 @@ def test_each_mismatch_has_its_own_name(old: str, new: str, code: str | None) ->
         assert both(FILE, other) == [code]
 
 
-def test_one_by_multicast_the_other_to_its_peer() -> None:
+def test_one_node_uses_multicast_and_the_other_unicast() -> None:
     assert both(FILE, FILE.replace("192.0.2.2\n", "\n")) == ["method-mismatch"]
 
 
@@ -163,7 +163,7 @@ def test_no_secret_is_shown() -> None:
     assert findings and not any(secret in str(findings) for secret in ("secret12", "hush5678"))
 
 
-def test_who_should_hold_an_address_has_the_highest_priority() -> None:
+def test_the_expected_holder_of_an_address_has_the_highest_priority() -> None:
     configurations: dict[str, KeepalivedConf] = {"n1": parse(FILE, "n1"), "n2": parse(FILE, "n2")}
     assert primary_nodes_by_address(configurations) == {"192.0.2.100": "n1", "2001:db8::100": "n1"}
     assert primary_nodes_by_address({name: parse(FILE, "n1") for name in ("n1", "n2")})["192.0.2.100"] == ""
@@ -178,7 +178,7 @@ def test_who_should_hold_an_address_has_the_highest_priority() -> None:
         ("MASTER", "nopreempt", "n1"),
     ],
 )
-def test_who_does_not_take_an_address_back_need_not_hold_it(state: str, keeps: str, primary: str) -> None:
+def test_a_node_that_does_not_preempt_need_not_hold_the_address(state: str, keeps: str, primary: str) -> None:
     first = parse(FILE.replace("state MASTER", f"state {state}\n{keeps}"), "n1")
     assert primary_nodes_by_address({"n1": first, "n2": parse(FILE, "n2")})["192.0.2.100"] == primary
 
@@ -221,7 +221,7 @@ def test_comments_quotes_and_definitions_as_keepalived_reads_them(line: str, fie
         (['interface "eth0'], 'an unmatched "', "BACKUP"),
     ],
 )
-def test_what_keepalived_takes_otherwise_than_it_was_meant(lines: list[str], what: str, state: str) -> None:
+def test_lines_that_keepalived_reads_differently_than_intended(lines: list[str], what: str, state: str) -> None:
     read = in_instance(*lines)
     assert [what in in_words(problem.message) for problem in read.problems] == [True] and read.instances[
         0
@@ -248,17 +248,17 @@ def test_the_global_version_counts_for_instances_above_it() -> None:
     ]
 
 
-def test_a_space_that_is_none_is_named() -> None:
+def test_a_character_that_only_looks_like_a_space_is_named() -> None:
     read = in_instance("priority\u00a0150")
     assert [problem.message.code for problem in read.problems] == ["vrrp.unseen"] and read.instances[0].priority == 100
 
 
-def test_definitions_of_definitions_have_an_end() -> None:
+def test_nested_definitions_are_bounded() -> None:
     read = parse("$A=$A$A x\n$B=" + "y" * 60_000 + "\n$A\n" + "$B\n" * 100_000)
     assert read.problems[-1].message.code == "vrrp.too-long"
 
 
-def test_a_file_without_an_instance_is_told() -> None:
+def test_a_file_without_an_instance_is_reported() -> None:
     assert both(FILE, "virtual_server 192.0.2.100 80 { lb_algo rr }") == ["no-instance"]
 
 
@@ -278,7 +278,7 @@ WEB = "$WEB= \\\nvrrp_instance web${ID} { \\\n virtual_router_id ${ID} \\\n virt
 def test_repeated_lines_make_the_instances_that_keepalived_makes(lines: str, ids: list[int]) -> None:
     read = parse(WEB + lines)
     assert read.problems == ()
-    assert [(each.name, each.router_id, each.addresses) for each in read.instances] == [
+    assert [(instance.name, instance.router_id, instance.addresses) for instance in read.instances] == [
         (f"web{n}", n, (f"10.0.0.{n}",)) for n in ids
     ]
 
@@ -296,7 +296,7 @@ def test_repeated_lines_inside_a_block_and_in_each_other() -> None:
     )
 
 
-def test_repetitions_in_repetitions_have_an_end() -> None:
+def test_nested_repetitions_are_bounded() -> None:
     read = parse("~SEQ(A,1)" * 3_000 + " x\n" + FILE, "n1")
     assert read.problems[0].message.code == "vrrp.no-sequence" and read.instances[0].router_id == 51
 
@@ -304,4 +304,4 @@ def test_repetitions_in_repetitions_have_an_end() -> None:
 def test_repeated_lines_have_an_end() -> None:
     assert parse("~SEQ(A, 999999999) ~SEQ(B, 999999999) x\n").problems[-1].message.code == "vrrp.too-long"
     for wrong in ("~SEQ(A) x", "~SEQ(A, 1, 0, 5) x", "~SEQ(A, b) x", "~LST({A, B}, 1) x"):
-        assert [each.message.code for each in parse(wrong).problems] == ["vrrp.no-sequence"]
+        assert [problem.message.code for problem in parse(wrong).problems] == ["vrrp.no-sequence"]

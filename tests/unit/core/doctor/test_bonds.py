@@ -1,4 +1,6 @@
-"""Services that are bound to a fence device, and data on a file system that may not be mounted yet."""
+"""Tests for the findings about services that depend on a fence device, and about data on a file system that may not be
+mounted yet.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +40,7 @@ VM = service("vm")
         (order("vm", "power"), ""),
     ],
 )
-def test_a_service_needs_no_fence_device(constraint: str, by: str) -> None:
+def test_a_service_should_not_depend_on_a_fence_device(constraint: str, by: str) -> None:
     assert device_dependencies(pair_cib(POWER, VM, constraints=constraint)) == (
         (DeviceDependency(source_id=by, service="vm", device="power"),) if by else ()
     )
@@ -69,8 +71,10 @@ MYSQL = heartbeat("db", "mysql", datadir="/srv/db/mysql", config="/etc/my.cnf")
     ],
 )
 def test_data_on_a_file_system_wait_until_it_is_mounted(resources: str, constraints: str, early: bool) -> None:
-    found = find_early_starts(pair_cib(POWER, resources, constraints=constraints))
-    assert found == ((StartBeforeMount(service="db", mount_resource="fs", path="/srv/db/mysql"),) if early else ())
+    early_starts = find_early_starts(pair_cib(POWER, resources, constraints=constraints))
+    assert early_starts == (
+        (StartBeforeMount(service="db", mount_resource="fs", path="/srv/db/mysql"),) if early else ()
+    )
 
 
 def test_a_file_system_within_another_one_waits_for_it_and_data_for_the_nearest() -> None:
@@ -81,7 +85,7 @@ def test_a_file_system_within_another_one_waits_for_it_and_data_for_the_nearest(
     )
 
 
-def test_the_remedy_orders_the_groups() -> None:
+def test_the_remedy_orders_the_resource_groups() -> None:
     configuration = pair_cib(POWER, f'<group id="disks">{DATA}</group>', MYSQL, status=started("power"))
     (finding,) = dependency_findings(facts(configuration=configuration))
     assert finding.remedy_lines == ("crm configure order disks-then-db Mandatory: disks db",)

@@ -1,4 +1,4 @@
-"""Databases whose data does not move with them."""
+"""Tests for the finding about databases whose data does not move with them."""
 
 from __future__ import annotations
 
@@ -40,4 +40,6 @@ PROMOTABLE = '<meta_attributes id="c-m"><nvpair id="c-p" name="promotable" value
 def test_a_database_needs_its_data_where_it_runs(resources: str, constraints: str, found: bool) -> None:
     configuration = pair_cib(resources, constraints=constraints)
     assert databases_with_local_data(configuration, all_primitives(configuration)) == (("db",) if found else ())
-    assert [each.code for each in local_data_findings(facts(configuration=configuration))] == ["data-stays"] * found
+    assert [finding.code for finding in local_data_findings(facts(configuration=configuration))] == [
+        "data-stays"
+    ] * found

@@ -1,4 +1,4 @@
-"""What it costs that nodes leave or rest, as the scheduler and the rights have it."""
+"""Tests for the impact of nodes leaving or going into standby, according to the scheduler and the quorum rules."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from .departure_helpers import FOUR, NAMES, running, status
 WEB, DB = ("web", "n1"), ("db", "n4")
 
 
-def test_one_of_a_healthy_cluster_costs_nothing() -> None:
+def test_one_node_of_a_healthy_cluster_can_leave_without_impact() -> None:
     cost = impact_of_leaving(running(WEB, DB), status(), Settings.parse(FOUR, "f"), ["n1"], NOW)
     assert cost.is_harmless and cost.remaining_members == 3
 
@@ -30,7 +30,7 @@ def test_two_of_four_take_quorum_and_all_services_with_them(text: str | None) ->
     assert in_words(cost.message) == "after this 2 of 4 nodes are left: no quorum; web and db stop"
 
 
-def test_a_policy_that_lets_services_go_on_costs_quorum_alone() -> None:
+def test_a_policy_that_keeps_services_running_loses_only_quorum() -> None:
     cib = running(WEB, DB, no_quorum_policy="ignore")
     cost = impact_of_leaving(cib, status(), Settings.parse(FOUR, "f"), ["n2", "n3"], NOW)
     assert in_words(cost.message) == "after this 2 of 4 nodes are left: no quorum"
@@ -42,7 +42,7 @@ def test_in_maintenance_mode_nothing_is_lost() -> None:
     assert impact_of_leaving(cib, status(), Settings.parse(FOUR, "f"), NAMES, NOW).is_harmless
 
 
-def test_one_of_two_costs_nothing_and_the_last_one_all() -> None:
+def test_one_of_two_nodes_can_leave_but_the_last_one_takes_all_services() -> None:
     settings, cib = Settings.parse(SETTINGS, "f"), running(WEB, count=2)
     assert impact_of_leaving(cib, status(2), settings, ["n1"], NOW).is_harmless
     assert (
@@ -52,13 +52,15 @@ def test_one_of_two_costs_nothing_and_the_last_one_all() -> None:
 
 
 def test_an_arbiters_vote_counts() -> None:
-    """Two nodes and a lock service: whoever has its grant goes on alone."""
+    """With two nodes and a lock service, the node that holds the grant continues alone."""
     settings, cib = Settings.parse(SETTINGS.replace("two_node = true", "") + LOCK, "f"), running(WEB, count=2)
     assert impact_of_leaving(cib, status(2, granted=1, arbiters=1), settings, ["n1"], NOW).is_harmless
 
 
 def asked(**last: str) -> protocol.StatusReply:
-    """Two nodes that are up, and lock services that have granted nothing yet; `last`: what each has said when it was looked at."""
+    """Return the status of two online nodes with lock services that have granted nothing yet. `last` gives the verdict
+    of each at its last check.
+    """
     arbiters = tuple(
         protocol.ArbiterState(name=name, kind="lock", granted=False, last_verdict=word) for name, word in last.items()
     )
@@ -66,7 +68,7 @@ def asked(**last: str) -> protocol.StatusReply:
 
 
 @pytest.mark.parametrize("last", ["", "free"])
-def test_a_free_arbiter_gives_its_vote_to_who_is_left(last: str) -> None:
+def test_a_free_arbiter_gives_its_vote_to_the_remaining_node(last: str) -> None:
     settings, cib = Settings.parse(SETTINGS.replace("two_node = true", "") + LOCK, "f"), running(WEB, count=2)
     for chosen in (settings, None):  # None: a user who may not read the file
         cost = impact_of_leaving(cib, asked(office=last), chosen, ["n1"], NOW)
@@ -103,8 +105,8 @@ def test_a_service_that_only_one_node_may_run() -> None:
 
 
 @pytest.mark.parametrize(("role", "cost"), [("Started", ("web",)), ("Stopped", ())])
-def test_what_is_being_stopped_anyway_is_no_loss(role: str, cost: tuple[str, ...]) -> None:
-    """`crm resource stop` returns before the agent has ended."""
+def test_a_service_that_is_being_stopped_anyway_is_no_loss(role: str, cost: tuple[str, ...]) -> None:
+    """`crm resource stop` returns before the agent has finished."""
     cib = running(("web", "n1"), count=1)
     web = cib.find_id("web")
     assert web is not None

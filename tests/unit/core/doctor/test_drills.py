@@ -1,4 +1,4 @@
-"""The doctor knows the last check and the last drill, and says nothing where nobody has ever used them."""
+"""Tests that the doctor reports on the last check and the last drill, and is silent if they were never used."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def record(*, checked_at: int = NOW, drilled_at: int = NOW, service: str = "web"
     )
 
 
-def test_what_a_check_has_found_is_told_for_a_month() -> None:
+def test_the_result_of_a_check_is_reported_for_a_month() -> None:
     (finding,) = diagnosed(facts(drills=record())).findings
     assert finding.code == "cannot-take-over"
     assert has_message(in_words(finding.problem), "doctor.cannot-take-over", service="web", node="n1") and has_message(
@@ -33,7 +33,7 @@ def test_what_a_check_has_found_is_told_for_a_month() -> None:
     assert codes(facts(drills=record(checked_at=NOW - 31 * DAY))) == []
 
 
-def test_an_old_drill_is_told() -> None:
+def test_an_old_drill_is_reported() -> None:
     old = record(checked_at=0, drilled_at=NOW - 401 * DAY)
     assert codes(facts(drills=old)) == ["drill-old"]
     assert codes(facts(drills=record(checked_at=0, drilled_at=NOW - 401 * DAY, outcome="stopped by hand"))) == []

@@ -1,4 +1,4 @@
-"""Time-outs that are too short or absurdly long, by what the agents of the cluster have needed."""
+"""Tests for the findings about timeouts that are too short or far too long for the measured durations of the agents."""
 
 from __future__ import annotations
 
@@ -31,8 +31,8 @@ DOCUMENT = (
 
 def lines(**took: ActionStats) -> list[str]:
     names = {"start": ("start", 0), "stop": ("stop", 0), "monitor": ("monitor", 10_000), "deep": ("monitor", 60_000)}
-    found = {action_key("db:0", *names[name]): each for name, each in took.items()}
-    return [each.fix_command for each in timeout_mismatches(Cib.parse(DOCUMENT.encode()), found)]
+    durations = {action_key("db:0", *names[name]): each for name, each in took.items()}
+    return [each.fix_command for each in timeout_mismatches(Cib.parse(DOCUMENT.encode()), durations)]
 
 
 @pytest.mark.parametrize(
@@ -49,11 +49,11 @@ def lines(**took: ActionStats) -> list[str]:
         ({"monitor": ActionStats(runs=900, longest_ms=300, timeouts=1, longest_timeout_ms=20_000)}, []),
         # a start that has never ended in time
         ({"start": ActionStats(timeouts=4, longest_timeout_ms=60_000)}, ["crm configure set db.start.timeout 180s"]),
-        # it was given more time since
+        # its timeout has been raised since
         ({"start": ActionStats(timeouts=4, longest_timeout_ms=30_000)}, []),
         ({"deep": ActionStats(runs=900, longest_ms=900)}, ["crm configure set db.monitor.60s.timeout 90s"]),
-        ({"deep": ActionStats(runs=2, longest_ms=900)}, []),  # too few to say it
-        ({"deep": ActionStats(runs=900, longest_ms=900_000)}, []),  # it is needed
+        ({"deep": ActionStats(runs=2, longest_ms=900)}, []),  # too few runs to judge
+        ({"deep": ActionStats(runs=900, longest_ms=900_000)}, []),  # the long timeout is needed
     ],
 )
 def test_timeouts_are_advised_from_the_measured_durations(took: dict[str, ActionStats], told: list[str]) -> None:
@@ -68,8 +68,8 @@ SHARED = (
 )
 
 
-def test_a_time_out_of_a_template_is_changed_there() -> None:
-    """It must fit all resources that have it."""
+def test_a_timeout_from_a_template_is_changed_in_the_template() -> None:
+    """The timeout must suit all resources that use the template."""
     cib = Cib.parse(DOCUMENT.replace(DB, SHARED).encode())
     took = {
         action_key(name, "monitor", 10_000): ActionStats(runs=9, longest_ms=ms)
@@ -78,47 +78,49 @@ def test_a_time_out_of_a_template_is_changed_there() -> None:
     took |= {action_key(name, "start"): ActionStats(runs=9, longest_ms=19_000) for name in ("one", "two")}
     took |= {action_key("one", "monitor", 60_000): ActionStats(runs=900, longest_ms=900)}
     (finding,) = (
-        each
-        for each in examine_cluster(facts(configuration=cib, durations=took)).findings
-        if each.code == "timeout-short"
+        item
+        for item in examine_cluster(facts(configuration=cib, durations=took)).findings
+        if item.code == "timeout-short"
     )
     assert finding.remedy_lines == (
         "crm configure set one.start.timeout 60s",
         "crm configure set base.monitor.10s.timeout 60s",
         "crm configure set two.start.timeout 60s",
     )
-    assert [each.fix_command for each in timeout_mismatches(cib, took) if not each.is_too_short] == [
+    assert [item.fix_command for item in timeout_mismatches(cib, took) if not item.is_too_short] == [
         "crm configure set base.monitor.60s.timeout 90s"
     ]
     took |= {action_key("two", "monitor", 60_000): ActionStats(runs=900, longest_ms=900_000)}  # it needs the long time
-    assert [each for each in timeout_mismatches(cib, took) if not each.is_too_short] == []
+    assert [item for item in timeout_mismatches(cib, took) if not item.is_too_short] == []
 
 
-def test_the_doctor_says_it_with_the_commands() -> None:
+def test_the_finding_includes_the_commands() -> None:
     took = {
         action_key("db", "stop"): ActionStats(runs=1, longest_ms=15_000),
         action_key("db", "monitor", 60_000): ActionStats(runs=99, longest_ms=10),
     }
-    found = examine_cluster(facts(configuration=Cib.parse(DOCUMENT.encode()), durations=took)).findings
-    assert {each.code: each.remedy_lines for each in found if each.code.startswith("timeout-")} == {
+    findings = examine_cluster(facts(configuration=Cib.parse(DOCUMENT.encode()), durations=took)).findings
+    assert {finding.code: finding.remedy_lines for finding in findings if finding.code.startswith("timeout-")} == {
         "timeout-short": ("crm configure set db.stop.timeout 60s",),
         "timeout-long": ("crm configure set db.monitor.60s.timeout 60s",),
     }
 
 
-def test_what_is_kept_of_many_runs() -> None:
+def test_statistics_kept_over_many_runs() -> None:
     took = ActionStats()
     for ms, day in ((500, 0), (900, 1), (700, 2)):
         took = with_run(took, ms, day * 86_400)
     assert took == ActionStats(runs=3, longest_ms=900, longest_at=86_400)
-    assert with_run(took, 100, 92 * 86_400).longest_ms == 100  # a longest run of three months ago counts no more
+    assert with_run(took, 100, 92 * 86_400).longest_ms == 100  # a longest run from three months ago no longer counts
     assert with_timeout(with_timeout(took, 20_000), 10_000) == ActionStats(
         runs=3, longest_ms=900, longest_at=86_400, timeouts=2, longest_timeout_ms=20_000
     )
 
 
 def test_the_file_of_durations_is_read_back_and_merged() -> None:
-    found = {action_key("db", "start"): ActionStats(runs=1, longest_ms=5, longest_at=7)}
-    assert parse_durations(encode_durations(found)) == found
+    durations = {action_key("db", "start"): ActionStats(runs=1, longest_ms=5, longest_at=7)}
+    assert parse_durations(encode_durations(durations)) == durations
     assert parse_durations(b"?") == parse_durations(b"[]") == {}
-    assert merge_durations(found, found) == {action_key("db", "start"): ActionStats(runs=2, longest_ms=5, longest_at=7)}
+    assert merge_durations(durations, durations) == {
+        action_key("db", "start"): ActionStats(runs=2, longest_ms=5, longest_at=7)
+    }

@@ -1,4 +1,4 @@
-"""Each finding bites where it should, and a sound cluster has none."""
+"""Tests that each finding of the doctor is raised where it should be, and that a sound cluster has none."""
 
 from __future__ import annotations
 
@@ -126,7 +126,7 @@ IP = (
 )
 ADDRESSES = [service(name).replace("<operations>", IP.format(name)) for name in ("one", "two")]
 
-# code, severity, facts in which it is found
+# code, severity, and the facts that raise the finding
 FAR = '<primitive id="far" class="ocf" provider="pacemaker" type="remote"/>'
 BITES: list[tuple[str, Severity, DoctorFacts]] = [
     ("cannot-run", B, facts(machine=machine("machine", fatal=True))),
@@ -346,9 +346,9 @@ BITES: list[tuple[str, Severity, DoctorFacts]] = [
     ("code", "severity", "given"), BITES, ids=[f"{code}-{n}" for n, (code, _, _) in enumerate(BITES)]
 )
 def test_each_defect_is_found_with_its_severity_and_a_remedy(code: str, severity: Severity, given: DoctorFacts) -> None:
-    found = [finding for finding in diagnosed(given).findings if finding.code == code]
-    assert [finding.severity for finding in found[:1]] == [severity]
-    assert all(in_words(said) for each in found for said in (each.problem, each.remedy, each.location))
+    matches = [finding for finding in diagnosed(given).findings if finding.code == code]
+    assert [finding.severity for finding in matches[:1]] == [severity]
+    assert all(in_words(message) for match in matches for message in (match.problem, match.remedy, match.location))
 
 
 def test_every_finding_has_a_case() -> None:
@@ -358,7 +358,7 @@ def test_every_finding_has_a_case() -> None:
         *dependencies.CODES,
         *outages.DRILL_CODES,
         dependencies.LOCAL_DATA_CODE,
-    }  # they have own files
+    }  # these have their own test files
     elsewhere |= {"port-closed", "unconfined", "denied", *promises.CODES}
     elsewhere |= {"no-service-groups", *operation_timeouts.CODES, live.NODE_UNHEALTHY_CODE, storage.NFS_CLIENTS_CODE}
     assert {code for code, _, _ in BITES} == set(FINDING_CODES) - elsewhere
@@ -421,12 +421,12 @@ SOUND = {
 
 @pytest.mark.parametrize("name", SOUND)
 def test_a_sound_cluster_has_no_findings(name: str) -> None:
-    """A cluster whose nodes self-fence is told so, which asks for nothing."""
-    found = diagnosed(SOUND[name]).findings
-    assert [each.code for each in found if not (each.is_intended and each.code in promises.CODES)] == []
+    """A cluster whose nodes self-fence gets a note about that, which requires no action."""
+    findings = diagnosed(SOUND[name]).findings
+    assert [finding.code for finding in findings if not (finding.is_intended and finding.code in promises.CODES)] == []
 
 
-def test_the_worst_stands_first() -> None:
+def test_the_worst_finding_comes_first() -> None:
     given = facts(ONE_PATH, pair_cib(WEB, **UNFENCED), machine=machine("machine", fatal=True), running_cluster=None)
     severities = [finding.severity for finding in diagnosed(given).findings]
     assert severities == sorted(severities, reverse=True) and severities[0] is B and len(severities) > 2
@@ -441,20 +441,24 @@ def test_an_accepted_finding_is_set_aside_with_its_reason_and_a_broken_node_is_n
     assert [finding.code for finding in diagnosis.findings] == ["cannot-run"]
 
 
-def test_nothing_is_said_of_a_configuration_that_could_not_be_read() -> None:
+def test_an_unreadable_configuration_gives_no_findings_about_it() -> None:
     assert codes(facts(cib=None, is_cib_readable=False, running_cluster=None)) == []
 
 
-def test_a_cause_takes_the_place_of_the_silent_path_and_ends_with_it() -> None:
+def test_a_diagnosed_cause_replaces_the_silent_path_finding_and_ends_with_it() -> None:
     down = LinkState(peer="n2", link="net1", kind="udp", address="", up=False)
     cause = NetworkProblem(
         code="cause-blocked", text="Something drops it; look at the firewalls", at=NOW, peer="n2", link="net1"
     )
     key = NetworkProblem(code="wire-wrong-key", text="Not made with this key; copy the key file", at=NOW, link="net0")
-    (found,) = diagnosed(
+    (finding,) = diagnosed(
         facts(running_cluster=RunningClusterFacts(status=status(links=(down,)), network_problems=(cause,)))
     ).findings
-    assert (found.code, found.problem, found.remedy) == ("cause-blocked", "Something drops it", "Look at the firewalls")
+    assert (finding.code, finding.problem, finding.remedy) == (
+        "cause-blocked",
+        "Something drops it",
+        "Look at the firewalls",
+    )
     assert codes(facts(running_cluster=RunningClusterFacts(status=status(), network_problems=(cause, key)))) == [
         "wire-wrong-key"
     ]
@@ -462,14 +466,14 @@ def test_a_cause_takes_the_place_of_the_silent_path_and_ends_with_it() -> None:
 
 def test_a_device_that_fences_nobody_is_neither_switched_on_nor_tried() -> None:
     useless = device("sbd", "external/sbd")
-    found = diagnosed(facts(configuration=pair_cib(useless, WEB, **UNFENCED))).findings
-    (disabled,) = [each for each in found if each.code == "fencing-disabled"]
+    findings = diagnosed(facts(configuration=pair_cib(useless, WEB, **UNFENCED))).findings
+    (disabled,) = [finding for finding in findings if finding.code == "fencing-disabled"]
     assert "crm configure primitive fence-n1 " in disabled.remedy_lines[0]
     names = codes(facts(configuration=pair_cib(useless, WEB, status=started("sbd")), fencing_attempts={}))
     assert "node-without-device" in names and "fencing-untested" not in names
 
 
-def test_one_cause_is_told_once_for_all_peers() -> None:
+def test_one_cause_is_reported_once_for_all_peers() -> None:
     down = tuple(LinkState(peer=peer, link="net1", kind="udp", address="", up=False) for peer in ("n2", "n3"))
     text = "Nobody answers on link net1; look at the switch"
     dead = tuple(
@@ -487,24 +491,24 @@ def test_one_cause_is_told_once_for_all_peers() -> None:
         ("192.0.2.9:7410: no answer in 1000 ms", "Check that it runs"),
     ],
 )
-def test_a_file_that_is_missing_is_no_service_that_does_not_run(text: str, remedy: str) -> None:
+def test_a_missing_file_is_not_reported_as_a_stopped_service(text: str, remedy: str) -> None:
     problem = MachineProblem(code="arbiter-faulty", place="quorate.toml: arbiter office", text=text, is_fatal=False)
-    (found,) = diagnosed(facts(ARBITRATED, machine=MachineFacts(problems=(problem,)))).findings
-    assert in_words(found.remedy).startswith(remedy)
+    (finding,) = diagnosed(facts(ARBITRATED, machine=MachineFacts(problems=(problem,)))).findings
+    assert in_words(finding.remedy).startswith(remedy)
 
 
-def test_a_full_disk_is_told_before_it_is_full() -> None:
+def test_a_filling_disk_is_reported_before_it_is_full() -> None:
     total = 100_000_000_000
     assert disk_space_problem("/var/lib/quorate", total // 10, total) is None
     for free in (total // 25, 0):
         problem = disk_space_problem("/var/lib/quorate", free, total)
         assert problem is not None
-        (found,) = diagnosed(facts(machine=MachineFacts(problems=(problem,)))).findings
-        assert (found.code, found.severity) == ("disk-full", W) and "/var/lib/quorate" in in_words(found.problem)
+        (finding,) = diagnosed(facts(machine=MachineFacts(problems=(problem,)))).findings
+        assert (finding.code, finding.severity) == ("disk-full", W) and "/var/lib/quorate" in in_words(finding.problem)
 
 
-def test_the_cause_of_a_one_way_fault_is_shown_as_long_as_the_engine_tells_the_fault() -> None:
-    """The link is up on the node that knows of it."""
+def test_the_cause_of_a_one_way_fault_is_shown_as_long_as_the_engine_reports_the_fault() -> None:
+    """The link is up on the node that knows of the fault."""
     cause = NetworkProblem(
         code="cause-one-way-blocked", text="Something drops it; look", at=NOW, peer="n2", link="net1"
     )
@@ -518,59 +522,69 @@ def test_the_cause_of_a_one_way_fault_is_shown_as_long_as_the_engine_tells_the_f
     assert codes(facts(running_cluster=RunningClusterFacts(status=status(), network_problems=(cause,)))) == []
 
 
-def test_what_another_node_lacks_is_told_with_its_name() -> None:
-    said = with_remedy(say("machine.no-watchdog", device="/dev/watchdog", error="none"), say("machine.load-watchdog"))
+def test_a_problem_of_another_node_is_reported_with_its_name() -> None:
+    message = with_remedy(
+        say("machine.no-watchdog", device="/dev/watchdog", error="none"), say("machine.load-watchdog")
+    )
     problem = MachineProblem(
-        code="watchdog-missing", place="quorate.toml: watchdog", said=said, lines=("modprobe softdog",), is_fatal=False
+        code="watchdog-missing",
+        place="quorate.toml: watchdog",
+        said=message,
+        lines=("modprobe softdog",),
+        is_fatal=False,
     )
     examined = peer_requests.NodeExamination(
         version="1", digest="", wall_ms=0, problems=(problem.with_english_texts(),)
     )
     sent = peer_requests.decode_examined(peer_requests.encode(examined))
-    (found,) = diagnosed(facts(running_cluster=of_peer(problems=sent.problems))).findings
+    (finding,) = diagnosed(facts(running_cluster=of_peer(problems=sent.problems))).findings
     assert (
-        found.severity is U
-        and in_words(found.location) == "n2, quorate.toml: watchdog"
-        and found.remedy_lines == ("modprobe softdog",)
+        finding.severity is U
+        and in_words(finding.location) == "n2, quorate.toml: watchdog"
+        and finding.remedy_lines == ("modprobe softdog",)
     )
-    assert in_words(found.problem, "chinese").startswith("/dev/watchdog：none，")
+    assert in_words(finding.problem, "chinese").startswith("/dev/watchdog：none，")
 
 
 def test_a_node_of_an_earlier_release_has_sent_a_text() -> None:
     problem = MachineProblem(place="quorate.toml: watchdog", text="/dev/watchdog: none; load it", is_fatal=False)
-    (found,) = diagnosed(facts(running_cluster=of_peer(problems=(problem,)))).findings
-    assert (found.problem, found.remedy) == ("/dev/watchdog: none", "Load it")
+    (finding,) = diagnosed(facts(running_cluster=of_peer(problems=(problem,)))).findings
+    assert (finding.problem, finding.remedy) == ("/dev/watchdog: none", "Load it")
 
 
 @pytest.mark.parametrize("watchdog", [WATCHDOG, ""])
-def test_watchdogs_that_are_waited_for_must_be_said_to_be_there(watchdog: str) -> None:
-    """Nobody but the operator knows whether every node has one."""
+def test_waiting_for_watchdogs_requires_have_watchdog(watchdog: str) -> None:
+    """Only the operator knows whether every node has a watchdog."""
     configuration = pair_cib(WEB, have_watchdog="false", stonith_watchdog_timeout="40s")
-    (found,) = (
-        each
-        for each in diagnosed(facts(three() + watchdog, configuration, running_cluster=None)).findings
-        if not each.is_intended
+    (finding,) = (
+        candidate
+        for candidate in diagnosed(facts(three() + watchdog, configuration, running_cluster=None)).findings
+        if not candidate.is_intended
     )
     written = () if watchdog else tuple(WATCHDOG.splitlines())
-    assert (found.code, found.remedy_lines) == ("no-fencing", (*written, "crm configure property have-watchdog=true"))
-    mended = pair_cib(WEB, have_watchdog="true", stonith_watchdog_timeout="40s")
-    assert codes(facts(three() + WATCHDOG, mended, running_cluster=None)) == ["self-fencing"]
-    (two,) = diagnosed(facts(configuration=configuration)).findings  # each may go on alone: no wait is long enough
+    assert (finding.code, finding.remedy_lines) == (
+        "no-fencing",
+        (*written, "crm configure property have-watchdog=true"),
+    )
+    fixed = pair_cib(WEB, have_watchdog="true", stonith_watchdog_timeout="40s")
+    assert codes(facts(three() + WATCHDOG, fixed, running_cluster=None)) == ["self-fencing"]
+    # Each node may continue alone, so no wait is long enough.
+    (two,) = diagnosed(facts(configuration=configuration)).findings
     assert "primitive fence-n1" in two.remedy_lines[0]
 
 
-def test_a_way_of_fencing_that_an_arbiter_offers_is_proposed_whole() -> None:
+def test_a_fencing_method_offered_by_an_arbiter_is_proposed_in_full() -> None:
     disk = diagnosed(facts(NO_ARBITER + DISK + WATCHDOG, pair_cib(WEB)))
     assert "stonith:fence_quorate_disk" in next(f for f in disk.findings if f.code == "no-fencing").remedy_lines[0]
 
 
-def test_lines_for_the_file_can_be_written_into_it() -> None:
-    """What the doctor says to write is what the reader takes."""
+def test_proposed_lines_are_valid_in_the_settings_file() -> None:
+    """The settings parser accepts the lines that the doctor proposes."""
     (one_path,) = diagnosed(facts(ONE_PATH)).findings
     written = "\n".join(one_path.remedy_lines).replace("ADDRESS", "10.9.0.1", 1).replace("ADDRESS", "10.9.0.2")
-    mended = ONE_PATH + written
-    assert codes(facts(mended)) == []
-    assert Settings.parse(mended, "f").links[1].name == "net1"
+    fixed = ONE_PATH + written
+    assert codes(facts(fixed)) == []
+    assert Settings.parse(fixed, "f").links[1].name == "net1"
     (majority,) = diagnosed(facts(NO_ARBITER.replace("[quorum]\n", ""))).findings
     assert codes(facts(NO_ARBITER.replace("[quorum]\n", "") + "\n".join(majority.remedy_lines))) == []
 
@@ -586,7 +600,8 @@ def test_lines_for_the_file_can_be_written_into_it() -> None:
             pair_cib(
                 device("p", "fence_apc", pcmk_host_list="n1"), have_watchdog="true", stonith_watchdog_timeout="40s"
             ),
-            "DEVICE --set-parameter pcmk_host_list --parameter-value 'NODE ... n2'",  # two_node does not count on watchdogs
+            # Two_node does not rely on watchdogs.
+            "DEVICE --set-parameter pcmk_host_list --parameter-value 'NODE ... n2'",
         ),
         (
             pair_cib(device("p", "fence_apc", pcmk_host_map="n1:1;n22:2")),
@@ -596,14 +611,14 @@ def test_lines_for_the_file_can_be_written_into_it() -> None:
     ],
 )
 def test_the_remedy_for_a_node_without_device_follows_from_the_reason(configuration: Cib, line: str) -> None:
-    found = diagnosed(facts(configuration=configuration, running_cluster=None)).findings
-    (lines,) = (each.remedy_lines for each in found if each.code == "node-without-device")
+    findings = diagnosed(facts(configuration=configuration, running_cluster=None)).findings
+    (lines,) = (candidate.remedy_lines for candidate in findings if candidate.code == "node-without-device")
     assert len(lines) == 1 and lines[0].endswith(f" {line}")
 
 
-def test_delays_that_are_in_the_way_of_the_head_start_are_taken_out() -> None:
-    (found,) = diagnosed(facts(configuration=delayed("5s"), fencing_attempts=TOOK_4_S)).findings
-    assert found.remedy_lines == (
+def test_delays_that_conflict_with_the_automatic_fencing_delay_are_removed() -> None:
+    (finding,) = diagnosed(facts(configuration=delayed("5s"), fencing_attempts=TOOK_4_S)).findings
+    assert finding.remedy_lines == (
         "crm_resource --resource power --delete-parameter pcmk_delay_base",
         "crm configure property priority-fencing-delay=6s",
     )
@@ -624,8 +639,8 @@ def test_orders_and_sets_count_towards_the_slowest_stop() -> None:
         '<rsc_order id="p"><resource_set id="s"><resource_ref id="a"/><resource_ref id="b"/></resource_set></rsc_order>'
     )
     resources = (POWER, lock(stop_ms="25000", lease_ms="40000"), service("a", stop="10s"), service("b", stop="20s"))
-    found = diagnosed(facts(configuration=pair_cib(*resources, constraints=order, status=started("power")))).findings
-    assert [(each.code, "30 s" in in_words(each.problem)) for each in found] == [("lock-lease-short", True)]
+    findings = diagnosed(facts(configuration=pair_cib(*resources, constraints=order, status=started("power")))).findings
+    assert [(finding.code, "30 s" in in_words(finding.problem)) for finding in findings] == [("lock-lease-short", True)]
 
 
 def test_a_node_that_is_off_is_one_finding_and_not_one_for_each_silent_path() -> None:
@@ -635,22 +650,26 @@ def test_a_node_that_is_off_is_one_finding_and_not_one_for_each_silent_path() ->
         code="cause-blocked", text="It answers, but is not heard; n2 lives: look", at=NOW, peer="n2", link="net0"
     )
     links = tuple(LinkState(peer="n2", link=name, kind="udp", address="", up=False) for name in ("net0", "net1"))
-    found = diagnosed(
+    findings = diagnosed(
         facts(
             running_cluster=RunningClusterFacts(
                 status=status(nodes=away, links=links), network_problems=(silent, blocked)
             )
         )
     ).findings
-    assert [each.code for each in found] == ["node-absent", "cause-blocked"]
-    assert found[1].remedy == "n2 lives: look"  # a node's name is written as it is
+    assert [candidate.code for candidate in findings] == ["node-absent", "cause-blocked"]
+    assert findings[1].remedy == "n2 lives: look"  # the case of a node's name is kept
 
 
 def remedies(code: str, about: DoctorFacts) -> list[tuple[str, tuple[str, ...]]]:
-    return [(in_words(each.remedy), each.remedy_lines) for each in diagnosed(about).findings if each.code == code]
+    return [
+        (in_words(candidate.remedy), candidate.remedy_lines)
+        for candidate in diagnosed(about).findings
+        if candidate.code == code
+    ]
 
 
-def test_a_remedy_changes_the_option_under_the_name_that_counts() -> None:
+def test_a_remedy_changes_the_option_under_the_name_that_is_in_effect() -> None:
     older = facts(configuration=pair_cib(POWER, WEB, stonith_enabled="false", status=started("power")))
     newer = facts(configuration=pair_cib(POWER, WEB, fencing_enabled="false", status=started("power")))
     assert remedies("fencing-disabled", older)[0][1] == ("crm configure property stonith-enabled=true",)
@@ -660,7 +679,9 @@ def test_a_remedy_changes_the_option_under_the_name_that_counts() -> None:
 
 
 def test_a_fence_device_that_is_just_starting_is_no_finding() -> None:
-    begun = '<lrm_rsc_op id="power_last_0" operation="start" op-status="-1" rc-code="193" interval="0" call-id="-1"/>'
+    pending_start = (
+        '<lrm_rsc_op id="power_last_0" operation="start" op-status="-1" rc-code="193" interval="0" call-id="-1"/>'
+    )
     failed = (
         '<lrm_rsc_op id="power_last_failure_0" operation="start" op-status="0" rc-code="1" interval="0" call-id="7"/>'
     )
@@ -669,18 +690,18 @@ def test_a_fence_device_that_is_just_starting_is_no_finding() -> None:
         history = f'<lrm id="1"><lrm_resources><lrm_resource id="power">{"".join(records)}</lrm_resource></lrm_resources></lrm>'
         state = f'<node_state id="1" uname="n1">{history}</node_state>'
         seen = facts(configuration=pair_cib(POWER, WEB, status=state), running_cluster=running(quorate=True))
-        return [each.code for each in diagnosed(seen).findings if each.code == "device-stopped"]
+        return [finding.code for finding in diagnosed(seen).findings if finding.code == "device-stopped"]
 
-    assert (found(), found(begun), found(begun, failed)) == (["device-stopped"], [], ["device-stopped"])
+    assert (found(), found(pending_start), found(pending_start, failed)) == (["device-stopped"], [], ["device-stopped"])
 
 
-def test_what_is_down_now_stands_before_what_could_be_safer() -> None:
+def test_current_outages_come_before_risks() -> None:
     lost = WaitReason(code="fencing", text="n2 is alive, but not in the cluster. Look at the firewalls")
-    found = diagnosed(facts(configuration=pair_cib(WEB), running_cluster=running(wait_reasons=(lost,)))).findings
-    assert [each.code for each in found][:2] == ["waiting", "no-fencing"]
+    findings = diagnosed(facts(configuration=pair_cib(WEB), running_cluster=running(wait_reasons=(lost,)))).findings
+    assert [finding.code for finding in findings][:2] == ["waiting", "no-fencing"]
 
 
-def test_what_waits_for_a_person_is_to_be_decided_now() -> None:
+def test_a_pending_operator_decision_is_reported_as_urgent() -> None:
     open_question = WaitReason(code="takeover", text="n2 was lost", command="quorate takeover now n2")
     ((remedy, lines),) = remedies("waiting", facts(running_cluster=running(wait_reasons=(open_question,))))
     assert has_message(remedy, "doctor.decide") and lines == ("quorate takeover now n2",)
@@ -693,14 +714,14 @@ def test_a_machine_without_power_is_switched_on_before_quorate_is_started_there(
         assert remedy.startswith("Power on n2") == is_off and lines == ("systemctl enable --now quorate",)
 
 
-def test_a_missing_file_of_an_arbiter_is_no_silent_service() -> None:
+def test_a_missing_arbiter_file_is_not_reported_as_a_silent_service() -> None:
     text = "authority /etc/quorate/ca.pem: cannot be read: No such file; correct its place or its rights"
     problem = MachineProblem(place="arbiter office", said=text, is_fatal=False, code="arbiter-faulty")
     ((remedy, _),) = remedies("arbiter-faulty", facts(machine=MachineFacts(problems=(problem,))))
     assert remedy == "Correct its place or its rights"
 
 
-def test_two_nodes_without_any_defence_are_told_what_is_not_started() -> None:
+def test_two_unprotected_nodes_are_told_which_services_are_not_started() -> None:
     found = {
         word: next(
             in_words(finding.problem)
@@ -723,18 +744,18 @@ def test_two_nodes_without_any_defence_are_told_what_is_not_started() -> None:
             "WAITING FOR QUORUM: 2 of 3",
             "n3 may be up and running services",
         ),
-        (say("manager.of-tomorrow", count=2), "n9 IS AWAY", "Start it"),  # without words here
+        (say("manager.of-tomorrow", count=2), "n9 IS AWAY", "Start it"),  # has no message text here
         (None, "n9 IS AWAY", "Start it"),
     ],
 )
-def test_what_the_cluster_waits_for_has_its_remedy(said, what, remedy) -> None:
-    (found,) = diagnosed(
+def test_each_wait_reason_has_its_remedy(said, what, remedy) -> None:
+    (finding,) = diagnosed(
         facts(running_cluster=running(wait_reasons=(WaitReason(code="votes", text="n9 IS AWAY. Start it", said=said),)))
     ).findings
-    assert in_words(found.problem) == what and in_words(found.remedy).startswith(remedy)
+    assert in_words(finding.problem) == what and in_words(finding.remedy).startswith(remedy)
 
 
-def test_the_grace_that_is_advised_is_longer_than_a_long_token() -> None:
+def test_the_advised_grace_period_is_longer_than_a_long_token_timeout() -> None:
     slow = facts(SETTINGS.replace('node = "n1"', 'node = "n1"\ntoken_ms = 11000', 1))
-    (finding,) = (each for each in examine_cluster(slow).findings if each.code == "grace-short")
+    (finding,) = (candidate for candidate in examine_cluster(slow).findings if candidate.code == "grace-short")
     assert finding.remedy_lines == ("manager_grace_ms = 22000",) and "22000" in in_words(finding.remedy)

@@ -1,4 +1,4 @@
-"""What the services of a lost node need elsewhere, and whether it is there."""
+"""Tests for whether the services of a lost node fit into the memory of the other nodes."""
 
 from __future__ import annotations
 
@@ -13,17 +13,18 @@ GIB = 1024
 
 
 def node(name: str, total: int = 64, others: int = 4, **services: int) -> NodeUsage:
-    """In GiB."""
-    told = tuple(
-        ServiceUsage(name=each, memory_mib=size * GIB // 2, peak_mib=size * GIB) for each, size in services.items()
+    """Return the memory usage of a node. All sizes are in GiB."""
+    usages = tuple(
+        ServiceUsage(name=service, memory_mib=size * GIB // 2, peak_mib=size * GIB)
+        for service, size in services.items()
     )
-    return NodeUsage(node=name, total_mib=total * GIB, non_service_mib=others * GIB, services=told)
+    return NodeUsage(node=name, total_mib=total * GIB, non_service_mib=others * GIB, services=usages)
 
 
 def found(state: State, *usage: NodeUsage) -> list[tuple[str, str, str, str, tuple[str, ...]]]:
     return [
-        (each.lost_node, each.node, each.needed_gib, each.available_gib, each.services)
-        for each in memory_shortages(state.cib, NOW, usage)
+        (shortage.lost_node, shortage.node, shortage.needed_gib, shortage.available_gib, shortage.services)
+        for shortage in memory_shortages(state.cib, NOW, usage)
     ]
 
 
@@ -36,13 +37,13 @@ def test_two_services_that_do_not_fit_on_one_node() -> None:
     assert found(TWO, node("n1", app=20), node("n2", db=37)) == []  # 61 of 64
 
 
-def test_the_verdict_says_it_before_it_happens() -> None:
+def test_the_health_summary_warns_in_advance() -> None:
     (point,) = summarize_health(TWO.cib, NOW, TWO.reply(usage=(node("n1", total=128, app=30), node("n2", db=37))))
     assert in_words(point.message) == "If n1 is lost, n2 needs 71 GiB of memory and has 64: app starts there"
     assert (point.code, point.level, point.commands) == ("next-crowded", "warning", ("quorate usage",))
 
 
-def test_only_where_the_scheduler_would_start_it() -> None:
+def test_only_the_node_that_the_scheduler_would_choose_is_checked() -> None:
     """n2 has no room, but the service goes to n3, which runs less."""
     away = '<rsc_location id="far" rsc="app" node="n2" score="-INFINITY"/>'
     state = cluster(up("power", "app"), up("db"), resources=APP + resource("db") + POWER, constraints=away)
@@ -53,16 +54,16 @@ def test_only_where_the_scheduler_would_start_it() -> None:
     )
 
 
-def test_what_a_service_needed_on_another_node_counts_too() -> None:
-    """It was just started here, and has not used its memory yet."""
+def test_the_usage_of_a_service_on_another_node_counts_too() -> None:
+    """The service has just started here, and has not used its memory yet."""
     usage = node("n1", app=1), node("n2", db=37, app=30)
     assert ("n1", "n2", "71", "64", ("app",)) in found(TWO, *usage)
 
 
-def test_without_measurements_nothing_is_said() -> None:
+def test_without_measurements_there_is_no_finding() -> None:
     assert found(TWO) == []
     assert found(TWO, node("n1"), node("n2")) == []
-    assert found(TWO, node("n1", app=100)) == []  # of the other node nobody knows how much it has
+    assert found(TWO, node("n1", app=100)) == []  # the memory of the other node is unknown
 
 
 def test_a_service_that_runs_on_both_nodes_does_not_move() -> None:
@@ -79,10 +80,10 @@ def test_a_stopped_service_needs_nothing() -> None:
 
 
 def test_sizes_are_never_shown_as_if_they_fitted() -> None:
-    each = MemoryShortage(
+    shortage = MemoryShortage(
         lost_node="n1", node="n2", needed_mib=64 * GIB + 30, total_mib=64 * GIB + 20, services=("app",)
     )
-    assert (each.needed_gib, each.available_gib) == ("65", "64")
+    assert (shortage.needed_gib, shortage.available_gib) == ("65", "64")
     small = MemoryShortage(
         lost_node="n1", node="n2", needed_mib=2 * GIB + 30, total_mib=2 * GIB + 20, services=("app",)
     )

@@ -1,4 +1,4 @@
-"""Nodes whose health is red: told with what follows from it, and what does not."""
+"""Tests for the finding about nodes whose health is red, and what it says about the consequences."""
 
 from __future__ import annotations
 
@@ -19,18 +19,20 @@ def told(state: State) -> list[tuple[Severity, str, tuple[str, ...]]]:
         facts(configuration=state.cib, running_cluster=RunningClusterFacts(status=state.reply()), now=NOW)
     ).findings
     return [
-        (each.severity, in_words(each.problem), each.remedy_lines) for each in found if each.code == NODE_UNHEALTHY_CODE
+        (candidate.severity, in_words(candidate.problem), candidate.remedy_lines)
+        for candidate in found
+        if candidate.code == NODE_UNHEALTHY_CODE
     ]
 
 
-def test_nothing_follows_by_default() -> None:
+def test_red_health_has_no_effect_by_default() -> None:
     what = "n2 is not healthy (#health-disk), and its services stay there, because node-health-strategy is none"
     assert told(cluster(up("power", "app"), resources=APP + POWER, attributes=RED)) == [
         (Severity.WARNING, what, (HEALTH_STRATEGY_COMMAND,))
     ]
 
 
-def test_with_a_strategy_only_the_cause_is_left_to_mend() -> None:
+def test_with_a_health_strategy_only_the_cause_is_left_to_fix() -> None:
     state = cluster(up("power", "app"), resources=APP + POWER, attributes=RED, node_health_strategy="migrate-on-red")
     assert told(state) == [(Severity.WARNING, "n2 is not healthy (#health-disk)", ())]
 

@@ -1,4 +1,4 @@
-"""When a node may be without its engine for a moment."""
+"""Tests for when a node may be without its engine for a moment, as during a reload."""
 
 from __future__ import annotations
 
@@ -25,12 +25,12 @@ def objection(here: protocol.StatusReply, text: str = FOUR, count: int = 4) -> s
     )
 
 
-def test_a_healthy_cluster_does_without_one_node() -> None:
+def test_a_healthy_cluster_can_spare_one_node() -> None:
     assert objection(status()) == ""
     assert objection(status(up=("n1", "n2", "n3", "n4"))) == ""
 
 
-def test_who_is_left_needs_quorum() -> None:
+def test_the_remaining_nodes_need_quorum() -> None:
     assert has_message(objection(status(up=("n1", "n2", "n3"))), "doctor.reload-costs-quorum", node="n1")
 
 
@@ -39,14 +39,14 @@ def test_the_others_of_a_pair_may_ask_an_arbiter() -> None:
 
 
 @pytest.mark.parametrize(("name", "value"), [("has_manager", False), ("synced", False)])
-def test_a_node_that_is_coming_is_waited_for(name: str, value: bool) -> None:
+def test_a_joining_node_is_waited_for(name: str, value: bool) -> None:
     here = status()
     nodes = (*here.nodes[:3], msgspec.structs.replace(here.nodes[3], **{name: value}))
     assert objection(msgspec.structs.replace(here, nodes=nodes)) == "n4 is still joining the cluster"
 
 
-def test_a_node_that_is_not_let_in_is_not_waited_for() -> None:
-    """Its version does not know remote nodes, and there are some."""
+def test_a_node_that_is_not_admitted_is_not_waited_for() -> None:
+    """Its release does not support remote nodes, and the cluster has one."""
     far = {"id": "far", "class": "ocf", "provider": "pacemaker", "type": "remote"}
     here = msgspec.structs.replace(status(), node="n1")
     old = msgspec.structs.replace(here.nodes[3], synced=False, supports_remotes=False)
@@ -58,6 +58,6 @@ def test_a_node_that_is_not_let_in_is_not_waited_for() -> None:
     assert "n4" not in in_words(objection_to_reload(Cib.parse(cib.serialize()), here, Settings.parse(FOUR, "f"), NOW))
 
 
-def test_what_the_cluster_waits_for_is_waited_for() -> None:
+def test_a_wait_of_the_cluster_also_delays_the_reload() -> None:
     waiting = protocol.WaitReason(code="fencing", text="n4 was lost and is not fenced")
     assert objection(msgspec.structs.replace(status(), wait_reasons=(waiting,))) == "n4 was lost and is not fenced"

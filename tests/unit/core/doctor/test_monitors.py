@@ -1,4 +1,4 @@
-"""Who looks at a service: the doctor's finding `no-monitor`, and the monitors that it proposes."""
+"""Tests for the doctor's finding `no-monitor`, and for the monitors that it proposes."""
 
 from __future__ import annotations
 
@@ -31,5 +31,5 @@ def promotable(inner: str) -> str:
     ],
 )
 def test_a_promoted_instance_needs_a_monitor_of_its_own(resource: str, lines: tuple[str, ...]) -> None:
-    found = services.findings(facts(configuration=pair_cib(POWER, resource, status=started("power"))))
-    assert [finding.remedy_lines for finding in found if finding.code == "no-monitor"] == ([lines] if lines else [])
+    findings = services.findings(facts(configuration=pair_cib(POWER, resource, status=started("power"))))
+    assert [finding.remedy_lines for finding in findings if finding.code == "no-monitor"] == ([lines] if lines else [])

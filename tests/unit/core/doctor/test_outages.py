@@ -1,4 +1,4 @@
-"""What the doctor finds of services that are down, or would be: first in its list, with the reason and a next step."""
+"""Tests for the findings about services that are down or would be. They come first, with the reason and a next step."""
 
 from __future__ import annotations
 
@@ -49,10 +49,10 @@ def first(name: str) -> Finding:
         ("a service runs on two nodes", "service-twice", U),
     ],
 )
-def test_what_is_down_stands_first(name: str, code: str, severity: Severity) -> None:
-    found = first(name)
-    assert (found.code, found.severity, found.is_down) == (code, severity, True)
-    assert found.remedy_lines and in_words(found.remedy)
+def test_outages_come_first(name: str, code: str, severity: Severity) -> None:
+    finding = first(name)
+    assert (finding.code, finding.severity, finding.is_down) == (code, severity, True)
+    assert finding.remedy_lines and in_words(finding.remedy)
 
 
 @pytest.mark.parametrize(
@@ -96,10 +96,10 @@ def test_what_is_down_stands_first(name: str, code: str, severity: Severity) -> 
         ),
     ],
 )
-def test_a_command_stands_where_it_is_meant_and_when(name: str, code: str, remedy: str, lines: tuple[str, ...]) -> None:
+def test_a_command_says_where_and_when_to_run_it(name: str, code: str, remedy: str, lines: tuple[str, ...]) -> None:
     seen = replace(of(name), fencing_attempts={"n2": FencingAttempts(succeeded_at=AT - 3600, device="power")})
-    (found,) = [each for each in examine_cluster(seen).findings if each.code == code]
-    assert (in_words(found.remedy), found.remedy_lines) == (remedy, lines)
+    (finding,) = [candidate for candidate in examine_cluster(seen).findings if candidate.code == code]
+    assert (in_words(finding.remedy), finding.remedy_lines) == (remedy, lines)
 
 
 @pytest.mark.parametrize(
@@ -125,23 +125,25 @@ def test_a_command_stands_where_it_is_meant_and_when(name: str, code: str, remed
         ),
     ],
 )
-def test_what_needs_a_thought_between_is_no_block_to_paste(name: str, code: str, first: str, last: str) -> None:
-    found = GatheredFacts(facts=of(name), sources="")
+def test_steps_that_need_judgement_are_not_shown_as_one_block_to_paste(
+    name: str, code: str, first: str, last: str
+) -> None:
+    gathered = GatheredFacts(facts=of(name), sources="")
     (paragraph,) = [
-        each for each in format_report(examine_cluster(found.facts), found).split("\n\n") if f"  {code}  " in each
+        text for text in format_report(examine_cluster(gathered.facts), gathered).split("\n\n") if f"  {code}  " in text
     ]
     assert first in " ".join(paragraph.split())
     assert [line.strip() for line in paragraph.splitlines() if line.startswith("    ")] == [last]
 
 
-def test_a_silent_arbiter_is_told_with_what_it_may_cost() -> None:
+def test_a_silent_arbiter_is_reported_with_its_possible_impact() -> None:
     places = ("quorate.toml: arbiter lock", "quorate.toml: arbiter other")
     problems = tuple(
         MachineProblem(is_fatal=False, place=place, said="no answer", code="arbiter-faulty") for place in places
     )
-    found = examine_cluster(replace(of("the arbiter is silent"), machine=MachineFacts(problems=problems))).findings
-    told = [in_words(each.problem) for each in found if each.code == "arbiter-faulty"]
-    assert told == [
+    findings = examine_cluster(replace(of("the arbiter is silent"), machine=MachineFacts(problems=problems))).findings
+    texts = [in_words(candidate.problem) for candidate in findings if candidate.code == "arbiter-faulty"]
+    assert texts == [
         "No answer. If a node is lost before it does, the cluster may lose quorum and stop all services",
         "No answer",
     ]
@@ -158,22 +160,27 @@ def test_a_silent_arbiter_is_told_with_what_it_may_cost() -> None:
         ("the fence device is dead", "device-stopped", U),
     ],
 )
-def test_what_would_be_down_is_found(name: str, code: str, severity: Severity) -> None:
-    assert [each.severity for each in examine_cluster(of(name)).findings if each.code == code and not each.is_down] == [
-        severity
-    ]
+def test_potential_outages_are_found(name: str, code: str, severity: Severity) -> None:
+    assert [
+        candidate.severity
+        for candidate in examine_cluster(of(name)).findings
+        if candidate.code == code and not candidate.is_down
+    ] == [severity]
 
 
 @pytest.mark.parametrize("name", ["a service is being started", "a new service, which is looked for first"])
-def test_what_passes_by_itself_calls_nobody(name: str) -> None:
-    found = GatheredFacts(facts=of(name), sources="")
-    diagnosis = examine_cluster(found.facts)
-    assert (exit_code(diagnosis, found), verdict_line(diagnosis, found)) == (
+def test_a_transient_state_needs_no_operator(name: str) -> None:
+    gathered = GatheredFacts(facts=of(name), sources="")
+    diagnosis = examine_cluster(gathered.facts)
+    assert (exit_code(diagnosis, gathered), verdict_line(diagnosis, gathered)) == (
         0,
         "SOUND: nothing is missing, 1 thing is under way",
     )
     more = replace(diagnosis, findings=(*diagnosis.findings, first("nobody watches one service")))
-    assert (exit_code(more, found), verdict_line(more, found)) == (1, "USABLE: 1 piece of advice, 1 thing is under way")
+    assert (exit_code(more, gathered), verdict_line(more, gathered)) == (
+        1,
+        "USABLE: 1 piece of advice, 1 thing is under way",
+    )
 
 
 @pytest.mark.parametrize(
@@ -198,19 +205,19 @@ def test_the_next_step_fits_the_reason(name: str, lines: tuple[str, ...]) -> Non
         ("the other nodes are in standby", "crm node online n2 n3"),
     ],
 )
-def test_what_rests_is_woken_by_one_command(name: str, line: str) -> None:
+def test_one_command_brings_back_what_is_in_standby_or_stopped(name: str, line: str) -> None:
     assert [
-        each.remedy_lines
-        for each in examine_cluster(of(name)).findings
-        if each.code in ("not-managed", "no-other-node")
+        candidate.remedy_lines
+        for candidate in examine_cluster(of(name)).findings
+        if candidate.code in ("not-managed", "no-other-node")
     ] == [(line,)]
 
 
-def test_a_ticket_at_the_other_site_is_told_and_calls_nobody() -> None:
-    found = GatheredFacts(facts=of("the ticket is at the other site"), sources="")
-    diagnosis = examine_cluster(found.facts)
-    assert [each.code for each in diagnosis.findings] == ["ticket-elsewhere"]
-    assert (exit_code(diagnosis, found), verdict_line(diagnosis, found)) == (
+def test_a_ticket_at_the_other_site_is_reported_and_needs_no_operator() -> None:
+    gathered = GatheredFacts(facts=of("the ticket is at the other site"), sources="")
+    diagnosis = examine_cluster(gathered.facts)
+    assert [finding.code for finding in diagnosis.findings] == ["ticket-elsewhere"]
+    assert (exit_code(diagnosis, gathered), verdict_line(diagnosis, gathered)) == (
         0,
         "SOUND: nothing is missing, 1 thing to know",
     )
@@ -244,19 +251,20 @@ def test_a_ticket_at_the_other_site_is_told_and_calls_nobody() -> None:
 def test_nobody_is_sent_to_the_wrong_machine(name: str, code: str, what: str, remedy: str) -> None:
     state, more, _ = MATRIX[name]
     seen = facts(configuration=state.cib, running_cluster=RunningClusterFacts(status=state.reply(**more)), now=NOW)
-    (found,) = [each for each in examine_cluster(seen).findings if each.code == code]
-    assert in_words(found.problem).startswith(what) and in_words(found.remedy).startswith(remedy)
+    (finding,) = [candidate for candidate in examine_cluster(seen).findings if candidate.code == code]
+    assert in_words(finding.problem).startswith(what) and in_words(finding.remedy).startswith(remedy)
 
 
-def test_the_reason_and_its_age_are_told() -> None:
-    found = examine_cluster(replace(of("a service has failed on every node"), now=AT + 601)).findings[0]
+def test_the_reason_and_its_age_are_reported() -> None:
+    findings = examine_cluster(replace(of("a service has failed on every node"), now=AT + 601)).findings[0]
     assert (
-        in_words(found.problem) == "app is down. Start failed on n1, n2 and n3: exit code 1. This began 10 minutes ago"
+        in_words(findings.problem)
+        == "app is down. Start failed on n1, n2 and n3: exit code 1. This began 10 minutes ago"
     )
-    assert found.remedy_lines == ("quorate explain app", "crm resource cleanup app")
+    assert findings.remedy_lines == ("quorate explain app", "crm resource cleanup app")
 
 
-def test_what_waits_for_a_lost_node_comes_before_what_only_failed() -> None:
+def test_services_waiting_for_a_lost_node_come_before_failed_ones() -> None:
     waits = WaitReason(
         code="fencing",
         text="n2 was lost",
@@ -267,13 +275,15 @@ def test_what_waits_for_a_lost_node_comes_before_what_only_failed() -> None:
     seen = facts(
         configuration=state.cib, running_cluster=RunningClusterFacts(status=state.reply(wait_reasons=(waits,)))
     )
-    codes = [each.code for each in examine_cluster(seen).findings]
+    codes = [candidate.code for candidate in examine_cluster(seen).findings]
     assert codes[0] == "waiting" and "device-stopped" in codes
 
 
 @pytest.mark.parametrize("name", MATRIX)
-def test_the_doctor_begins_with_what_everybody_says_first(name: str) -> None:
-    """Where a service is down. Of lost nodes, quorum and a standstill the manager tells, and the doctor shows that (`waiting`)."""
+def test_the_doctor_begins_with_the_first_point_of_the_health_summary(name: str) -> None:
+    """This holds where a service is down. The manager reports lost nodes, quorum and a standstill, and the doctor shows
+    that as `waiting`.
+    """
     state, more, codes = MATRIX[name]
     (point, *_), findings = summarize_health(state.cib, NOW, state.reply(**more)), examine_cluster(of(name)).findings
     by_manager = (
@@ -294,5 +304,5 @@ def test_the_doctor_begins_with_what_everybody_says_first(name: str) -> None:
 
 
 def test_a_planned_configuration_has_no_outage() -> None:
-    found = examine_cluster(replace(of("a service has failed on every node"), is_planned=True)).findings
-    assert not any(each.is_down for each in found)
+    findings = examine_cluster(replace(of("a service has failed on every node"), is_planned=True)).findings
+    assert not any(candidate.is_down for candidate in findings)

@@ -1,4 +1,4 @@
-"""What the doctor says about promises to self-fence, and that its remedies work."""
+"""Tests for the doctor's findings about promises to self-fence, and that their remedies work."""
 
 from __future__ import annotations
 
@@ -54,8 +54,8 @@ def stated(of_n2: Promise = AUTOMATIC, peer: PeerFacts | None = None, **changes:
 
 
 def finding(code: str, given: DoctorFacts) -> Finding:
-    (found,) = (each for each in diagnosed(given).findings if each.code == code)
-    return found
+    (match,) = (candidate for candidate in diagnosed(given).findings if candidate.code == code)
+    return match
 
 
 U, W, A = Severity.UNSAFE, Severity.WARNING, Severity.ADVICE
@@ -87,10 +87,12 @@ CASES = [
 
 @pytest.mark.parametrize(("code", "severity", "given"), CASES, ids=[f"{case[0]}-{n}" for n, case in enumerate(CASES)])
 def test_each_case_is_found_in_every_language(code: str, severity: Severity, given: DoctorFacts) -> None:
-    found = finding(code, given)
-    assert found.severity is severity
+    result = finding(code, given)
+    assert result.severity is severity
     assert all(
-        in_words(said, language) for said in (found.problem, found.remedy, found.location) for language in LANGUAGES
+        in_words(message, language)
+        for message in (result.problem, result.remedy, result.location)
+        for language in LANGUAGES
     )
 
 
@@ -136,10 +138,10 @@ def test_the_promise_is_shown_with_its_time_and_price() -> None:
 
 
 def test_an_upgraded_cluster_gets_one_command_for_ten_seconds() -> None:
-    found = finding("failover-slow", unfenced())
-    assert found.remedy_lines == ("crm configure property failover-time=10s",) and found.is_intended
-    assert has_message(in_words(found.problem), "doctor.failover-slow", seconds="40") and has_message(
-        in_words(found.remedy), "doctor.quicken-failover", off_s="7"
+    result = finding("failover-slow", unfenced())
+    assert result.remedy_lines == ("crm configure property failover-time=10s",) and result.is_intended
+    assert has_message(in_words(result.problem), "doctor.failover-slow", seconds="40") and has_message(
+        in_words(result.remedy), "doctor.quicken-failover", off_s="7"
     )
     assert has_message(
         in_words(finding("self-fencing", unfenced(failover_time="10s")).problem), "doctor.self-fencing", seconds="10"
@@ -197,7 +199,7 @@ def test_a_virtual_machine_is_recognised(tmp_path: Path, name: str, content: str
     assert machine.is_virtual_machine(tmp_path) is is_virtual
 
 
-def test_what_is_only_worth_knowing_is_no_next_step() -> None:
+def test_an_informational_finding_is_not_a_next_step() -> None:
     given = unfenced()
     shown = format_report(diagnosed(given), GatheredFacts(facts=given, sources="it"))
     assert "Next:" not in shown and shown.endswith("SOUND: nothing is missing, 2 things to know")

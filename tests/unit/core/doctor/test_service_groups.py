@@ -1,4 +1,4 @@
-"""Whether services can have control groups on this machine."""
+"""Tests for the check whether services can have their own cgroups on this machine."""
 
 from __future__ import annotations
 
@@ -22,17 +22,24 @@ CONTAINER = "30 21 0:26 / /sys/fs/cgroup ro,nosuid - cgroup2 cgroup rw\n"
     [
         (ROOT + HOST, ""),
         (ROOT + CONTAINER, "Control groups are mounted read-only here"),
-        (ROOT + CONTAINER + HOST, ""),  # a second one, which can be written
+        (ROOT + CONTAINER + HOST, ""),  # a second mount, which is writable
         (ROOT, "Cgroup v2 is not mounted here"),
     ],
 )
 def test_services_need_a_writable_mount(tmp_path: Path, mounts: str, told: str) -> None:
     (tmp_path / "mountinfo").write_text(mounts)
     machine = MachineFacts(problems=tuple(cgroup_problems(tmp_path / "mountinfo")))
-    found = [each for each in examine_cluster(facts(machine=machine)).findings if each.code == "no-service-groups"]
-    assert [each.severity for each in found] == [Severity.ADVICE] * bool(told)
-    assert all(in_words(each.problem).startswith(told) and "cgroup2" in in_words(each.remedy) for each in found)
+    findings = [
+        candidate
+        for candidate in examine_cluster(facts(machine=machine)).findings
+        if candidate.code == "no-service-groups"
+    ]
+    assert [candidate.severity for candidate in findings] == [Severity.ADVICE] * bool(told)
+    assert all(
+        in_words(candidate.problem).startswith(told) and "cgroup2" in in_words(candidate.remedy)
+        for candidate in findings
+    )
 
 
-def test_what_cannot_be_read_says_nothing(tmp_path: Path) -> None:
+def test_unreadable_input_gives_no_finding(tmp_path: Path) -> None:
     assert list(cgroup_problems(tmp_path / "nothing")) == []

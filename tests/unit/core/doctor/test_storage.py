@@ -1,4 +1,4 @@
-"""Findings about storage sets: from the configuration, and from the files of a controller."""
+"""Tests for the findings about storage sets, from the configuration and from the files of a storage controller."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def storage(changes: dict[str, str] | None = None, *, without: tuple[str, ...] =
 
 
 def rebuilt() -> Cib:
-    """The last monitor of the set on n1 has found it in the midst of a rebuild."""
+    """Return a CIB in which the last monitor of the set on n1 found a rebuild in progress."""
     looked = (
         '<lrm_resource id="md11" class="ocf" provider="heartbeat" type="makeRAID">'
         '<lrm_rsc_op id="md11_last_0" operation="start" call-id="5" rc-code="0" op-status="0"/>'
@@ -59,7 +59,7 @@ BITES = {
 }
 
 
-def test_a_set_as_it_is_created_is_sound() -> None:
+def test_a_newly_created_set_is_sound() -> None:
     assert codes(facts(configuration=storage())) == {}
 
 
@@ -69,7 +69,7 @@ def test_each_trap_in_the_configuration_is_found(code: str) -> None:
     assert codes(facts(configuration=configuration)) == {code: severity}
 
 
-def test_what_is_in_files_counts_only_where_there_are_sets() -> None:
+def test_problems_in_files_count_only_where_there_are_sets() -> None:
     for code in SYSTEM_FILE_CODES:
         assert codes(facts(configuration=storage(), machine=machine(code))) == {code: W}
         assert codes(facts(machine=machine(code))) == {}
@@ -85,7 +85,7 @@ RULE = 'KERNEL=="dm-*", ENV{DM_NAME}=="front-*", ENV{DM_UDEV_DISABLE_OTHER_RULES
 
 @pytest.fixture
 def controller(tmp_path: Path) -> Path:
-    """All as it should be."""
+    """Return the root directory of a correctly configured storage controller."""
     for name, text in {
         "etc/lvm/lvm.conf": '# global_filter = [ "a|.*|" ]\n',
         "etc/lvm/lvmlocal.conf": FILTER,
@@ -133,8 +133,8 @@ def test_the_directory_of_reservations_is_where_the_kernel_looks_for_it(controll
     assert found(controller) == []
 
 
-def test_the_rule_for_fronts_stands_behind_those_of_the_device_mapper(controller: Path) -> None:
-    """LVM's own numbers are not Debian's."""
+def test_the_udev_rule_for_fronts_comes_after_those_of_the_device_mapper(controller: Path) -> None:
+    """Upstream LVM numbers its udev rules differently from Debian."""
     (controller / "usr/lib/udev/rules.d/10-dm.rules").write_text("")
     (problem,) = storage_problems(controller)
     assert problem.code == "storage-udev-rules" and "/etc/udev/rules.d/12-front.rules" in str(problem)
@@ -148,7 +148,7 @@ def test_a_masked_rule_assembles_nothing(controller: Path) -> None:
     assert found(controller) == []
 
 
-def test_what_the_first_front_makes_is_not_missed_before(controller: Path) -> None:
+def test_files_created_by_the_first_front_are_not_required_before_it_exists(controller: Path) -> None:
     (controller / "var/target/pr").rmdir()
     (controller / "etc/udev/rules.d/56-front.rules").unlink()
     assert found(controller) == ["storage-udev-rules", "storage-reservations"]
@@ -167,7 +167,7 @@ def test_filters_are_read_as_lvm_reads_them() -> None:
     assert lvm_filter_admits(["a|(|"], "/dev/sdb")  # LVM refuses such a file itself
 
 
-def test_a_node_tells_others_of_them_only_if_it_has_sets(tmp_path: Path) -> None:
+def test_a_node_reports_these_problems_to_others_only_if_it_has_sets(tmp_path: Path) -> None:
     assert not has_storage_sets(tmp_path)
     (tmp_path / "cib").mkdir()
     (tmp_path / "cib" / "cib-1.xml").write_bytes(BARE.serialize())

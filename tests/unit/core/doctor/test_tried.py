@@ -1,4 +1,6 @@
-"""What the doctor says of fencings that were tried: from the files of the nodes, and from the memory of the cluster."""
+"""Tests for the doctor's findings about past fencing attempts, from the files of the nodes and from the cluster's
+history.
+"""
 
 from __future__ import annotations
 
@@ -39,29 +41,29 @@ def with_n2(*, away: bool = False, **more: object) -> DoctorFacts:
 
 
 def lines(seen: DoctorFacts) -> dict[str, tuple[str, ...]]:
-    return {each.code: each.remedy_lines for each in examine_cluster(seen).findings}
+    return {finding.code: finding.remedy_lines for finding in examine_cluster(seen).findings}
 
 
 @pytest.mark.parametrize(
     ("fence", "told"),
     [
         (fenced(), "n1"),
-        (fenced(device="manual"), "n1 n2"),  # a person's word says nothing of a device
+        (fenced(device="manual"), "n1 n2"),  # a manual confirmation says nothing about a device
     ],
 )
-def test_what_the_cluster_remembers_counts(fence: FenceRecord, told: str) -> None:
+def test_the_fencing_history_of_the_cluster_counts(fence: FenceRecord, told: str) -> None:
     assert lines(with_n2(fences=(fence,)))["fencing-untested"] == tuple(
         f"stonith_admin --reboot {name}" for name in told.split()
     )
 
 
-def test_a_failure_that_the_cluster_remembers_is_told() -> None:
-    found = examine_cluster(with_n2(fences=(fenced("failed"),))).findings[0]
-    assert found.code == "fencing-failed" and "no answer" in in_words(found.problem)
+def test_a_failure_in_the_fencing_history_is_reported() -> None:
+    findings = examine_cluster(with_n2(fences=(fenced("failed"),))).findings[0]
+    assert findings.code == "fencing-failed" and "no answer" in in_words(findings.problem)
 
 
-def test_a_node_whose_own_cables_are_out_says_nothing_of_the_others() -> None:
-    """They may be serving: whoever confirms that they are off makes two owners."""
+def test_a_node_whose_own_cables_are_out_makes_no_claim_about_the_others() -> None:
+    """The others may be running services, so confirming that they are off would create two owners."""
     confirm = "stonith_admin --confirm n2"
     wait = WaitReason(code="fencing", text=f"n2 was lost. If its power is off for certain: {confirm}", command=confirm)
     reply = status(wait_reasons=(wait,))
@@ -76,10 +78,10 @@ def test_a_node_whose_own_cables_are_out_says_nothing_of_the_others() -> None:
     assert first.code == "wire-send-error" and has_message(
         in_words(first.problem), "doctor.own-cables", node="n1", links="net0 and net1"
     )
-    assert not any("--confirm" in f"{in_words(each.remedy)} {each.remedy_lines}" for each in others)
+    assert not any("--confirm" in f"{in_words(finding.remedy)} {finding.remedy_lines}" for finding in others)
 
 
-def test_nobody_is_told_to_reboot_the_node_that_is_left() -> None:
+def test_rebooting_the_last_remaining_node_is_never_advised() -> None:
     found = lines(with_n2(away=True))
     assert list(found).index("node-absent") < list(found).index("fencing-untested")
     assert found["fencing-untested"] == () and not any("--reboot" in line for each in found.values() for line in each)

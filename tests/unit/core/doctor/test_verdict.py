@@ -1,4 +1,4 @@
-"""The matrix: for each state of a cluster what is said of it, the most important first."""
+"""Tests the health summary against a matrix of cluster states. The most important point comes first."""
 
 from __future__ import annotations
 
@@ -44,10 +44,10 @@ def points(name: str) -> tuple[VerdictPoint, ...]:
 
 
 @pytest.mark.parametrize("name", MATRIX)
-def test_the_most_important_stands_first(name: str) -> None:
-    found = points(name)
-    assert " ".join(point.code for point in found) == MATRIX[name][2], [in_words(point.message) for point in found]
-    assert [point.rank for point in found] == sorted(point.rank for point in found)
+def test_the_most_important_point_comes_first(name: str) -> None:
+    summary = points(name)
+    assert " ".join(point.code for point in summary) == MATRIX[name][2], [in_words(point.message) for point in summary]
+    assert [point.rank for point in summary] == sorted(point.rank for point in summary)
 
 
 @pytest.mark.parametrize(
@@ -73,27 +73,27 @@ def test_the_most_important_stands_first(name: str) -> None:
         ("the scheduler fails", "The scheduler is failing on n1"),
     ],
 )
-def test_the_reason_stands_with_it(name: str, why: str) -> None:
+def test_the_reason_is_given_with_the_point(name: str, why: str) -> None:
     assert in_words(points(name)[0].reason) == why
 
 
-def test_of_several_services_the_first_says_why() -> None:
+def test_with_several_services_the_first_gives_the_reason() -> None:
     state = cluster(up("power"), fails={"app": EVERYWHERE, "ip": EVERYWHERE}, resources=APP + WEB + POWER)
-    (found, *_) = summarize_health(state.cib, NOW, state.reply())
+    (first_point, *_) = summarize_health(state.cib, NOW, state.reply())
     assert (
-        in_words(found.message) == "app and web are down"
-        and in_words(found.reason) == "app: start failed on n1, n2 and n3: exit code 1"
+        in_words(first_point.message) == "app and web are down"
+        and in_words(first_point.reason) == "app: start failed on n1, n2 and n3: exit code 1"
     )
 
 
-def test_what_an_agent_has_written_ends_with_one_full_stop() -> None:
+def test_the_message_of_an_agent_ends_with_one_full_stop() -> None:
     state = cluster(up("power") + failed("app", reason="address already assigned."), standby=(2, 3), **ONE)
-    told = in_words(format_point(summarize_health(state.cib, AT + 120, state.reply())[0], AT + 120))
-    assert told == "app is down. Start failed on n1: address already assigned. This began 2 minutes ago"
+    text = in_words(format_point(summarize_health(state.cib, AT + 120, state.reply())[0], AT + 120))
+    assert text == "app is down. Start failed on n1: address already assigned. This began 2 minutes ago"
 
 
-def test_a_node_in_maintenance_goes_on_serving() -> None:
-    """So it is not said that all services run on the other one."""
+def test_a_node_in_maintenance_keeps_serving() -> None:
+    """The summary therefore must not say that all services run on the other node."""
     rests = b'<instance_attributes id="m"><nvpair id="m-m" name="maintenance" value="true"/></instance_attributes>'
     state = cluster(ONE_UP, up("other"), size=2, resources=APP + resource("other") + POWER)
     node = b'<node id="2" uname="n2"'
@@ -104,7 +104,7 @@ def test_a_node_in_maintenance_goes_on_serving() -> None:
     ]
 
 
-def test_who_may_read_only_the_configuration_is_not_told_that_all_is_down() -> None:
+def test_a_user_who_may_read_only_the_configuration_is_not_told_that_all_is_down() -> None:
     state = cluster(ONE_UP, **ONE)
     hidden = state.cib.root.find("status")
     assert hidden is not None
@@ -112,7 +112,7 @@ def test_who_may_read_only_the_configuration_is_not_told_that_all_is_down() -> N
     assert [point.code for point in summarize_health(state.cib, NOW, state.reply())] == ["nodes-hidden"]
 
 
-def test_nobody_is_told_to_manage_what_is_blocked() -> None:
+def test_managing_a_blocked_service_is_never_advised() -> None:
     state = cluster(ONE_UP, up("app"), resources=resource("app", multiple_active="block") + POWER)
     assert [point.code for point in summarize_health(state.cib, NOW, state.reply())] == ["found-twice"]
 
@@ -130,12 +130,12 @@ def test_nobody_is_told_to_manage_what_is_blocked() -> None:
         ({"is_managed": "false"}, "The cluster takes no action, because app is not managed: stop one instance by hand"),
     ],
 )
-def test_of_two_copies_it_is_said_who_ends_them(meta: dict[str, str], step: str) -> None:
+def test_with_two_copies_the_summary_says_who_stops_them(meta: dict[str, str], step: str) -> None:
     state = cluster(ONE_UP, up("app"), resources=resource("app", **meta) + POWER)
     assert in_words(summarize_health(state.cib, NOW, state.reply())[0].next_step).startswith(step)
 
 
-def test_what_may_run_a_second_time_is_not_known() -> None:
+def test_a_service_that_may_be_running_twice_is_unknown() -> None:
     first = points("its agent has only failed on another node since that has booted")[0]
     assert in_words(first.message) == "It is unknown whether app also runs on n2: its monitor fails there (exit code 1)"
 
@@ -152,7 +152,7 @@ def test_what_may_run_a_second_time_is_not_known() -> None:
         (("n2 a", "n2 b"), "2 heartbeat links are down: n2 (a) and n2 (b)"),
     ],
 )
-def test_who_is_not_heard_is_named(dead: tuple[str, ...], said: str) -> None:
+def test_silent_nodes_are_named(dead: tuple[str, ...], said: str) -> None:
     state = cluster(ALL_UP)
     links = tuple(
         protocol.LinkState(peer=peer, link=link, kind="udp", address="", up=f"{peer} {link}" not in dead)
@@ -166,7 +166,7 @@ def test_who_is_not_heard_is_named(dead: tuple[str, ...], said: str) -> None:
 
 
 def test_after_a_cleanup_a_service_may_move_at_once() -> None:
-    """As it is said beside the command: to a node that has less to do, where nothing keeps it."""
+    """As the note beside the command says, it moves to a less loaded node if it has no stickiness."""
 
     def places(**more: Any) -> set[str]:
         state = cluster(up("power", "app", "disk"), resources=APP + resource("disk") + POWER, **more)
@@ -175,11 +175,11 @@ def test_after_a_cleanup_a_service_may_move_at_once() -> None:
                 b'name="resource-stickiness" value="100"', b'name="resource-stickiness" value="0"'
             )
         )
-        found = schedule(cib.root, NOW).working_set
-        assert found is not None
+        working_set = schedule(cib.root, NOW).working_set
+        assert working_set is not None
         return {
             rsc.assigned_node.name
-            for rsc in found.resources
+            for rsc in working_set.resources
             if rsc.id in ("app", "disk") and rsc.assigned_node is not None
         }
 
@@ -234,7 +234,7 @@ def test_remote_nodes_count_as_nodes() -> None:
         ("a service is being started", "app is being started", ""),
     ],
 )
-def test_what_helps_stands_with_what_is_said(name: str, said: str, commands: str) -> None:
+def test_the_remedy_is_given_with_the_point(name: str, said: str, commands: str) -> None:
     first = points(name)[0]
     assert (in_words(first.message), ", ".join(first.commands)) == (said, commands)
 
@@ -257,14 +257,14 @@ def test_what_helps_stands_with_what_is_said(name: str, said: str, commands: str
         ),
     ],
 )
-def test_when_a_command_is_right_stands_before_it(name: str, step: str, command: str) -> None:
+def test_the_condition_for_a_command_comes_before_it(name: str, step: str, command: str) -> None:
     state, more, _ = MATRIX[name]
     first = points(name)[0]
     assert (in_words(first.next_step), first.command_line) == (step, command)
     assert in_words(format_point_with_command(first, NOW)).endswith(f"{step} `{command}`")
     shown = build_console_status(build_snapshot(state.reply(**more), LocalTime(NOW, UTC)), {})
-    assert (shown.verdict.text.endswith(step), shown.verdict.command) == (True, command)  # as the API has it
-    assert (shown.notes[-1].text, shown.notes[-1].command) == (step, command)  # as the page has it
+    assert (shown.verdict.text.endswith(step), shown.verdict.command) == (True, command)  # as in the API
+    assert (shown.notes[-1].text, shown.notes[-1].command) == (step, command)  # as on the web page
 
 
 @pytest.mark.parametrize(
@@ -284,12 +284,12 @@ def test_when_a_command_is_right_stands_before_it(name: str, step: str, command:
         ("a lost node was fenced, and its service starts nowhere", "No failure is known on n2, which is off"),
     ],
 )
-def test_how_nodes_are_brought_back_depends_on_why_they_are_away(name: str, step: str) -> None:
+def test_how_to_bring_nodes_back_depends_on_why_they_are_offline(name: str, step: str) -> None:
     assert in_words(points(name)[0].next_step) == step
 
 
 def test_the_node_whose_loss_would_hurt_is_named() -> None:
-    """ "It" might be the fencing, and "this node" the one where somebody looks."""
+    """Without the name, "it" could mean the fencing, and "this node" the one where the operator is logged in."""
     assert in_words(points("the last fencing has failed")[0].message).endswith(
         "If n1 is lost, its services may stay down"
     )
@@ -299,7 +299,7 @@ def test_the_node_whose_loss_would_hurt_is_named() -> None:
     assert "If one of them is lost" in in_words(say("cluster.next-untried", nodes=tuple(f"n{i}" for i in range(9))))
 
 
-def test_who_has_lost_all_others_is_sent_to_look_there_first() -> None:
+def test_a_node_that_lost_all_others_advises_checking_them_first() -> None:
     first = points("this partition has no quorum")[0]
     assert in_words(first.message) == "This partition has no quorum and starts nothing"
     assert in_words(first.next_step).startswith("n2 and n3 may be up and running services: check there first")
@@ -311,8 +311,8 @@ def test_of_nodes_that_failed_differently_the_last_gives_the_reason() -> None:
         failed("app", at=AT + 9, reason="no disk"),
         failed("app", reason="no route"),
     )
-    found = summarize_health(cluster(*reasons, standby=EVERYWHERE, **ONE).cib, NOW, cluster(**ONE).reply())[0]
-    assert in_words(found.reason) == "start failed on n1, n2 and n3: last on n2, no disk"
+    summary = summarize_health(cluster(*reasons, standby=EVERYWHERE, **ONE).cib, NOW, cluster(**ONE).reply())[0]
+    assert in_words(summary.reason) == "start failed on n1, n2 and n3: last on n2, no disk"
 
 
 def test_a_silent_arbiter_costs_nothing_where_the_nodes_have_votes_to_spare() -> None:
@@ -344,7 +344,7 @@ def test_a_silent_arbiter_that_may_object_costs_all_services_when_a_node_is_lost
     assert not compute_rights(electorate, known).may_keep_services
 
 
-def test_it_is_down_since_the_first_of_the_last_failures() -> None:
+def test_an_outage_dates_from_the_first_of_the_recent_failures() -> None:
     assert points("a service has failed on every node")[0].since == AT + 1
     long_ago = history(
         "app", ran("app", "start"), ran("app", "stop", at=AT + 5)
@@ -367,18 +367,18 @@ def test_it_is_down_since_the_first_of_the_last_failures() -> None:
         (300_000, "3 days ago"),
     ],
 )
-def test_how_long_ago_it_began_is_told_in_a_fitting_unit(seconds: int, told: str) -> None:
+def test_the_age_of_an_outage_is_shown_in_a_fitting_unit(seconds: int, told: str) -> None:
     point = replace(make_point("error", "down", names=("web",)), since=AT)
     assert in_words(format_point(point, AT + seconds)).endswith(told)
 
 
-def test_what_is_tried_again_and_again_has_no_known_beginning() -> None:
+def test_an_outage_with_repeated_retries_has_no_known_beginning() -> None:
     state = cluster(fails={"app": EVERYWHERE}, **ONE)
     again = Cib.parse(state.cib.serialize().replace(b'value="INFINITY"', b'value="7"'))
     assert summarize_health(again, NOW, state.reply())[0].since is None
 
 
-def test_a_failure_that_keeps_it_from_a_node_says_so() -> None:
+def test_a_failure_that_bans_a_service_from_a_node_says_so() -> None:
     (point,) = points("it has failed on one of the others")
     assert in_words(point.message).endswith(
         "app has failed before, on n2. Until that is cleaned up, no failover to n2 is possible"
@@ -386,7 +386,7 @@ def test_a_failure_that_keeps_it_from_a_node_says_so() -> None:
 
 
 @pytest.mark.parametrize(("status", "is_advised"), [(2, True), (0, False)])
-def test_a_start_that_ran_out_of_time_gets_the_advice_of_a_longer_timeout(status: int, is_advised: bool) -> None:
+def test_a_start_that_timed_out_gets_the_advice_of_a_longer_timeout(status: int, is_advised: bool) -> None:
     failed = history("app", ran("app", "start", 1, status=status), ran("app", "stop", at=AT + 1))
     state = cluster(failed, failed, failed, **ONE)
     assert (

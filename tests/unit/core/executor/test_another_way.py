@@ -1,4 +1,6 @@
-"""What an agent cannot do, and a stop and a start can: it must not forbid the node to the resource."""
+"""Tests for actions that an agent cannot do but a stop and a start can. Their failure must not ban the resource from
+the node.
+"""
 
 from __future__ import annotations
 
@@ -49,7 +51,7 @@ def request(operation: str) -> ActionRequest:
         ("notify", 3, (0, COMPLETE)),
     ],
 )
-def test_what_a_failure_says(operation: str, rc: int, told: tuple[int, int]) -> None:
+def test_result_of_a_failure(operation: str, rc: int, told: tuple[int, int]) -> None:
     code, status, reason = exit_outcome(AgentExited(key="k", rc=rc), request(operation))
     assert (code, status) == told
     if rc == 3 and operation != "notify":

@@ -1,4 +1,4 @@
-"""The executor: fence devices are registered, not run."""
+"""Tests that the executor registers fence devices instead of running them."""
 
 from __future__ import annotations
 
@@ -27,31 +27,32 @@ def test_a_device_is_registered_by_its_start() -> None:
 
 
 def test_a_device_that_fails_says_why() -> None:
-    """As fence_ipmilan of fence-agents 4.12 says it."""
+    """The output is that of fence_ipmilan in fence-agents 4.12."""
     rig = ExecutorRig()
-    said = (
+    output = (
         "/usr/sbin/fence_ipmilan:5: DeprecationWarning: 'pipes' is deprecated\n  from pipes import quote\n"
         "2026-12-20 10:21:05,685 ERROR: Failed: You have to enter fence address\n\n"
         "2026-12-20 10:21:05,690 ERROR: Please use '-h' for usage\n\n"
     )
-    told = result(rig.exit(only(rig.commit(device("start")), fx.RunFenceAgent), 1, errors=said))
-    assert (told.rc, told.reason) == (1, "You have to enter fence address")
+    outcome = result(rig.exit(only(rig.commit(device("start")), fx.RunFenceAgent), 1, errors=output))
+    assert (outcome.rc, outcome.reason) == (1, "You have to enter fence address")
 
 
 def test_a_device_that_does_not_answer_is_not_registered() -> None:
     rig = ExecutorRig()
-    told = result(rig.exit(only(rig.commit(device("start")), fx.RunFenceAgent), 1, timed_out=True))
-    assert (told.rc, told.status) == (1, 2)
-    assert told.reason == "Fence agent did not complete within 20s; pcmk_monitor_timeout makes it longer"
+    outcome = result(rig.exit(only(rig.commit(device("start")), fx.RunFenceAgent), 1, timed_out=True))
+    assert (outcome.rc, outcome.status) == (1, 2)
+    assert outcome.reason == "Fence agent did not complete within 20s; pcmk_monitor_timeout makes it longer"
     assert not rig.executor._devices.is_registered(("a", "fd"))
     assert (result(rig.commit(device("promote"))).rc, rig.executor.in_flight_transition_keys() != ()) == (3, True)
 
 
-def test_the_time_is_told_that_the_agent_had() -> None:
+def test_the_timeout_that_the_agent_had_is_reported() -> None:
     rig = ExecutorRig()
     start = only(rig.commit(device("start", pcmk_monitor_timeout="90s")), fx.RunFenceAgent)
     errors = "WARNING:root:Parse error: Ignoring unknown option 'nodeid=2'\n\n2026-12-20 10:21:05,685 INFO: asking 10.0.0.9\n"
-    told = result(rig.exit(start, 1, timed_out=True, errors=errors))
+    outcome = result(rig.exit(start, 1, timed_out=True, errors=errors))
     assert (
-        told.reason == "Fence agent did not complete within 90s; pcmk_monitor_timeout makes it longer; asking 10.0.0.9"
+        outcome.reason
+        == "Fence agent did not complete within 90s; pcmk_monitor_timeout makes it longer; asking 10.0.0.9"
     )

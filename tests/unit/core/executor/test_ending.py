@@ -1,4 +1,4 @@
-"""The executor: with what a service is ended: the parameters and the agent that it runs with."""
+"""Tests that the executor stops a service with the parameters and the agent that it was started with."""
 
 from __future__ import annotations
 
@@ -14,16 +14,18 @@ from .rig import ExecutorRig, request, result
 
 @pytest.mark.parametrize("given", [{}, {"ip": "10.0.0.2"}])
 @pytest.mark.parametrize("operation", ["stop", "demote"])
-def test_what_ends_gets_the_parameters_that_it_runs_with(operation: str, given: dict[str, str]) -> None:
-    """The configuration has changed, or does not know the resource any more: what was started must end all the same."""
+def test_a_stopping_action_gets_the_parameters_that_the_service_runs_with(
+    operation: str, given: dict[str, str]
+) -> None:
+    """The configuration has changed or no longer has the resource, but what was started must still be stopped."""
     rig = ExecutorRig()
     rig.done(request("start", parameters={"ip": "10.0.0.1"}))
     run = only(rig.commit(request(operation, parameters=given)), fx.RunAgent)
     assert run.parameters == {"ip": "10.0.0.1"}
 
 
-def test_what_ends_is_told_that_it_is_a_clone() -> None:
-    """Without master_max the stop of heartbeat:pgsql with rep_mode answers 0 and leaves the server running."""
+def test_a_stopping_action_gets_the_clone_meta_attributes() -> None:
+    """Without `master_max`, the stop of heartbeat:pgsql with `rep_mode` returns 0 and leaves the server running."""
     clone = {"clone": "0", "clone_max": "2", "notify": "true", "master_max": "1", "promoted_max": "1"}
     start = {
         "name": "start",
@@ -36,22 +38,24 @@ def test_what_ends_is_told_that_it_is_a_clone() -> None:
     rig = ExecutorRig()
     rig.done(request("start", resource="database", timeout_ms=60_000, meta=start))
     run = only(rig.commit(request("stop", resource="database", meta={"on_node": "a"})), fx.RunAgent)
-    assert run.meta == {"on_node": "a", **clone}  # taken out of the configuration
+    assert run.meta == {"on_node": "a", **clone}  # removed from the configuration
     rig.exit(run, 1)
     run = only(rig.executor.stop_all(rig.now), fx.RunAgent)
     assert run.meta == {"on_node": "a", "timeout": "300000", **clone}
-    assert run.timeout_ms == 300_000  # the configured one of its stop
+    assert run.timeout_ms == 300_000  # the configured stop timeout
 
 
-def test_a_manager_that_is_started_again_knows_what_to_stop_with() -> None:
+def test_a_restarted_manager_knows_the_parameters_to_stop_with() -> None:
     rig = ExecutorRig()
     rig.executor.restore_activating_requests([request("start", parameters={"ip": "10.0.0.1"})])
     rig.done(request("monitor", parameters={"ip": "10.0.0.2"}))
     assert only(rig.commit(request("stop", parameters={})), fx.RunAgent).parameters == {"ip": "10.0.0.1"}
 
 
-def test_a_manager_that_is_started_again_looks_for_what_was_started() -> None:
-    """The parameters were changed meanwhile: the digest says that the resource does not run with them yet."""
+def test_a_restarted_manager_probes_with_the_parameters_of_the_start() -> None:
+    """The parameters have changed meanwhile, and the digest shows that the resource does not run with the new
+    ones yet.
+    """
     changed = request("monitor", parameters={"ip": "10.0.0.2"})
     rig = ExecutorRig()
     rig.executor.restore_activating_requests([request("start", parameters={"ip": "10.0.0.1"})])
@@ -64,8 +68,8 @@ def test_a_manager_that_is_started_again_looks_for_what_was_started() -> None:
     )
 
 
-def test_after_a_refresh_a_probe_says_with_what_it_runs() -> None:
-    """As when an address was moved by hand in maintenance mode."""
+def test_after_a_refresh_the_probe_determines_the_running_parameters() -> None:
+    """This happens when an address was moved by hand in maintenance mode."""
     rig = ExecutorRig()
     rig.done(request("start", parameters={"ip": "10.0.0.1"}))
     rig.commit(HistoryCleared(request="q", node="a", resource="r"))
@@ -73,7 +77,7 @@ def test_after_a_refresh_a_probe_says_with_what_it_runs() -> None:
     assert only(rig.commit(request("stop", parameters={})), fx.RunAgent).parameters == {"ip": "10.0.0.2"}
 
 
-def test_what_was_changed_after_a_refresh_has_not_reached_the_resource() -> None:
+def test_a_change_after_a_refresh_has_not_reached_the_resource() -> None:
     rig = ExecutorRig()
     rig.done(request("start", parameters={"ip": "10.0.0.1"}))
     rig.commit(HistoryCleared(request="q", node="a", resource="r"))
@@ -85,7 +89,7 @@ def test_what_was_changed_after_a_refresh_has_not_reached_the_resource() -> None
 
 
 @pytest.mark.parametrize("is_new", [False, True], ids=["same manager", "new manager"])
-def test_what_was_deleted_is_looked_for_and_stopped_as_what_it_was(is_new: bool) -> None:
+def test_a_deleted_resource_is_probed_and_stopped_with_its_old_definition(is_new: bool) -> None:
     rig = ExecutorRig()
     rig.done(request("start", parameters={"ip": "10.0.0.1"}))
     if is_new:
@@ -100,13 +104,13 @@ def test_what_was_deleted_is_looked_for_and_stopped_as_what_it_was(is_new: bool)
     assert run.parameters == {"ip": "10.0.0.1"}
 
 
-def test_another_agent_of_the_same_name_is_not_looked_for_with_the_former_ones_parameters() -> None:
+def test_another_agent_under_the_same_name_is_not_probed_with_the_old_parameters() -> None:
     rig = ExecutorRig()
     rig.done(request("start", parameters={"ip": "10.0.0.1"}))
     assert only(rig.commit(request("monitor", agent="other", parameters={})), fx.RunAgent).parameters == {}
 
 
-def test_a_stop_after_a_reload_gets_what_was_reloaded() -> None:
+def test_a_stop_after_a_reload_gets_the_reloaded_parameters() -> None:
     rig = ExecutorRig()
     rig.done(request("start", parameters={"ip": "10.0.0.1"}))
     rig.done(request("reload-agent", parameters={"ip": "10.0.0.2"}))
@@ -114,7 +118,7 @@ def test_a_stop_after_a_reload_gets_what_was_reloaded() -> None:
 
 
 @pytest.mark.parametrize("known_by", ["start", "monitor"])
-def test_a_changed_agent_does_not_get_what_the_former_one_has_begun(known_by: str) -> None:
+def test_a_changed_agent_does_not_inherit_what_the_previous_one_started(known_by: str) -> None:
     rig = ExecutorRig()
     rig.done(request(known_by, agent="Old", parameters={"a": "1"}))
     run = only(rig.commit(request("stop", agent="New", parameters={"b": "2"})), fx.RunAgent)

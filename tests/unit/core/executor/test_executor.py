@@ -1,4 +1,4 @@
-"""The executor's machine: what it runs, when, by which rights, and what it tells the log."""
+"""Tests for the executor's state machine: what it runs, when, with which rights, and what it writes to the log."""
 
 from __future__ import annotations
 
@@ -21,8 +21,8 @@ def test_an_action_runs_and_its_result_is_logged() -> None:
     run = only(rig.commit(start), fx.RunAgent)
     assert (run.operation, run.resource, run.timeout_ms, run.parameters) == ("start", "r", 20_000, {"foo": "1"})
     assert rig.executor.in_flight_transition_keys() == (start.key,)
-    told = result(rig.exit(run))
-    assert (told.key, told.rc, told.status, told.call_id, told.started_at, told.execution_ms) == (
+    outcome = result(rig.exit(run))
+    assert (outcome.key, outcome.rc, outcome.status, outcome.call_id, outcome.started_at, outcome.execution_ms) == (
         start.key,
         0,
         0,
@@ -31,7 +31,7 @@ def test_an_action_runs_and_its_result_is_logged() -> None:
         20,
     )
     assert rig.executor.in_flight_transition_keys() == (start.key,)  # not in the log yet
-    rig.give(ev.EntryApplied(entry=told, view_index=2, is_own=True))
+    rig.give(ev.EntryApplied(entry=outcome, view_index=2, is_own=True))
     assert rig.executor.in_flight_transition_keys() == () and rig.executor.active_resources() == ("r",)
 
 
@@ -42,7 +42,7 @@ def test_other_nodes_actions_and_repeated_ones_are_not_run() -> None:
     assert all_of(rig.commit(start), fx.RunAgent) and rig.commit(start) == []
 
 
-def test_one_at_a_time_for_a_resource_and_side_by_side_for_others() -> None:
+def test_actions_are_serial_for_one_resource_and_parallel_across_resources() -> None:
     rig = ExecutorRig()
     first = only(rig.commit(request()), fx.RunAgent)
     assert not all_of(rig.commit(request("promote")), fx.RunAgent)
@@ -65,51 +65,51 @@ def test_an_action_for_a_remote_node_is_run_there() -> None:
         ({"reason": "because"}, 9, 0, "because"),
     ],
 )
-def test_the_result_says_how_the_agent_ended(event: dict[str, object], rc: int, status: int, text: str) -> None:
-    told = result(ExecutorRig().done(request("stop"), rc=9, **event))
-    assert (told.rc, told.status) == (rc, status) and text in told.reason
+def test_the_result_says_how_the_agent_exited(event: dict[str, object], rc: int, status: int, text: str) -> None:
+    outcome = result(ExecutorRig().done(request("stop"), rc=9, **event))
+    assert (outcome.rc, outcome.status) == (rc, status) and text in outcome.reason
 
 
 @pytest.mark.parametrize("how", [{}, {"timed_out": True}, {"is_not_installed": True}, {"killed": True}])
 def test_notify_never_fails(how: dict[str, object]) -> None:
-    """What it tells of would be begun anew with the same notification, and so never."""
-    told = result(ExecutorRig().done(request("notify"), rc=1, **how))
-    assert (told.rc, told.status) == (0, 0)
+    """Otherwise the notified action would be rescheduled with the same notification, and so would never run."""
+    outcome = result(ExecutorRig().done(request("notify"), rc=1, **how))
+    assert (outcome.rc, outcome.status) == (0, 0)
 
 
 def test_a_lost_result_is_logged_again_until_it_is_applied() -> None:
     rig = ExecutorRig()
-    told = result(rig.done(request()))
-    assert result(rig.give(ev.EntryLost(entry=told, cause="view"))) == told
-    rig.give(ev.EntryApplied(entry=told, view_index=3, is_own=True))
-    assert rig.give(ev.EntryLost(entry=told, cause="view")) == []
+    outcome = result(rig.done(request()))
+    assert result(rig.give(ev.EntryLost(entry=outcome, cause="view"))) == outcome
+    rig.give(ev.EntryApplied(entry=outcome, view_index=3, is_own=True))
+    assert rig.give(ev.EntryLost(entry=outcome, cause="view")) == []
 
 
-def test_nothing_follows_a_start_that_could_not_be_ended_before_it_is_gone() -> None:
-    """A mount that hangs in the kernel may succeed after the stop that found nothing."""
+def test_nothing_follows_an_unkillable_start_until_it_is_gone() -> None:
+    """A mount that hangs in the kernel may still succeed after a stop that found nothing."""
     rig = ExecutorRig()
     start = only(rig.commit(request()), fx.RunAgent)
-    told = rig.exit(start, 1, timed_out=True, is_still_alive=True)
-    assert result(told).status == 2 and only(told, fx.Report).code == "agent-survives"
+    effects = rig.exit(start, 1, timed_out=True, is_still_alive=True)
+    assert result(effects).status == 2 and only(effects, fx.Report).code == "agent-survives"
     assert not all_of(rig.commit(request("stop")), fx.RunAgent) and rig.executor.active_resources() == ("r",)
     assert only(rig.exit(start, 1, killed=True), fx.RunAgent).operation == "stop"
 
 
-def test_notifications_pass_what_could_not_be_ended() -> None:
-    """The stop that the DC wants next waits for them: it must be asked for, so that it can fail."""
+def test_notifications_bypass_an_unkillable_action() -> None:
+    """The DC's next stop waits for the notifications. It must be requested, so that it can fail."""
     rig = ExecutorRig()
     rig.exit(only(rig.commit(request()), fx.RunAgent), 1, timed_out=True, is_still_alive=True)
-    told = result(rig.commit(request("notify")))
-    assert (told.rc, told.status) == (0, 0)
+    outcome = result(rig.commit(request("notify")))
+    assert (outcome.rc, outcome.status) == (0, 0)
 
 
-def test_a_fence_agent_that_could_not_be_ended_holds_up_nothing() -> None:
+def test_an_unkillable_fence_agent_blocks_nothing() -> None:
     rig = ExecutorRig()
     rig.exit(only(rig.commit(device("start")), fx.RunFenceAgent), 1, timed_out=True, is_still_alive=True)
     assert result(rig.commit(device("stop"))).rc == 0
 
 
-def test_a_monitor_that_could_not_be_ended_keeps_nobody_from_stopping() -> None:
+def test_an_unkillable_monitor_does_not_block_a_stop() -> None:
     rig = ExecutorRig()
     monitor = only(rig.commit(request("monitor", 10_000)), fx.RunAgent)
     rig.exit(monitor, 1, timed_out=True, is_still_alive=True)
@@ -117,16 +117,16 @@ def test_a_monitor_that_could_not_be_ended_keeps_nobody_from_stopping() -> None:
     assert rig.exit(monitor, 1, killed=True) == []
 
 
-def test_a_result_for_which_the_log_has_no_room_is_said_again_after_a_moment() -> None:
-    """At once it would be refused at once, without end."""
+def test_a_result_refused_by_a_full_log_is_resubmitted_after_a_moment() -> None:
+    """An immediate retry would be refused immediately, in an endless loop."""
     rig = ExecutorRig()
     run = only(rig.commit(request("stop")), fx.RunAgent)
-    told = result(rig.exit(run))
-    refused = rig.give(ev.EntryLost(entry=told, cause=QUEUE_FULL_CAUSE))
+    outcome = result(rig.exit(run))
+    refused = rig.give(ev.EntryLost(entry=outcome, cause=QUEUE_FULL_CAUSE))
     assert not all_of(refused, fx.SubmitEntry)
     timer = only(refused, fx.SetTimer)
     rig.now = timer.at
-    assert result(rig.give(ev.TimerFired(name=timer.name))) == told
+    assert result(rig.give(ev.TimerFired(name=timer.name))) == outcome
 
 
 def test_an_operation_waits_for_its_start_delay() -> None:
@@ -142,7 +142,7 @@ def test_an_operation_waits_for_its_start_delay() -> None:
     assert only(rig.give(ev.TimerFired(name=timer.name)), fx.RunAgent).operation == "start"
 
 
-def test_a_stop_that_comes_before_a_delayed_start_takes_its_place() -> None:
+def test_a_stop_that_comes_before_a_delayed_start_replaces_it() -> None:
     rig = ExecutorRig()
     rig.commit(request(start_delay_ms=300_000))
     stopping = rig.commit(request("stop"))
@@ -150,7 +150,7 @@ def test_a_stop_that_comes_before_a_delayed_start_takes_its_place() -> None:
     assert not all_of(rig.exit(only(stopping, fx.RunAgent)), fx.RunAgent)
 
 
-def test_too_many_agents_wait_but_stops_do_not() -> None:
+def test_agents_over_the_limit_wait_but_stops_do_not() -> None:
     rig = ExecutorRig()
     runs = [only(rig.commit(request("monitor", resource=f"r{n}")), fx.RunAgent) for n in range(PARALLEL_AGENTS_MAX)]
     assert not all_of(rig.commit(request("monitor", resource="more")), fx.RunAgent)
@@ -159,16 +159,16 @@ def test_too_many_agents_wait_but_stops_do_not() -> None:
 
 
 @pytest.mark.parametrize("operation", ["start", "promote", "migrate_from"])
-def test_without_the_right_nothing_is_brought_to_life(operation: str) -> None:
+def test_without_the_right_nothing_is_activated(operation: str) -> None:
     rig = ExecutorRig(take_over=False)
     effects = rig.commit(request(operation))
-    told = result(effects)
-    assert (told.rc, told.status) == (99, 4) and "unsettled:c" in told.reason
+    outcome = result(effects)
+    assert (outcome.rc, outcome.status) == (99, 4) and "unsettled:c" in outcome.reason
     assert not all_of(effects, fx.RunAgent) and only(effects, fx.Report).code == "action-refused"
 
 
 @pytest.mark.parametrize("operation", ["stop", "monitor", "demote", "notify", "migrate_to", "reload-agent"])
-def test_what_ends_or_watches_is_always_allowed(operation: str) -> None:
+def test_stopping_and_monitoring_are_always_allowed(operation: str) -> None:
     rig = ExecutorRig(take_over=False, keep=False)
     assert only(rig.commit(request(operation)), fx.RunAgent)
 
@@ -181,7 +181,7 @@ def test_what_ends_or_watches_is_always_allowed(operation: str) -> None:
 def test_the_right_of_a_start_follows_from_its_resource(
     requires: str, has_quorum: bool, begins: bool, agent_class: str
 ) -> None:
-    """A DC of an earlier release names no right: then the usual one counts."""
+    """A DC of an earlier release names no right, in which case the default applies."""
     rig = ExecutorRig()
     rig.rights(take_over=False, keep=has_quorum, fence=has_quorum)
     rig.commit(request(agent_class=agent_class, meta={"start_requires": requires} if requires else {}))
@@ -193,8 +193,8 @@ def test_the_right_is_asked_at_the_moment_of_execution() -> None:
     run = only(rig.commit(request("stop")), fx.RunAgent)
     rig.commit(request())
     rig.rights(take_over=False)
-    told = [effect.entry for effect in all_of(rig.exit(run), fx.SubmitEntry)]
-    assert [(entry.operation, entry.rc) for entry in told if isinstance(entry, ActionResult)] == [
+    submitted = [effect.entry for effect in all_of(rig.exit(run), fx.SubmitEntry)]
+    assert [(entry.operation, entry.rc) for entry in submitted if isinstance(entry, ActionResult)] == [
         ("stop", 0),
         ("start", 99),
     ]
@@ -224,7 +224,7 @@ def test_promotion_in_place_needs_to_have_been_promoted() -> None:
     assert only(rig.commit(request("promote")), fx.RunAgent)
 
 
-def test_what_moved_away_is_not_held_any_more() -> None:
+def test_a_resource_that_migrated_away_is_no_longer_held() -> None:
     rig = ExecutorRig()
     rig.done(request())
     rig.rights(take_over=False)
@@ -232,11 +232,11 @@ def test_what_moved_away_is_not_held_any_more() -> None:
     assert result(rig.commit(request())).rc == 99
 
 
-def test_a_late_end_of_an_unknown_run_is_harmless() -> None:
+def test_a_late_exit_of_an_unknown_run_is_harmless() -> None:
     assert ExecutorRig().give(ev.AgentExited(key="run-99:x", rc=0)) == []
 
 
-def test_queue_time_is_told() -> None:
+def test_queue_time_is_reported() -> None:
     rig = ExecutorRig()
     run = only(rig.commit(request()), fx.RunAgent)
     rig.commit(request("promote"))

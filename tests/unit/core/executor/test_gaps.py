@@ -1,4 +1,6 @@
-"""What follows an event until the regular monitor: answers that are held back, retries, bans that are lifted, and later probes."""
+"""Tests for the time between a service event and the next regular monitor: withheld results, retries, lifted bans and
+later probes.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +27,9 @@ STOPPED = ev.ServiceStopHint(subject_kind="service", name="r", was_stopped=True)
 
 
 class Node(ExecutorRig):
-    """A node whose service has run for 10 s, with a monitor every `interval_s`. Agents answer at once with the codes in `codes`."""
+    """A node whose service has run for 10 s, with a monitor every `interval_s`. Agents answer at once with the exit
+    codes in `codes`.
+    """
 
     def __init__(self, recovery="restart", *, is_remote=False, interval_s=60, **monitor):
         self.logged, self.runs, self.codes, self.flags = [], [], {}, {}
@@ -114,7 +118,7 @@ def test_a_service_that_comes_back_has_not_failed_and_is_shown_meanwhile():
     assert node.logged == [] and node.executor.describe_delays() == ()
 
 
-def test_further_events_do_not_prolong_the_wait():
+def test_further_events_do_not_extend_the_wait():
     node = Node("move", interval_s=120)
     for _ in range(18):
         node.lose_service(UNKNOWN)
@@ -200,13 +204,13 @@ def test_without_an_event_a_failed_start_counts_as_it_is():
 
 
 @pytest.mark.parametrize(("event", "fails_at"), [(UNKNOWN, 53), (CRASHED, 20)])
-def test_a_failed_stop_is_tried_again_but_not_for_ever(event, fails_at):
+def test_a_failed_stop_is_retried_but_not_forever(event, fails_at):
     node = recovering(event, stop=1)
     node.wait(100)
     assert node.results("stop") == [(fails_at, 1)]
 
 
-def test_a_stop_that_has_timed_out_is_not_tried_again():
+def test_a_stop_that_has_timed_out_is_not_retried():
     node = Node()
     node.lose_service(UNKNOWN)
     node.wait(0)
@@ -215,7 +219,7 @@ def test_a_stop_that_has_timed_out_is_not_tried_again():
     assert node.results("stop") == [(0, 1)]
 
 
-def test_a_node_that_must_stop_everything_does_not_go_on_trying():
+def test_a_node_that_must_stop_everything_does_not_keep_retrying():
     node = recovering(stop=1)
     node.perform(node.take(node.executor.stop_all(node.now)))
     node.wait(100)
@@ -307,7 +311,7 @@ def test_a_failed_primary_cannot_be_taken_back():
     assert predict({}, target_rc=8) == "lasting"
 
 
-def test_a_regular_monitor_that_has_looked_before_the_event_does_not_end_the_wait():
+def test_a_regular_monitor_that_checked_before_the_event_does_not_end_the_wait():
     node = Node("move")
     node.wait(49)
     node.now += SECOND

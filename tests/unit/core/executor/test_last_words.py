@@ -1,4 +1,6 @@
-"""What a failed agent wrote and the code that it gave: in the node's log, and as far as there is room in the history."""
+"""Tests that the output and exit code of a failed agent reach the node's log, and the resource history as far as they
+fit.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +29,9 @@ MOUNT = "mount: /data: wrong fs type, bad superblock on /dev/sdb1"
 
 
 def said(effects: list[fx.Effect]) -> list[tuple[str, str]]:
-    return [(each.severity, each.fields["text"]) for each in all_of(effects, fx.Report) if each.code == "agent-says"]
+    return [
+        (report.severity, report.fields["text"]) for report in all_of(effects, fx.Report) if report.code == "agent-says"
+    ]
 
 
 @pytest.mark.parametrize(
@@ -52,16 +56,16 @@ def said(effects: list[fx.Effect]) -> list[tuple[str, str]]:
         ({"errors": "a warning"}, 0, ""),
     ],
 )
-def test_a_failure_says_what_the_agent_said(event: dict[str, object], rc: int, reason: str) -> None:
+def test_a_failure_includes_the_output_of_the_agent(event: dict[str, object], rc: int, reason: str) -> None:
     assert result(ExecutorRig().done(request("start"), rc, **event)).reason == reason
 
 
-def test_however_much_an_agent_gives_as_its_reason_the_log_gets_little() -> None:
-    found = result(ExecutorRig().done(request("start"), 1, timed_out=True, reason="x" * 30_000))
-    assert len(msgspec.json.encode(found)) < 3_000
+def test_a_long_exit_reason_is_truncated_for_the_log() -> None:
+    outcome = result(ExecutorRig().done(request("start"), 1, timed_out=True, reason="x" * 30_000))
+    assert len(msgspec.json.encode(outcome)) < 3_000
 
 
-def test_an_init_script_says_it_on_standard_output() -> None:
+def test_an_init_script_gives_its_reason_on_standard_output() -> None:
     start = request("start", agent_class="lsb", provider=None)
     assert (
         result(ExecutorRig().done(start, 1, output="Starting web: web\nno such user\n")).reason
@@ -76,12 +80,12 @@ def test_an_expected_code_is_no_failure() -> None:
     assert result(effects).reason == "" and said(effects) == [("info", "no such file")]
 
 
-def test_all_of_it_is_in_the_log_line_by_line() -> None:
+def test_the_whole_output_is_in_the_log_line_by_line() -> None:
     effects = ExecutorRig().done(request("stop"), 1, errors="first\n\n\tsecond \x1b[31m\n")
     assert said(effects) == [("warning", "first"), ("warning", "second ?[31m")]
 
 
-def test_a_monitor_is_news_by_its_outcome_and_its_words_are_told_when_they_change() -> None:
+def test_a_monitor_is_logged_by_its_outcome_and_its_output_is_reported_when_it_changes() -> None:
     rig = ExecutorRig()
     monitor = request("monitor", 10_000)
     run = only(rig.commit(monitor), fx.RunAgent)
@@ -99,12 +103,12 @@ def fired(timer: fx.SetTimer) -> ev.TimerFired:
     return ev.TimerFired(name=timer.name)
 
 
-def test_what_is_long_keeps_its_beginning_and_its_end() -> None:
-    told = full_reason("", None, "psql: error: " + "x" * 500 + " password authentication failed")
+def test_long_output_keeps_its_beginning_and_its_end() -> None:
+    reason = full_reason("", None, "psql: error: " + "x" * 500 + " password authentication failed")
     assert (
-        len(told) == REASON_CHARACTERS_MAX
-        and told.startswith("psql: error: ")
-        and told.endswith("password authentication failed")
+        len(reason) == REASON_CHARACTERS_MAX
+        and reason.startswith("psql: error: ")
+        and reason.endswith("password authentication failed")
     )
     own = "r" * 200
     assert (
@@ -115,7 +119,7 @@ def test_what_is_long_keeps_its_beginning_and_its_end() -> None:
     assert logged[0] == "(5 earlier lines are left out)" and logged[1] == "5" and len(logged) == LOG_LINES_MAX + 1
 
 
-# What fence_ipmilan of Debian 12 writes at every run.
+# fence_ipmilan of Debian 12 writes this at every run.
 IPMILAN = """/usr/sbin/fence_ipmilan:8: DeprecationWarning: 'pipes' is deprecated and slated for removal in Python 3.13
   from pipes import quote
 WARNING:root:Parse error: Ignoring unknown option 'nodeid=2'
@@ -158,14 +162,14 @@ VAGUE = "Unable to obtain correct plug status or plug is not available"
         ("Warning: the plug is locked\n", "Warning: the plug is locked"),
     ],
 )
-def test_what_a_fence_agent_writes_at_every_run_is_no_cause(errors: str, cause: str) -> None:
+def test_output_that_a_fence_agent_writes_at_every_run_is_no_cause(errors: str, cause: str) -> None:
     assert failure_reason(IPMILAN + errors) == cause
     assert failure_reason(errors + IPMILAN) == cause
     assert full_reason("", None, errors + IPMILAN).startswith(cause.partition(VAGUE)[1] or cause)
 
 
-def test_what_the_agent_calls_an_error_comes_first() -> None:
-    """nginx, whose configuration has a mistake: `ls` complains of a folder that nobody needs."""
+def test_lines_that_the_agent_marks_as_errors_come_first() -> None:
+    """The configuration of nginx has a mistake, and `ls` also complains about an irrelevant directory."""
     unrelated = "ls: cannot access '/etc/nginx/conf.d/*.conf': No such file or directory"
     mistake = 'unknown directive "nonsense" in /etc/nginx/nginx.conf:84 nginx: configuration file /etc/nginx/nginx.conf test failed'
     errors = f"ERROR: 2026/01/02 10:00:00 [emerg] 16#16: {mistake}\n{unrelated}\n{unrelated}\n"
@@ -176,7 +180,7 @@ def test_what_the_agent_calls_an_error_comes_first() -> None:
     )
 
 
-def test_what_comes_too_late_names_the_option_that_gives_more_time() -> None:
+def test_a_timeout_names_the_option_that_gives_more_time() -> None:
     assert (
         in_words(timeout_message("reboot", 60_000, IPMILAN))
         == "timed out after 60 s; pcmk_reboot_timeout makes it longer"
@@ -231,7 +235,7 @@ def test_the_log_and_a_long_reason_of_the_agent_keep_the_error_too() -> None:
 
 
 @pytest.mark.parametrize("room", [80, 81, 200])
-def test_an_excerpt_fits_its_room_wherever_the_error_stands(room: int) -> None:
+def test_an_excerpt_fits_its_limit_wherever_the_error_is(room: int) -> None:
     for before, after, ends in itertools.product(range(0, 300, 7), range(0, 300, 11), ("", "error ")):
         excerpt = shorten(f"{ends}{'x' * before} denied {'y' * after} {ends}", room)
         assert len(excerpt) <= room and "denied" in excerpt, (before, after, ends)

@@ -1,4 +1,4 @@
-"""The executor: what an agent's metadata change in the digests of a result."""
+"""Tests for how an agent's metadata affects the digests of a result."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ from .rig import METADATA, ExecutorRig, request, result
 
 
 def test_digests_follow_the_metadata() -> None:
-    told = result(ExecutorRig().done(request(parameters={"foo": "1", "bar": "2", "secret": "x", "CRM_meta_x": "y"})))
-    assert told.restart_parameters == "  bar  " and told.secure_parameters == "  secret  "
-    assert told.restart_digest == "592070f16088ad2988879eb02fda8b2b"  # of bar="2" alone
-    assert len({told.digest, told.restart_digest, told.secure_digest}) == 3
+    outcome = result(ExecutorRig().done(request(parameters={"foo": "1", "bar": "2", "secret": "x", "CRM_meta_x": "y"})))
+    assert outcome.restart_parameters == "  bar  " and outcome.secure_parameters == "  secret  "
+    assert outcome.restart_digest == "592070f16088ad2988879eb02fda8b2b"  # of bar="2" alone
+    assert len({outcome.digest, outcome.restart_digest, outcome.secure_digest}) == 3
     monitor = result(ExecutorRig().done(request("monitor", 10_000, parameters={})))
     assert (
         monitor.restart_digest is None and monitor.digest == "4811cef7f7f94e3a35a70be7916cb2fd" == monitor.secure_digest
@@ -29,14 +29,14 @@ def test_a_result_waits_a_little_for_the_metadata() -> None:
     held = rig.exit(only(effects, fx.RunAgent))
     timer = only(held, fx.SetTimer)
     assert not all_of(held, fx.SubmitEntry) and len(rig.executor.in_flight_transition_keys()) == 1
-    assert not all_of(rig.commit(request("monitor", resource="o")), fx.LoadMetadata)  # it is on its way
-    told = result(rig.give(ev.TimerFired(name=timer.name)))
-    assert told.restart_digest is None
+    assert not all_of(rig.commit(request("monitor", resource="o")), fx.LoadMetadata)  # it is already being loaded
+    outcome = result(rig.give(ev.TimerFired(name=timer.name)))
+    assert outcome.restart_digest is None
     rig.give(ev.MetadataLoaded(agent="ocf:p:d", xml=METADATA))
     assert result(rig.done(request("promote"))).restart_parameters == "  bar  "
 
 
-def test_metadata_that_is_not_to_be_had_holds_nothing_up() -> None:
+def test_unavailable_metadata_blocks_nothing() -> None:
     rig = ExecutorRig(metadata=None)
     run = only(rig.commit(request()), fx.RunAgent)
     assert not all_of(rig.exit(run), fx.SubmitEntry)

@@ -1,4 +1,4 @@
-"""The executor: monitors that repeat, and what ends them."""
+"""Tests for the executor's recurring monitors, and for what cancels them."""
 
 from __future__ import annotations
 
@@ -44,13 +44,13 @@ def test_cancel_ends_a_monitor_in_flight_and_is_answered() -> None:
     asked = cancel(monitor)
     effects = rig.commit(asked)
     assert only(effects, fx.KillAgent).key == run.key
-    told = result(effects)
-    assert (told.key, told.status, told.operation, told.interval_ms) == (asked.key, 1, "monitor", 10_000)
+    outcome = result(effects)
+    assert (outcome.key, outcome.status, outcome.operation, outcome.interval_ms) == (asked.key, 1, "monitor", 10_000)
     assert rig.exit(run, killed=True) == []
     assert rig.commit(asked) == []
 
 
-def test_cancel_of_a_waiting_monitor_takes_its_timer() -> None:
+def test_cancel_of_a_waiting_monitor_removes_its_timer() -> None:
     rig = ExecutorRig()
     monitor = request("monitor", 10_000)
     timer = only(rig.done(monitor), fx.SetTimer)
@@ -58,7 +58,7 @@ def test_cancel_of_a_waiting_monitor_takes_its_timer() -> None:
     assert rig.give(ev.TimerFired(name=timer.name)) == []
 
 
-def test_cancel_of_what_is_not_there_is_answered_too() -> None:
+def test_cancel_of_an_unknown_monitor_is_answered_too() -> None:
     assert result(ExecutorRig().commit(cancel(request("monitor", 10_000)))).status == 1
 
 
@@ -80,7 +80,7 @@ def test_probe_and_notify_leave_monitors_alone() -> None:
         assert not all_of(rig.commit(request(operation)), fx.CancelTimer)
 
 
-def test_the_same_monitor_again_takes_the_place_of_the_former() -> None:
+def test_the_same_monitor_again_replaces_the_previous_one() -> None:
     rig = ExecutorRig()
     former, later = request("monitor", 10_000), request("monitor", 10_000, parameters={"foo": "2"})
     rig.done(former)
@@ -89,7 +89,7 @@ def test_the_same_monitor_again_takes_the_place_of_the_former() -> None:
     assert result(rig.exit(only(effects, fx.RunAgent))).key == later.key
 
 
-def test_refreshed_history_ends_monitors_and_cleaned_failures_are_news_again() -> None:
+def test_a_refresh_ends_monitors_and_cleaned_up_failures_are_reported_again() -> None:
     rig = ExecutorRig()
     monitor = request("monitor", 10_000)
     timer = only(rig.done(monitor, rc=7), fx.SetTimer)
@@ -100,7 +100,7 @@ def test_refreshed_history_ends_monitors_and_cleaned_failures_are_news_again() -
     assert only(rig.commit(HistoryCleared(request="d", node="a", resource="r")), fx.CancelTimer)
 
 
-def test_monitors_go_on_when_the_history_of_fencing_is_cleared() -> None:
+def test_monitors_continue_when_the_fencing_history_is_cleared() -> None:
     rig = ExecutorRig()
     rig.done(request("monitor", 10_000))
     assert rig.commit(HistoryCleared(request="x", node=None, resource=None, fences=True)) == []

@@ -1,4 +1,4 @@
-"""Events that bring a monitor forward: who is asked, when, and which answers count."""
+"""Tests for events that make a monitor run early: which service is checked, when, and which results count."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ SUPERVISED = ev.ServiceStopHint(subject_kind="service", name="r", is_supervised=
 
 
 class Served(ExecutorRig):
-    """A service that runs, with a monitor every minute, some time after its start."""
+    """A running service with a monitor every minute, some time after its start."""
 
     def __init__(self, **more: object) -> None:
         super().__init__()
@@ -29,13 +29,13 @@ class Served(ExecutorRig):
         self.now += int(seconds * SECOND)
 
     def next_run(self, effects: list[fx.Effect]) -> fx.RunAgent:
-        """Of the monitor for which a timer was set, when it is due."""
+        """Fire the monitor timer in `effects` when it is due, and return the agent run."""
         timer = only(effects, fx.SetTimer)
         self.now = max(self.now, timer.at)
         return only(self.give(ev.TimerFired(name=timer.name)), fx.RunAgent)
 
 
-def test_the_monitor_runs_at_once_and_its_bad_answer_counts() -> None:
+def test_the_monitor_runs_at_once_and_its_failure_counts() -> None:
     rig = Served()
     before = rig.now
     run = rig.next_run(rig.give(ENDED))
@@ -43,13 +43,13 @@ def test_the_monitor_runs_at_once_and_its_bad_answer_counts() -> None:
     assert result(rig.exit(run, 7)).rc == 7
 
 
-def test_a_good_answer_is_no_news_and_the_monitor_goes_on_as_before() -> None:
+def test_a_good_result_is_not_logged_and_the_monitor_continues_as_before() -> None:
     rig = Served()
     effects = rig.exit(rig.next_run(rig.give(ENDED)))
     assert only(effects, fx.SetTimer).at == rig.now + 50 * SECOND and not all_of(effects, fx.SubmitEntry)
 
 
-def test_without_a_recurring_monitor_nobody_is_asked() -> None:
+def test_without_a_recurring_monitor_nothing_is_checked() -> None:
     rig = ExecutorRig()
     rig.done(request())
     rig.now += 10 * SECOND
@@ -57,7 +57,7 @@ def test_without_a_recurring_monitor_nobody_is_asked() -> None:
 
 
 @pytest.mark.parametrize("answers", [(7, 0), (7, 7, 0)])
-def test_what_a_supervisor_starts_again_has_not_failed(answers: tuple[int, ...]) -> None:
+def test_a_service_that_its_supervisor_restarts_has_not_failed(answers: tuple[int, ...]) -> None:
     rig = Served()
     effects = rig.give(SUPERVISED)
     for rc in answers:
@@ -67,7 +67,7 @@ def test_what_a_supervisor_starts_again_has_not_failed(answers: tuple[int, ...])
     assert 40 * SECOND < only(effects, fx.SetTimer).at - rig.now < 50 * SECOND
 
 
-def test_what_no_supervisor_starts_again_has_failed_after_three_answers() -> None:
+def test_a_service_that_no_supervisor_restarts_has_failed_after_three_results() -> None:
     rig, asked = Served(), []
     effects = rig.give(SUPERVISED)
     for _ in range(3):
@@ -78,31 +78,31 @@ def test_what_no_supervisor_starts_again_has_failed_after_three_answers() -> Non
     assert [later - asked[0] for later in asked] == [0, SECOND, 3 * SECOND]
 
 
-def test_a_machine_that_stops_ends_services_in_its_own_order() -> None:
+def test_a_machine_that_shuts_down_stops_services_in_its_own_order() -> None:
     rig = Served()
     effects = rig.exit(rig.next_run(rig.give(ENDED)), 7, is_system_shutdown=True)
     assert not all_of(effects, fx.SubmitEntry)
     assert rig.executor.active_services() == ("r",)
 
 
-def test_a_storm_of_events_begins_one_monitor_a_second_and_ten_a_minute() -> None:
-    rig, begun, timers = Served(), [], {}
+def test_a_storm_of_events_starts_at_most_one_monitor_a_second_and_ten_a_minute() -> None:
+    rig, run_times, timers = Served(), [], {}
     end = rig.now + 30 * SECOND
     while rig.now < end:
         effects = rig.give(ENDED)
-        timers |= {each.name: each.at for each in all_of(effects, fx.SetTimer)}
+        timers |= {set_timer.name: set_timer.at for set_timer in all_of(effects, fx.SetTimer)}
         for name in [name for name, at in timers.items() if at <= rig.now]:
             del timers[name]
             for run in all_of(rig.give(ev.TimerFired(name=name)), fx.RunAgent):
-                begun.append(rig.now)
-                timers |= {each.name: each.at for each in all_of(rig.exit(run), fx.SetTimer)}
+                run_times.append(rig.now)
+                timers |= {set_timer.name: set_timer.at for set_timer in all_of(rig.exit(run), fx.SetTimer)}
         rig.now += 10 * MILLISECOND
-    assert len(begun) == RUNS_PER_MINUTE_MAX
-    assert min(later - earlier for earlier, later in zip(begun, begun[1:], strict=False)) >= SECOND
+    assert len(run_times) == RUNS_PER_MINUTE_MAX
+    assert min(later - earlier for earlier, later in zip(run_times, run_times[1:], strict=False)) >= SECOND
 
 
 def test_an_event_while_the_monitor_runs_lets_it_run_again() -> None:
-    """It may have looked before the service ended."""
+    """The monitor may have checked the service before it exited."""
     rig = Served()
     run = rig.next_run(rig.give(ENDED))
     rig.pass_s(2)
@@ -120,7 +120,7 @@ def test_an_event_just_after_a_start_waits_until_the_service_has_settled() -> No
     assert only(rig.give(ENDED), fx.SetTimer).at == rig.now + SECOND
 
 
-def test_during_an_action_events_are_passed_over() -> None:
+def test_events_are_ignored_during_an_action() -> None:
     rig = Served()
     notify = only(rig.commit(request("notify")), fx.RunAgent)
     assert rig.give(ENDED) == []
@@ -128,7 +128,7 @@ def test_during_an_action_events_are_passed_over() -> None:
     assert rig.give(ENDED) != []
 
 
-def test_events_of_other_services_and_of_no_service_begin_nothing() -> None:
+def test_events_of_other_services_and_of_no_service_start_nothing() -> None:
     rig = Served()
     for about, name in (("service", "other"), ("address", "10.0.0.5"), ("mount", "/srv")):
         assert rig.give(ev.ServiceStopHint(subject_kind=about, name=name)) == []  # type: ignore[arg-type]
@@ -143,12 +143,14 @@ def test_events_of_other_services_and_of_no_service_begin_nothing() -> None:
         ("mount", "/srv/data/", "/srv/data"),
     ],
 )
-def test_an_address_or_a_mount_concerns_who_has_it_among_the_parameters(about: str, parameter: str, told: str) -> None:
+def test_an_address_or_mount_event_concerns_the_resources_that_have_it_as_a_parameter(
+    about: str, parameter: str, told: str
+) -> None:
     rig = Served(parameters={"it": parameter})
     assert rig.next_run(rig.give(ev.ServiceStopHint(subject_kind=about, name=told))).operation == "monitor"  # type: ignore[arg-type]
 
 
-def test_of_whom_nobody_tells_is_known_while_it_runs() -> None:
+def test_a_service_without_an_event_source_is_known_while_it_runs() -> None:
     rig = Served()
     rig.exit(rig.next_run(rig.give(ENDED)), is_polled=True)
     assert rig.executor.polled_services() == ("r",)
@@ -157,7 +159,7 @@ def test_of_whom_nobody_tells_is_known_while_it_runs() -> None:
     assert rig.executor.polled_services() == ()
 
 
-def test_nobody_waits_for_a_supervisor_that_has_ended_too() -> None:
+def test_a_supervisor_that_has_exited_too_is_not_waited_for() -> None:
     rig = Served()
     run = rig.next_run(rig.give(SUPERVISED))
     rig.give(ENDED)

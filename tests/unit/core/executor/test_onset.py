@@ -1,4 +1,4 @@
-"""Which event the result of a failed monitor names as the beginning of the failure."""
+"""Tests for which event the result of a failed monitor names as the beginning of the failure."""
 
 from __future__ import annotations
 
@@ -128,7 +128,7 @@ def test_an_event_that_no_monitor_followed_at_once_is_not_confirmed() -> None:
     assert (event.age_ms, event.is_confirmed) == (rig.age_ms(at), False)
 
 
-def test_an_unchecked_event_gives_way_to_a_later_one() -> None:
+def test_an_unchecked_event_is_replaced_by_a_later_one() -> None:
     rig, _ = unchecked_event()
     rig.now = rig.timer.at
     at = rig.report()

@@ -1,4 +1,6 @@
-"""What the cluster's state and members mean for an executor: it goes on with what a former manager ran, and waits for upgrades."""
+"""Tests that an executor resumes from the cluster state where the previous manager stopped, and waits for members to be
+upgraded.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +31,7 @@ def request(resource: str, **more: str) -> ActionRequest:
     )
 
 
-def test_numbers_and_fence_devices_go_on() -> None:
+def test_call_numbers_and_fence_devices_are_resumed() -> None:
     executor = Executor("n1", lambda resource: 20_000)
     executor.restore_activating_requests(
         [request("web"), request("power", agent_class="stonith"), request("other", agent_class="stonith")]

@@ -1,4 +1,4 @@
-"""An action that takes long: what its processes waited for stands in the log, in the status and in the history."""
+"""Tests that the log, the status and the history say what the processes of a slow action were waiting for."""
 
 from __future__ import annotations
 
@@ -34,8 +34,8 @@ WAITED = "curl (PID 7) waited for an answer from 10.0.0.9:80"
 
 def late(rig: ExecutorRig, run: fx.RunAgent, *looks: WaitSample, **more: object) -> list[fx.Effect]:
     rig.now += 14 * SECOND
-    for look in looks:
-        rig.give(ev.AgentSlow(key=run.key, sample=look))
+    for sample in looks:
+        rig.give(ev.AgentSlow(key=run.key, sample=sample))
     rig.now += 6 * SECOND
     return rig.exit(run, 1, timed_out=True, execution_ms=20_000, **more)
 
@@ -49,20 +49,20 @@ def test_the_history_says_what_a_start_waited_for() -> None:
     assert in_words(ended.said) == ended.reason  # type: ignore[arg-type]
 
 
-def test_log_and_status_say_it_before_the_end() -> None:
+def test_log_and_status_report_it_before_the_action_finishes() -> None:
     rig = ExecutorRig()
     run = only(rig.commit(request()), fx.RunAgent)
     rig.now += 14 * SECOND
     report = only(rig.give(ev.AgentSlow(key=run.key, sample=SILENT)), fx.Report)
     assert report.code == "agent-slow" and report.fields["why"] == WAITED
-    assert rig.give(ev.AgentSlow(key=run.key, sample=SILENT)) == []  # the same again is no news
-    ((resource, said),) = rig.executor.describe_delays()
-    assert resource == "r" and WAITED in in_words(said)
+    assert rig.give(ev.AgentSlow(key=run.key, sample=SILENT)) == []  # the same sample is not reported again
+    ((resource, message),) = rig.executor.describe_delays()
+    assert resource == "r" and WAITED in in_words(message)
     rig.exit(run)
     assert rig.executor.describe_delays() == ()
 
 
-def test_without_a_rule_there_are_facts_and_no_sentence() -> None:
+def test_without_a_matching_rule_only_the_facts_are_reported() -> None:
     rig = ExecutorRig()
     run = only(rig.commit(request()), fx.RunAgent)
     report = only(rig.give(ev.AgentSlow(key=run.key, sample=NOTHING_KNOWN)), fx.Report)
@@ -94,7 +94,7 @@ class Monitored(ExecutorRig):
         (True, msgspec.structs.replace(NOTHING_KNOWN, last_reply_age_ms=40), 1),
     ],
 )
-def test_a_service_that_is_only_slow_is_told(tells: bool, look: WaitSample, rc: int) -> None:
+def test_a_service_that_is_only_slow_is_reported(tells: bool, look: WaitSample, rc: int) -> None:
     rig = Monitored(tells=tells)
     ended = result(late(rig, rig.again(), look))
     assert ended.rc == rc
@@ -104,5 +104,5 @@ def test_a_service_that_is_only_slow_is_told(tells: bool, look: WaitSample, rc: 
             and has_message(ended.reason, "slowness.told")
             and has_message(ended.reason, "slowness.no-processor")
         )
-        assert not all_of(late(rig, rig.again(), look), fx.SubmitEntry)  # no news
+        assert not all_of(late(rig, rig.again(), look), fx.SubmitEntry)  # nothing new to log
         assert result(rig.exit(rig.again())).rc == 0

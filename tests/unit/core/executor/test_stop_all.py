@@ -1,4 +1,4 @@
-"""The executor: all that runs here is stopped, as when the node leaves."""
+"""Tests for stopping everything that runs on this node, as the executor does when the node leaves."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from tests.rig import all_of, only
 from .rig import ExecutorRig, device, request, result
 
 
-def test_stop_all_goes_backwards_one_at_a_time() -> None:
+def test_stop_all_goes_in_reverse_order_one_at_a_time() -> None:
     rig = ExecutorRig()
     for name in ("first", "second", "third"):
         rig.done(request(resource=name))
@@ -40,7 +40,7 @@ def test_stop_all_with_nothing_active_says_so() -> None:
 
 
 @pytest.mark.parametrize(("rc", "how"), [(0, "left"), (1, "exit")])
-def test_what_comes_after_stop_all(rc: int, how: str) -> None:
+def test_requests_after_stop_all(rc: int, how: str) -> None:
     rig = ExecutorRig()
     rig.done(request())
     run = only(rig.executor.stop_all(rig.now), fx.RunAgent)
@@ -50,7 +50,7 @@ def test_what_comes_after_stop_all(rc: int, how: str) -> None:
     assert only(ExecutorRig().executor.stop_all(0, on_success=[left]), fx.StopNode) == left
 
 
-def test_stop_all_goes_on_past_what_could_not_be_ended() -> None:
+def test_stop_all_continues_past_an_unkillable_action() -> None:
     rig = ExecutorRig()
     rig.done(request(resource="first"))
     stuck = only(rig.commit(request(resource="stuck")), fx.RunAgent)
@@ -71,12 +71,12 @@ def test_a_device_that_did_not_answer_is_no_service() -> None:
     assert later.executor.active_services() == ()
 
 
-def test_starts_are_refused_while_all_is_stopped() -> None:
+def test_starts_are_refused_during_stop_all() -> None:
     rig = ExecutorRig()
     rig.done(request())
     rig.executor.stop_all(rig.now)
-    told = result(rig.commit(request(resource="late")))
-    assert told.rc == 99 and has_message(told.reason, "reasons.stops-all")
+    outcome = result(rig.commit(request(resource="late")))
+    assert outcome.rc == 99 and has_message(outcome.reason, "reasons.stops-all")
 
 
 def test_adopted_services_are_stopped_too() -> None:
@@ -85,7 +85,7 @@ def test_adopted_services_are_stopped_too() -> None:
     assert only(rig.executor.stop_all(rig.now), fx.RunAgent).operation == "stop"
 
 
-def test_what_the_former_manager_ran_is_stopped_too_until_a_probe_has_spoken() -> None:
+def test_services_of_the_previous_manager_are_stopped_too_until_a_probe_has_run() -> None:
     former = ExecutorRig()
     for resource in ("a", "b", "c"):
         former.done(request(resource=resource))
@@ -103,7 +103,7 @@ def test_what_the_former_manager_ran_is_stopped_too_until_a_probe_has_spoken() -
     assert rig.executor.activating_requests() == ()
 
 
-def test_what_nobody_can_tell_counts_as_running_until_it_is_known() -> None:
+def test_a_service_in_an_unknown_state_counts_as_running() -> None:
     former = ExecutorRig()
     former.done(request())
     rig = ExecutorRig()
@@ -111,7 +111,7 @@ def test_what_nobody_can_tell_counts_as_running_until_it_is_known() -> None:
     rig.done(request("monitor", target_rc=7), timed_out=True)
     rig.done(request("stop"), rc=1)
     assert rig.executor.active_resources() == ("r",)
-    rig.done(request("monitor", resource="s", target_rc=7), rc=1)  # it may have been there before all this
+    rig.done(request("monitor", resource="s", target_rc=7), rc=1)  # it may have been running from before
     assert rig.executor.active_resources() == ("r", "s")
     rig.rights(take_over=False)
     assert result(rig.commit(request(resource="s"))).rc == 99  # but this node has no claim to it
@@ -120,24 +120,24 @@ def test_what_nobody_can_tell_counts_as_running_until_it_is_known() -> None:
     assert rig.executor.active_resources() == ()
 
 
-def test_what_is_just_being_started_is_stopped_with_the_rest() -> None:
+def test_a_service_that_is_starting_is_stopped_with_the_rest() -> None:
     rig = ExecutorRig()
     start = only(rig.commit(request()), fx.RunAgent)
-    assert [each.resource for each in rig.executor.activating_requests()] == ["r"]
+    assert [activating.resource for activating in rig.executor.activating_requests()] == ["r"]
     assert not all_of(rig.executor.stop_all(rig.now), fx.RunAgent) and rig.executor.is_stopping_all
     stop = only(rig.exit(start), fx.RunAgent)
     assert stop.operation == "stop"
     assert "all-stopped" in [report.code for report in all_of(rig.exit(stop), fx.Report)]
 
 
-def test_what_is_no_longer_configured_is_stopped_with_what_it_was_looked_for_with() -> None:
+def test_a_removed_resource_is_stopped_with_the_parameters_of_its_probe() -> None:
     rig = ExecutorRig()
     rig.done(request("monitor", parameters={"ip": "10.0.0.1"}), rc=6)
     run = only(rig.commit(request("stop", parameters={"crm_feature_set": "3.16.1"})), fx.RunAgent)
     assert run.parameters == {"ip": "10.0.0.1"}
 
 
-def test_what_is_left_alone_runs_on_when_this_node_stops_all() -> None:
+def test_unmanaged_services_keep_running_during_stop_all() -> None:
     rig = ExecutorRig()
     for name in ("managed", "unmanaged"):
         rig.done(request("start", resource=name))

@@ -1,4 +1,4 @@
-"""What is said of a configuration's fencing before it is needed: one sentence each, naming place and remedy."""
+"""Tests for the warnings about a fencing configuration. Each is one sentence that names the place and the remedy."""
 
 from __future__ import annotations
 
@@ -96,10 +96,10 @@ WATCHDOG = {"stonith-watchdog-timeout": "10s", "have-watchdog": "true"}
 def test_each_defect_of_fencing_gets_one_sentence(
     resources: str, topology: str, options: dict[str, str], words: list[str]
 ) -> None:
-    said = [in_words(each) for each in fencing_findings(cib_with(options, resources=resources, topology=topology), 0)]
-    assert len(said) == len(words), said
-    for text, wanted in zip(sorted(said), sorted(words, key=lambda each: each), strict=True):
-        assert any(wanted in each for each in said), (text, wanted)
+    texts = [in_words(each) for each in fencing_findings(cib_with(options, resources=resources, topology=topology), 0)]
+    assert len(texts) == len(words), texts
+    for text, wanted in zip(sorted(texts), sorted(words, key=lambda each: each), strict=True):
+        assert any(wanted in each for each in texts), (text, wanted)
 
 
 def test_a_device_needs_another_node_that_may_run_it() -> None:
@@ -107,15 +107,15 @@ def test_a_device_needs_another_node_that_may_run_it() -> None:
 
     def said(*banned: str, **options: str) -> list[str]:
         bans = (f'<rsc_location id="b-{node}" rsc="f3" node="{node}" score="-INFINITY"/>' for node in banned)
-        found = fencing_findings(cib_with(options, resources=resources, constraints="".join(bans)), 0)
-        return [in_words(each).partition(";")[0] for each in found]
+        findings = fencing_findings(cib_with(options, resources=resources, constraints="".join(bans)), 0)
+        return [in_words(finding).partition(";")[0] for finding in findings]
 
     assert said("n3", "n1") == []
-    told = ["node n3 cannot be fenced: location constraints keep f3 from every other node"]
-    assert said("n1", "n2") == said("n1", "n2", **WATCHDOG) == told  # a watchdog counts where there is no device
+    expected = ["node n3 cannot be fenced: location constraints keep f3 from every other node"]
+    assert said("n1", "n2") == said("n1", "n2", **WATCHDOG) == expected  # a watchdog counts where there is no device
 
 
-def test_crm_verify_says_it_and_calls_no_configuration_invalid_for_it() -> None:
+def test_crm_verify_shows_the_warning_without_rejecting_the_configuration() -> None:
     cib = cib_with(resources=device("f", pcmk_host_list="n1 n2"))
     cib = Cib.parse(cib.serialize())
     errors, warnings, notices = verify_cib(cib.serialize(), 0)

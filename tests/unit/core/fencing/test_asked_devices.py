@@ -1,4 +1,4 @@
-"""Devices that are asked whom they can fence: by a list or by the status."""
+"""Tests for fence devices that are asked which nodes they can fence, by the `list` or the `status` action."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def test_a_device_with_a_dynamic_list_is_asked_first() -> None:
     assert rig.agents()[-1].action == "reboot"
 
 
-def test_its_list_is_remembered_for_a_while() -> None:
+def test_the_list_is_cached_for_a_while() -> None:
     rig = rig_with(device("f", pcmk_reboot_retries="1"))
     lost(rig)
     want(rig)
@@ -31,7 +31,7 @@ def test_its_list_is_remembered_for_a_while() -> None:
     assert rig.agents()[-1].action == "reboot"
 
 
-def test_a_device_that_does_not_know_the_target_is_passed_over() -> None:
+def test_a_device_that_does_not_know_the_target_is_skipped() -> None:
     rig = rig_with(device("f") + device("g"))
     lost(rig)
     want(rig)
@@ -52,7 +52,7 @@ def test_a_list_that_fails_is_replaced_by_the_last_one() -> None:
     want(rig)
     rig.agent_exits(rc=0, output="n2\nn3\n")
     rig.agent_exits(rc=0)
-    rig.wait(100_000)  # it is not believed any more without asking
+    rig.wait(100_000)  # the cached list has expired
     lost(rig, "n2")
     want(rig, target="n2")
     assert rig.agents()[-1].action == "list"
@@ -74,7 +74,7 @@ def test_a_device_that_never_gave_a_list_is_asked_for_the_status() -> None:
     assert rig.agents()[-1].action == "status"
 
 
-def test_who_wants_the_list_only_gets_nothing_else() -> None:
+def test_a_device_set_to_the_list_check_gets_no_other_query() -> None:
     rig = rig_with(device("f", pcmk_list_retries="1", pcmk_host_check="dynamic-list"))
     lost(rig)
     want(rig)
@@ -92,7 +92,7 @@ def test_status_tells_whether_a_device_knows_the_target(rc: int, action: str) ->
     assert rig.agents()[-1].action == action
 
 
-def test_without_metadata_the_agent_is_taken_as_most_are() -> None:
+def test_without_metadata_the_agent_is_assumed_to_be_typical() -> None:
     rig = ControllerRig(cib_with(resources=DEVICE))
     rig.metadata = None
     rig.all_online()

@@ -1,4 +1,4 @@
-"""What the configuration says about fence devices, and the plans that follow from it."""
+"""Tests for reading fence devices from the configuration, and for the fencing plans that follow from them."""
 
 from __future__ import annotations
 
@@ -25,16 +25,16 @@ FACTS = {"fence_test": parse_agent_capabilities(agent_metadata(), "stonith:fence
 
 
 def one(**options: str) -> object:
-    (found,) = read_devices(cib_with(resources=device("f", **options)))
-    return found
+    (parsed,) = read_devices(cib_with(resources=device("f", **options)))
+    return parsed
 
 
 def test_parameters_and_options_are_told_apart() -> None:
-    (found,) = read_devices(
+    (parsed,) = read_devices(
         cib_with(resources=device("f", pcmk_host_list="n1", ip="10.0.0.9", crm_feature_set="3.16", action="reboot"))
     )
-    assert found.parameters == {"ip": "10.0.0.9"}
-    assert found.options == {"pcmk_host_list": "n1"}
+    assert parsed.parameters == {"ip": "10.0.0.9"}
+    assert parsed.options == {"pcmk_host_list": "n1"}
 
 
 @pytest.mark.parametrize(
@@ -49,8 +49,8 @@ def test_parameters_and_options_are_told_apart() -> None:
     ],
 )
 def test_host_lists_and_maps(options: dict[str, str], hosts: dict[str, str]) -> None:
-    (found,) = read_devices(cib_with(resources=device("f", **options)))
-    assert found.hosts == hosts
+    (parsed,) = read_devices(cib_with(resources=device("f", **options)))
+    assert parsed.hosts == hosts
 
 
 @pytest.mark.parametrize(
@@ -65,17 +65,17 @@ def test_host_lists_and_maps(options: dict[str, str], hosts: dict[str, str]) -> 
         ({"pcmk_host_check": "static-list"}, "list", HostCheck.STATIC),
     ],
 )
-def test_how_it_is_found_out_whom_a_device_knows(options: dict[str, str], actions: str, check: HostCheck) -> None:
-    (found,) = read_devices(cib_with(resources=device("f", **options)))
-    assert found.host_check(AgentCapabilities(actions=frozenset(actions.split()))) is check
+def test_how_the_targets_of_a_device_are_determined(options: dict[str, str], actions: str, check: HostCheck) -> None:
+    (parsed,) = read_devices(cib_with(resources=device("f", **options)))
+    assert parsed.host_check(AgentCapabilities(actions=frozenset(actions.split()))) is check
 
 
-def test_a_stopped_device_is_none() -> None:
+def test_a_stopped_device_is_not_used() -> None:
     stopped = '<meta_attributes id="m"><nvpair id="t" name="target-role" value="Stopped"/></meta_attributes>'
     assert read_devices(cib_with(resources=device("f", inside=stopped))) == ()
 
 
-def test_a_device_in_a_stopped_group_is_none() -> None:
+def test_a_device_in_a_stopped_group_is_not_used() -> None:
     group = (
         f'<group id="g">{device("f")}<meta_attributes id="m"><nvpair id="t" name="target-role" value="stopped"/>'
         "</meta_attributes></group>"
@@ -91,16 +91,16 @@ def test_a_template_gives_what_the_primitive_lacks() -> None:
         '<nvpair id="fi1" name="ip" value="10.0.0.2"/>'
         "</instance_attributes></primitive>"
     )
-    (found,) = read_devices(cib_with(resources=resources))
-    assert (found.agent, found.parameters) == ("fence_t", {"ip": "10.0.0.2", "user": "u"})
+    (parsed,) = read_devices(cib_with(resources=resources))
+    assert (parsed.agent, parsed.parameters) == ("fence_t", {"ip": "10.0.0.2", "user": "u"})
 
 
-def test_what_the_agent_is_told() -> None:
-    (found,) = read_devices(
+def test_parameters_passed_to_the_agent() -> None:
+    (parsed,) = read_devices(
         cib_with(resources=device("f", pcmk_host_map="n2:plug7", pcmk_reboot_action="off", ip="10.0.0.9"))
     )
-    told = found.agent_parameters(FACTS["fence_test"], "reboot", "n2", 2)
-    assert told == {"ip": "10.0.0.9", "action": "off", "nodename": "n2", "nodeid": "2", "port": "plug7"}
+    parameters = parsed.agent_parameters(FACTS["fence_test"], "reboot", "n2", 2)
+    assert parameters == {"ip": "10.0.0.9", "action": "off", "nodename": "n2", "nodeid": "2", "port": "plug7"}
 
 
 @pytest.mark.parametrize(
@@ -117,34 +117,36 @@ def test_what_the_agent_is_told() -> None:
     ],
 )
 def test_the_name_of_the_target(options: dict[str, str], parameters: str, expected: dict[str, str]) -> None:
-    (found,) = read_devices(cib_with(resources=device("f", **options)))
-    told = found.agent_parameters(parse_agent_capabilities(agent_metadata(parameters=parameters), "f"), "off", "n2", 0)
-    assert {name: value for name, value in told.items() if name not in ("action", "nodename")} == expected
+    (parsed,) = read_devices(cib_with(resources=device("f", **options)))
+    arguments = parsed.agent_parameters(
+        parse_agent_capabilities(agent_metadata(parameters=parameters), "f"), "off", "n2", 0
+    )
+    assert {name: value for name, value in arguments.items() if name not in ("action", "nodename")} == expected
 
 
 def test_timeouts_and_tries_are_set_for_each_action() -> None:
-    (found,) = read_devices(cib_with(resources=device("f", pcmk_off_timeout="7s", pcmk_off_retries="4")))
-    assert (found.action_timeout_ms("off", 60_000), found.action_timeout_ms("on", 60_000)) == (7_000, 60_000)
-    assert (found.attempt_count("off"), found.attempt_count("reboot")) == (4, 2)
+    (parsed,) = read_devices(cib_with(resources=device("f", pcmk_off_timeout="7s", pcmk_off_retries="4")))
+    assert (parsed.action_timeout_ms("off", 60_000), parsed.action_timeout_ms("on", 60_000)) == (7_000, 60_000)
+    assert (parsed.attempt_count("off"), parsed.attempt_count("reboot")) == (4, 2)
 
 
 def test_delays_are_bounded_and_follow_from_the_request() -> None:
-    (found,) = read_devices(cib_with(resources=device("f", pcmk_delay_base="2s", pcmk_delay_max="5s")))
-    drawn = [device_delay_ms(found, "n2", f"request-{number}") for number in range(50)]
+    (parsed,) = read_devices(cib_with(resources=device("f", pcmk_delay_base="2s", pcmk_delay_max="5s")))
+    drawn = [device_delay_ms(parsed, "n2", f"request-{number}") for number in range(50)]
     assert all(2_000 <= value <= 5_000 for value in drawn)
     assert len(set(drawn)) > 10
-    assert device_delay_ms(found, "n2", "request-1") == drawn[1]
+    assert device_delay_ms(parsed, "n2", "request-1") == drawn[1]
 
 
 def test_the_base_delay_may_differ_by_node() -> None:
-    (found,) = read_devices(cib_with(resources=device("f", pcmk_delay_base="n1:0s;n2:10s")))
-    assert [device_delay_ms(found, node, "r") for node in ("n1", "n2", "n3")] == [0, 10_000, 0]
+    (parsed,) = read_devices(cib_with(resources=device("f", pcmk_delay_base="n1:0s;n2:10s")))
+    assert [device_delay_ms(parsed, node, "r") for node in ("n1", "n2", "n3")] == [0, 10_000, 0]
 
 
 def test_without_a_topology_each_device_is_a_level_certain_ones_first() -> None:
     cib = cib_with(resources=device("a") + device("b", pcmk_host_list="n2") + device("c", pcmk_host_list="n9"))
     levels = levels_for(cib, "n2", FACTS)
-    assert [[each.id for each in level.devices] for level in levels] == [["b"], ["a"]]
+    assert [[member.id for member in level.devices] for level in levels] == [["b"], ["a"]]
 
 
 def test_priority_orders_devices() -> None:
@@ -166,12 +168,12 @@ def test_the_topology_is_followed_from_its_lowest_level() -> None:
     assert fencing_levels(cib, "N3", {}) == (("c",),)
     assert fencing_levels(cib, "n1", {"rack": "7"}) == (("a",),)
     assert fencing_levels(cib, "n1", {}) == ()
-    assert [[each.id for each in level.devices] for level in levels_for(cib, "n2", FACTS)] == [["a", "b"], ["c"]]
+    assert [[member.id for member in level.devices] for level in levels_for(cib, "n2", FACTS)] == [["a", "b"], ["c"]]
 
 
-def test_a_level_with_a_missing_device_is_passed_over() -> None:
+def test_a_level_with_a_missing_device_is_skipped() -> None:
     cib = cib_with(resources=device("a") + device("c"), topology=TOPOLOGY)
-    assert [[each.id for each in level.devices] for level in levels_for(cib, "n2", FACTS)] == [["c"]]
+    assert [[member.id for member in level.devices] for level in levels_for(cib, "n2", FACTS)] == [["c"]]
 
 
 def test_uname_in_a_topology_is_the_nodes_name() -> None:
@@ -183,8 +185,8 @@ def steps(
     cib: Cib, target: str, action: str, facts: dict[str, AgentCapabilities] = FACTS
 ) -> list[tuple[str, str, bool]]:
     level = levels_for(cib, target, facts)[0]
-    found = steps_of(level, action, target, "r", 60_000, facts)
-    return [(step.device.id, step.action, step.is_essential) for step in found]
+    planned = steps_of(level, action, target, "r", 60_000, facts)
+    return [(step.device.id, step.action, step.is_essential) for step in planned]
 
 
 def test_a_reboot_by_one_device_is_one_step() -> None:
@@ -207,7 +209,7 @@ def test_a_reboot_by_several_is_all_off_then_all_on() -> None:
     ]
 
 
-def test_the_whole_time_counts_every_level_and_delay() -> None:
+def test_the_total_timeout_includes_every_level_and_delay() -> None:
     cib = cib_with(
         resources=device("a", pcmk_host_list="n2", pcmk_off_timeout="10s", pcmk_delay_base="5s")
         + device("b", pcmk_host_list="n2", pcmk_off_timeout="20s")
@@ -242,7 +244,7 @@ def started_on_n3() -> Cib:
     return Cib.parse(text)
 
 
-def test_the_node_that_runs_the_device_does_it() -> None:
+def test_the_node_that_runs_the_device_is_the_executor() -> None:
     assert nodes_running_device(started_on_n3(), "a") == ("n3",)
     assert chosen(started_on_n3(), "n1") == "n3"
 
@@ -256,13 +258,13 @@ def test_each_attempt_begins_with_another_node() -> None:
     assert [chosen(started_on_n3(), "n1", attempt=attempt) for attempt in (1, 2, 3)] == ["n3", "n2", "n3"]
 
 
-def test_a_banned_node_does_not() -> None:
+def test_a_banned_node_is_not_the_executor() -> None:
     ban = '<rsc_location id="b" rsc="a" node="n2" score="-INFINITY"/>'
     cib = cib_with(resources=device("a", pcmk_host_list="n1"), constraints=ban)
     assert chosen(cib, "n1") == "n3"
 
 
-def test_a_device_that_nobody_may_run_is_passed_over() -> None:
+def test_a_device_that_no_node_may_run_is_skipped() -> None:
     bans = "".join(f'<rsc_location id="b{node}" rsc="a" node="{node}" score="-INFINITY"/>' for node in ("n2", "n3"))
     both = device("a", pcmk_host_list="n1") + device("b", pcmk_host_list="n1")
     assert chosen(cib_with(resources=both, constraints=bans), "n1") == "n2"
@@ -274,7 +276,7 @@ def test_unfencing_on_the_target_is_done_there() -> None:
     assert chosen(started_on_n3(), "n1", "on", facts=facts) == "n1"
 
 
-def test_metadata_that_is_none() -> None:
+def test_invalid_metadata() -> None:
     with pytest.raises(AgentError):
         parse_agent_capabilities(b"usage: fence_test", "stonith:fence_test")
     assert UNKNOWN_AGENT.supports("reboot")

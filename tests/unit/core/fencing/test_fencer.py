@@ -1,4 +1,4 @@
-"""The fencer: requests, their execution, failures, and what voids them."""
+"""Tests for the fencer: requests, their execution, failures, and what voids them."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.unit.core.controller.rig import RIGHTS, ControllerRig, agent_metadata
 from .fencer_helpers import DEVICE, lost, request_for, requests, results, rig_with, want
 
 
-def test_a_request_is_carried_out_and_settles_the_node() -> None:
+def test_a_request_is_executed_and_settles_the_node() -> None:
     rig = rig_with()
     lost(rig)
     want(rig)
@@ -33,7 +33,7 @@ def test_a_request_is_carried_out_and_settles_the_node() -> None:
     assert "fenced" in rig.codes()
 
 
-def test_an_agent_that_wants_it_is_told_which_boot_is_meant() -> None:
+def test_an_agent_that_supports_it_gets_the_boot_id_of_the_target() -> None:
     rig = ControllerRig(cib_with(resources=DEVICE))
     rig.metadata = agent_metadata(parameters="port boot_id")
     rig.all_online()
@@ -73,7 +73,7 @@ def test_the_target_never_executes_its_own() -> None:
     assert not results(rig)[0].confirmed
 
 
-def test_requests_for_the_same_need_are_one() -> None:
+def test_equivalent_requests_are_merged() -> None:
     rig = rig_with()
     lost(rig)
     want(rig)
@@ -83,7 +83,7 @@ def test_requests_for_the_same_need_are_one() -> None:
     assert len(rig.agents()) == 1
 
 
-def test_a_priority_delay_comes_before_all() -> None:
+def test_a_priority_delay_comes_first() -> None:
     rig = rig_with()
     lost(rig)
     want(rig, delay_ms=15_000)
@@ -94,7 +94,7 @@ def test_a_priority_delay_comes_before_all() -> None:
     assert len(rig.agents()) == 1
 
 
-def test_a_devices_delay_comes_once() -> None:
+def test_the_delay_of_a_device_is_applied_once() -> None:
     rig = rig_with(device("f", pcmk_host_list="n3", pcmk_delay_base="3s", pcmk_reboot_retries="2"))
     lost(rig)
     want(rig)
@@ -105,7 +105,7 @@ def test_a_devices_delay_comes_once() -> None:
     assert len(rig.agents()) == 2  # the second try at once
 
 
-def test_the_right_is_asked_for_again_after_the_delay() -> None:
+def test_the_right_is_checked_again_after_the_delay() -> None:
     rig = rig_with(device("f", pcmk_host_list="n3", pcmk_delay_base="3s"))
     lost(rig)
     want(rig)
@@ -117,7 +117,7 @@ def test_the_right_is_asked_for_again_after_the_delay() -> None:
     assert not results(rig)[0].confirmed
 
 
-def test_between_views_a_job_waits_and_then_goes_on() -> None:
+def test_between_views_a_job_waits_and_then_continues() -> None:
     rig = rig_with(device("f", pcmk_host_list="n3", pcmk_delay_base="3s"))
     lost(rig)
     want(rig)
@@ -131,7 +131,7 @@ def test_between_views_a_job_waits_and_then_goes_on() -> None:
     assert len(rig.agents()) == 1
 
 
-def test_a_node_that_is_back_before_anything_was_done_is_not_shot() -> None:
+def test_a_node_that_returns_before_anything_was_done_is_not_fenced() -> None:
     rig = rig_with(device("f", pcmk_host_list="n3", pcmk_delay_base="3s"))
     lost(rig)
     want(rig)
@@ -143,7 +143,7 @@ def test_a_node_that_is_back_before_anything_was_done_is_not_shot() -> None:
     assert result.void and has_message(result.reason, "reasons.member-again")
 
 
-def test_a_node_that_is_back_after_a_failed_try_is_not_tried_again() -> None:
+def test_a_node_that_returns_after_a_failed_attempt_is_not_retried() -> None:
     rig = rig_with(device("f", pcmk_host_list="n3", pcmk_reboot_retries="5"))
     lost(rig)
     want(rig)
@@ -154,8 +154,8 @@ def test_a_node_that_is_back_after_a_failed_try_is_not_tried_again() -> None:
     assert results(rig)[0].void
 
 
-def test_a_member_that_must_be_fenced_is() -> None:
-    """A stop has failed there: that it is a member is no reason to spare it."""
+def test_a_member_that_must_be_fenced_is_fenced() -> None:
+    """A stop has failed on the node, and being a member is no reason to spare it."""
     rig = rig_with(device("f", pcmk_host_list="n3", pcmk_delay_base="3s"))
     want(rig)
     rig.wait(3_000)
@@ -175,10 +175,10 @@ def test_a_newer_boot_voids_the_request() -> None:
     assert rig.state.presence("n3") is not Presence.DOWN
 
 
-def test_a_newer_boot_settles_what_was_owed_before_it_was_asked_for() -> None:
+def test_a_newer_boot_settles_a_fencing_that_was_not_requested_yet() -> None:
     rig = rig_with(device("g", pcmk_host_list="n9"))
     lost(rig)
-    want(rig)  # no device: fails, and will be tried again
+    want(rig)  # there is no device, so it fails and will be retried
     rig.fencer.request_fencing(
         "n3", "reboot", cause="lost", delay_ms=0, timeout_ms=60_000, now=rig.now, state=rig.state
     )
@@ -196,7 +196,7 @@ def test_a_request_that_names_an_old_boot_is_void_in_the_log() -> None:
     assert rig.agents() == []
 
 
-def test_a_result_that_is_lost_is_said_again() -> None:
+def test_a_lost_result_is_resubmitted() -> None:
     rig = rig_with()
     lost(rig)
     want(rig)
@@ -209,7 +209,7 @@ def test_a_result_that_is_lost_is_said_again() -> None:
     assert rig.state.presence("n3") is Presence.DOWN
 
 
-def test_a_result_found_between_views_is_said_in_the_next() -> None:
+def test_a_result_obtained_between_views_is_submitted_in_the_next() -> None:
     rig = rig_with()
     lost(rig)
     want(rig)
@@ -262,7 +262,7 @@ def test_devices_are_tried_in_turn() -> None:
     assert results(rig)[0].confirmed and results(rig)[0].device == "b"
 
 
-def test_a_failed_action_is_tried_again_while_there_is_time() -> None:
+def test_a_failed_action_is_retried_while_there_is_time() -> None:
     rig = rig_with(device("f", pcmk_host_list="n3"))
     lost(rig)
     want(rig)
@@ -272,15 +272,17 @@ def test_a_failed_action_is_tried_again_while_there_is_time() -> None:
     (result,) = results(rig)
     assert not result.confirmed
     assert result.reason == "f reboot: login failed (exit code 1)"
-    said = [each.fields for each in rig.effects if isinstance(each, fx.Report) and each.code == "agent-says"]
-    assert said == [
+    report_fields = [
+        effect.fields for effect in rig.effects if isinstance(effect, fx.Report) and effect.code == "agent-says"
+    ]
+    assert report_fields == [
         {"device": "f", "step": "reboot", "target": "n3", "text": text} for text in ("no route", "login failed")
     ]
     assert "fencing-failed" in rig.codes()
 
 
 def test_a_level_whose_device_fences_another_node_is_passed_over() -> None:
-    """Such a device would switch off a living node, and the lost one would count as off."""
+    """Such a device would power off a live node, and the lost one would count as off."""
     levels = '<fencing-level id="l1" target="n3" index="1" devices="bmc-n2"/>'
     rig = rig_with(device("bmc-n2", pcmk_host_list="n2"), topology=levels)
     lost(rig)
@@ -320,7 +322,7 @@ def test_a_slow_device_is_asked_for_its_list_as_long_and_as_often_as_configured(
     ]
 
 
-def test_metadata_that_does_not_come_takes_nothing_off_the_delay() -> None:
+def test_missing_metadata_does_not_shorten_the_delay() -> None:
     rig = ControllerRig(cib_with(resources=DEVICE))
     rig.metadata = None
     rig.all_online()
@@ -332,8 +334,8 @@ def test_metadata_that_does_not_come_takes_nothing_off_the_delay() -> None:
     assert len(rig.agents()) == 1
 
 
-def test_who_is_about_to_be_fenced_fences_nobody() -> None:
-    """Two nodes that both could not stop something are not switched off at the same time."""
+def test_a_node_that_is_about_to_be_fenced_fences_nobody() -> None:
+    """Two nodes that both failed to stop something are not powered off at the same time."""
     rig = rig_with()
     rig.presence(n3="down")
     rig.situation()
@@ -356,8 +358,8 @@ def test_who_is_about_to_be_fenced_fences_nobody() -> None:
     assert [(request.target, request.executor) for request in requests(rig)] == [("n1", "n2"), ("n2", "n1")]
 
 
-def test_metadata_that_comes_while_a_device_is_asked() -> None:
-    """It says that there was nothing to ask."""
+def test_metadata_that_arrives_while_a_device_is_queried() -> None:
+    """The metadata shows that the device does not support the query."""
     rig = ControllerRig(cib_with(resources=device("f")))
     rig.metadata = None
     rig.all_online()
@@ -370,7 +372,7 @@ def test_metadata_that_comes_while_a_device_is_asked() -> None:
     assert rig.agents()[-1].action in ("off", "reboot")
 
 
-def test_a_failed_unfencing_holds_up_no_fencing() -> None:
+def test_a_failed_unfencing_blocks_no_fencing() -> None:
     rig = rig_with()
     rig.presence(n2="down")  # which would take its turn
     rig.situation()
@@ -398,7 +400,7 @@ def test_an_operators_off_is_not_done_by_a_reboot() -> None:
     assert requests(rig)[-1].id == "q1"
 
 
-def test_a_timeout_is_not_tried_again() -> None:
+def test_a_timeout_is_not_retried() -> None:
     rig = rig_with(device("f", pcmk_host_list="n3", pcmk_reboot_timeout="10s"))
     lost(rig)
     want(rig)
@@ -410,7 +412,7 @@ def test_a_timeout_is_not_tried_again() -> None:
     )
 
 
-def test_an_agent_that_cannot_be_ended_is_no_success() -> None:
+def test_an_unkillable_agent_is_no_success() -> None:
     rig = rig_with()
     lost(rig)
     want(rig)
@@ -426,7 +428,7 @@ def test_no_device_is_a_failure_with_its_reason() -> None:
 
 
 def refused(rig: ControllerRig) -> None:
-    """Whoever was to do it failed."""
+    """Let every open request fail on its executor."""
     for request in requests(rig):
         if rig.state.fences[request.id].is_open:
             rig.foreign(
@@ -459,8 +461,8 @@ def test_failures_lengthen_the_pause_and_it_is_never_given_up() -> None:
     assert pauses == [1, 2, 4, 8, 16, 32, 60, 60]
 
 
-def test_a_node_that_was_back_meanwhile_is_fenced_without_a_pause() -> None:
-    """Its cable was pulled, its fence device failed, it came back; now it is lost again."""
+def test_a_node_that_returned_meanwhile_is_fenced_without_backoff() -> None:
+    """Its cable was pulled, its fence device failed, and it came back. Now it is lost again."""
     rig = rig_with(device("f", pcmk_host_list="n3"))
     lost(rig)
     for number in range(1, 4):
@@ -496,7 +498,7 @@ def test_an_executor_that_never_answers_leaves_an_unknown_outcome() -> None:
     assert results(rig)[0].unknown
 
 
-def test_only_the_dc_judges_that() -> None:
+def test_only_the_dc_declares_an_outcome_unknown() -> None:
     rig = rig_with()
     rig.dc = "n2"
     lost(rig)
@@ -505,7 +507,7 @@ def test_only_the_dc_judges_that() -> None:
     assert results(rig) == []
 
 
-def test_a_lost_request_is_asked_for_again() -> None:
+def test_a_lost_request_is_resubmitted() -> None:
     rig = rig_with()
     lost(rig)
     rig.hold = True
@@ -515,7 +517,7 @@ def test_a_lost_request_is_asked_for_again() -> None:
     assert len(requests(rig)) == 2
 
 
-def test_what_a_new_graph_does_not_want_is_dropped() -> None:
+def test_a_request_that_the_new_graph_does_not_want_is_dropped() -> None:
     rig = rig_with()
     lost(rig)
     rig.hold = True
@@ -558,7 +560,7 @@ def test_all_devices_of_a_level_must_succeed() -> None:
     )
     devices = "".join(device(name, pcmk_off_retries="1") for name in "abc")
     rig = ControllerRig(cib_with(resources=devices, topology=level))
-    rig.metadata = agent_metadata("on off reboot monitor")  # asks nobody: check "none"
+    rig.metadata = agent_metadata("on off reboot monitor")  # no device is queried: the check is "none"
     rig.all_online()
     lost(rig)
     want(rig, action="off")
@@ -570,7 +572,7 @@ def test_all_devices_of_a_level_must_succeed() -> None:
     assert results(rig)[0].confirmed and results(rig)[0].device == "c"
 
 
-def test_metadata_is_asked_for_once() -> None:
+def test_metadata_is_requested_once() -> None:
     rig = rig_with()
     rig.situation()
     loads = [effect for effect in rig.effects if isinstance(effect, fx.LoadMetadata)]
@@ -584,7 +586,7 @@ def test_metadata_that_cannot_be_read_is_reported() -> None:
     assert "fence-agent-metadata" in rig.codes()
 
 
-def test_other_agents_metadata_is_nobodys_business() -> None:
+def test_metadata_of_other_agents_is_ignored() -> None:
     rig = rig_with()
     assert rig.give(ev.MetadataLoaded(agent="ocf:heartbeat:Dummy", xml=b"")) == []
 
@@ -624,7 +626,7 @@ def test_only_its_own_confirmed_fencing_of_this_boot_takes_a_node_down(changes: 
     assert stops(hears_of_its_fencing(**changes)) == []
 
 
-def test_nothing_is_kept_of_requests_that_a_view_change_settled() -> None:
+def test_requests_settled_by_a_view_change_leave_no_state() -> None:
     rig = rig_with()
     rig.foreign(request_for("n2"))
     assert list(rig.fencer._open_since) == ["r1"]
@@ -637,7 +639,7 @@ def test_nothing_is_kept_of_requests_that_a_view_change_settled() -> None:
 
 
 def test_a_device_that_nobody_can_use_is_named() -> None:
-    """Nobody is told to configure what is there."""
+    """The message must not advise configuring a device when there already is one."""
     rig = ControllerRig(cib_with(resources=DEVICE), node="n1")
     rig.all_online()
     rig.presence(n2="lost", n3="lost")
@@ -645,5 +647,5 @@ def test_a_device_that_nobody_can_use_is_named() -> None:
     effects = rig.fencer.request_fencing(
         "n1", "reboot", cause="stop", delay_ms=0, timeout_ms=60_000, now=rig.now, state=rig.state
     )
-    (told,) = (each for each in effects if isinstance(each, fx.Report))
-    assert (told.code, told.fields["devices"]) == ("fencing-devices-unusable", "f")
+    (report,) = (effect for effect in effects if isinstance(effect, fx.Report))
+    assert (report.code, report.fields["devices"]) == ("fencing-devices-unusable", "f")

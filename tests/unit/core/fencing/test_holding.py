@@ -1,4 +1,4 @@
-"""A node that left the cluster while its services run on: its silence is no fencing."""
+"""Tests that the silence of a node that left the cluster with its services running does not count as fencing."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ LETTERS = '<primitive id="letters" class="stonith" type="fence_quorate_disk"/>'
 
 
 @pytest.mark.parametrize(("resources", "device"), [("", "watchdog"), (LETTERS, "letters")])
-def test_nobody_counts_on_a_node_that_has_left_to_end_itself(resources: str, device: str) -> None:
-    """Its watchdog was disarmed, and nothing there reads letters on the quorum disk."""
+def test_a_node_that_has_left_is_not_expected_to_self_fence(resources: str, device: str) -> None:
+    """Its watchdog was disarmed, and nothing on it reads poison pills from the quorum disk."""
     asked = {}
     for presence in ("lost", "holding"):
         rig = rig_with(WATCHDOG if not resources else {}, resources=resources)

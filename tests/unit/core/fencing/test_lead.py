@@ -1,4 +1,6 @@
-"""How long a head start must be: by what a device has been seen to take, else by what such devices take at most."""
+"""Tests for the length of the fencing delay. It follows the measured duration of a device, or else the worst case for
+such devices.
+"""
 
 from __future__ import annotations
 
@@ -50,13 +52,13 @@ def lead(state: ReplicatedState) -> int:
     return required_lead_ms(state, read_devices(state.cib), TOKEN_MS) - NOTICE_MS
 
 
-def test_a_device_that_nobody_has_seen_working_is_given_the_time_of_a_slow_one() -> None:
+def test_an_unmeasured_device_is_assumed_to_be_slow() -> None:
     assert lead(state()) == DEFAULT_POWER_OFF_MS
     assert lead(state(delay="3")) == DEFAULT_POWER_OFF_MS + 3_000
     assert not are_all_agents_measured(state(), read_devices(state().cib))
 
 
-def test_a_slow_login_makes_the_shot_slow() -> None:
+def test_a_slow_login_makes_the_fencing_slow() -> None:
     slow = state()
     monitor = entries.ActionResult(
         key="1:1:0:u",
@@ -95,7 +97,7 @@ def test_a_slow_login_makes_the_shot_slow() -> None:
         (1, {"took_ms": 400, "executor": "n3"}, 900),
     ],
 )
-def test_what_it_took_the_last_times_counts(took_s: int, more: dict[str, Any], expected: int) -> None:
+def test_recent_durations_count(took_s: int, more: dict[str, Any], expected: int) -> None:
     known = state()
     fenced(known, took_s, **more)
     assert lead(known) == expected
@@ -112,8 +114,8 @@ def test_the_slowest_of_all_times_and_devices_counts() -> None:
     assert lead(known) == 6_000
 
 
-def test_what_the_device_needed_is_measured_by_the_clock_of_who_asked_it() -> None:
-    """Neither the delay before it counts, nor how the seconds of two clocks fall."""
+def test_the_duration_of_a_device_is_measured_by_the_clock_of_the_executor() -> None:
+    """Neither the preceding delay nor the offset between two clocks affects the measurement."""
     rig = rig_with()
     lost(rig)
     want(rig, delay_ms=3_000)

@@ -1,4 +1,4 @@
-"""pcmk_action_limit, what an operator said, what is not done twice, and when a fencing is void."""
+"""Tests for `pcmk_action_limit`, for operator requests, for duplicate fencings, and for when a fencing is void."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def test_a_device_takes_as_many_actions_at_once_as_it_may(limit: str | None, at_
     assert sorted(result.target for result in results(rig) if result.confirmed) == ["n2", "n3"]
 
 
-def test_what_waits_for_a_device_is_judged_again_when_its_turn_comes() -> None:
+def test_a_job_that_waits_for_a_device_is_checked_again_when_its_turn_comes() -> None:
     rig = both_lost("1")
     rig.state.nodes["n3"].boot_id = "boot-later"
     rig.give(ev.AgentExited(key=rig.agents()[0].key, rc=0))
@@ -55,7 +55,7 @@ def test_two_devices_do_not_wait_for_each_other() -> None:
     assert len(rig.agents()) == 2
 
 
-def test_an_operators_word_that_the_log_refuses_is_said_again_after_a_moment_and_not_for_ever() -> None:
+def test_a_refused_operator_confirmation_is_resubmitted_after_a_moment_but_not_forever() -> None:
     rig = rig_with()
     lost(rig)
     rig.hold = True
@@ -69,12 +69,12 @@ def test_an_operators_word_that_the_log_refuses_is_said_again_after_a_moment_and
     for _ in range(120):
         rig.lose(QUEUE_FULL_CAUSE)
         rig.wait(200)
-    said = len(results(rig))
+    result_count = len(results(rig))
     rig.wait(60_000)
-    assert len(results(rig)) == said and said < 110
+    assert len(results(rig)) == result_count and result_count < 110
 
 
-def test_an_operators_word_is_not_said_again_of_another_boot() -> None:
+def test_an_operator_confirmation_is_not_resubmitted_for_another_boot() -> None:
     rig = rig_with()
     lost(rig)
     rig.hold = True
@@ -88,8 +88,9 @@ def test_an_operators_word_is_not_said_again_of_another_boot() -> None:
 
 @pytest.mark.parametrize("is_under_way", [False, True])
 def test_an_operators_request_that_is_forgotten_is_neither_pursued_nor_done_again(is_under_way: bool) -> None:
-    """This node was with the minority: the state that it takes over knows nothing of the request. What the device is already doing cannot
-    be called back, so all are told."""
+    """This node was in the minority, and the state that it adopts does not have the request. An action that the device
+    has already begun cannot be recalled, so it is announced to all members.
+    """
     rig = rig_with()
     asked = protocol.FenceNodeRequest(
         serial=1, request="q1", target="n3", action="off", delay_ms=0 if is_under_way else 5_000
@@ -101,7 +102,7 @@ def test_an_operators_request_that_is_forgotten_is_neither_pursued_nor_done_agai
     assert len(requests(rig)) == 1 + is_under_way and len(rig.agents()) == is_under_way
 
 
-def test_an_operators_request_that_was_lost_twice_is_asked_for_once() -> None:
+def test_an_operators_request_that_was_lost_twice_is_resubmitted_once() -> None:
     rig = rig_with()
     rig.hold = True
     asked = protocol.FenceNodeRequest(serial=1, request="q1", target="n3", action="off")
@@ -127,7 +128,7 @@ def test_an_operators_request_that_was_lost_twice_is_asked_for_once() -> None:
         (60_000, "off", False, False),
     ],
 )
-def test_within_the_tolerance_an_equal_success_serves(
+def test_an_equal_success_within_the_tolerance_is_reused(
     tolerance_ms: int, action: str, confirmed: bool, served: bool
 ) -> None:
     rig = rig_with()
@@ -140,12 +141,14 @@ def test_within_the_tolerance_an_equal_success_serves(
 
 
 def test_a_retry_of_the_former_boot_does_not_reach_a_node_that_is_back() -> None:
-    """The device failed once, the node booted by itself and is online: what was owed is void, whoever still asks for it."""
+    """The device failed once, and the node then rebooted by itself and is online. The pending fencing is void, whoever
+    still requests it.
+    """
     rig = rig_with()
     lost(rig)
     want(rig)
     rig.agent_exits(rc=1)
-    want(rig)  # waits for its pause, and names the former boot
+    want(rig)  # waits for its backoff, and names the previous boot
     rig.state.nodes["n3"].boot_id = "boot-later"
     rig.presence(n3="online")
     rig.situation()
@@ -156,7 +159,7 @@ def test_a_retry_of_the_former_boot_does_not_reach_a_node_that_is_back() -> None
 
 
 def test_an_unknown_outcome_of_the_former_boot_does_not_reach_a_node_that_is_back() -> None:
-    """Its executor was lost in the middle; the request was for the boot that is over."""
+    """The executor was lost halfway, and the request was for the previous boot."""
     rig = rig_with()
     lost(rig)
     rig.foreign(request_for("n2"))
@@ -187,7 +190,9 @@ def test_a_late_success_for_the_former_boot_says_nothing_of_a_node_that_is_back(
 
 
 def test_the_second_step_of_a_level_does_not_reach_a_node_that_is_back() -> None:
-    """Two supplies: the first is cut, and before the second is, the node is back with another boot id."""
+    """The node has two power supplies. After the first is cut and before the second, it is back with another
+    boot id.
+    """
     level = '<fencing-level id="l" target="n3" index="1" devices="a,b"/>'
     two = device("a", pcmk_host_list="n3") + device("b", pcmk_host_list="n3")
     rig = rig_with(two, topology=level)

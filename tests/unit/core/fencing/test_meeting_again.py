@@ -1,4 +1,6 @@
-"""The target comes back while the order to its power switch is on its way. It cannot be called back: what it does is known to all."""
+"""Tests for a target that returns while the command to its fence device is in flight. The command cannot be recalled,
+so all members must know of it.
+"""
 
 from __future__ import annotations
 
@@ -12,8 +14,8 @@ from tests.unit.core.replication.bus import Bus
 from .fencer_helpers import lost, request_for, requests, results, rig_with, want
 
 
-def test_an_order_that_the_others_do_not_know_of_is_told_again() -> None:
-    """Two sides meet and go on with the state of the other one, the target's own."""
+def test_a_command_that_the_others_do_not_know_of_is_announced_again() -> None:
+    """Two partitions merge and continue with the state of the target's partition."""
     rig = rig_with()
     lost(rig)
     want(rig)
@@ -23,14 +25,14 @@ def test_an_order_that_the_others_do_not_know_of_is_told_again() -> None:
     assert requests(rig) == [request, request] and rig.state.fences[request.id].is_open
     lost(rig)
     want(rig)
-    assert len(requests(rig)) == 2  # the order that is on its way does for this loss, too
+    assert len(requests(rig)) == 2  # the command in flight covers this loss too
     rig.agent_exits(rc=0)
     (result,) = results(rig)
     assert result.confirmed and rig.state.presence("n3") is Presence.DOWN
     assert len(rig.agents()) == 1
 
 
-def test_the_agent_may_end_before_the_others_know_again() -> None:
+def test_the_agent_may_exit_before_the_command_is_announced_again() -> None:
     rig = rig_with()
     lost(rig)
     want(rig)
@@ -47,7 +49,7 @@ def test_the_agent_may_end_before_the_others_know_again() -> None:
     assert rig.state.presence("n3") is Presence.DOWN
 
 
-def test_an_order_that_was_not_given_yet_is_forgotten() -> None:
+def test_a_command_that_was_not_sent_yet_is_dropped() -> None:
     rig = rig_with()
     lost(rig)
     want(rig, delay_ms=5_000)
@@ -58,9 +60,13 @@ def test_an_order_that_was_not_given_yet_is_forgotten() -> None:
 
 
 @pytest.mark.parametrize("rules", [entries.ORDERS_END, entries.REFUTED_FENCINGS])
-def test_a_target_that_boots_before_the_agent_has_ended_was_fenced(monkeypatch: pytest.MonkeyPatch, rules: int) -> None:
-    """As with a management controller that needs 15 s for each step. The history tells of a success, and when it was. Members of an older
-    release close the request at once, and the logs of all must stay alike."""
+def test_a_target_that_boots_before_the_agent_has_exited_was_fenced(
+    monkeypatch: pytest.MonkeyPatch, rules: int
+) -> None:
+    """This happens with a BMC that needs 15 s for each step. The history records a success and its time.
+
+    Members of an older release close the request at once, and the logs of all members must stay identical.
+    """
     monkeypatch.setattr(entries, "RULES", rules)
     bus = Bus(3)
     bus.members["n1"].replica._running_keys = lambda: ("fence:r1",)  # type: ignore[attr-defined]
@@ -76,7 +82,7 @@ def test_a_target_that_boots_before_the_agent_has_ended_was_fenced(monkeypatch: 
         assert all(fence.result is not None and fence.result.void for fence in fences)
         return
     assert all(fence.is_open for fence in fences)
-    said = entries.FenceResult(
+    result = entries.FenceResult(
         id="r1",
         target="n3",
         boot_id=former,
@@ -87,10 +93,10 @@ def test_a_target_that_boots_before_the_agent_has_ended_was_fenced(monkeypatch: 
         reason="",
         at=47,
     )
-    bus.submit("n1", said)
+    bus.submit("n1", result)
     bus.run()
     for member in bus.members.values():
-        assert member.replica.state.fences["r1"].result == said
+        assert member.replica.state.fences["r1"].result == result
         assert member.replica.state.presence("n3") is not Presence.DOWN
 
 
@@ -99,7 +105,7 @@ def boots(rig: ControllerRig) -> None:
     rig.all_online()
 
 
-def test_a_node_that_a_late_order_has_struck_is_fenced_only_if_it_does_not_boot_again() -> None:
+def test_a_node_hit_by_a_late_command_is_fenced_only_if_it_does_not_boot_again() -> None:
     rig = rig_with()
     lost(rig)
     want(rig)
@@ -129,7 +135,7 @@ def test_a_node_that_fails_later_is_fenced_at_once() -> None:
     assert len(requests(rig)) == 2
 
 
-def test_an_order_that_has_failed_is_no_reason_to_wait() -> None:
+def test_a_failed_command_is_no_reason_to_wait() -> None:
     rig = rig_with()
     lost(rig)
     want(rig)
@@ -141,8 +147,8 @@ def test_an_order_that_has_failed_is_no_reason_to_wait() -> None:
     assert len(requests(rig)) == 2
 
 
-def test_nobody_waits_for_an_order_that_hangs() -> None:
-    """The device does not answer, and the node fails once more, for a reason of its own."""
+def test_a_hanging_command_is_not_waited_for() -> None:
+    """The device does not answer, and the node fails again for an unrelated reason."""
     rig = rig_with()
     lost(rig)
     want(rig)

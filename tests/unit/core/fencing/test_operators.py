@@ -1,4 +1,4 @@
-"""Fencings that an operator asks for, and those that one confirms by hand."""
+"""Tests for fencings that an operator requests or confirms by hand."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def test_an_unknown_target_is_refused_with_a_reason() -> None:
 
 
 def test_the_last_member_is_not_fenced_later_either() -> None:
-    """Nobody else is here. When somebody comes, the operator has long given up."""
+    """No other node is online. By the time one joins, the operator has long given up."""
     rig = rig_with()
     lost(rig, "n2")
     lost(rig, "n3")
@@ -48,7 +48,7 @@ def test_the_last_member_is_not_fenced_later_either() -> None:
     assert not rig.fencer.is_in_progress("n1", "reboot", rig.state)
 
 
-def test_what_was_not_begun_in_time_is_never_begun() -> None:
+def test_a_request_not_started_in_time_is_never_started() -> None:
     rig = rig_with()
     rig.situation(synced=False)
     ask(rig, protocol.FenceNodeRequest(serial=1, request="q1", target="n3", action="reboot"))
@@ -59,8 +59,8 @@ def test_what_was_not_begun_in_time_is_never_begun() -> None:
     assert requests(rig) == []
 
 
-def test_who_gives_up_does_not_withdraw_what_the_cluster_wants() -> None:
-    """Its own fencing waits after a failure, and has the same need."""
+def test_an_operator_who_gives_up_does_not_withdraw_the_request_of_the_cluster() -> None:
+    """The cluster's own request for the same fencing is waiting, as it does after a failure."""
     rig = rig_with()
     rig.situation(synced=False)
     rig.carry(
@@ -90,7 +90,7 @@ def test_a_living_member_is_not_confirmed_off() -> None:
     assert rig.state.presence("n3") is Presence.ONLINE
 
 
-def test_an_operators_request_voided_by_a_view_change_is_asked_again() -> None:
+def test_an_operators_request_voided_by_a_view_change_is_resubmitted() -> None:
     rig = rig_with()
     ask(rig, protocol.FenceNodeRequest(serial=1, request="q1", target="n3", action="off"))
     fence = rig.state.fences["q1"]
@@ -102,8 +102,8 @@ def test_an_operators_request_voided_by_a_view_change_is_asked_again() -> None:
 
 
 @pytest.mark.parametrize("void_in_log", [True, False])
-def test_an_operators_request_that_another_one_served_is_asked_for_when_that_is_void(void_in_log: bool) -> None:
-    """The DC's request was open and served as well; it comes to nothing, and the target is what it was."""
+def test_an_operators_request_covered_by_another_is_submitted_when_that_one_is_void(void_in_log: bool) -> None:
+    """The DC's open request covered the operator's too. It becomes void while the target is unchanged."""
     rig = rig_with()
     rig.dc = "n2"
     rig.situation()

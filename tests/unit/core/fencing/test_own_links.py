@@ -1,4 +1,6 @@
-"""A node tells that one of its own links cannot send. If then the last path to it dies, the other one knows that it need not wait."""
+"""Tests for a node that reports that one of its own links cannot send. If its last link then fails, the other node
+knows that it need not delay fencing.
+"""
 
 from __future__ import annotations
 
@@ -19,28 +21,28 @@ NO_CARRIER = group.Diagnosis(code="send-error", peer=None, link="net0", fields={
 HEARD = group.LinkChanged(peer=NodeId(2), link="net0", up=True, cause="beats heard")
 
 
-def test_who_has_told_a_fault_is_not_waited_for_and_waits_itself() -> None:
-    shots = {}
+def test_a_node_that_reported_a_fault_is_fenced_without_delay_and_delays_its_own_fencing() -> None:
+    command_times = {}
     for node in ("n1", "n2"):
         rig = half(node, serves="n1")
         set_private_attribute(rig.state.cib, "n1", FAULTY_LINKS_ATTRIBUTE, "net0")
-        shots[node] = first_shot_ms(rig)
-    assert shots == {"n1": 2 * HEAD_START_MS, "n2": 0}
+        command_times[node] = first_shot_ms(rig)
+    assert command_times == {"n1": 2 * HEAD_START_MS, "n2": 0}
 
 
-def test_where_both_have_told_one_the_shots_are_a_head_start_apart() -> None:
-    """Their direct cable was pulled out first."""
-    shots = {}
+def test_if_both_reported_a_fault_their_commands_are_one_fencing_delay_apart() -> None:
+    """The direct cable between the nodes was pulled first."""
+    command_times = {}
     for node in ("n1", "n2"):
         rig = half(node, serves="n1")
-        for each in ("n1", "n2"):
-            set_private_attribute(rig.state.cib, each, FAULTY_LINKS_ATTRIBUTE, "net0")
-        shots[node] = first_shot_ms(rig)
-    assert shots == {"n1": 2 * HEAD_START_MS, "n2": 3 * HEAD_START_MS}
+        for name in ("n1", "n2"):
+            set_private_attribute(rig.state.cib, name, FAULTY_LINKS_ATTRIBUTE, "net0")
+        command_times[node] = first_shot_ms(rig)
+    assert command_times == {"n1": 2 * HEAD_START_MS, "n2": 3 * HEAD_START_MS}
 
 
-def test_who_has_a_fault_that_it_could_not_tell_does_not_hurry() -> None:
-    """The target has told one, and waits twice the head start."""
+def test_a_node_with_a_fault_that_it_could_not_report_keeps_its_delay() -> None:
+    """The target has reported a fault, and waits twice the fencing delay."""
     rig = half("n2", serves="n1")
     set_private_attribute(rig.state.cib, "n1", FAULTY_LINKS_ATTRIBUTE, "net0")
     rig.fencer.handle(NO_CARRIER, rig.moment)
@@ -55,7 +57,7 @@ def told(logged: list[entries.Entry]) -> list[str | None]:
     ]
 
 
-def test_a_fault_is_told_once_and_taken_back_when_the_link_works() -> None:
+def test_a_fault_is_reported_once_and_withdrawn_when_the_link_works() -> None:
     rig = rig_with()
     rig.carry(rig.fencer.handle(NO_CARRIER, rig.moment))
     assert told(rig.logged) == ["net0"] and has_reported_fault(rig.state.cib, "n1")
@@ -67,8 +69,8 @@ def test_a_fault_is_told_once_and_taken_back_when_the_link_works() -> None:
     assert not rig.fencer._link_faults.faulty_count(rig.now + LINK_FAULT_DURATION_NS, rig.state)
 
 
-def test_a_fault_is_taken_back_though_nobody_could_be_told_when_the_link_worked_again() -> None:
-    """The members were just meeting, or the manager has begun anew."""
+def test_a_fault_is_withdrawn_even_if_that_was_impossible_when_the_link_recovered() -> None:
+    """The link recovered while a view was forming, or the manager has restarted."""
     rig = rig_with()
     set_private_attribute(rig.state.cib, "n1", FAULTY_LINKS_ATTRIBUTE, "net0")
     rig.all_online()
@@ -76,7 +78,7 @@ def test_a_fault_is_taken_back_though_nobody_could_be_told_when_the_link_worked_
     assert told(rig.logged) == [None] and not has_reported_fault(rig.state.cib, "n1")
 
 
-def test_nothing_is_taken_back_while_somebody_is_lost_who_cannot_hear_it() -> None:
+def test_no_fault_is_withdrawn_while_a_lost_node_cannot_learn_of_it() -> None:
     rig = rig_with()
     rig.carry(rig.fencer.handle(NO_CARRIER, rig.moment))
     lost(rig)
@@ -107,7 +109,7 @@ def test_if_the_cables_of_the_active_node_are_pulled_one_after_the_other_nobody_
     fence = cluster.fence
 
     def reached(by: str, effect: fx.RunFenceAgent, done: object) -> None:
-        if by == other:  # the way to the power switch was pulled out, too
+        if by == other:  # the cable to the fence device was pulled too
             fence(by, effect, done)  # type: ignore[arg-type]
 
     cluster.fence = reached  # type: ignore[assignment]

@@ -1,4 +1,6 @@
-"""Agents that say "off" though nothing has ended the node: they are not counted on, and everybody who looks is told."""
+"""Tests for agents that report "off" without stopping the node. They are not relied on, and the operator is
+told why.
+"""
 
 from __future__ import annotations
 
@@ -47,29 +49,29 @@ def test_a_device_that_ends_nobody_is_not_run_and_its_node_stays_unclean(agent: 
     assert rig.agents() == []
     assert not any(result.confirmed for result in results(rig))
     assert agent in results(rig)[0].reason  # the history says why
-    said = [in_words(each) for each in fencing_findings(cib, 0)]
-    assert any(each.startswith(f"sbd: {agent} ") or each.startswith(f"sbd: stonith:{agent} ") for each in said), said
-    assert [each.node for each in unfenceable_nodes(cib, 0, has_watchdogs=False)] == ["n1", "n2", "n3"]
+    texts = [in_words(item) for item in fencing_findings(cib, 0)]
+    assert any(item.startswith(f"sbd: {agent} ") or item.startswith(f"sbd: stonith:{agent} ") for item in texts), texts
+    assert [item.node for item in unfenceable_nodes(cib, 0, has_watchdogs=False)] == ["n1", "n2", "n3"]
     assert not unfenceable_nodes(cib, 0, has_watchdogs=True)
     (banner,) = untrusted_device_banners(rig.state)
     assert in_words(banner).startswith(f"sbd ({agent}) CANNOT STOP A NODE")
     members = [
         ImportedNode(name=f"n{number}", id=number, former_id=str(number), votes=1, addresses={}) for number in (1, 2, 3)
     ]
-    assert any(agent in str(each) for each in configuration_differences(cib, members, 0))
+    assert any(agent in str(item) for item in configuration_differences(cib, members, 0))
 
 
-def test_what_only_checks_is_used_beside_a_device_that_ends_the_node() -> None:
+def test_a_check_only_device_is_used_beside_one_that_stops_the_node() -> None:
     both = device("ping", agent="fence_heuristics_ping", **ALL) + device("power", **ALL)
     cib = cib_with(resources=both, topology=LEVEL.format(1, "ping,power"))
     assert fencing_findings(cib, 0) == []
     assert [run.device for run in lost(ControllerRig(cib)).agents()] == ["ping"]
-    alone = cib_with(resources=both)  # each a level of its own: then its word alone would count
+    alone = cib_with(resources=both)  # as separate levels, its result alone would count
     assert [run.device for run in lost(ControllerRig(alone)).agents()] == ["power"]
     assert has_message(in_words(fencing_findings(alone, 0)[0]), "devices.only-checks")
 
 
-def test_kdump_is_believed_and_is_no_way_to_end_a_node_that_hangs() -> None:
+def test_kdump_is_trusted_but_cannot_stop_a_hanging_node() -> None:
     kdump = device("kdump", agent="fence_kdump", **ALL)
     alone = cib_with(resources=kdump)
     assert [run.device for run in lost(ControllerRig(alone)).agents()] == ["kdump"]
@@ -79,13 +81,13 @@ def test_kdump_is_believed_and_is_no_way_to_end_a_node_that_hangs() -> None:
     assert fencing_findings(cib_with(resources=kdump + device("power", **ALL), topology=levels), 0) == []
 
 
-def test_what_takes_the_disks_away_counts_unless_the_node_says_that_nothing_there_looks_for_it() -> None:
+def test_storage_fencing_counts_unless_the_node_reports_that_nothing_there_watches_for_it() -> None:
     cib = cib_with(resources=device("disks", agent="fence_scsi", **ALL))
     assert fencing_findings(cib, 0) == []
     rig = ControllerRig(cib)
     status.set_attribute(rig.state.cib, "n3", UNGUARDED_DISK_AGENTS_ATTRIBUTE, "fence_scsi fence_mpath")
     assert lost(rig).agents() == []
-    said = [in_words(each) for each in fencing_findings(rig.state.cib, 0)]
-    assert has_message(said[0], "devices.only-disk", agent="fence_scsi") and has_message(
-        said[1], "devices.unfenceable", node="n3"
+    texts = [in_words(finding) for finding in fencing_findings(rig.state.cib, 0)]
+    assert has_message(texts[0], "devices.only-disk", agent="fence_scsi") and has_message(
+        texts[1], "devices.unfenceable", node="n3"
     )

@@ -1,4 +1,6 @@
-"""Two halves that may both fence (scenario S3): the side that serves and is well is first, and one is always first."""
+"""Tests for the fencing race between two halves of a cluster (scenario S3). The healthy partition that runs the
+services fences first, and there is always a first.
+"""
 
 from __future__ import annotations
 
@@ -24,41 +26,43 @@ from .race_helpers import HEAD_START_MS, first_shot_ms, half, started
 
 APART_MS = (
     round((DETECTION_SKEW_TOKENS - RETRY_TOKENS) * 1_000) + DEFAULT_POWER_OFF_MS
-)  # the least time between orders of the two nodes
+)  # the minimum time between the commands of the two nodes
 
 
 def just_parted(rig: ControllerRig, node: str, other: str) -> SharedLoadTracker:
-    """What a node knows that has lost the other one."""
+    """Return the load tracker of `node` just after it has lost `other`."""
     serving = SharedLoadTracker()
-    serving.enter_view([rig.state.record(each).id for each in (node, other)])
+    serving.enter_view([rig.state.record(name).id for name in (node, other)])
     serving.enter_view([rig.state.record(node).id])
     return serving
 
 
 @pytest.mark.parametrize("serves", ["n1", "n2", ""])
 def test_the_one_that_serves_is_first_and_never_are_both(serves: str) -> None:
-    shots = {node: first_shot_ms(half(node, serves)) for node in ("n1", "n2")}
-    right = serves or "n1"  # with nothing between them the lower id
-    assert shots[right] == 0
-    assert shots["n2" if right == "n1" else "n1"] == HEAD_START_MS
+    command_times = {node: first_shot_ms(half(node, serves)) for node in ("n1", "n2")}
+    right = serves or "n1"  # the lower id breaks a tie
+    assert command_times[right] == 0
+    assert command_times["n2" if right == "n1" else "n1"] == HEAD_START_MS
 
 
 @pytest.mark.parametrize("serves", ["n1", "n2", ""])
 @pytest.mark.parametrize("begun", [("n1",), ("n2",), ("n1", "n2")])
-def test_a_manager_that_has_just_begun_shoots_last(begun: tuple[str, ...], serves: str) -> None:
-    """It was replaced while the other node was about to fence this one, and does not know what that one serves."""
+def test_a_manager_that_has_just_started_fences_last(begun: tuple[str, ...], serves: str) -> None:
+    """It was restarted while the other node was about to fence this one, and does not know what the other node runs."""
     known = "" if len(begun) == 2 else serves
-    shots = {
+    command_times = {
         node: first_shot_ms(half(node, "" if node in begun else known, has_just_begun=node in begun))
         for node in ("n1", "n2")
     }
-    first, last = sorted(shots, key=lambda node: shots[node])
-    assert shots[last] - shots[first] >= HEAD_START_MS
+    first, last = sorted(command_times, key=lambda node: command_times[node])
+    assert command_times[last] - command_times[first] >= HEAD_START_MS
     assert last in begun
 
 
-def test_a_third_node_that_was_away_before_is_on_neither_side() -> None:
-    """It has the lowest id, and is only being added: both would think that the other side should win, and both would shoot."""
+def test_a_third_node_that_was_already_offline_counts_for_neither_partition() -> None:
+    """It has the lowest id and is only being added. If it counted, each node would think that the other partition
+    should win, and both would fence at once.
+    """
     waits = []
     for node, other in (("n2", "n3"), ("n3", "n2")):
         rig = ControllerRig(cib_with(None, resources=device("f", pcmk_host_list="n1 n2 n3")), node=node)
@@ -91,7 +95,7 @@ def test_against_an_earlier_release_the_delay_is_the_one_that_it_knows() -> None
 
 
 def shots_ms(rig: ControllerRig, fails_after_ms: int) -> list[int]:
-    """Return the times of all orders within two minutes, to devices that refuse each of them after so long."""
+    """Return the times of all fencing commands within two minutes, if each command fails after `fails_after_ms`."""
     orders: dict[str, int] = {}
     target = "n2" if rig.node == "n1" else "n1"
     began, failures = rig.now, -1
@@ -115,27 +119,31 @@ def shots_ms(rig: ControllerRig, fails_after_ms: int) -> list[int]:
 def test_while_the_device_fails_the_sides_take_turns(
     ill: str, fails_after_ms: tuple[int, int], has_levels: bool
 ) -> None:
-    """It may work again at any moment, and then both would be switched off. That holds for a second try and for the next level too."""
-    shots = []
+    """The device may recover at any moment, and both nodes would then be powered off. This also applies to retries and
+    to the next level.
+    """
+    command_times = []
     for node, after_ms in zip(("n1", "n2"), fails_after_ms, strict=True):
         rig = half(node, second_device=has_levels)
         if node == ill:
             status.set_attribute(rig.state.cib, node, "#health-smart", "red")
-        shots.append(shots_ms(rig, after_ms))
-    assert min(map(len, shots)) > 1
-    assert min(abs(one - other) for one in shots[0] for other in shots[1]) >= APART_MS - 50, shots
+        command_times.append(shots_ms(rig, after_ms))
+    assert min(map(len, command_times)) > 1
+    assert min(abs(mine - other) for mine in command_times[0] for other in command_times[1]) >= APART_MS - 50, (
+        command_times
+    )
 
 
 @pytest.mark.parametrize(("options", "delay_ms"), [({}, HEAD_START_MS), ({"priority-fencing-delay": "15s"}, 15_000)])
 def test_the_serving_node_retries_while_its_delay_leaves_room(options: dict[str, str], delay_ms: int) -> None:
-    shots = [at for at in shots_ms(half("n1", options=options), 250) if at < 2 * delay_ms]
-    assert len(shots) >= 6
-    assert delay_ms - APART_MS - 1_250 <= shots[-1] <= delay_ms - APART_MS
+    command_times = [at for at in shots_ms(half("n1", options=options), 250) if at < 2 * delay_ms]
+    assert len(command_times) >= 6
+    assert delay_ms - APART_MS - 1_250 <= command_times[-1] <= delay_ms - APART_MS
 
 
 def test_the_serving_node_uses_each_of_its_turns() -> None:
-    shots = shots_ms(half("n1"), 250)
-    assert {at // HEAD_START_MS for at in shots} >= {0, 2, 4, 6, 8, 10}
+    command_times = shots_ms(half("n1"), 250)
+    assert {at // HEAD_START_MS for at in command_times} >= {0, 2, 4, 6, 8, 10}
 
 
 def test_a_standby_whose_own_links_are_down_tries_once_a_minute() -> None:
@@ -164,8 +172,10 @@ def test_a_node_that_waits_for_a_later_turn_notices_that_the_target_is_off() -> 
 
 
 def test_what_one_side_did_before_it_noticed_the_loss_does_not_count() -> None:
-    """The DC stops its service in the second between the cut and the notice; the other side does not hear of it."""
-    shots = {}
+    """The DC stops its service in the second between the split and its detection. The other partition never learns of
+    that.
+    """
+    command_times = {}
     for node in ("n1", "n2"):
         rig = half(node, "n1")
         rig.presence(n1="online", n2="online")
@@ -180,16 +190,18 @@ def test_what_one_side_did_before_it_noticed_the_loss_does_not_count() -> None:
         serving.enter_view((1,) if node == "n1" else (2,))
         rig.presence(**{"n2" if node == "n1" else "n1": "lost"})
         rig.situation()
-        shots[node] = first_shot_ms(rig)
-    assert shots == {"n1": 0, "n2": HEAD_START_MS}
+        command_times[node] = first_shot_ms(rig)
+    assert command_times == {"n1": 0, "n2": HEAD_START_MS}
 
 
 @pytest.mark.parametrize(
     ("is_new", "shots"), [(True, {"n1": HEAD_START_MS, "n2": 0}), (False, {"n1": 0, "n2": HEAD_START_MS})]
 )
 def test_the_node_of_a_primary_in_the_store_is_first_if_both_know_of_it(is_new: bool, shots: dict[str, int]) -> None:
-    """n1 runs a service of the cluster, n2 has the key of Patroni's primary. A member of an earlier release does not count it."""
-    found = {}
+    """n1 runs a cluster service, and n2 holds the key of Patroni's primary. A member of an earlier release does not
+    count the key.
+    """
+    command_times = {}
     for node in ("n1", "n2"):
         rig = half(node, "n1")
         rig.presence(n1="online", n2="online")
@@ -202,11 +214,11 @@ def test_the_node_of_a_primary_in_the_store_is_first_if_both_know_of_it(is_new: 
         serving.enter_view((1,) if node == "n1" else (2,))
         rig.presence(**{"n2" if node == "n1" else "n1": "lost"})
         rig.situation()
-        found[node] = first_shot_ms(rig)
-    assert found == shots
+        command_times[node] = first_shot_ms(rig)
+    assert command_times == shots
 
 
-def test_what_all_have_confirmed_counts_until_a_node_comes() -> None:
+def test_the_load_that_all_have_confirmed_counts_until_a_node_joins() -> None:
     rig = half("n1", serves="")
     serving = rig.fencer.load_tracker
     serving.enter_view((1, 2))
@@ -239,12 +251,12 @@ def test_whoever_is_ill_the_shots_are_a_head_start_apart() -> None:
 
 
 @pytest.mark.parametrize(("rc", "waited_ms"), [(2, 0), (0, HEAD_START_MS), (1, HEAD_START_MS)])
-def test_a_target_without_power_shoots_at_nobody_and_is_not_waited_for(rc: int, waited_ms: int) -> None:
+def test_a_target_without_power_cannot_fence_and_is_not_waited_for(rc: int, waited_ms: int) -> None:
     rig = half("n2")
     want(rig, target="n1")
-    (look,) = rig.agents()
-    assert look.action == "status"
-    rig.give(ev.AgentExited(key=look.key, rc=rc))
+    (probe,) = rig.agents()
+    assert probe.action == "status"
+    rig.give(ev.AgentExited(key=probe.key, rc=rc))
     for waited in range(0, 30_000, 250):
         if len(rig.agents()) > 1:
             assert waited == waited_ms and rig.agents()[1].action == "reboot"
@@ -253,7 +265,7 @@ def test_a_target_without_power_shoots_at_nobody_and_is_not_waited_for(rc: int, 
     raise AssertionError("it never shoots")
 
 
-def test_one_whose_own_links_cannot_send_is_last_even_if_it_serves() -> None:
+def test_a_node_whose_own_links_cannot_send_is_last_even_if_it_serves() -> None:
     rig = half("n1")
     trouble = group.Diagnosis(code="send-error", peer=None, link="net0", fields={"cause": "network is down"})
     rig.fencer.handle(trouble, rig.moment)
@@ -264,13 +276,13 @@ def test_one_whose_own_links_cannot_send_is_last_even_if_it_serves() -> None:
     assert first_shot_ms(rig) == 0, "that is over"
 
 
-def test_one_that_a_health_agent_marked_red_is_last() -> None:
+def test_a_node_that_a_health_agent_marked_red_is_last() -> None:
     rig = half("n1")
     status.set_attribute(rig.state.cib, "n1", "#health-smart", "red")
     assert first_shot_ms(rig) == 2 * HEAD_START_MS
 
 
-def test_promoted_and_important_weigh_more_than_many() -> None:
+def test_promoted_and_high_priority_resources_outweigh_many_others() -> None:
     rig = half("n1", serves="")
     for name in ("a", "b", "c"):
         started(rig, "n1", name)
@@ -290,53 +302,59 @@ def test_promoted_and_important_weigh_more_than_many() -> None:
     ("options", "delays"),
     [({"priority-fencing-delay": "0"}, {}), ({}, {"pcmk_delay_base": "n9:5s"}), ({}, {"pcmk_delay_max": "3s"})],
 )
-def test_what_an_administrator_has_chosen_counts_instead(options: dict[str, str], delays: dict[str, str]) -> None:
+def test_delays_configured_by_the_administrator_take_precedence(
+    options: dict[str, str], delays: dict[str, str]
+) -> None:
     rig = half("n2", options=options, **delays)
     want(rig, target="n1")
     assert "fencing-head-start" not in rig.codes()
 
 
-def test_a_longer_head_start_for_slow_devices_needs_no_priorities() -> None:
-    shots = {node: first_shot_ms(half(node, "n2", options={"priority-fencing-delay": "3s"})) for node in ("n1", "n2")}
-    assert shots == {"n2": 0, "n1": 3_000}
+def test_a_longer_fencing_delay_for_slow_devices_needs_no_priorities() -> None:
+    command_times = {
+        node: first_shot_ms(half(node, "n2", options={"priority-fencing-delay": "3s"})) for node in ("n1", "n2")
+    }
+    assert command_times == {"n2": 0, "n1": 3_000}
 
 
-def test_a_graph_that_counts_otherwise_does_not_let_both_wait() -> None:
-    """It gives the delay to the shot of the node that serves, as the scheduler does where that is connected to a remote node."""
+def test_a_graph_that_disagrees_does_not_make_both_nodes_wait() -> None:
+    """The graph delays the fencing by the serving node, as the scheduler does when that node is connected to a remote
+    node.
+    """
     rig = half("n2", "n2", options={"priority-fencing-delay": "3s"})
     want(rig, target="n1", delay_ms=3_000)
     assert [agent.action for agent in rig.agents()] == ["reboot"]
 
 
-def test_there_is_no_race_where_only_one_side_can_have_the_right() -> None:
+def test_there_is_no_race_where_only_one_partition_can_have_the_right() -> None:
     rig = half("n2")
     rig.situation(has_exclusive_fencing=True)
     assert first_shot_ms(rig) == 0
 
 
-def test_a_node_whose_manager_alone_is_gone_shoots_at_nobody() -> None:
+def test_a_node_that_lost_only_its_manager_cannot_fence() -> None:
     rig = half("n2")
     view = group.View(id=ViewId(99, 1), nodes=(NodeId(1), NodeId(2)), members=(NodeId(2),), transitional=())
     rig.situation(view=view)
     assert first_shot_ms(rig) == 0
 
 
-def test_a_member_that_must_be_fenced_is_not_given_time() -> None:
+def test_a_member_that_must_be_fenced_gets_no_delay() -> None:
     rig = half("n2")
     rig.presence(n1="online")
     rig.situation()
     assert first_shot_ms(rig) == 0
 
 
-def test_what_was_done_while_the_graph_was_made_is_not_done_twice() -> None:
-    """The graph was scheduled before the result came; its node is off by then."""
+def test_a_fencing_completed_during_the_scheduler_run_is_not_repeated() -> None:
+    """The graph was computed before the result arrived, and its target is off by now."""
     from tests.unit.core.controller.rig import fencing
 
     rig = ControllerRig(cib_with(resources=device("f", pcmk_host_list="n1 n2 n3")))
     rig.all_online()
     rig.presence(n3="lost")
     rig.situation()
-    rig.schedule()  # of the members as they were before
+    rig.schedule()  # computed for the previous membership
     rig.state.nodes["n3"].presence = type(rig.state.presence("n3"))("down")
     rig.schedule(synapse(fencing(1, "n3")), synapse(operation(2, "start", "web", "n1"), 1))
     assert rig.agents() == []
@@ -344,8 +362,10 @@ def test_what_was_done_while_the_graph_was_made_is_not_done_twice() -> None:
     assert not any(isinstance(effect, fx.RunFenceAgent) for effect in rig.effects)
 
 
-def test_one_entry_has_one_resource_counted_anew(monkeypatch: pytest.MonkeyPatch) -> None:
-    """With hundreds of resources the count of all, for each result of an action, held the manager up. The sum is the same."""
+def test_one_entry_recounts_only_one_resource(monkeypatch: pytest.MonkeyPatch) -> None:
+    """With hundreds of resources, recounting all of them for each action result would stall the manager. The sum is the
+    same.
+    """
     rig = half("n1", serves="")
     serving = rig.fencer.load_tracker
     serving.enter_view((1, 2))
@@ -370,13 +390,13 @@ def test_one_entry_has_one_resource_counted_anew(monkeypatch: pytest.MonkeyPatch
 
 @pytest.mark.parametrize("connected", ["n1", "n2"])
 def test_what_runs_in_a_guest_counts_for_the_node_that_has_the_guest(connected: str) -> None:
-    """Both virtual machines run; the service is in the guest of one of them."""
+    """Both virtual machines are running, and the service runs in one of them."""
     rigs = {}
     for node in ("n1", "n2"):
         guests = "".join(
-            f'<primitive id="vm{each}" class="ocf" provider="heartbeat" type="Dummy"><meta_attributes id="vm{each}-m">'
-            f'<nvpair id="vm{each}-r" name="remote-node" value="g{each}"/></meta_attributes></primitive>'
-            for each in ("n1", "n2")
+            f'<primitive id="vm{name}" class="ocf" provider="heartbeat" type="Dummy"><meta_attributes id="vm{name}-m">'
+            f'<nvpair id="vm{name}-r" name="remote-node" value="g{name}"/></meta_attributes></primitive>'
+            for name in ("n1", "n2")
         )
         resources = (
             device("f", pcmk_host_list="n1 n2")
@@ -387,13 +407,13 @@ def test_what_runs_in_a_guest_counts_for_the_node_that_has_the_guest(connected: 
         del rig.state.nodes["n3"]
         rig.exclusive = False
         rig.presence(n1="online", n2="online")
-        rig.fencer.load_tracker.enter_view([rig.state.record(each).id for each in ("n1", "n2")])
-        for each in ("n1", "n2"):
-            started(rig, each, f"vm{each}")
-            started(rig, each, f"g{each}")  # the connection
+        rig.fencer.load_tracker.enter_view([rig.state.record(name).id for name in ("n1", "n2")])
+        for name in ("n1", "n2"):
+            started(rig, name, f"vm{name}")
+            started(rig, name, f"g{name}")  # the connection
         started(rig, f"g{connected}", "web")
         rig.situation()
         rig.presence(**{"n2" if node == "n1" else "n1": "lost"})
         rig.situation()
-    shots = {node: first_shot_ms(rig) for node, rig in rigs.items()}
-    assert shots == {connected: 0, "n1" if connected == "n2" else "n2": HEAD_START_MS}
+    command_times = {node: first_shot_ms(rig) for node, rig in rigs.items()}
+    assert command_times == {connected: 0, "n1" if connected == "n2" else "n2": HEAD_START_MS}

@@ -1,4 +1,6 @@
-"""A device that says "off" of a node that runs on: everybody learns of it, and it is not relied upon until it has fenced that node."""
+"""Tests for a device that reports "off" for a node that keeps running. All members learn of it, and the device is not
+trusted until it has really fenced that node.
+"""
 
 from __future__ import annotations
 
@@ -30,11 +32,11 @@ def test_a_member_that_stays_after_its_power_is_off_proves_the_device_wrong() ->
     assert results(rig) == []  # a member that is off leaves the view within this time
     rig.wait(1_500)
     (result,) = results(rig)
-    assert result.confirmed and result.reason == STILL_RUNNING_REASON  # it hears this, and ends itself
+    assert result.confirmed and result.reason == STILL_RUNNING_REASON  # the node hears this, and self-fences
     assert refuted_devices(rig.state) == {"f": "n3"}
     assert fence_records(rig.state)[0].state == "failed"
     assert "fencing-refuted" in rig.codes()
-    assert [in_words(each).partition(":")[0] for each in untrusted_device_banners(rig.state)] == [
+    assert [in_words(banner).partition(":")[0] for banner in untrusted_device_banners(rig.state)] == [
         "f REPORTED n3 AS OFF, BUT n3 KEPT RUNNING"
     ]
 
@@ -59,7 +61,7 @@ def test_a_device_that_lied_fences_no_lost_node_until_it_has_proved_itself() -> 
         rig.situation()
     asked = protocol.FenceNodeRequest(
         serial=1, request="q1", target="n3", action="reboot"
-    )  # the test that the status names
+    )  # the test that the status recommends
     rig.carry(rig.fencer.on_operator_request(asked, "root", rig.now, rig.state, WALL))
     assert len(rig.agents()) == 2
     rig.agent_exits(rc=0)
@@ -67,8 +69,8 @@ def test_a_device_that_lied_fences_no_lost_node_until_it_has_proved_itself() -> 
     assert results(rig)[-1].confirmed and refuted_devices(rig.state) == {}
 
 
-def test_an_engine_that_is_still_heard_is_no_node_that_is_off() -> None:
-    """Its manager is gone, so it would not hear that it was fenced: the next device is asked."""
+def test_a_node_whose_engine_is_still_heard_is_not_off() -> None:
+    """Its manager is gone, so it would not learn that it was fenced. The next device is tried."""
     rig = rig_with(DEVICE + DEVICE.replace('"f', '"g').replace('"ge', '"fe'))
     lost(rig)
     view = View(id=ViewId(9, 1), nodes=(1, 2, 3), members=(1, 2), transitional=())
@@ -82,7 +84,7 @@ def test_an_engine_that_is_still_heard_is_no_node_that_is_off() -> None:
     assert results(rig)[0].device == "g" and rig.state.presence("n3") is Presence.DOWN
 
 
-def test_a_wrong_word_of_a_person_is_no_fault_of_a_device() -> None:
+def test_a_wrong_manual_confirmation_is_no_fault_of_a_device() -> None:
     rig = rig_with()
     lost(rig)
     asked = protocol.ConfirmFencingRequest(serial=1, request="c1", target="n3")

@@ -1,4 +1,4 @@
-"""The story of a takeover: its steps in order with their times, told once by the DC."""
+"""Tests for the failover report: its steps in order with their times, logged once by the DC."""
 
 from __future__ import annotations
 
@@ -63,15 +63,15 @@ def test_the_steps_are_one_sequence_with_their_times() -> None:
     starts(rig, "address", "IPaddr2")
     rig.now += 500 * MILLISECOND
     starts(rig, "web", "nginx")
-    (story,) = stories(rig)
-    assert format_report("takeover", story) == (
+    (timeline,) = stories(rig)
+    assert format_report("takeover", timeline) == (
         "Failover from n3: [1] heartbeats lost on every path (net1, net0); [2] reset sent +0.100 s reboot by n1: lost; "
         "[3] +1.000 s the power is off (device f); [4] no access by n3 from here on; "
         "[5] started: +1.100 s address (start) on n2, +1.600 s web (start) on n2; [6] neighbours notified (ARP): +1.100 s address"
     )
 
 
-def test_other_nodes_keep_the_times_and_say_nothing() -> None:
+def test_other_nodes_record_the_times_and_report_nothing() -> None:
     rig = rig_of(node="n2")
     loses(rig)
     assert "n3" in rig.fencer.failover_reporter.timelines
@@ -91,18 +91,18 @@ def test_other_nodes_keep_the_times_and_say_nothing() -> None:
     assert stories(rig) == [] and rig.fencer.failover_reporter.timelines == {}
 
 
-def test_what_never_starts_is_missing_in_the_end() -> None:
+def test_a_service_that_never_starts_is_reported_as_missing() -> None:
     rig = rig_of()
     loses(rig)
     want(rig)
     rig.agent_exits(rc=0)
     starts(rig, "address", "IPaddr2")
     rig.wait(121_000)
-    (story,) = stories(rig)
-    assert story["missing"] == "web" and "missing=web" in format_report("takeover", story)
+    (timeline,) = stories(rig)
+    assert timeline["missing"] == "web" and "missing=web" in format_report("takeover", timeline)
 
 
-def test_a_node_that_comes_back_untouched_is_no_takeover() -> None:
+def test_a_node_that_returns_untouched_is_no_failover() -> None:
     rig = rig_of()
     loses(rig)
     rig.presence(n3="online")
@@ -111,7 +111,7 @@ def test_a_node_that_comes_back_untouched_is_no_takeover() -> None:
     assert stories(rig) == [] and rig.fencer.failover_reporter.timelines == {}
 
 
-def test_a_member_that_must_be_fenced_has_its_story_too() -> None:
+def test_a_member_that_must_be_fenced_gets_a_report_too() -> None:
     rig = rig_of()
     want(rig)
     rig.now += 300 * MILLISECOND
@@ -119,12 +119,12 @@ def test_a_member_that_must_be_fenced_has_its_story_too() -> None:
     loses(rig)
     starts(rig, "address", "IPaddr2")
     starts(rig, "web", "nginx")
-    (story,) = stories(rig)
-    assert story["lost"] == "a member that must be fenced"
-    assert story["off"].startswith("+0.360 s")  # it has left the view
+    (timeline,) = stories(rig)
+    assert timeline["lost"] == "a member that must be fenced"
+    assert timeline["off"].startswith("+0.360 s")  # it has left the view
 
 
-def test_a_fencing_of_a_member_that_fails_is_no_takeover() -> None:
+def test_a_failed_fencing_of_a_member_is_no_failover() -> None:
     rig = rig_of()
     want(rig)
     rig.agent_exits(rc=1)

@@ -1,4 +1,4 @@
-"""Unfencing: `on` for a node that joins, by another node or on the node itself, and what is written down about it."""
+"""Tests for unfencing: `on` for a joining node, run by another node or by the node itself, and how it is recorded."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def rig_with(on: str) -> ControllerRig:
 
 
 @pytest.mark.parametrize(("on", "executor"), [('automatic="1"', "n1"), ('automatic="1" on_target="1"', "n2")])
-def test_a_node_is_unfenced_before_what_needs_it_starts(on: str, executor: str) -> None:
+def test_a_node_is_unfenced_before_resources_that_require_it_start(on: str, executor: str) -> None:
     rig = rig_with(on)
     rig.schedule(
         synapse(fencing(1, "n2", "on", CRM_meta_digests_all="f:fence_test:abc,")),
@@ -47,7 +47,7 @@ def test_a_node_is_unfenced_before_what_needs_it_starts(on: str, executor: str) 
                 confirmed=True,
             )
         )
-    assert [each.resource for each in rig.requests()] == ["web"]
+    assert [requested.resource for requested in rig.requests()] == ["web"]
     written = {e.name: e.value for e in rig.logged if isinstance(e, entries.AttributeUpdate)}
     assert set(written) == {"#node-unfenced", "#digests-all"}
     assert rig.state.presence("n2") is Presence.ONLINE, "it is no reason to take the node for off"
@@ -60,8 +60,8 @@ def test_an_unfencing_is_no_fencing_of_the_same_node() -> None:
     assert results(rig) == []
 
 
-def test_a_node_is_let_in_by_every_device_that_must_and_by_no_other() -> None:
-    """A power switch beside a reservation on the disk: `on` of the switch registers nobody."""
+def test_a_node_is_unfenced_by_exactly_the_devices_that_require_it() -> None:
+    """A BMC is configured beside disk reservations. `on` of the BMC registers no key."""
     resources = device("bmc", agent="fence_bmc", pcmk_host_list="n2") + "".join(
         device(name, agent="fence_disk", pcmk_host_list="n1 n2") for name in ("disk1", "disk2")
     )
@@ -75,7 +75,7 @@ def test_a_node_is_let_in_by_every_device_that_must_and_by_no_other() -> None:
     }
     for topology in ("", levels):
         cib = cib_with(resources=resources, topology=topology)
-        assert [[each.id for each in level.devices] for level in levels_for(cib, "n2", facts, action="on")] == [
+        assert [[member.id for member in level.devices] for level in levels_for(cib, "n2", facts, action="on")] == [
             ["disk1", "disk2"]
         ]
         assert levels_for(cib, "n2", facts)[0].devices[0].id == "bmc"

@@ -1,4 +1,6 @@
-"""Fencing without a device: the watchdog, a lapsed right, and a node that ends itself because the others count on it."""
+"""Tests for fencing without a device: by watchdog, by expiry of a node's rights, and by a node that self-fences because
+the others rely on it.
+"""
 
 from __future__ import annotations
 
@@ -37,7 +39,7 @@ def test_a_lost_node_counts_as_fenced_once_its_watchdog_has_surely_fired() -> No
 
 
 def test_the_wait_begins_anew_when_the_view_changes() -> None:
-    """The target may have been back meanwhile, with all its rights."""
+    """The target may have returned meanwhile, and regained all its rights."""
     rig = rig_with(WATCHDOG)
     lost(rig)
     want(rig)
@@ -56,8 +58,8 @@ def test_the_wait_begins_anew_when_the_view_changes() -> None:
     ("options", "has_promise"),
     [
         ({"stonith-watchdog-timeout": "10s"}, True),  # nobody has a watchdog
-        ({"have-watchdog": "true"}, True),  # it is not to be relied upon
-        ({"have-watchdog": "true", "stonith-watchdog-timeout": "-1"}, True),  # not known here how long
+        ({"have-watchdog": "true"}, True),  # the watchdog is not to be relied on
+        ({"have-watchdog": "true", "stonith-watchdog-timeout": "-1"}, True),  # its timeout is not known here
         (WATCHDOG, False),  # the node has promised nothing
     ],
 )
@@ -96,7 +98,7 @@ def test_a_member_is_not_counted_off_by_time_while_it_stays_in_the_view() -> Non
     assert not any(result.confirmed for result in results(rig))
 
 
-def test_the_wait_is_worth_nothing_once_the_right_is_not_exclusive() -> None:
+def test_the_wait_is_void_once_the_right_to_fence_is_not_exclusive() -> None:
     rig = rig_with(WATCHDOG)
     lost(rig)
     want(rig)
@@ -145,7 +147,7 @@ def test_a_device_may_stand_for_the_watchdogs_of_some_nodes() -> None:
     assert stops(rig) == ["reboot"]
 
 
-def test_a_member_that_hears_of_it_ends_itself() -> None:
+def test_a_member_that_hears_of_its_fencing_self_fences() -> None:
     rig = rig_with(WATCHDOG, node="n3")
     rig.foreign(request_for("n1", devices=("watchdog",), action="off"))
     assert stops(rig) == ["off"]
@@ -154,7 +156,7 @@ def test_a_member_that_hears_of_it_ends_itself() -> None:
     assert stops(rig) == []
 
 
-def test_a_member_that_is_to_be_fenced_over_the_disk_does_not_wait_for_the_letter() -> None:
+def test_a_member_that_is_to_be_fenced_by_disk_does_not_wait_for_the_poison_pill() -> None:
     rig = rig_with({}, node="n3", resources=device("letters", agent="fence_quorate_disk"))
     rig.foreign(request_for("n1", devices=("letters",)))
     assert stops(rig) == ["reboot"]
@@ -169,7 +171,7 @@ def test_a_member_that_may_not_hear_of_it_is_not_counted_off() -> None:
     assert not any(result.confirmed for result in results(rig))
 
 
-def test_who_is_coming_back_during_the_wait_is_no_failure() -> None:
+def test_a_node_that_returns_during_the_wait_is_no_failure() -> None:
     rig = rig_with(WATCHDOG)
     lost(rig)
     want(rig)
@@ -182,7 +184,7 @@ def test_who_is_coming_back_during_the_wait_is_no_failure() -> None:
     assert [(result.confirmed, result.void) for result in results(rig)] == [(False, True)]
 
 
-def test_a_lapsed_right_is_the_last_way() -> None:
+def test_expiry_of_rights_is_the_last_resort() -> None:
     rig = rig_with({}, resources=device("f", pcmk_host_list="n3", pcmk_reboot_retries="1"))
     lost(rig)
     want(rig)
@@ -193,7 +195,7 @@ def test_a_lapsed_right_is_the_last_way() -> None:
     assert rig.state.presence("n3") is Presence.PRESUMED_OFF, "it has stopped; nobody says that it is off"
 
 
-def test_a_node_whose_right_lapsed_is_not_told_to_go_down() -> None:
+def test_a_node_whose_rights_expired_is_not_told_to_go_down() -> None:
     rig = rig_with({}, node="n3")
     rig.foreign(request_for("n1", devices=("(lapse)",)))
     result = entries.FenceResult(
@@ -204,7 +206,7 @@ def test_a_node_whose_right_lapsed_is_not_told_to_go_down() -> None:
     assert stops(rig) == []
 
 
-def test_a_node_that_is_here_does_not_lapse() -> None:
+def test_the_rights_of_an_online_node_do_not_expire() -> None:
     rig = rig_with({})
     rig.situation(has_exclusive_fencing=True, **promise_of_n3(rig))
     want(rig)
@@ -212,7 +214,7 @@ def test_a_node_that_is_here_does_not_lapse() -> None:
     assert not any(result.confirmed for result in results(rig))
 
 
-def test_nothing_is_asked_for_against_a_postponed_node_but_by_an_operator() -> None:
+def test_only_an_operator_can_request_fencing_of_a_postponed_node() -> None:
     rig = rig_with({}, resources=device("f", pcmk_host_list="n3"))
     lost(rig, postponed_nodes=("n3",))
     want(rig)
@@ -223,7 +225,7 @@ def test_nothing_is_asked_for_against_a_postponed_node_but_by_an_operator() -> N
     assert [request.id for request in requests(rig)] == ["q1"] and len(rig.agents()) == 1
 
 
-def test_what_was_postponed_is_done_when_that_ends() -> None:
+def test_a_postponed_fencing_runs_when_the_postponement_ends() -> None:
     rig = rig_with({}, resources=device("f", pcmk_host_list="n3"))
     lost(rig, postponed_nodes=("n3",))
     want(rig)

@@ -1,4 +1,6 @@
-"""Application groups on real engines in virtual time: scripts to read. Seeds with faults are in tests/simulation."""
+"""Scripted tests of application groups on real engines in virtual time. Seeded runs with faults are in
+tests/simulation.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +22,7 @@ def trio() -> Cluster:
     return cluster
 
 
-def test_members_join_leave_and_hear_the_same(trio: Cluster) -> None:
+def test_members_join_leave_and_receive_the_same_messages(trio: Cluster) -> None:
     one, two = trio.program(1), trio.program(2)
     other = trio.program(3, "other")
     trio.run(1)
@@ -59,7 +61,7 @@ def test_a_nodes_death_needs_no_exchange(trio: Cluster) -> None:
     assert three.ended == "crashed"
 
 
-def test_the_managers_traffic_passes_and_programs_are_not_heard_there(trio: Cluster) -> None:
+def test_the_managers_traffic_passes_through_without_that_of_programs(trio: Cluster) -> None:
     one = trio.program(1)
     trio.run(1)
     envelope = applications.ENVELOPE_PREFIX + b"not of ours"
@@ -76,7 +78,7 @@ def test_the_managers_traffic_passes_and_programs_are_not_heard_there(trio: Clus
     assert not any(isinstance(event, group.SubmissionLost) for event in trio.stations[1].manager[:-1])
 
 
-def test_without_its_manager_a_node_is_in_no_group_and_may_come_back(trio: Cluster) -> None:
+def test_without_its_manager_a_node_is_in_no_group_and_may_rejoin(trio: Cluster) -> None:
     one, two = trio.program(1), trio.program(2)
     trio.run(1)
     trio.stations[2].drop_manager()
@@ -92,7 +94,7 @@ def test_without_its_manager_a_node_is_in_no_group_and_may_come_back(trio: Clust
     assert "has left the cluster" in waiting.ended and one.members == ("n1",)
 
 
-def test_what_cannot_be_is_refused_in_words(trio: Cluster) -> None:
+def test_invalid_requests_are_refused_with_a_message(trio: Cluster) -> None:
     one = trio.program(1)
     assert "another program on this node is in group g" in trio.program(1).ended
     assert "is no name for a group" in trio.program(1, "no spaces").ended
@@ -112,7 +114,7 @@ def test_what_cannot_be_is_refused_in_words(trio: Cluster) -> None:
 def test_programs_use_a_part_of_the_engines_queue_and_are_held_at_the_bound(trio: Cluster) -> None:
     one, two = trio.program(1), trio.program(1, "h")
     trio.run(1)
-    trio.network.partition((1,), (2, 3))  # nothing is numbered for a moment
+    trio.network.partition((1,), (2, 3))  # no message is sequenced for a moment
     for _ in range(WAITING_MESSAGES_MAX + 20):
         trio.say(one, bytes(applications.MESSAGE_BYTES_MAX))
     assert one.held and not two.held
@@ -126,7 +128,7 @@ def test_programs_use_a_part_of_the_engines_queue_and_are_held_at_the_bound(trio
     )
 
 
-def test_what_a_later_version_says_is_left_alone() -> None:
+def test_messages_of_a_later_version_are_ignored() -> None:
     layer = GroupLayer(NodeId(1), {NodeId(1): "n1"})
     view = group.View(id=ViewId(1, 1), nodes=(NodeId(1),), members=(NodeId(1),), transitional=(NodeId(1),))
     layer.handle(interface.FromEngine(group.ViewChanged(view=view)), 0)

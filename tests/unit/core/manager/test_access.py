@@ -1,4 +1,4 @@
-"""Access lists at the manager: groups, root that asks for somebody else, attributes."""
+"""Tests for ACLs in the manager: groups, root acting for another user, and node attributes."""
 
 from __future__ import annotations
 
@@ -32,13 +32,13 @@ OTHER = b'<crm_config><cluster_property_set id="o"><nvpair id="b" name="batch-li
 
 @pytest.fixture
 def node() -> ManagerRig:
-    made = ManagerRig()
-    made.form()
+    rig = ManagerRig()
+    rig.form()
     for name, value in (("colour", "red"), ("token", "t0p")):
-        assert made.ask(protocol.AttributeSet(serial=1, request=name, name=name, value=value)).rc == 0
-    assert made.ask(change(1, ACLS, section="acls")).rc == 0
-    assert made.ask(change(2, OPTIONS)).rc == 0
-    return made
+        assert rig.ask(protocol.AttributeSet(serial=1, request=name, name=name, value=value)).rc == 0
+    assert rig.ask(change(1, ACLS, section="acls")).rc == 0
+    assert rig.ask(change(2, OPTIONS)).rc == 0
+    return rig
 
 
 def ask(node: ManagerRig, request: protocol.Request, *groups: str, uid: int = 1000) -> Any:
@@ -55,8 +55,8 @@ def test_grants_and_denials_by_group_count(node: ManagerRig) -> None:
     assert ask(node, protocol.StatusQuery(serial=1), "operators").rc == 0
 
 
-def test_nobody_nests_the_configuration_until_it_cannot_be_read(node: ManagerRig) -> None:
-    """XML is read up to 256 levels, and with each change a rule can be put into a rule."""
+def test_the_configuration_cannot_be_nested_until_it_is_unreadable(node: ManagerRig) -> None:
+    """XML is parsed up to 256 levels deep, and each change can nest further rules inside a rule."""
     codes, parent = [], "//crm_config"
     for step in range(15):
         names = [f"r{step}-{number}" for number in range(20)]
@@ -74,23 +74,23 @@ def test_nobody_nests_the_configuration_until_it_cannot_be_read(node: ManagerRig
     Cib.parse(node.manager.state.cib.serialize())
 
 
-def test_groups_travel_with_a_change_to_where_it_is_judged(node: ManagerRig) -> None:
+def test_groups_travel_with_a_change_to_where_it_is_authorized(node: ManagerRig) -> None:
     assert ask(node, change(3, OTHER), "users").rc == 4
     assert ask(node, change(4, OTHER), "operators", "trainees").rc == 4
     assert ask(node, change(5, OTHER), "operators").rc == 0
 
 
-def test_a_journal_is_read_again_without_judging_anew(node: ManagerRig) -> None:
-    """By then the status that a list looked at is gone, and the lists may be another release's."""
+def test_a_journal_is_replayed_without_checking_acls_again(node: ManagerRig) -> None:
+    """By then the status that an ACL depended on is gone, and the ACLs may be those of another release."""
     assert ask(node, change(5, OTHER), "operators").rc == 0
-    records = [record for each in node.effects if isinstance(each, fx.AppendJournal) for record in each.records]
+    records = [record for effect in node.effects if isinstance(effect, fx.AppendJournal) for record in effect.records]
     bare = node.manager.state.cib.copy()
     bare.configuration.remove(bare.section("acls"))
     done = replay_journal(bare.serialize(), records[-1:])
     assert not done.problem and done.last_position == records[-1][0] != Position(0, 0)
 
 
-def test_root_that_asks_for_a_user_gets_what_that_user_may(node: ManagerRig) -> None:
+def test_root_acting_for_a_user_has_that_users_permissions(node: ManagerRig) -> None:
     for groups, rc in (("operators",), 0), (("users",), 4):
         assert ask(node, protocol.CibQuery(serial=1, user="eve"), *groups, uid=0).rc == rc
         assert ask(node, protocol.StatusQuery(serial=1, user="eve"), *groups, uid=0).rc == rc
@@ -103,7 +103,8 @@ def test_root_that_asks_for_a_user_gets_what_that_user_may(node: ManagerRig) -> 
 def test_attributes_are_filtered_as_the_cib_is(node: ManagerRig) -> None:
     def value(name: str, *groups: str, where: str | None = None) -> list[str]:
         return [
-            each.value for each in ask(node, protocol.AttributeQuery(serial=1, name=name, node=where), *groups).values
+            attribute.value
+            for attribute in ask(node, protocol.AttributeQuery(serial=1, name=name, node=where), *groups).values
         ]
 
     assert value("colour", "operators") == value("colour", "operators", where="") == ["red"]
@@ -118,12 +119,12 @@ def test_an_attribute_that_is_not_in_the_cib_yet_is_filtered_too(node: ManagerRi
     for name in ("token", "size"):
         node.ask(protocol.AttributeSet(serial=1, request=f"later-{name}", name=name, value="new", delay_ms=60_000))
         asked = protocol.AttributeQuery(serial=1, name=name)
-        assert [each.value for each in ask(node, asked, "operators").values] == ["new"]
+        assert [attribute.value for attribute in ask(node, asked, "operators").values] == ["new"]
         assert len(ask(node, asked, "operators", "trainees").values) == (name == "size")
         assert not ask(node, asked, "users").values
 
 
-def test_a_change_that_only_says_status_needs_quorum_too() -> None:
+def test_a_change_that_only_names_the_status_section_needs_quorum_too() -> None:
     """An XPath, a patch set and an upgrade reach the whole configuration, whatever section is named."""
     node = ManagerRig("n1", "n2", "n3")
     node.form()
@@ -131,12 +132,12 @@ def test_a_change_that_only_says_status_needs_quorum_too() -> None:
     pairs = (
         b'<cluster_property_set id="z"><nvpair id="zz" name="stop-all-resources" value="true"/></cluster_property_set>'
     )
-    made = f'<change operation="create" path="/cib/configuration/crm_config" position="0">{pairs.decode()}</change>'
+    creation = f'<change operation="create" path="/cib/configuration/crm_config" position="0">{pairs.decode()}</change>'
     for number, (kind, more) in enumerate(
         (
             ("create", {"xpath": "//crm_config", "xml": pairs}),
             ("upgrade", {}),
-            ("patch", {"xml": f'<diff format="2">{made}</diff>'.encode()}),
+            ("patch", {"xml": f'<diff format="2">{creation}</diff>'.encode()}),
         )
     ):
         asked = protocol.CibChange(serial=1, request=f"s{number}", kind=kind, section="status", **more)  # type: ignore[arg-type]
@@ -148,8 +149,8 @@ def test_a_change_that_only_says_status_needs_quorum_too() -> None:
     assert node.ask(state).rc == 0
 
 
-def test_who_is_restricted_forces_nothing_without_quorum() -> None:
-    """A fork can displace what a majority has changed meanwhile, the access lists too."""
+def test_a_restricted_user_cannot_force_a_change_without_quorum() -> None:
+    """A fork can overwrite what a majority has changed meanwhile, including the ACLs."""
     node = ManagerRig("n1", "n2", "n3")
     node.form()
     assert node.ask(change(1, ACLS, section="acls", forced=True)).rc == 0
@@ -162,7 +163,7 @@ def test_who_is_restricted_forces_nothing_without_quorum() -> None:
     assert node.ask(change(5, OTHER, forced=True)).rc == 0
 
 
-def test_nor_does_he_by_asking_between_two_views() -> None:
+def test_a_restricted_user_cannot_force_a_change_between_two_views() -> None:
     node = ManagerRig("n1", "n2", "n3")
     node.form()
     assert node.ask(change(1, ACLS, section="acls", forced=True)).rc == 0
@@ -178,8 +179,10 @@ def test_nor_does_he_by_asking_between_two_views() -> None:
     assert node.answers[-1].rc != 0 and node.manager.state.cib.config_digest() == before
 
 
-def test_a_node_that_starts_opens_no_right_by_the_old_lists_on_its_disk() -> None:
-    """While it was away the lists may have been switched on; what it took then would be done when it has joined."""
+def test_a_starting_node_grants_nothing_by_the_old_acls_on_its_disk() -> None:
+    """ACLs may have been enabled while it was offline, and a request accepted now would be executed once it has
+    joined.
+    """
     node = ManagerRig()
     assert answers(node) == [REFUSED] * 4
     node.answers = []
@@ -189,7 +192,7 @@ def test_a_node_that_starts_opens_no_right_by_the_old_lists_on_its_disk() -> Non
     assert ask(node, protocol.AttributeSet(serial=1, request="b", name="colour", value="red")).rc == 0
 
 
-def test_nor_does_one_whose_engine_has_ended() -> None:
+def test_a_node_whose_engine_has_exited_grants_nothing_by_its_old_acls() -> None:
     node = ManagerRig()
     node.form()
     node.give(ev.FromEngine(event=EngineDied(cause="killed")))
@@ -200,8 +203,8 @@ REFUSED = (102, say("refusals.not-in-cluster"))
 
 
 def answers(node: ManagerRig) -> list[tuple[int, object]]:
-    """To requests that need the cluster."""
-    found = []
+    """Return the replies to an ordinary user's requests that need the cluster."""
+    replies = []
     for request in (
         protocol.FenceNodeRequest(serial=1, request="f", target="n1", action="off"),
         protocol.ShutdownRequest(serial=1, request="s"),
@@ -210,12 +213,14 @@ def answers(node: ManagerRig) -> list[tuple[int, object]]:
     ):
         node.answers = []
         node.give(ev.Asked(client=1, uid=1000, user="ann", request=request))
-        found += [(answer.rc, answer.said) for answer in node.answers[-1:]]
-    return found
+        replies += [(answer.rc, answer.said) for answer in node.answers[-1:]]
+    return replies
 
 
-def test_a_large_document_of_a_restricted_user_does_not_hold_up_the_manager(node: ManagerRig) -> None:
-    """What is allowed is merged in one pass, whatever is there already; more is refused unread."""
+def test_a_large_document_of_a_restricted_user_does_not_stall_the_manager(node: ManagerRig) -> None:
+    """A document within the limit is merged in one pass, whatever the CIB already has. A larger one is refused
+    unread.
+    """
 
     def many(count: int) -> protocol.CibChange:
         pairs = "".join(f'<nvpair id="p{number}" name="batch-limit" value="3"/>' for number in range(count))
@@ -242,7 +247,7 @@ def crowd(first: int, last: int) -> str:
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
 @pytest.mark.parametrize("groups", [("operators",), ()])
-def test_thousands_of_attributes_on_one_element_are_refused_before_they_are_judged(
+def test_thousands_of_attributes_on_one_element_are_refused_before_authorization(
     node: ManagerRig, groups: tuple[str, ...], encoding: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """libxml2 goes through all of them for each: 25,000 kept a manager busy until it was killed."""
@@ -253,7 +258,7 @@ def test_thousands_of_attributes_on_one_element_are_refused_before_they_are_judg
 
 
 def test_attributes_cannot_come_in_small_groups_either(node: ManagerRig) -> None:
-    """One change may name an element many times, and a patch set each attribute by an element of its own."""
+    """One change may name an element many times, and a patch set may set each attribute with a separate element."""
     sets = "".join(f'<cluster_property_set id="o" {crowd(100 * turn, 100 * turn + 100)}/>' for turn in range(5))
     refused = ask(node, change(51, f"<crm_config>{sets}</crm_config>".encode()), "operators")
     assert refused.rc == 65 and has_message(refused.message, "configuration.crowded", most="200")
@@ -266,8 +271,8 @@ def test_attributes_cannot_come_in_small_groups_either(node: ManagerRig) -> None
     assert refused.rc == 65 and has_message(refused.message, "configuration.crowded", most="200")
 
 
-def test_a_patch_set_of_a_restricted_user_searches_rarely(node: ManagerRig) -> None:
-    """For a path with other tests than those for ids, all siblings are gone through."""
+def test_a_patch_set_of_a_restricted_user_may_contain_few_searches(node: ManagerRig) -> None:
+    """A path with predicates other than ids scans all siblings."""
 
     def patch(path: str) -> protocol.CibChange:
         changes = "".join(
@@ -305,10 +310,10 @@ def test_many_small_changes_of_a_restricted_user_do_not_fill_the_memory(
     assert ask(node, value(101, "3"), "operators").rc == 0, "it becomes smaller"
 
 
-def test_a_large_status_is_not_the_fault_of_who_changes_the_configuration(
+def test_a_large_status_does_not_count_against_a_configuration_change(
     node: ManagerRig, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """It comes along where the change does not name a section, as in a patch."""
+    """The status is included when the change names no section, as in a patch."""
     monkeypatch.setattr(changes, "BYTES_MAX", 10_000)
     assert node.ask(protocol.AttributeSet(serial=1, request="large", name="large", value="3" * 10_000)).rc == 0
     whole = b"<cib><configuration>%s</configuration></cib>" % OTHER

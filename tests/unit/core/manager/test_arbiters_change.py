@@ -1,5 +1,6 @@
-"""A node fails in the moment in which the cluster changes its arbiters. While the change is not over nobody has fewer rights than before or
-after it."""
+"""Tests for a node that fails while the cluster is changing its arbiters. During the change, no node has fewer rights
+than before or after it.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +21,7 @@ CASES = {
 }
 
 
-def test_other_times_or_another_token_make_no_other_third_party() -> None:
+def test_other_timeouts_or_another_token_do_not_make_it_a_different_arbiter() -> None:
     later = msgspec.structs.replace(
         LOCK, interval_ms=900, lease_ms=5_000, always_holds_grant=True, options={**LOCK.options, "token_file": "/new"}
     )
@@ -34,7 +35,7 @@ def test_other_times_or_another_token_make_no_other_third_party() -> None:
 
 @pytest.mark.parametrize("lost", ["n1", "n2"])
 @pytest.mark.parametrize("change", CASES)
-def test_the_other_node_goes_on(change: str, lost: str) -> None:
+def test_the_other_node_continues(change: str, lost: str) -> None:
     life = Life("n1", "n2", arbiters=() if change == "a first one" else (LOCK,))
     following = CASES[change](life.holds())
     for arbiter in following.arbiters:
@@ -52,7 +53,7 @@ def test_the_other_node_goes_on(change: str, lost: str) -> None:
 
 
 def test_a_node_fails_while_a_quorum_disk_moves() -> None:
-    """The next disk is asked before the change is over, so the other node goes on."""
+    """The new disk is asked before the change is complete, so the other node continues."""
     disk = Arbiter(name="disk", kind="disk", options={"device": "/dev/old"})
     life = Life("n1", "n2", arbiters=(disk,))
     life.send_settings_request("n1", changes.change_arbiter(life.holds(), "disk", {"device": "/dev/new"}))

@@ -1,4 +1,4 @@
-"""Two managers and an arbiter: who goes on when they lose sight of each other, and what becomes of the other."""
+"""Tests with managers and an arbiter: which node continues when they lose contact, and what happens to the other."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def test_both_together_need_no_arbiter() -> None:
         assert nodes.rights(name).may_take_over and nodes.rights(name).quorate
 
 
-def test_parted_one_has_the_grant_and_the_other_stops() -> None:
+def test_after_a_split_one_node_has_the_grant_and_the_other_stops() -> None:
     nodes = WithArbiters(LOCK)
     nodes.views((1, 2))
     nodes.views((1,), (2,))
@@ -46,8 +46,8 @@ def test_parted_one_has_the_grant_and_the_other_stops() -> None:
     assert nodes.told("n1")["votes"] == 2 and nodes.told("n2")["votes"] == 1
 
 
-def test_one_side_leads_whoever_was_away_before() -> None:
-    """The third node has the lowest id: counted for the other side by both, it would make both wait before they ask."""
+def test_one_partition_leads_whichever_node_was_offline_before() -> None:
+    """The third node has the lowest id. If each partition counted it for the other, both would wait before asking."""
     nodes = WithArbiters(LOCK, count=3)
     nodes.views((1, 2, 3))
     nodes.views((1,), (2, 3))
@@ -58,7 +58,7 @@ def test_one_side_leads_whoever_was_away_before() -> None:
     ]
 
 
-def test_an_arbiter_that_is_silent_leaves_a_moment_and_then_nobody_serves() -> None:
+def test_with_a_silent_arbiter_nobody_serves_after_the_grace_period() -> None:
     nodes = WithArbiters(LOCK)
     nodes.views((1, 2))
     nodes.words = {("n1", "lock"): None, ("n2", "lock"): None}
@@ -94,7 +94,7 @@ def test_a_member_does_not_take_the_dcs_grant_into_a_view_of_its_own() -> None:
 
 
 @pytest.mark.parametrize("arbiter", [LOCK, GATE, SUICIDAL], ids=["lock", "reference", "reboot"])
-def test_who_serves_keeps_its_rights_when_the_others_manager_hangs(arbiter: Arbiter) -> None:
+def test_the_serving_node_keeps_its_rights_when_the_other_manager_hangs(arbiter: Arbiter) -> None:
     nodes = WithArbiters(arbiter, two_node=arbiter is not LOCK)
     nodes.views((1, 2))
     nodes.later(12_000)
@@ -120,7 +120,7 @@ def test_the_rights_end_with_the_lease() -> None:
     assert not (nodes.rights("n1").may_fence or nodes.rights("n1").may_keep_services)
 
 
-def test_who_leaves_gives_the_grant_back_first() -> None:
+def test_a_leaving_node_releases_the_grant_first() -> None:
     nodes = WithArbiters(HELD)
     nodes.views((1, 2))
     assert nodes.holder == "n1"
@@ -148,7 +148,7 @@ def test_an_objection_counts_once_a_node_is_lost(verdict: Verdict) -> None:
     assert nodes.rights("n2").may_keep_services and nodes.rights("n2").may_fence
 
 
-def test_who_is_objected_to_ends_itself_if_so_configured() -> None:
+def test_a_vetoed_node_self_fences_if_so_configured() -> None:
     nodes = WithArbiters(SUICIDAL, two_node=True)
     nodes.words = {("n1", "gate"): Verdict.OBJECTS}
     nodes.views((1, 2))
@@ -159,8 +159,8 @@ def test_who_is_objected_to_ends_itself_if_so_configured() -> None:
 
 
 @pytest.mark.parametrize("verdict", [Verdict.OBJECTS, Verdict.SILENT, None])
-def test_a_side_with_one_member_that_is_well_connected_goes_on(verdict: Verdict | None) -> None:
-    """The router's cable of the DC is dead, and the third node loses its power."""
+def test_a_partition_with_one_well_connected_member_continues(verdict: Verdict | None) -> None:
+    """The DC's cable to the router is dead, and the third node loses its power."""
     nodes = WithArbiters(SUICIDAL, count=3)
     nodes.words = {("n1", "gate"): verdict}
     nodes.views((1, 2, 3))
@@ -178,7 +178,7 @@ def test_a_side_with_one_member_that_is_well_connected_goes_on(verdict: Verdict 
         )
 
 
-def test_a_node_that_boots_alone_and_is_objected_to_does_not_reboot_for_ever() -> None:
+def test_a_node_that_boots_alone_and_is_vetoed_does_not_reboot_forever() -> None:
     nodes = WithArbiters(SUICIDAL, two_node=True)
     nodes.words = {("n1", "gate"): Verdict.OBJECTS}
     nodes.views((1,), (2,))
@@ -187,7 +187,7 @@ def test_a_node_that_boots_alone_and_is_objected_to_does_not_reboot_for_ever() -
 
 
 @pytest.mark.parametrize("verdict", [Verdict.CLEAR, Verdict.OBJECTS])
-def test_what_the_policy_demote_lets_stay_is_not_stopped_unless_an_arbiter_objects(verdict: Verdict) -> None:
+def test_services_kept_by_the_demote_policy_are_not_stopped_unless_an_arbiter_objects(verdict: Verdict) -> None:
     nodes = WithArbiters(GATE, count=3, watchdog_ms=15_000)
     nodes.views((1, 2, 3))
     assert set_option(nodes, 1, "no-quorum-policy", "demote") == 0
@@ -213,8 +213,10 @@ def test_what_the_policy_demote_lets_stay_is_not_stopped_unless_an_arbiter_objec
     assert done == ([] if verdict is Verdict.CLEAR else [fx.RunAgent])
 
 
-def test_a_manager_that_is_started_again_has_its_moment_of_thought() -> None:
-    """The survivor serves; its manager is killed, and the arbiter answers later than the scheduler would."""
+def test_a_restarted_manager_gets_its_grace_period() -> None:
+    """The surviving node runs the services. Its manager is killed, and the arbiter answers later than the scheduler
+    would.
+    """
     nodes = WithArbiters(LOCK)
     nodes.views((1, 2))
     nodes.views((1,), (2,))
@@ -230,9 +232,9 @@ def test_a_node_that_states_no_promise_is_waited_for_as_long_as_earlier_releases
     nodes = WithArbiters(LOCK, watchdog_ms=15_000)
     nodes.views((1, 2))
     nodes.views((1,), (2,))
-    lapses = dict(nodes.managers["n1"].situation.self_fence_waits_ms)
+    waits = dict(nodes.managers["n1"].situation.self_fence_waits_ms)
     least = 4 * 1_000 + 2 * LOCK.timeout_ms + 20_000 + 10_000 + 15_000
-    assert lapses == {"n2": least + least // 100 + 1_000}
+    assert waits == {"n2": least + least // 100 + 1_000}
     assert nodes.managers["n2"].situation.self_fence_waits_ms == (), (
         "without the right to fence there is nothing to wait for"
     )
@@ -254,7 +256,7 @@ def test_without_a_watchdog_only_the_operator_can_say_that_a_node_obeys() -> Non
     assert nodes.rights("n1").may_fence and nodes.managers["n1"].situation.self_fence_waits_ms == ()
 
 
-def test_who_was_lost_in_maintenance_mode_does_not_lapse_when_that_ends() -> None:
+def test_a_node_lost_in_maintenance_mode_does_not_expire_when_that_ends() -> None:
     nodes = WithArbiters(LOCK, watchdog_ms=15_000)
     nodes.views((1, 2))
     assert set_option(nodes, 1, "maintenance-mode", "true") == 0
@@ -280,14 +282,14 @@ def test_no_lapse_of_a_node_whose_watchdog_is_not_armed() -> None:
 
 
 def lapse_begins(nodes: WithArbiters, name: str) -> dict[str, int]:
-    """For each lost node the seconds, from now, at which its lapse began to be counted."""
+    """Return when the self-fencing wait of each lost node began, in seconds relative to now."""
     situation = nodes.managers[name].situation
     waits = dict(situation.self_fence_waits_ms)
     return {lost: (at - nodes.now) // SECOND - waits[lost] // 1_000 for lost, at in situation.self_fence_deadlines}
 
 
-def test_who_was_isolated_does_not_count_from_its_own_loss() -> None:
-    """n1 had lost all for 100 s; n3 was with n2, which had its rights, until now."""
+def test_a_node_that_was_isolated_does_not_count_from_its_own_loss() -> None:
+    """n1 was isolated for 100 s. Until now, n3 was with n2, which therefore had its rights."""
     nodes = WithArbiters(count=3, watchdog_ms=15_000)
     nodes.views((1, 2, 3))
     nodes.views((1,), (2, 3))
@@ -297,7 +299,7 @@ def test_who_was_isolated_does_not_count_from_its_own_loss() -> None:
     assert lapse_begins(nodes, "n1") == {"n2": 0}
 
 
-def test_who_joins_a_majority_prolongs_no_lapse() -> None:
+def test_a_node_that_joins_a_majority_extends_no_self_fencing_wait() -> None:
     nodes = WithArbiters(count=5, watchdog_ms=15_000)
     nodes.views((1, 2, 3, 4, 5))
     nodes.views((1, 2, 3, 4), (5,))
@@ -308,40 +310,40 @@ def test_who_joins_a_majority_prolongs_no_lapse() -> None:
     assert lapse_begins(nodes, "n1") == {"n5": -20}
 
 
-def test_lapse_is_not_sound_where_each_of_two_may_go_on() -> None:
+def test_expiry_is_not_sound_where_each_of_two_nodes_may_continue() -> None:
     nodes = WithArbiters(GATE, two_node=True, watchdog_ms=15_000)
     nodes.views((1, 2))
     nodes.views((1,), (2,))
     assert nodes.rights("n1").may_fence and nodes.managers["n1"].situation.self_fence_waits_ms == ()
 
 
-def test_a_persons_word_through_the_log() -> None:
+def test_an_operator_decision_goes_through_the_log() -> None:
     nodes = WithArbiters(PERSON, two_node=True)
     nodes.views((1, 2))
     refused = nodes.ask("n1", protocol.FailoverDecisionRequest(serial=1, request="w0", node="n2", decision="now"))
     assert (refused.rc, refused.said) == (107, say("refusals.is-alive", node="n2"))
     nodes.views((1,), (2,))
     assert nodes.managers["n1"].situation.postponed_nodes == ("n2",)
-    said = nodes.ask("n1", protocol.FailoverDecisionRequest(serial=2, request="w1", node="n2", decision="no"))
-    assert said.rc == 0 and nodes.managers["n1"].situation.postponed_nodes == ("n2",)
-    said = nodes.ask("n1", protocol.FailoverDecisionRequest(serial=3, request="w2", node="n2", decision="now"))
-    assert said.rc == 0 and nodes.managers["n1"].situation.postponed_nodes == ()
+    reply = nodes.ask("n1", protocol.FailoverDecisionRequest(serial=2, request="w1", node="n2", decision="no"))
+    assert reply.rc == 0 and nodes.managers["n1"].situation.postponed_nodes == ("n2",)
+    reply = nodes.ask("n1", protocol.FailoverDecisionRequest(serial=3, request="w2", node="n2", decision="now"))
+    assert reply.rc == 0 and nodes.managers["n1"].situation.postponed_nodes == ()
     nodes.views((1, 2))
     assert nodes.managers["n1"].state.record("n2").failover_decision == "", "it was for that loss"
 
 
-def test_a_manager_that_is_started_again_knows_what_a_person_has_said() -> None:
+def test_a_restarted_manager_knows_the_operators_decision() -> None:
     nodes = WithArbiters(DELAY, two_node=True)
     nodes.views((1, 2))
     nodes.views((1,), (2,))
-    said = nodes.ask("n1", protocol.FailoverDecisionRequest(serial=1, request="w", node="n2", decision="no"))
-    assert said.rc == 0
+    reply = nodes.ask("n1", protocol.FailoverDecisionRequest(serial=1, request="w", node="n2", decision="no"))
+    assert reply.rc == 0
     nodes.restart("n1", 1)
     nodes.later(30_000)
     assert nodes.rights("n1").may_fence and nodes.managers["n1"].situation.postponed_nodes == ("n2",)
 
 
-def test_a_manager_that_is_started_again_takes_the_answer_to_the_question_of_before() -> None:
+def test_a_restarted_manager_accepts_the_answer_to_the_earlier_question() -> None:
     nodes = WithArbiters(PERSON, two_node=True)
     nodes.views((1, 2))
     nodes.views((1,), (2,))
@@ -357,7 +359,7 @@ def test_a_manager_that_is_started_again_takes_the_answer_to_the_question_of_bef
     assert nodes.managers["n1"].situation.postponed_nodes == ()
 
 
-def test_a_delay_does_not_begin_anew_with_the_manager() -> None:
+def test_a_delay_does_not_restart_with_the_manager() -> None:
     nodes = WithArbiters(DELAY, two_node=True)
     nodes.views((1, 2))
     nodes.views((1,), (2,))
@@ -388,7 +390,7 @@ def test_a_grant_satisfies_wait_for_all() -> None:
     assert [nodes.rights(name).may_fence for name in ("n1", "n2")].count(True) == 1
 
 
-def test_the_engine_gone_ends_what_was_granted() -> None:
+def test_losing_the_engine_ends_all_grants() -> None:
     nodes = WithArbiters(LOCK)
     nodes.views((1, 2))
     nodes.views((1,), (2,))

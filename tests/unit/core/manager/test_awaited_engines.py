@@ -1,4 +1,4 @@
-"""A lost node whose machine answers: who looks at the log is told once that its engine is awaited."""
+"""Tests that the log says once that the engine of a lost node is awaited, if its machine still answers."""
 
 from __future__ import annotations
 
@@ -13,8 +13,10 @@ from tests.unit.core.fencing.fencer_helpers import request_for
 from .fates_helpers import Several
 
 
-def test_a_node_that_boots_while_it_is_being_fenced_is_no_news() -> None:
-    """Its management controller needs longer than the boot. If the fencing fails, somebody has to know what is waited for."""
+def test_a_node_that_boots_while_it_is_being_fenced_is_not_reported() -> None:
+    """Its BMC takes longer than the boot. If the fencing fails, the operator must learn what the cluster is waiting
+    for.
+    """
     both = Several(2)
     both.views((1, 2))
     both.views((1,))
@@ -35,7 +37,7 @@ def test_a_node_that_boots_while_it_is_being_fenced_is_no_news() -> None:
 @pytest.mark.parametrize(
     ("enabled", "end"), [("true", "before its node is fenced"), ("false", "without fencing (stonith-enabled=false)")]
 )
-def test_what_follows_is_told_as_it_is_configured(enabled: str, end: str) -> None:
+def test_the_consequence_is_reported_as_configured(enabled: str, end: str) -> None:
     both = Several(2)
     both.views((1, 2))
     pair = f'<cluster_property_set id="o"><nvpair id="o-s" name="stonith-enabled" value="{enabled}"/></cluster_property_set>'
@@ -43,9 +45,9 @@ def test_what_follows_is_told_as_it_is_configured(enabled: str, end: str) -> Non
     change = protocol.CibChange(serial=1, request="r1", kind="modify", xml=xml, section="crm_config", allow_create=True)
     assert both.ask("n1", change).rc == 0
     both.views((1,))
-    (told,) = [
+    (report,) = [
         effect
         for effect in both.managers["n1"].arbitration_inputs._on_sign_of_life("n2", both.now)
         if isinstance(effect, fx.Report)
     ]
-    assert format_report(told.code, told.fields).endswith(end)
+    assert format_report(report.code, report.fields).endswith(end)

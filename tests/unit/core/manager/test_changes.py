@@ -1,4 +1,6 @@
-"""core/manager/changes: rights are judged and searches are done before a change is sent to anybody; the log carries ids."""
+"""Tests for `core/manager/changes`: permissions are checked and XPaths resolved before a change is sent, so the log
+carries ids.
+"""
 
 from __future__ import annotations
 
@@ -33,11 +35,11 @@ ACLS = b"""<acls><acl_role id="look"><acl_permission id="p1" kind="read" xpath="
 class Watched(ManagerRig):
     @property
     def logged(self) -> list[entries.Change]:
-        """What was given to the log."""
+        """Return the changes that were submitted to the log."""
         sent = [
-            each.request.payload
-            for each in self.effects
-            if isinstance(each, fx.ToEngine) and isinstance(each.request, group.SubmitRequest)
+            effect.request.payload
+            for effect in self.effects
+            if isinstance(effect, fx.ToEngine) and isinstance(effect.request, group.SubmitRequest)
         ]
         messages = [entries.decode(payload).message for payload in sent]
         return [message for message in messages if isinstance(message, entries.Change)]
@@ -45,8 +47,8 @@ class Watched(ManagerRig):
 
 @pytest.fixture
 def node() -> Watched:
-    made = Watched()
-    made.form()
+    rig = Watched()
+    rig.form()
     for number, (section, xml) in enumerate(
         (
             (
@@ -58,10 +60,10 @@ def node() -> Watched:
             ("crm_config", b"<crm_config>" + OPTIONS + b"</crm_config>"),
         )
     ):
-        answer = made.ask(change(100 + number, xml, section=section))
+        answer = rig.ask(change(100 + number, xml, section=section))
         assert answer.rc == 0, answer.message
-    made.effects.clear()
-    return made
+    rig.effects.clear()
+    return rig
 
 
 def ask(node: Watched, user: str = "root", **fields: Any) -> protocol.Reply:
@@ -70,7 +72,7 @@ def ask(node: Watched, user: str = "root", **fields: Any) -> protocol.Reply:
     return answer
 
 
-def test_who_may_write_nothing_is_refused_before_anything_is_searched_or_sent(node: Watched) -> None:
+def test_a_user_without_write_access_is_refused_before_anything_is_searched_or_sent(node: Watched) -> None:
     began = time.process_time()
     for fields in (
         {"kind": "delete", "xpath": COSTLY},
@@ -90,8 +92,8 @@ def test_a_refused_change_of_a_limited_operator_is_not_sent_either(node: Watched
     assert len(node.logged) == 1
 
 
-def test_a_restricted_user_finds_nothing_that_he_may_not_see(node: Watched) -> None:
-    """The answer for something hidden is that for something that is not there."""
+def test_a_restricted_user_finds_nothing_that_is_hidden(node: Watched) -> None:
+    """A hidden element gets the same answer as one that does not exist."""
     for name in ("look", "nosuch"):
         assert (
             ask(node, "mover", kind="modify", xpath=f"//acl_role[@id='{name}']", xml=b'<acl_role id="look"/>').rc == 105
@@ -99,7 +101,7 @@ def test_a_restricted_user_finds_nothing_that_he_may_not_see(node: Watched) -> N
 
 
 @pytest.mark.parametrize("user", ["root", "mover"])
-def test_costly_searches_are_not_done_here(node: Watched, user: str) -> None:
+def test_the_manager_does_no_costly_searches(node: Watched, user: str) -> None:
     began = time.process_time()
     patch = f'<diff format="2"><change operation="delete" path="{COSTLY}"/></diff>'.encode()
     assert ask(node, user, kind="delete", xpath=COSTLY).rc == 64
@@ -111,8 +113,8 @@ def test_costly_searches_are_not_done_here(node: Watched, user: str) -> None:
 def test_the_log_carries_ids(node: Watched) -> None:
     assert ask(node, kind="delete", xpath="//rsc_location[@node='n1']").rc == 0
     assert ask(node, kind="delete-all", xpath="//rsc_location[@node='n1']").rc == 0
-    one, all_others = node.logged
-    assert one.xpath == "/cib/configuration/constraints/rsc_location[@id='l0'][@node='n1']"
+    first, all_others = node.logged
+    assert first.xpath == "/cib/configuration/constraints/rsc_location[@id='l0'][@node='n1']"
     assert (
         all_others.xpath is None
         and all_others.xml is not None
@@ -122,7 +124,7 @@ def test_the_log_carries_ids(node: Watched) -> None:
     assert not paths.quick_search(node.manager.state.cib.root, "//rsc_location")
 
 
-def test_what_matches_nothing_is_answered_without_the_log(node: Watched) -> None:
+def test_a_search_without_matches_is_answered_without_the_log(node: Watched) -> None:
     assert ask(node, kind="delete", xpath="//nosuch").rc == 0
     refused = ask(node, kind="modify", xpath="//nosuch", xml=b"<nosuch/>")
     assert (refused.rc, refused.said) == (105, say("refusals.nothing-matches", xpath="//nosuch"))
@@ -145,7 +147,7 @@ def test_commands_do_the_costly_searches_themselves(node: Watched) -> None:
     assert code == 0 and 'id="l2"' in text
     assert run("--query", "--xpath", "//[")[0] == 64
     assert run("--delete", "--xpath", last)[0] == 0
-    assert [each.xpath for each in node.logged] == ["/cib/configuration/constraints/rsc_location[@id='l2']"]
+    assert [entry.xpath for entry in node.logged] == ["/cib/configuration/constraints/rsc_location[@id='l2']"]
     assert run("--delete-all", "--force", "--xpath", "//rsc_location[contains(@id, 'l')]")[0] == 0
     assert run("--delete", "--xpath", "//rsc_location[last()]")[0] == 0
     assert run("--modify", "--xpath", "//rsc_location[last()]", "--xml-text", "<rsc_location/>")[0] == 105
@@ -154,7 +156,7 @@ def test_commands_do_the_costly_searches_themselves(node: Watched) -> None:
 
 
 def test_an_older_release_may_have_logged_a_search(node: Watched) -> None:
-    """As `b1b848a` writes an entry: it is applied as it stands."""
+    """The entry has the form that commit `b1b848a` writes, and is applied unchanged."""
     old = {
         "type": "change",
         "request": "old",
@@ -174,10 +176,10 @@ def test_an_older_release_may_have_logged_a_search(node: Watched) -> None:
     assert isinstance(entries.decode(payload).message, entries.Change)
     node.give(ev.FromEngine(event=group.MessageDelivered(view=node.view.id, sender=1, payload=payload, token=0)))
     kept = paths.quick_search(node.manager.state.cib.root, "//rsc_location") or []
-    assert [each.get("id") for each in kept] == ["l0"]
+    assert [element.get("id") for element in kept] == ["l0"]
 
 
-def test_what_is_no_pattern_of_attributes_is_said(node: Watched) -> None:
+def test_an_invalid_attribute_pattern_is_reported(node: Watched) -> None:
     refused = node.ask(protocol.AttributeSet(serial=1, request="a", name="(a", value=None, pattern=True))
     assert (
         refused.rc == changes.RC_USAGE
@@ -185,7 +187,7 @@ def test_what_is_no_pattern_of_attributes_is_said(node: Watched) -> None:
     )
 
 
-def test_a_list_whose_search_no_node_would_do_is_refused() -> None:
+def test_an_acl_whose_search_no_node_would_run_is_refused() -> None:
     node = ManagerRig()
     node.form()
     role = '<acls><acl_role id="r"><acl_permission id="p" kind="deny" xpath="{}"/></acl_role></acls>'
@@ -203,19 +205,19 @@ def test_a_list_whose_search_no_node_would_do_is_refused() -> None:
     assert node.ask(asked).rc == 78
     assert node.ask(change(4, costly, section="acls", forced=True)).rc == 0
     whole = protocol.CibChange(serial=5, request="r5", kind="replace", xml=node.manager.state.cib.serialize())
-    assert node.ask(whole).rc == 0  # what is stored is no news
+    assert node.ask(whole).rc == 0  # what is already stored is accepted
 
 
-FORGOTTEN = "//nvpair[@vendor @name='x']"  # the word "and" between two tests; "vendor" ends with "or"
+FORGOTTEN = "//nvpair[@vendor @name='x']"  # "and" is missing between two tests, and "vendor" ends with "or"
 
 
 @pytest.mark.parametrize("user", ["root", "reader", "mover"])
-def test_a_search_that_is_no_xpath_is_refused_and_ends_no_manager(node: Watched, user: str) -> None:
+def test_an_invalid_xpath_is_refused_and_crashes_no_manager(node: Watched, user: str) -> None:
     assert node.ask(protocol.CibQuery(serial=1, xpath=FORGOTTEN), user=user).rc == 64
     assert ask(node, user, kind="delete", xpath=FORGOTTEN).rc == (4 if user == "reader" else 64)
 
 
-def test_a_denial_that_is_no_xpath_hides_everything(node: Watched) -> None:
+def test_a_denial_with_an_invalid_xpath_hides_everything(node: Watched) -> None:
     lists = ACLS.replace(b"//acls", FORGOTTEN.encode())
     assert ask(node, kind="replace", section="acls", xml=lists).rc == 78
     assert ask(node, kind="replace", section="acls", xml=lists, forced=True).rc == 0
@@ -226,7 +228,7 @@ def test_a_denial_that_is_no_xpath_hides_everything(node: Watched) -> None:
     )
 
 
-def test_what_nobody_foresaw_in_a_trial_is_a_refusal(node: Watched, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_unexpected_error_in_a_trial_is_a_refusal(node: Watched, monkeypatch: pytest.MonkeyPatch) -> None:
     def fail(*_: object) -> None:
         raise RecursionError("too deep")
 
@@ -236,8 +238,8 @@ def test_what_nobody_foresaw_in_a_trial_is_a_refusal(node: Watched, monkeypatch:
 
 
 @pytest.mark.parametrize("kind", ["patch", "upgrade", "erase", "bump", "none"])
-def test_only_what_changes_elements_takes_an_xpath(node: Watched, kind: str) -> None:
-    """Whatever else was asked for with one deleted all that it found."""
+def test_only_operations_that_change_elements_take_an_xpath(node: Watched, kind: str) -> None:
+    """Any other operation with an XPath must not delete what the XPath matches."""
     before = node.manager.state.cib.config_digest()
     refused = ask(node, kind=kind, xpath="//nvpair | //node", xml=b"<diff/>", forced=True)
     assert (refused.rc, refused.said.code) == (64, "refusals.takes-no-xpath")

@@ -1,4 +1,6 @@
-"""Changes of the settings while a node is away, with and without an arbiter: none takes the quorum of those who are here."""
+"""Tests that changing the settings while a node is offline never costs the online nodes their quorum, with or without
+an arbiter.
+"""
 
 from __future__ import annotations
 
@@ -58,20 +60,22 @@ def test_a_change_while_a_node_is_away_takes_nobodys_quorum(
 
 @pytest.mark.parametrize("token_ms", [3_000, 6_000, 30_000])
 def test_a_long_token_takes_nobodys_quorum_between_two_renewals(token_ms: int) -> None:
-    """Who did not ask the arbiter itself counts its grant a token less."""
+    """A member that did not ask the arbiter itself counts the grant for one token timeout less."""
     life = Life("n1", "n2", "n3", arbiters=(LOCK,))
     life.nodes["n3"].power_off()
     here = [life.nodes[name].manager for name in ("n1", "n2")]
-    life.until(lambda: all("n3" not in each.situation.online and each.situation.rights.quorate for each in here))
+    life.until(
+        lambda: all("n3" not in manager.situation.online and manager.situation.rights.quorate for manager in here)
+    )
     life.wait_until_idle()
 
     def lacks_quorum() -> bool:
-        return not all(each.situation.rights.quorate for each in here)
+        return not all(manager.situation.rights.quorate for manager in here)
 
     answers = life.send_settings_request("n1", changes.set_options(life.holds(), {"token_ms": str(token_ms)}))
     assert not life.wait(lacks_quorum, 60 * SECOND)
     assert answers[0].rc == 0 and life.holds().token_ms == token_ms
     office = life.arbiters.models["office"]
-    office.is_down = True  # one question has no answer
+    office.is_down = True  # one request goes unanswered
     life.world.after(2 * SECOND, office.heal)
     assert not life.wait(lacks_quorum, 60 * SECOND)

@@ -1,4 +1,4 @@
-"""By which token a node waits for lost ones, while and after it is changed."""
+"""Tests for which token timeout a node uses to wait for lost nodes, during and after a change of it."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from .settings_helpers import Life
 
 
 def counted(life: Life, name: str) -> set[int]:
-    """Milliseconds, by everything of a manager that waits for lost nodes."""
+    """Return the token timeouts, in milliseconds, of all parts of a manager that wait for lost nodes."""
     manager = life.nodes[name].manager
     assert manager is not None
     judged = manager.arbitration_inputs.arbitration._token_ns // 1_000_000
@@ -27,7 +27,7 @@ def test_a_longer_token_counts_at_once_and_a_shorter_one_when_all_have_followed(
     assert counted(life, "n1") == counted(life, "n2") == {1_000}
 
 
-def test_for_a_node_that_is_lost_meanwhile_the_longer_one_counts_on() -> None:
+def test_the_longer_token_still_counts_for_a_node_that_is_lost_meanwhile() -> None:
     life = Life("n1", "n2", "n3")
     life.observers.clear()
     life.devices["power"].fail_probability = 1.0
@@ -39,9 +39,9 @@ def test_for_a_node_that_is_lost_meanwhile_the_longer_one_counts_on() -> None:
     assert counted(life, "n1") == {4_000}
 
 
-def test_a_node_that_starts_counts_by_what_was_agreed_and_not_by_its_file() -> None:
+def test_a_starting_node_uses_the_agreed_token_and_not_its_file() -> None:
     life = Life("n1", "n2")
     assert life.tell("n1", set_options(life.holds(), {"token_ms": "4000"})).rc == 0
-    life.restart("n2")  # its file is as it was
+    life.restart("n2")  # its file is unchanged
     life.until(lambda: life.agreed_settings("n2") is not None)
     assert counted(life, "n2") == {4_000}

@@ -1,4 +1,4 @@
-"""Two nodes lose each other in the moment in which they agree on another engine, and nobody can fence."""
+"""Tests for two nodes that lose each other just as they agree on another engine, with no way to fence."""
 
 from __future__ import annotations
 
@@ -13,7 +13,9 @@ from .engine_search_helpers import Life
 
 
 class Parted(Life):
-    """As soon as the network is whole, each node says that the other one answers."""
+    """A cluster that splits while only one node has agreed on the new engine. Once the network is healed, each node
+    reports that the other one answers.
+    """
 
     def part(self) -> None:
         self.fence_device.fail_probability = 1.0
@@ -37,16 +39,16 @@ class Parted(Life):
             here = manager is not None and other in manager.situation.online
             serial, request = self.new_request("signs")
             value = None if here else encode_signs([SignOfLife(kind="answers", node=other, link="net0")])
-            said = protocol.AttributeSet(
+            update = protocol.AttributeSet(
                 serial=serial, request=request, name=SIGNS_OF_LIFE_ATTRIBUTE, value=value, private=True
             )
-            self.ask(name, said, lambda answer: None)
+            self.ask(name, update, lambda answer: None)
         self.world.after(2 * SECOND, self._look)
 
 
 @pytest.mark.parametrize("stonith", ["true", "false"])
 @pytest.mark.parametrize("parted_s", [5, 100])
-def test_they_find_each_other_when_the_network_is_whole(stonith: str, parted_s: int) -> None:
+def test_the_nodes_find_each_other_when_the_network_is_healed(stonith: str, parted_s: int) -> None:
     life = Parted("n1", "n2")
     life.until(lambda: life.set_option("n1", "stonith-enabled", stonith))
     life.until(life.is_calm)
@@ -59,7 +61,7 @@ def test_they_find_each_other_when_the_network_is_whole(stonith: str, parted_s: 
 
 
 def test_a_node_that_is_off_is_not_looked_for() -> None:
-    """Each look costs a moment without a group."""
+    """Each search leaves the node without a group for a moment."""
     life = Parted("n1", "n2")
     life.part()
     (serving,) = life.having()

@@ -1,4 +1,4 @@
-"""Which lost nodes are spared because only their engine has ended, and for how long."""
+"""Tests for which lost nodes are spared from fencing because only their engine has exited, and for how long."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def spared(returning: EngineRestarts, presences: dict[str, Presence], now: int) 
     return returning.spared_nodes == ("n2",)
 
 
-def test_a_machine_without_a_sign_is_not_waited_for() -> None:
+def test_a_machine_without_a_sign_of_life_is_not_waited_for() -> None:
     returning = EngineRestarts()
     assert not spared(returning, LOST, 0)
     returning = EngineRestarts()
@@ -41,7 +41,9 @@ def test_a_machine_that_dies_meanwhile_is_noticed() -> None:
 
 
 def test_the_signs_of_one_loss_say_nothing_of_the_next() -> None:
-    """Else the right one of two nodes waits after a cut until the other one's head start is over, and both shoot."""
+    """Otherwise, after a split, the node that should win waits until the other one's fencing delay is over, and both
+    fence.
+    """
     returning = EngineRestarts()
     returning.record_sign("n2", 0)
     assert spared(returning, LOST, 0)
@@ -50,7 +52,7 @@ def test_the_signs_of_one_loss_say_nothing_of_the_next() -> None:
 
 
 def crash(returning: EngineRestarts, now: int, seconds: float) -> bool:
-    """Whether a node that is away for so long was spared to the end."""
+    """Let a node be lost for `seconds`, and return whether it was spared until the end."""
     end = now + int(seconds * SECOND)
     returning.record_sign("n2", now)
     spared(returning, LOST, now)
@@ -60,7 +62,7 @@ def crash(returning: EngineRestarts, now: int, seconds: float) -> bool:
     return kept
 
 
-def test_an_engine_that_crashes_again_and_again_uses_the_patience_up() -> None:
+def test_an_engine_that_crashes_repeatedly_uses_up_the_allowed_wait() -> None:
     returning, now = EngineRestarts(), 0
     kept = []
     for _ in range(4):
@@ -79,8 +81,8 @@ def test_many_short_crashes_are_too_many() -> None:
     assert crash(returning, 40 * SECOND, 0.1), "it has been fenced for that, and begins anew"
 
 
-def test_who_is_reloaded_again_and_again_is_waited_for_each_time() -> None:
-    """Whatever its engine has been through: it is asked for."""
+def test_a_node_that_is_reloaded_repeatedly_is_waited_for_each_time() -> None:
+    """Earlier crashes of its engine do not matter, because a reload is requested."""
     returning, now = EngineRestarts(), 0
     for _ in range(3 * LOSSES_MAX):
         returning.expect_restart("n2", now)
@@ -88,7 +90,7 @@ def test_who_is_reloaded_again_and_again_is_waited_for_each_time() -> None:
         now += 5 * SECOND
 
 
-def test_one_whose_engine_is_changed_is_spared_until_it_has_stopped_what_it_runs() -> None:
+def test_a_node_whose_engine_is_changed_is_spared_until_it_has_stopped_its_services() -> None:
     returning = EngineRestarts()
     returning.expect_engine_change("n2", 20 * SECOND)
     assert spared(returning, LOST, 9 * SECOND), "without a sign"
@@ -101,7 +103,7 @@ def test_one_whose_engine_is_changed_is_spared_until_it_has_stopped_what_it_runs
     assert not spared(returning, LOST, 100 * SECOND)
 
 
-def test_a_manager_that_is_started_again_spares_those_whose_engine_changes() -> None:
+def test_a_restarted_manager_spares_nodes_whose_engine_changes() -> None:
     former, following = EngineRestarts(), EngineRestarts()
     former.expect_engine_change("n2", 20 * SECOND)
     former.record_sign("n3", SECOND)
@@ -115,7 +117,7 @@ def test_a_manager_that_is_started_again_spares_those_whose_engine_changes() -> 
     assert following.spared_nodes == ()
 
 
-def test_who_is_reloaded_while_its_engine_is_changed_is_spared_as_long() -> None:
+def test_a_node_reloaded_during_an_engine_change_is_spared_as_long() -> None:
     returning = EngineRestarts()
     returning.expect_engine_change("n2", 20 * SECOND)
     returning.expect_restart("n2", SECOND)
@@ -123,8 +125,8 @@ def test_who_is_reloaded_while_its_engine_is_changed_is_spared_as_long() -> None
     assert not spared(returning, LOST, 20 * SECOND)
 
 
-def test_it_is_known_for_how_long_it_is_spared_at_most() -> None:
-    """The next sign only decides whether it is spared until then."""
+def test_the_latest_deadline_of_a_spared_node_is_known() -> None:
+    """The next sign of life only decides whether the node is spared until that deadline."""
     returning = EngineRestarts()
     returning.record_sign("n2", 0)
     assert spared(returning, LOST, SECOND)

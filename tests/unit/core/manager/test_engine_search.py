@@ -1,4 +1,6 @@
-"""A node that fails while all change their engine, and comes back with another one than the others have."""
+"""Tests for a node that fails while the cluster changes its engine, and returns with a different engine than the
+others.
+"""
 
 from __future__ import annotations
 
@@ -46,8 +48,8 @@ def test_a_node_that_returns_with_the_former_engine_finds_the_others(size: int) 
 
 def pair_that_does_not_wait() -> Life:
     life = Life("n1", "n2")
-    told = life.request_settings("n1", set_options(life.present_of("n1"), {"wait_for_all": "false"}))
-    assert told is not None and not told.rc
+    reply = life.request_settings("n1", set_options(life.present_of("n1"), {"wait_for_all": "false"}))
+    assert reply is not None and not reply.rc
     return life
 
 
@@ -61,7 +63,7 @@ def test_who_may_go_on_alone_looks_first_and_shoots_nobody() -> None:
     assert (fenced, set(life.engines.values())) == ([], {"corosync"})
 
 
-def test_who_may_go_on_alone_does_so_when_it_has_looked_once() -> None:
+def test_a_node_that_may_continue_alone_does_so_after_one_search() -> None:
     life = pair_that_does_not_wait()
     lost, other = life.change_engine()
     life.nodes[other].power_off()
@@ -76,8 +78,8 @@ def test_who_may_go_on_alone_does_so_when_it_has_looked_once() -> None:
 
 
 @pytest.mark.parametrize("size", [2, 3])
-def test_after_a_power_cut_in_the_midst_all_meet_again(size: int) -> None:
-    """Some have the next engine on their disks, the others do not."""
+def test_after_a_power_cut_during_the_change_all_nodes_meet_again(size: int) -> None:
+    """Some nodes have the new engine on disk, and the others do not."""
     life = Life(*[f"n{i + 1}" for i in range(size)])
     life.change_engine()
     life.world.run_until(life.world.now + SECOND // 10)
@@ -90,7 +92,7 @@ def test_after_a_power_cut_in_the_midst_all_meet_again(size: int) -> None:
     assert life.present_of("n1").engine == life.engines["n1"]
 
 
-def test_who_waits_for_a_node_that_is_off_keeps_its_engine_if_no_change_is_open() -> None:
+def test_a_node_that_waits_for_one_that_is_off_keeps_its_engine_if_no_change_is_pending() -> None:
     life = Life("n1", "n2")
     for node in life.nodes.values():
         node.power_off()
@@ -100,28 +102,30 @@ def test_who_waits_for_a_node_that_is_off_keeps_its_engine_if_no_change_is_open(
     assert life.nodes["n1"].engine_process.run_id == runs
 
 
-def test_that_a_change_is_open_is_forgotten_after_the_settings_are_kept(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A node that loses its power between the two would have the former engine, and would not look for the others."""
+def test_the_pending_change_is_cleared_only_after_the_settings_are_saved(monkeypatch: pytest.MonkeyPatch) -> None:
+    """In the other order, a node that loses power between the two would have the old engine and would not search for
+    the others.
+    """
     life, handle = Life("n1", "n2"), Manager.handle
-    told: dict[str, list[str]] = {name: [] for name in life.nodes}
+    history: dict[str, list[str]] = {name: [] for name in life.nodes}
 
     def noted(manager: Manager, event: ev.Outer, now: int) -> list[fx.Effect]:
         effects = handle(manager, event, now)
         for effect in effects:
             if isinstance(effect, fx.SaveSettings):
-                told[manager.configuration.node].append(f"kept {effect.agreed_settings.engine}")
+                history[manager.configuration.node].append(f"kept {effect.agreed_settings.engine}")
             elif isinstance(effect, fx.SwitchEngine):
-                told[manager.configuration.node].append("open" if effect.engine_change else "over")
+                history[manager.configuration.node].append("open" if effect.engine_change else "over")
         return effects
 
     monkeypatch.setattr(Manager, "handle", noted)
     life.send_settings_request("n1", msgspec.structs.replace(life.present_of("n1"), engine="corosync"))
-    life.until(lambda: all("over" in each and "kept corosync" in each for each in told.values()))
-    assert {tuple(each[-2:]) for each in told.values()} == {("kept corosync", "over")}
+    life.until(lambda: all("over" in steps and "kept corosync" in steps for steps in history.values()))
+    assert {tuple(steps[-2:]) for steps in history.values()} == {("kept corosync", "over")}
 
 
-def test_the_last_node_to_change_its_engine_keeps_what_it_runs() -> None:
-    """Its supervisor comes late, so for a moment it is alone on the former engine, without quorum."""
+def test_the_last_node_to_change_its_engine_keeps_its_services() -> None:
+    """Its supervisor acts late, so for a moment the node is alone on the old engine, without quorum."""
     life = Life("n1", "n2", "n3")
     life.until(lambda: life.owners("vip"))
     owners = life.owners("vip")
@@ -136,8 +140,8 @@ def test_the_last_node_to_change_its_engine_keeps_what_it_runs() -> None:
     assert life.is_calm() and set(life.engines.values()) == {"corosync"}
 
 
-def test_a_change_that_no_supervisor_makes_is_over_in_time() -> None:
-    """Whoever took it for open would keep what it runs after a later loss of quorum."""
+def test_a_change_that_no_supervisor_makes_times_out() -> None:
+    """A node that still considered the change pending would keep its services after a later loss of quorum."""
     life = Life("n1", "n2", "n3")
     for node in life.nodes.values():
         node._switch_engine = lambda wanted, run: None  # type: ignore[method-assign]

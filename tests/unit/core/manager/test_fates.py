@@ -1,4 +1,6 @@
-"""core/manager: what a client is told of its change when views, acknowledgements and disks come between."""
+"""Tests for the outcome that a client is told when view changes, late acknowledgements or disks interfere with its
+request.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +24,7 @@ from .requests_helpers import OPTION, change
 
 
 def test_a_change_that_only_its_own_node_has_is_not_told_as_done():
-    """n1 applies its change, the others never get it: n1 alone must not say that it was done, now or later."""
+    """n1 applies its change, but the others never get it. n1 alone must not report success, now or later."""
     nodes = Several(3)
     nodes.views((1, 2, 3))
     nodes.deaf = {"n2", "n3"}
@@ -41,8 +43,8 @@ def test_a_change_that_only_its_own_node_has_is_not_told_as_done():
     assert nodes.managers["n1"].state.cib.find_id("x") is None
 
 
-def test_a_change_that_survives_the_view_is_told_at_once():
-    """The answer was due in a view that ended before the acknowledgements came; the next view holds the change."""
+def test_a_change_that_survives_the_view_is_answered_at_once():
+    """The view ended before the acknowledgements arrived, and the next view has the change."""
     nodes = Several(3)
     nodes.views((1, 2, 3))
     nodes.deaf = {"n2", "n3"}
@@ -53,7 +55,9 @@ def test_a_change_that_survives_the_view_is_told_at_once():
 
 
 def test_a_step_asked_for_twice_counts_once():
-    """The same request id while the first is on its way: one step, and both clients are answered."""
+    """The same request id arrives while the first is in flight. There is one increment, and both clients are
+    answered.
+    """
     nodes = Several(3)
     nodes.views((1, 2, 3))
     step = protocol.AttributeSet(serial=1, request="s", name="a", value="++")
@@ -65,8 +69,8 @@ def test_a_step_asked_for_twice_counts_once():
     assert clients == {1, 2}
 
 
-def test_a_fencing_asked_for_again_is_answered_and_not_begun_again():
-    """The answer was lost: the same id once more gets the same answer, and nothing goes round in the log."""
+def test_a_repeated_fencing_request_is_answered_and_not_started_again():
+    """The reply was lost. The same id gets the same reply again, and nothing is submitted to the log."""
     nodes = Several(2, two_node=True)
     nodes.views((1, 2))
     ask = protocol.FenceNodeRequest(serial=1, request="f", target="n2", action="off", timeout_ms=20_000)
@@ -78,7 +82,7 @@ def test_a_fencing_asked_for_again_is_answered_and_not_begun_again():
 
 @pytest.mark.parametrize("action, rc", [("reboot", 0), ("off", 1)])
 def test_a_fencing_whose_target_boots_meanwhile_is_answered(action: str, rc: int) -> None:
-    """It was asked for while the view was forming; when that is done there is nothing left to fence."""
+    """The fencing was requested while the view was forming. Once it has formed, there is nothing left to fence."""
     nodes = Several(2, two_node=True)
     nodes.views((1, 2))
     nodes.deaf = {"n1"}
@@ -92,8 +96,8 @@ def test_a_fencing_whose_target_boots_meanwhile_is_answered(action: str, rc: int
     assert answer.rc == rc and has_message(answer.message, "refusals.booted-since", node="n2")
 
 
-def test_a_fencing_that_is_given_up_is_not_told_as_a_boot():
-    """The DC's own wish for the same took its place and was dropped: nobody has fenced n2, and it has not booted."""
+def test_an_abandoned_fencing_is_not_reported_as_a_reboot():
+    """The DC's own request for the same fencing replaced it and was dropped. n2 was neither fenced nor rebooted."""
     nodes = Several(2, two_node=True)
     nodes.views((1, 2))
     nodes.deaf = {"n1"}
@@ -130,7 +134,7 @@ def test_a_fencing_that_was_interrupted_before_it_began_never_begins() -> None:
     assert not nodes.managers["n1"].state.fences
 
 
-def test_who_gives_up_first_does_not_drop_the_fencing_that_others_wait_for() -> None:
+def test_the_first_client_to_give_up_does_not_drop_a_fencing_that_others_wait_for() -> None:
     nodes = Several(2, two_node=True)
     nodes.views((1, 2))
     nodes.deaf = {"n1"}
@@ -155,7 +159,7 @@ def test_a_node_asked_to_stop_while_the_view_changes_still_leaves():
     assert status.get_attribute(nodes.managers["n2"].state.cib, "n3", "shutdown") is not None
 
 
-def test_a_node_that_is_not_let_go_goes_when_the_shutdown_takes_too_long():
+def test_a_node_that_is_not_released_leaves_when_the_shutdown_takes_too_long():
     nodes = Several(3)
     nodes.views((1, 2, 3))
     option = OPTION.replace(b'name="x"', b'name="shutdown-escalation"').replace(b'value="1"', b'value="90s"')
@@ -171,7 +175,9 @@ def test_a_node_that_is_not_let_go_goes_when_the_shutdown_takes_too_long():
 
 
 def test_an_operators_word_that_comes_too_late_does_not_take_a_living_member_for_off():
-    """n3 was lost when its death was confirmed by hand; it is back, in the same boot, before the log has the word."""
+    """n3 was lost when it was confirmed off by hand. It returns in the same boot before the confirmation reaches the
+    log.
+    """
     nodes = Several(3)
     nodes.views((1, 2, 3))
     nodes.views((1, 2), (3,))
@@ -184,22 +190,23 @@ def test_an_operators_word_that_comes_too_late_does_not_take_a_living_member_for
     assert answer.rc != 0 and answer.said == say("refusals.is-back", node="n3")
 
 
-def test_a_manager_that_ends_begins_nothing_more() -> None:
-    begun = fx.ToEngine(request=group.LeaveRequest())
-    said = fx.Report(severity="notice", code="all-stopped", fields={})
+def test_an_exiting_manager_starts_nothing_more() -> None:
+    leave = fx.ToEngine(request=group.LeaveRequest())
+    report = fx.Report(severity="notice", code="all-stopped", fields={})
     end = fx.StopNode(mode="left", cause="asked to stop")
-    assert truncate_at_stop_node([begun, end, begun, said]) == [begun, end, said]
-    assert truncate_at_stop_node([begun, said]) == [begun, said]
+    assert truncate_at_stop_node([leave, end, leave, report]) == [leave, end, report]
+    assert truncate_at_stop_node([leave, report]) == [leave, report]
 
 
-def test_a_disk_that_does_not_answer_ends_the_manager():
-    """Else a member that never holds the state on disk would keep the others from deciding, for ever."""
+def test_a_hanging_disk_makes_the_manager_exit():
+    """Otherwise a member that never gets the state onto its disk would block the decisions of the others forever."""
     nodes = Several(3)
     nodes.disk_hangs = {"n3"}
     nodes.views((1, 2, 3))
     (timer,) = [e for e in nodes.effects["n3"] if isinstance(e, fx.SetTimer) and e.name == "replication-disk"]
     nodes.now = timer.at
-    nodes.give("n3", ev.TimerFired(name="replication-disk"))  # the answer may stand behind it: once more
+    # The disk's reply may be queued behind the timer, so it waits once more.
+    nodes.give("n3", ev.TimerFired(name="replication-disk"))
     assert not any(isinstance(effect, fx.StopNode) for effect in nodes.effects["n3"])
     nodes.now += SECOND
     nodes.give("n3", ev.TimerFired(name="replication-disk"))
@@ -210,8 +217,8 @@ def test_a_disk_that_does_not_answer_ends_the_manager():
 
 
 @pytest.mark.parametrize("cause", ["left", "overflow"])
-def test_a_change_that_the_engine_refuses_is_given_again_after_a_while(cause: str) -> None:
-    """An engine that has left, or is full, refuses whatever it is given at once: no loop between the two."""
+def test_a_change_that_the_engine_refuses_is_resubmitted_after_a_while(cause: str) -> None:
+    """An engine that has left or is full refuses everything at once, so an immediate retry would loop."""
     nodes = Several(3)
     nodes.views((1, 2, 3))
     nodes.give("n1", ev.Asked(client=1, uid=0, user="root", request=change(1, OPTION)))
@@ -233,7 +240,7 @@ def dampened(nodes: Several, value: str, delay_ms: int = 5_000) -> None:
 
 
 def timers_of_attributes(nodes: Several) -> list[str]:
-    """Let those that are set fire."""
+    """Fire the pending attribute timers of n1, and return their names."""
     timers: dict[str, None] = {}
     for effect in nodes.effects["n1"]:
         if isinstance(effect, fx.SetTimer) and effect.name.startswith("attribute:"):
@@ -251,18 +258,20 @@ def pingd(nodes: Several) -> set[str | None]:
 
 
 def test_a_dampened_attribute_is_not_lost_with_the_view():
-    """Its client was told that it is set, and the network that fails changes both."""
+    """The client was told that the attribute is set, and one network failure changes both the attribute and the
+    view.
+    """
     nodes = Several(3)
     nodes.views((1, 2, 3))
     dampened(nodes, "0")
-    timers_of_attributes(nodes)  # it is on its way
+    timers_of_attributes(nodes)  # the update is in flight
     nodes.views((1, 2, 3))
     timers_of_attributes(nodes)
     nodes.run()
     assert pingd(nodes) == {"0"}
 
 
-def test_what_is_set_at_once_is_not_undone_by_what_was_dampened_before():
+def test_an_immediate_update_is_not_undone_by_an_earlier_dampened_one():
     nodes = Several(3)
     nodes.views((1, 2, 3))
     dampened(nodes, "0")
@@ -272,7 +281,7 @@ def test_what_is_set_at_once_is_not_undone_by_what_was_dampened_before():
     assert pingd(nodes) == {"100"}
 
 
-def test_an_attribute_for_which_there_was_no_room_is_said_again_unless_a_newer_value_waits():
+def test_an_attribute_refused_by_a_full_queue_is_resubmitted_unless_a_newer_value_waits():
     attributes = AttributeDampener()
     first, newer = (entries.AttributeUpdate(request=value, node="n1", name="pingd", value=value) for value in "12")
     (timer,) = attributes.on_lost(first, 0, is_queue_full=True)

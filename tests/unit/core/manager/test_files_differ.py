@@ -1,4 +1,6 @@
-"""Nodes whose quorate.toml differ in who counts, before anything was agreed: each could find a majority without the other."""
+"""Tests for nodes whose quorate.toml files list different voters before any settings were agreed. Each could find a
+majority without the other.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +23,7 @@ PAIR, THREE = (AgreedSettings.from_settings(initial_settings(names)) for names i
 
 
 class Edited(AdministeredCluster):
-    """n1 knows a third node, n2 does not."""
+    """A cluster in which n1 knows a third node and n2 does not."""
 
     def __init__(self) -> None:
         super().__init__(World(1), ["n1", "n2"])
@@ -44,7 +46,7 @@ class Edited(AdministeredCluster):
         return manager
 
     def told(self, name: str) -> str:
-        return " ".join(each.for_client.text for each in self.manager(name).waiting_for.current_waits(self.world.now))
+        return " ".join(wait.for_client.text for wait in self.manager(name).waiting_for.current_waits(self.world.now))
 
     def restart(self, name: str) -> None:
         self.nodes[name].ask_to_stop()
@@ -52,7 +54,7 @@ class Edited(AdministeredCluster):
         self.nodes[name].start_software()
 
 
-def test_they_have_no_rights_together_and_say_what_differs() -> None:
+def test_the_nodes_have_no_rights_together_and_report_the_difference() -> None:
     cluster = Edited()
     cluster.pass_time(60)
     for name in ("n1", "n2"):
@@ -69,7 +71,7 @@ def test_they_have_no_rights_together_and_say_what_differs() -> None:
     assert "in the quorate.toml of n1 node n3 is added" in cluster.told("n2")
 
 
-def test_neither_side_has_rights_when_they_lose_each_other() -> None:
+def test_neither_partition_has_rights_when_the_nodes_lose_each_other() -> None:
     cluster = Edited()
     cluster.pass_time(30)
     cluster.add_machine("n3", THREE)
@@ -85,7 +87,7 @@ def test_neither_side_has_rights_when_they_lose_each_other() -> None:
     assert "stonith_admin --confirm n2" in cluster.told("n1")
 
 
-def test_it_is_over_when_the_file_is_mended() -> None:
+def test_the_conflict_ends_when_the_file_is_fixed() -> None:
     cluster = Edited()
     cluster.pass_time(30)
     cluster.edit_settings_file("n1", PAIR)
@@ -98,7 +100,7 @@ def test_it_is_over_when_the_file_is_mended() -> None:
     cluster.until(lambda: not idle.busy_reason(cluster) and len(cluster.owners("vip")) == 1)
 
 
-def test_a_command_to_stop_is_obeyed_though_nobody_can_let_the_node_go() -> None:
+def test_a_stop_command_is_obeyed_although_nobody_can_release_the_node() -> None:
     """`quorate stop` asks the manager, on the node itself or on another."""
     for asked in ("n1", "n2"):
         cluster = Edited()
@@ -116,7 +118,7 @@ def test_links_and_times_give_no_right_and_may_differ() -> None:
     cluster.until(lambda: len(cluster.owners("vip")) == 1)
 
 
-def test_what_runs_runs_on() -> None:
+def test_running_services_keep_running() -> None:
     presences = {"n1": Presence.ONLINE, "n2": Presence.ONLINE}
     known = QuorumFacts(
         presences=presences,
@@ -136,8 +138,8 @@ def test_what_runs_runs_on() -> None:
     )
 
 
-def test_who_has_never_met_the_others_waits_for_them() -> None:
-    """By its own list it would have a majority, and so have they by theirs."""
+def test_a_node_that_has_never_met_the_others_waits_for_them() -> None:
+    """It would have a majority by its own node list, and so would the others by theirs."""
     cluster = Edited()
     cluster.network.partition([1, 3], [2])
     cluster.on_network_changed()

@@ -1,4 +1,4 @@
-"""The cluster software of a node ends and is started again while the machine stays on."""
+"""Tests for a node whose cluster software is stopped and started again while the machine stays up."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from quorate.simulation.world import World
 from .settings_helpers import Life
 
 
-def test_what_was_stopped_at_the_end_is_not_taken_for_running_at_the_next_start() -> None:
-    """Else a node that finds no quorum reboots because of a service that it does not have."""
+def test_a_service_stopped_at_shutdown_does_not_count_as_running_at_the_next_start() -> None:
+    """Otherwise a node that finds no quorum reboots because of a service that it is not running."""
     life = AdministeredCluster(World(1), ["n1", "n2"])
     assert life.wait_until_idle()
     owner = life.nodes[life.owners("vip")[0]]
@@ -24,16 +24,18 @@ def test_what_was_stopped_at_the_end_is_not_taken_for_running_at_the_next_start(
 
 
 def test_a_node_that_was_removed_is_not_started_again() -> None:
-    """As `kept_settings.with_agreed` refuses it on a real node."""
+    """On a real node, `kept_settings.with_agreed` refuses the start."""
     life = Life("n1", "n2", "n3")
     gone = life.nodes["n3"]
     gone.ask_to_stop()
     life.until(
-        lambda: gone.has_departed and not any(each.is_member for each in life.tell("n1").nodes if each.node == "n3")
+        lambda: (
+            gone.has_departed and not any(member.is_member for member in life.tell("n1").nodes if member.node == "n3")
+        )
     )
-    told = life.tell("n1", remove_node(life.holds(), "n3"))
-    assert told.rc == 0 and told.agreed is not None
-    gone.machine.disk.settings = told.agreed  # it was there when that was agreed
+    reply = life.tell("n1", remove_node(life.holds(), "n3"))
+    assert reply.rc == 0 and reply.agreed is not None
+    gone.machine.disk.settings = reply.agreed  # as if it had been online when that was agreed
     gone.start_software()
     life.world.run_until(life.world.now + 5 * SECOND)
     assert gone.manager is None and gone.has_departed

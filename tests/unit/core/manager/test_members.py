@@ -1,4 +1,6 @@
-"""Which nodes the configuration has: members always; one that was taken out no longer, and nobody fences it for that."""
+"""Tests for the nodes in the configuration: members are always listed, and a removed node is dropped without being
+fenced.
+"""
 
 from __future__ import annotations
 
@@ -12,12 +14,12 @@ from .requests_helpers import change
 
 
 def configured(nodes: Several, name: str = "n1") -> list[tuple[str | None, str | None]]:
-    found = nodes.managers[name].state.cib.configuration.iterfind("nodes/node")
-    return [(node.get("id"), node.get("uname")) for node in found]
+    elements = nodes.managers[name].state.cib.configuration.iterfind("nodes/node")
+    return [(node.get("id"), node.get("uname")) for node in elements]
 
 
 def without_third() -> Several:
-    """Three nodes; the third is off by the operator's word."""
+    """Return three nodes, the third of which the operator has confirmed to be off."""
     nodes = Several(3)
     nodes.views((1, 2, 3))
     nodes.views((1, 2))
@@ -25,7 +27,7 @@ def without_third() -> Several:
     return nodes
 
 
-def test_a_node_that_is_taken_out_is_neither_fenced_nor_waited_for() -> None:
+def test_a_removed_node_is_neither_fenced_nor_waited_for() -> None:
     nodes = without_third()
     assert nodes.ask("n2", protocol.NodeRemovalRequest(serial=2, request="r", node="n3")).rc == 0
     assert configured(nodes) == configured(nodes, "n2") == [("1", "n1"), ("2", "n2")]
@@ -34,18 +36,22 @@ def test_a_node_that_is_taken_out_is_neither_fenced_nor_waited_for() -> None:
     assert [node.name for node in unpack(manager.state.cib.root, 0).nodes] == ["n1", "n2"]  # nothing is left to fence
 
 
-def test_a_lost_node_is_not_taken_out_and_an_unknown_one_is_told() -> None:
+def test_a_lost_node_is_not_removed_and_an_unknown_one_is_reported() -> None:
     nodes = Several(3)
     nodes.views((1, 2, 3))
     nodes.views((1, 2))
     lost = nodes.ask("n1", protocol.NodeRemovalRequest(serial=1, request="r", node="n3"))
-    assert (lost.rc, lost.said, lost.message) == (107, said := say("refusals.may-be-on", node="n3"), in_words(said))
+    assert (lost.rc, lost.said, lost.message) == (
+        107,
+        message := say("refusals.may-be-on", node="n3"),
+        in_words(message),
+    )
     unknown = nodes.ask("n1", protocol.NodeRemovalRequest(serial=2, request="s", node="n4"))
     assert (unknown.rc, unknown.said) == (105, say("refusals.no-node", node="n4"))
     assert len(configured(nodes)) == 3
 
 
-def test_a_member_that_the_configuration_does_not_have_gets_its_place_there() -> None:
+def test_a_member_that_is_missing_from_the_configuration_is_added() -> None:
     nodes = without_third()
     nodes.ask("n1", protocol.NodeRemovalRequest(serial=2, request="r", node="n3"))
     nodes.boot("n3", "another boot")

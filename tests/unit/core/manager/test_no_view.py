@@ -1,4 +1,4 @@
-"""When a node without a view stops what it runs."""
+"""Tests for when a node without a view stops its services."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from quorate.simulation.campaigns.life.cluster import AdministeredCluster
 from quorate.simulation.world import World
 
 
-def test_an_engine_that_ends_again_and_again_gives_no_new_time() -> None:
-    """The others wait for its node from the first end on."""
+def test_an_engine_that_exits_repeatedly_does_not_extend_the_deadline() -> None:
+    """The other nodes count their wait for this node from the first exit."""
     life = AdministeredCluster(World(1), ["n1", "n2"])
     assert life.wait_until_idle()
     owner = life.nodes[life.owners("vip")[0]]
-    owner.engine_process.is_alive = False  # nothing more comes from it
+    owner.engine_process.is_alive = False  # it sends no more events
     began = life.world.now
     for _ in range(3):
         owner.on_engine_event(group.EngineDied(cause="killed"))

@@ -1,4 +1,4 @@
-"""Options of the cluster: each has a reader, and all readers come to the same value, however it is spelt."""
+"""Tests that every cluster option has a reader, and that all readers get the same value however it is spelt."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ from .arbitration_inputs_helpers import WithArbiters
 
 SOURCE = Path(quorate.__file__).parent
 COPIES = SOURCE / "core/scheduler/facts/options.py"
-NOON = 1_800_000_000  # some wall second
+NOON = 1_800_000_000  # an arbitrary wall-clock time
 
 
 def cib_with(name: str, value: str, rule: str = "") -> Cib:
@@ -46,14 +46,14 @@ def cib_with(name: str, value: str, rule: str = "") -> Cib:
 
 
 def read_everywhere(cib: Cib, now: int = NOON) -> ClusterOptions:
-    """What the scheduler, the controller and fencing go by; they must be one."""
+    """Return the options, after checking that the scheduler, the controller and the fencer all read the same."""
     state = ReplicatedState(cib=cib)
     controller, fencer = Controller("n1", grace_ms=1, token_ms=1, fencer=Fencer("n1")), Fencer("n1")
     controller._wall.set(now, 0)
     fencer._wall.set(now, 0)
-    found = options_at(cib, now)
-    assert controller.options(state) == fencer._options(state) == unpack(cib.copy().root, now).options == found
-    return found
+    options = options_at(cib, now)
+    assert controller.options(state) == fencer._options(state) == unpack(cib.copy().root, now).options == options
+    return options
 
 
 ODD = {
@@ -84,11 +84,11 @@ def test_all_readers_agree_however_it_is_spelt(option: Option) -> None:
 
 
 @given(st.sampled_from(CLUSTER_OPTIONS), st.text(st.characters(codec="ascii", exclude_categories=["Cc"]), max_size=8))
-def test_whatever_is_written_is_a_value_or_the_default(option: Option, text: str) -> None:
-    found = read_everywhere(cib_with(option.name, text))
+def test_any_text_gives_a_valid_value_or_the_default(option: Option, text: str) -> None:
+    options = read_everywhere(cib_with(option.name, text))
     assert all(
-        getattr(found, name) == getattr(DEFAULT_CLUSTER_OPTIONS, name)
-        for name in found.__struct_fields__
+        getattr(options, name) == getattr(DEFAULT_CLUSTER_OPTIONS, name)
+        for name in options.__struct_fields__
         if name != field_name(option)
     )
 
@@ -105,12 +105,12 @@ def test_whatever_is_written_is_a_value_or_the_default(option: Option, text: str
         ("cluster-recheck-interval", "soon", "cluster_recheck_interval_ms", 900_000),
     ],
 )
-def test_what_pacemaker_makes_of_it(name: str, text: str, field: str, value: object) -> None:
-    """As crm_simulate and crm_verify of Pacemaker 2.1.5 take them."""
+def test_values_are_read_as_pacemaker_reads_them(name: str, text: str, field: str, value: object) -> None:
+    """The expected values are those of crm_simulate and crm_verify in Pacemaker 2.1.5."""
     assert getattr(read_everywhere(cib_with(name, text)), field) == value
 
 
-def test_options_under_a_date_count_everywhere_and_only_then() -> None:
+def test_options_under_a_date_rule_apply_everywhere_and_only_at_that_time() -> None:
     until = '<rule id="r" score="INFINITY"><date_expression id="e" operation="lt" end="2027-01-15 08:00:00Z"/></rule>'
     cib = cib_with("maintenance-mode", "true", until)
     assert read_everywhere(cib, NOON - 1).maintenance_mode
@@ -123,7 +123,9 @@ _OPTIONS = re.compile(r"(^|[._])options(_at)?(\(.*\))?$")
 
 @cache
 def attributes_read() -> tuple[frozenset[str], frozenset[str]]:
-    """Fields that are read of something called options, and copies of them that are read; the tables and mere copies aside."""
+    """Return the option fields that the source reads from something called options, and the copies of them that it
+    reads. The option tables and the copying itself do not count.
+    """
     fields, copies = set(ClusterOptions.__struct_fields__), set(copied().values())
     mention = re.compile(rf"\.(?:{'|'.join(sorted(fields | copies))})\b")
     of_options, of_anything = set(), set()
@@ -135,7 +137,7 @@ def attributes_read() -> tuple[frozenset[str], frozenset[str]]:
             continue
         tree = ast.parse(text)
         if path == COPIES:
-            tree.body = [each for each in tree.body if getattr(each, "name", "") != "decode"]
+            tree.body = [statement for statement in tree.body if getattr(statement, "name", "") != "decode"]
         for node in ast.walk(tree):
             if isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Load):
                 if node.attr in copies:
@@ -147,15 +149,15 @@ def attributes_read() -> tuple[frozenset[str], frozenset[str]]:
 
 @cache
 def copied() -> dict[str, str]:
-    """Of each option that the scheduler copies into its working set, the name there."""
+    """Map each option that the scheduler copies into its working set to its name there."""
     tree = ast.parse(COPIES.read_text())
-    found = {}
+    copies = {}
     for node in ast.walk(tree):
         if isinstance(node, ast.Assign) and isinstance(node.targets[0], ast.Attribute):
             for part in ast.walk(node.value):
                 if isinstance(part, ast.Attribute) and ast.unparse(part.value) == "options":
-                    found.setdefault(part.attr, node.targets[0].attr)
-    return found
+                    copies.setdefault(part.attr, node.targets[0].attr)
+    return copies
 
 
 @pytest.mark.parametrize("option", CLUSTER_OPTIONS, ids=lambda option: option.name)
@@ -175,9 +177,11 @@ def test_each_row_is_a_field() -> None:
     assert not left, "these fields of ClusterOptions have no row in src/quorate/model/options/cluster.py"
 
 
-def test_a_misspelt_switch_does_not_take_fencing_away() -> None:
-    """With a lock arbiter and no watchdog: time is no proof while fencing is on, and `ture` leaves it on."""
-    lapses = {}
+def test_a_misspelt_boolean_does_not_disable_fencing() -> None:
+    """The cluster has a lock arbiter and no watchdog. Waiting proves nothing while fencing is enabled, and `ture`
+    leaves it enabled.
+    """
+    waiting_nodes = {}
     for value in ("ture", "true", "false"):
         nodes = WithArbiters(Arbiter(name="lock", kind="lock"))
         nodes.feeders = {"n1": 0, "n2": 0}
@@ -193,14 +197,14 @@ def test_a_misspelt_switch_does_not_take_fencing_away() -> None:
         nodes.views((1,), (2,))
         nodes.later(600)
         assert nodes.rights("n1").may_fence
-        lapses[value] = [name for name, _ in nodes.managers["n1"].situation.self_fence_waits_ms]
-    assert lapses == {"ture": [], "true": [], "false": ["n2"]}
+        waiting_nodes[value] = [name for name, _ in nodes.managers["n1"].situation.self_fence_waits_ms]
+    assert waiting_nodes == {"ture": [], "true": [], "false": ["n2"]}
 
 
-def test_a_date_turns_an_option_though_nothing_else_happens() -> None:
+def test_a_date_rule_changes_an_option_without_any_other_event() -> None:
     nodes = WithArbiters(Arbiter(name="lock", kind="lock"))
     nodes.views((1, 2))
-    wall = 1_700_000_000  # when these nodes began
+    wall = 1_700_000_000  # when these nodes started
     end = format_utc_moment(wall + 60)
     xml = (
         '<crm_config><cluster_property_set id="tonight" score="5"><rule id="r" score="INFINITY"><date_expression id="e" '
@@ -226,7 +230,7 @@ def test_a_date_turns_an_option_though_nothing_else_happens() -> None:
         nodes.now -= 60 * SECOND
 
 
-def test_the_same_second_in_two_zones_is_read_apart() -> None:
+def test_the_same_second_in_two_time_zones_is_read_differently() -> None:
     rule = '<rule id="r" score="0"><date_expression id="e" operation="lt" end="2027-01-15 09:00:00"/></rule>'
     cib = cib_with("maintenance-mode", "true", rule)
     east = LocalTime(NOON, fixed_zone(2 * 3600))  # 10 o'clock there, 8 o'clock in UTC

@@ -1,4 +1,4 @@
-"""A user who may write the section `nodes` cannot fence or stop a node by a permanent attribute."""
+"""Tests that a user who may write the `nodes` section cannot fence or stop a node through a permanent attribute."""
 
 import pytest
 
@@ -29,7 +29,7 @@ def change(node, section, xml, user="root"):
         ('id="a" name="standby" value="on"', False),
     ],
 )
-def test_an_order_among_the_permanent_attributes_is_refused(pair, is_refused):
+def test_a_command_among_the_permanent_attributes_is_refused(pair, is_refused):
     node = ManagerRig("n1")
     node.form()
     for section, xml in (("rsc_defaults", DEFAULTS), ("acls", ACLS), ("crm_config", OPTIONS)):

@@ -1,4 +1,4 @@
-"""How managers state their promises to self-fence, and by which promise they wait for a lost node."""
+"""Tests for how managers state their promises to self-fence, and which promise sets the wait for a lost node."""
 
 from quorate.core import effects as fx
 from quorate.core import events as ev

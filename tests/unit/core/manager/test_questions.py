@@ -1,4 +1,4 @@
-"""What only a person can decide, in the status; and what is told to who follows the cluster."""
+"""Tests for pending operator decisions in the status, and for the notifications to clients that follow the cluster."""
 
 from __future__ import annotations
 
@@ -23,13 +23,13 @@ def status(nodes: Several, name: str = "n1") -> protocol.StatusReply:
 
 
 def told(nodes: Several, name: str = "n1") -> list[protocol.ChangeNotification]:
-    """Since it was asked last."""
-    found = [each for each in nodes.answers[name] if isinstance(each, protocol.ChangeNotification)]
+    """Return the change notifications since the last call."""
+    notifications = [answer for answer in nodes.answers[name] if isinstance(answer, protocol.ChangeNotification)]
     nodes.answers[name] = []
-    return found
+    return notifications
 
 
-def test_a_postponed_takeover_is_a_question_until_a_person_has_said_now() -> None:
+def test_a_postponed_failover_is_a_question_until_an_operator_says_now() -> None:
     nodes = WithArbiters(PERSON, count=3)
     nodes.views((1, 2, 3))
     assert status(nodes).pending_decisions == ()
@@ -46,12 +46,12 @@ def test_a_postponed_takeover_is_a_question_until_a_person_has_said_now() -> Non
             serial=1, request=word, node="n3", decision=word, boot_id=question.boot_id, loss_number=question.loss_number
         )
         assert nodes.ask("n1", request).rc == 0
-        assert tuple(word for each in status(nodes).pending_decisions for word in each.choices) == left
+        assert tuple(word for decision in status(nodes).pending_decisions for word in decision.choices) == left
 
 
 def takeover(nodes: Several) -> str:
-    (found,) = [each for each in status(nodes).wait_reasons if each.code == "takeover"]
-    return found.text
+    (reason,) = [candidate for candidate in status(nodes).wait_reasons if candidate.code == "takeover"]
+    return reason.text
 
 
 def test_only_a_wait_that_ends_by_itself_is_called_one() -> None:
@@ -75,7 +75,7 @@ def test_only_a_wait_that_ends_by_itself_is_called_one() -> None:
     assert has_message(takeover(asked), "manager.takeover-refused") and "takeover now n3" in takeover(asked)
 
 
-def test_a_takeover_that_comes_by_itself_says_when_and_always_the_same() -> None:
+def test_an_automatic_failover_reports_a_stable_time() -> None:
     nodes = WithArbiters(DELAY, count=3)
     nodes.views((1, 2, 3))
     nodes.views((1, 2), (3,))
@@ -103,7 +103,10 @@ def test_whether_a_node_is_off_is_asked_when_the_cluster_has_waited_for_it() -> 
 def test_arbiters_are_in_the_status() -> None:
     nodes = WithArbiters(LOCK, PERSON)
     nodes.views((1, 2))
-    assert [(each.name, each.granted) for each in status(nodes).arbiters] == [("lock", False), ("person", True)]
+    assert [(arbiter.name, arbiter.granted) for arbiter in status(nodes).arbiters] == [
+        ("lock", False),
+        ("person", True),
+    ]
     nodes.words = {("n2", "lock"): Verdict.HELD}
     nodes.views((1,), (2,))
     lock, person = status(nodes).arbiters
@@ -111,11 +114,11 @@ def test_arbiters_are_in_the_status() -> None:
     assert not person.granted and person.detail == "postpones the failover of n2"
 
 
-def test_who_follows_the_cluster_hears_of_what_no_version_counts() -> None:
+def test_subscribers_are_notified_of_changes_that_no_version_counts() -> None:
     nodes = WithArbiters(LOCK, PERSON)
     nodes.views((1, 2))
     nodes.ask("n1", protocol.SubscribeRequest(serial=1))
-    assert len(told(nodes)) == 1  # how it stands
+    assert len(told(nodes)) == 1  # the initial state
     nodes.give("n1", ev.FromEngine(event=group.LinkChanged(peer=2, link="net0", up=False, cause="silent")))
     (changed,) = told(nodes)
     nodes.give("n1", ev.TimerFired(name="request-deadline"))
@@ -131,7 +134,7 @@ def test_who_follows_the_cluster_hears_of_what_no_version_counts() -> None:
     assert not any(isinstance(effect, fx.StopNode) for effect in nodes.effects["n1"])
 
 
-def test_a_moment_keeps_its_second() -> None:
+def test_a_point_in_time_always_maps_to_the_same_second() -> None:
     moments = WallTimeConverter()
     assert moments.wall_time_of(5 * SECOND, 7 * SECOND, 100) == 98
     assert moments.wall_time_of(5 * SECOND, 8 * SECOND, 100) == 98

@@ -1,4 +1,6 @@
-"""The roles of docs/access.md: what each must not allow. And what the lists of earlier releases allow, which said more than was meant."""
+"""Tests for what each role in docs/access.md must not allow, and for what the broader ACLs of earlier releases
+allow.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +20,7 @@ from tests.recipes import HARM, PROMISED, READER, history, options, reader, reci
 from .rig import ManagerRig
 
 START, START_WEB, STANDBY, CLEAN_WEB, CLEAN_ALL = recipes()
-FORMER = {  # as the page of the last release had them
+FORMER = {  # as documented in the previous release
     "olga": ["write", "xpath://lrm_resource[@id='web']", "write", "xpath://nvpair[contains(@name,'-web#')]"],
     "ivan": ["write", "xpath://lrm_resource", "write", "xpath://transient_attributes//nvpair"],
 }
@@ -48,7 +50,7 @@ ALLOWED = {
 
 @pytest.fixture(scope="module")
 def lists(tmp_path_factory: pytest.TempPathFactory) -> str:
-    """Made by the crm shell from the words of the page."""
+    """Return the ACLs that the crm shell creates from the documented commands."""
     file = tmp_path_factory.mktemp("acls") / "cib.xml"
     file.write_bytes(Cib.empty().serialize())
 
@@ -62,9 +64,9 @@ def lists(tmp_path_factory: pytest.TempPathFactory) -> str:
     for name, words in ROLES.items():
         crm("role", f"r-{name}", *words)
         crm("acl_target", name, READER, f"r-{name}")
-    found = Cib.parse(file.read_bytes()).section("acls")
-    assert found is not None
-    return etree.tostring(found, encoding="unicode", with_tail=False)
+    section = Cib.parse(file.read_bytes()).section("acls")
+    assert section is not None
+    return etree.tostring(section, encoding="unicode", with_tail=False)
 
 
 SWITCH = options('<nvpair id="e" name="enable-acl" value="true"/><nvpair id="s" name="stonith-enabled" value="false"/>')
@@ -75,15 +77,15 @@ RESOURCES = (
 
 @pytest.fixture
 def node(lists: bytes) -> ManagerRig:
-    made = ManagerRig()
-    made.form()
+    rig = ManagerRig()
+    rig.form()
     for section, xml in ("acls", lists), ("resources", RESOURCES), ("crm_config", SWITCH):
-        assert change(made, "root", section, xml, key=section).rc == 0
+        assert change(rig, "root", section, xml, key=section).rc == 0
     for key, resource in enumerate(("web", "db")):
         failed = history(resource, record(resource, 1) + record(resource, 1, "last_failure_0"))
-        assert change(made, "root", "status", failed, key=f"failed-{key}").rc == 0
-        assert change(made, "root", "status", transient(f"fail-count-{resource}#start_0"), key=f"count-{key}").rc == 0
-    return made
+        assert change(rig, "root", "status", failed, key=f"failed-{key}").rc == 0
+        assert change(rig, "root", "status", transient(f"fail-count-{resource}#start_0"), key=f"count-{key}").rc == 0
+    return rig
 
 
 def change(node: ManagerRig, user: str, section: str, xml: str, *, key: str = "k", kind: str = "modify") -> Any:
@@ -110,7 +112,9 @@ def test_a_role_allows_what_it_says_and_nothing_else(node: ManagerRig, user: str
 @pytest.mark.parametrize(
     ("user", "all_of_them"), [("webcleaner", False), ("cleaner", True), ("olga", False), ("ivan", True)]
 )
-def test_who_may_clean_up_deletes_failures_with_the_history(node: ManagerRig, user: str, all_of_them: bool) -> None:
+def test_a_user_who_may_clean_up_deletes_failures_with_the_history(
+    node: ManagerRig, user: str, all_of_them: bool
+) -> None:
     def left() -> set[str]:
         counts = node.manager.state.cib.status.iterfind("node_state/transient_attributes//nvpair")
         return {each.get("name", "") for each in counts}
@@ -134,12 +138,12 @@ def test_a_whole_history_can_be_deleted_by_hand_and_a_part_of_it_cannot(node: Ma
     assert change(node, user, "status", '<lrm_resource id="web"/>', key="whole", kind="delete").rc == 0
 
 
-def test_who_may_write_the_resources_is_not_held_up(node: ManagerRig) -> None:
+def test_a_user_who_may_write_the_resources_is_not_restricted_in_that(node: ManagerRig) -> None:
     assert change(node, "root-like", "status", transient("standby", "on")).rc == 0
 
 
 def test_a_reader_sees_no_secret(lists: str) -> None:
-    """Every name that `crm configure show` masks."""
+    """This covers every name that `crm configure show` masks."""
     names = {
         pattern.replace("[ _.-]", "_").replace("[_.-]", "_").replace("*", star)
         for pattern in SECRET_NAME_PATTERNS

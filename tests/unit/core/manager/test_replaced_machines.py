@@ -1,4 +1,4 @@
-"""Another machine or name takes the place of a node, once the former one may be taken for gone."""
+"""Tests for replacing a node with another machine or name, which is allowed once the old one is known to be gone."""
 
 from __future__ import annotations
 
@@ -49,14 +49,14 @@ def stopped() -> Life:
 
 def sees(life: Life, *signs: SignOfLife) -> None:
     serial, request = life.new_request("signs")
-    said = protocol.AttributeSet(
+    update = protocol.AttributeSet(
         serial=serial, request=request, name=SIGNS_OF_LIFE_ATTRIBUTE, value=encode_signs(signs), private=True
     )
-    life.ask("n2", said, lambda answer: None)
+    life.ask("n2", update, lambda answer: None)
     life.world.run_until(life.world.now + SECOND)
 
 
-def test_a_node_that_has_stopped_may_be_replaced_and_nothing_changes_by_that() -> None:
+def test_a_stopped_node_may_be_replaced_without_side_effects() -> None:
     life = stopped()
     before = life.present_of("n1")
     assert replaced(life).rc == 0
@@ -64,24 +64,24 @@ def test_a_node_that_has_stopped_may_be_replaced_and_nothing_changes_by_that() -
 
 
 def test_a_member_is_not_replaced() -> None:
-    told = replaced(Life("n1", "n2", "n3"))
-    assert told.rc == 107 and has_message(told.message, "refusals.node-runs")
+    reply = replaced(Life("n1", "n2", "n3"))
+    assert reply.rc == 107 and has_message(reply.message, "refusals.node-runs")
 
 
 @pytest.mark.parametrize("force", [False, True])
-def test_a_lost_node_that_may_serve_is_not_replaced_by_any_force(force: bool) -> None:
-    """The first boot of the new machine would set its services free."""
+def test_a_lost_node_that_may_be_serving_is_not_replaced_even_by_force(force: bool) -> None:
+    """The first boot of the new machine would release the old one's services for failover."""
     life = Life("n1", "n2", "n3")
     life.fence_device.fail_probability = 1.0
     life.network.partition([1, 2], [3])
     life.on_network_changed()
     life.until(lambda: presence(life) is Presence.LOST)
-    told = replaced(life, force=force)
-    assert told.rc == 107 and has_message(told.message, "refusals.node-may-act", node="n3")
+    reply = replaced(life, force=force)
+    assert reply.rc == 107 and has_message(reply.message, "refusals.node-may-act", node="n3")
 
 
 @pytest.mark.parametrize("how", ["replaced", "replaced by one with another address", "renamed"])
-def test_a_node_that_lives_outside_the_cluster_keeps_its_place(how: str) -> None:
+def test_a_node_that_is_alive_outside_the_cluster_is_not_replaced(how: str) -> None:
     life = stopped()
     sees(life, KEY)
     agreed = life.present_of("n1")
@@ -90,22 +90,22 @@ def test_a_node_that_lives_outside_the_cluster_keeps_its_place(how: str) -> None
     )
     name = "" if how == "renamed" else "n3"
     began = life.world.now
-    told = asked(life, following, replaces=name)
+    reply = asked(life, following, replaces=name)
     assert (
-        told.rc == 107
-        and has_message(told.message, "answers.alive-unless-forced", node="n3")
-        and "--force" in told.message
+        reply.rc == 107
+        and has_message(reply.message, "answers.alive-unless-forced", node="n3")
+        and "--force" in reply.message
     )
     assert life.world.now - began >= HOLD_NS
     assert asked(life, following, replaces=name, force=True).rc == 0
     assert msgspec.structs.replace(life.present_of("n1"), epoch=agreed.epoch).is_equivalent(following)
 
 
-def test_a_living_node_is_not_given_another_id() -> None:
-    """That removes it, and takes in one that has its name."""
+def test_a_live_node_is_not_given_another_id() -> None:
+    """That would remove the node and add another one with the same name."""
     life = stopped()
     sees(life, KEY)
     present = life.present_of("n1")
     nodes = tuple(msgspec.structs.replace(node, id=9) if node.name == "n3" else node for node in present.nodes)
-    told = asked(life, msgspec.structs.replace(present, nodes=nodes))
-    assert told.rc == 107 and has_message(told.message, "refusals.alive-no-removal", node="n3")
+    reply = asked(life, msgspec.structs.replace(present, nodes=nodes))
+    assert reply.rc == 107 and has_message(reply.message, "refusals.alive-no-removal", node="n3")

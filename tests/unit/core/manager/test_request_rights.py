@@ -1,4 +1,4 @@
-"""The table of docs/access.md: each request is asked by each role, and the answer is what the table says."""
+"""Tests the table in docs/access.md: each role sends each request, and the answer must match the table."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ LISTS = b"""<acls><acl_role id="reader"><acl_permission id="r" kind="read" xpath
 </acl_role><acl_role id="operator"><acl_permission id="w" kind="write" xpath="//nvpair[@name='batch-limit']"/></acl_role>
 <acl_target id="rita"><role id="reader"/></acl_target>
 <acl_target id="olga"><role id="reader"/><role id="operator"/></acl_target></acls>"""
-USERS = ("root", "maria", "rita", "olga")  # maria: while the lists are off
+USERS = ("root", "maria", "rita", "olga")  # maria asks while ACLs are disabled
 
 
 def cluster(user: str) -> ManagerRig:
@@ -47,13 +47,13 @@ def test_every_request_has_a_row_and_the_page_is_current() -> None:
 def test_the_manager_grants_what_the_table_says(row: RequestRights) -> None:
     for user, words in zip(USERS, format_grants(row), strict=False):
         if row.request is protocol.SettingsChange and words == "yes":
-            continue  # tests/unit/model/settings asks it
+            continue  # covered in tests/unit/model/settings
         answer = cluster(user).ask(example(row.request), user=user)
         refused = getattr(answer, "rc", 0) == 4
         assert refused == (words == Share.NOTHING.value), (user, words, answer)
 
 
-def test_what_is_shared_by_the_lists_ends_where_they_end() -> None:
+def test_access_that_follows_the_acls_is_limited_by_them() -> None:
     node = cluster("olga")
     for user in ("rita", "olga"):
         assert b"<acls" not in node.ask(protocol.CibQuery(serial=1), user=user).data
@@ -61,7 +61,7 @@ def test_what_is_shared_by_the_lists_ends_where_they_end() -> None:
     assert node.ask(change(3, OPTION.format("stop-all-resources", "true").encode()), user="olga").rc == 4
 
 
-def test_other_users_are_let_in_for_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_other_users_are_allowed_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ipc, "peer_of", lambda connection: (os.getpid(), 4_711, 4_711))
     monkeypatch.setattr(ipc, "is_in_group", lambda *_: False)
     assert {format_grants(row)[4] for row in REQUEST_RIGHTS} == {"no"}

@@ -1,4 +1,4 @@
-"""core/manager: one manager alone, asked by clients."""
+"""Tests for client requests to a single manager."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def test_a_change_is_answered_with_its_version_and_remembered():
     assert fate.data == {"known": True, "rc": 0, "message": ""}
 
 
-def test_others_leave_root_room_for_requests(monkeypatch: pytest.MonkeyPatch):
+def test_other_users_leave_room_for_requests_of_root(monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr(open_requests, "OPEN_REQUESTS_MAX", 3)
     node = ManagerRig()  # before the first view every request waits
     codes = [
@@ -54,8 +54,10 @@ def test_others_leave_root_room_for_requests(monkeypatch: pytest.MonkeyPatch):
     assert codes == [None, None, None, 124, 124, 124, 124, 124, 124, None]
 
 
-def test_what_is_remembered_of_requests_is_small():
-    """On all members, of the last 2,000: whoever may change one option could fill their memory."""
+def test_stored_request_outcomes_are_small():
+    """All members keep the last 2,000 outcomes, so a user who may change a single option could otherwise fill their
+    memory.
+    """
     node = ManagerRig()
     node.form()
     assert node.ask(msgspec.structs.replace(change(1, OPTION), request="x" * 501)).rc == 64
@@ -66,14 +68,14 @@ def test_what_is_remembered_of_requests_is_small():
 
 
 @pytest.mark.parametrize("xml", [b"<nonsense", b"<bundle", b"<primitive remote", b"<acl_permission xpath"])
-def test_a_change_that_is_no_xml_is_refused(xml: bytes):
+def test_a_change_that_is_not_xml_is_refused(xml: bytes):
     node = ManagerRig()
     node.form()
     refused = node.ask(change(1, xml))
     assert refused.rc == 78 and "configuration.not-xml" in str(refused.said)
 
 
-def test_a_refusal_by_the_schema_is_told_as_a_sentence():
+def test_a_schema_violation_is_reported_as_a_sentence():
     node = ManagerRig()
     node.form()
     refused = node.ask(change(1, OPTION.replace(b'name="x"', b'nome="x"')))
@@ -84,7 +86,7 @@ def test_a_refusal_by_the_schema_is_told_as_a_sentence():
     )
 
 
-def test_without_quorum_a_change_is_refused_in_words_and_a_forced_one_is_named():
+def test_without_quorum_a_change_is_refused_with_a_message_and_a_forced_one_is_named():
     node = ManagerRig("n1", "n2", "n3")
     node.form()
     refused = node.ask(change(1, OPTION))
@@ -93,7 +95,7 @@ def test_without_quorum_a_change_is_refused_in_words_and_a_forced_one_is_named()
     )
     forced = node.ask(change(2, OPTION, forced=True))
     assert forced.rc == 0
-    assert "manager.forked" in [said.code for said in node.ask(protocol.StatusQuery(serial=3)).banner_messages]
+    assert "manager.forked" in [message.code for message in node.ask(protocol.StatusQuery(serial=3)).banner_messages]
 
 
 def test_before_the_first_view_a_request_waits_and_is_then_refused():
@@ -103,16 +105,17 @@ def test_before_the_first_view_a_request_waits_and_is_then_refused():
     assert node.answers[-1].rc == 102
 
 
-def test_what_waited_is_done_when_the_view_comes():
+def test_waiting_requests_are_executed_when_the_view_arrives():
     node = ManagerRig()
     assert node.ask(change(1, OPTION)) is None
     node.form()
     assert node.answers[-1].rc == 0
 
 
-def test_the_status_between_two_views_is_told_when_the_next_one_stands():
+def test_a_status_query_between_two_views_is_answered_in_the_next_one():
     node = ManagerRig()
-    assert node.ask(protocol.StatusQuery(serial=1)).quorate is False  # it has never been in: nothing to wait for
+    # It has never been in a view, so there is nothing to wait for.
+    assert node.ask(protocol.StatusQuery(serial=1)).quorate is False
     node.form()
     node.give(ev.FromEngine(event=group.EngineDied(cause="killed")))
     assert node.ask(protocol.StatusQuery(serial=2)) is None
@@ -124,7 +127,7 @@ def test_the_status_between_two_views_is_told_when_the_next_one_stands():
     assert [(answer.serial, answer.quorate) for answer in node.answers] == [(3, False)]
 
 
-def test_restricted_users_read_what_they_may_and_ask_for_nothing_else():
+def test_restricted_users_read_what_they_may_and_can_request_nothing_else():
     node = ManagerRig()
     node.form()
     enable = OPTION.replace(b'id="x" name="x" value="1"', b'id="e" name="enable-acl" value="true"')
@@ -138,8 +141,8 @@ def test_restricted_users_read_what_they_may_and_ask_for_nothing_else():
 
 
 @pytest.mark.parametrize("span_ms", [-(2**63), 2**63 - 1])
-def test_a_time_that_no_timer_can_have_ends_no_recording(span_ms: int):
-    """Each user may wait for the cluster; the recording tells afterwards who has done what."""
+def test_an_out_of_range_timeout_does_not_break_the_recording(span_ms: int):
+    """Every user may wait for the cluster, and the recording is what shows afterwards who did what."""
     node = ManagerRig()
     node.form()
     for request in (
@@ -153,7 +156,7 @@ def test_a_time_that_no_timer_can_have_ends_no_recording(span_ms: int):
         assert moments.encode_events([(node.now, asked, node.effects)])
 
 
-def test_attributes_count_up_and_are_listed():
+def test_attributes_are_incremented_and_listed():
     node = ManagerRig()
     node.form()
     for serial, value in enumerate(("5", "++", "a+=2"), 1):
@@ -177,7 +180,7 @@ def test_a_dampened_attribute_is_logged_once():
     assert status.get_attribute(node.manager.state.cib, "n1", "load") == "3"
 
 
-def test_who_asks_for_a_dampened_attribute_gets_what_was_set():
+def test_a_query_for_a_dampened_attribute_returns_the_value_that_was_set():
     """Agents set a value and read it back, whatever the delay is."""
     node = ManagerRig()
     node.form()
@@ -191,25 +194,25 @@ def test_who_asks_for_a_dampened_attribute_gets_what_was_set():
     assert told("1", "a", delay_ms=0) == "1"
     assert told("5", "b") == "5"
     assert told("++", "c") == "6"
-    assert told("++", "c") == "6"  # the same request, because its answer was lost
+    assert told("++", "c") == "6"  # the same request, because its reply was lost
     assert told("load+=2", "d") == "8"
     assert status.get_attribute(node.manager.state.cib, "n1", "load") == "1"
-    assert told("++", "e", delay_ms=0) == "9"  # what waited went first
+    assert told("++", "e", delay_ms=0) == "9"  # the waiting update was applied first
     assert status.get_attribute(node.manager.state.cib, "n1", "load") == "9"
     assert told(None, "f") is None
 
 
-def test_a_step_is_added_when_it_is_applied(monkeypatch):
-    """Two nodes may count up at the same time, and nobody waits for either."""
+def test_an_increment_is_computed_when_it_is_applied(monkeypatch):
+    """Two nodes may increment at the same time, and nobody waits for either."""
     node = ManagerRig()
     node.form()
     logged: list[entries.AttributeUpdate] = []
     monkeypatch.setattr(node.manager.attributes, "set", lambda update, delay_ms, now: logged.append(update) or [])
     assert node.ask(protocol.AttributeSet(serial=1, request="a", name="load", value="++", wait=False)).rc == 0
-    assert [each.value for each in logged] == ["++"]
+    assert [entry.value for entry in logged] == ["++"]
 
 
-def test_what_a_node_says_of_itself_before_it_has_joined_is_not_lost():
+def test_attributes_that_a_node_sets_before_it_has_joined_are_not_lost():
     node = ManagerRig()
     AttributePublisher("#health-disk", node.give).publish("red")
     node.pass_deadlines(30)
@@ -217,7 +220,7 @@ def test_what_a_node_says_of_itself_before_it_has_joined_is_not_lost():
     assert status.get_attribute(node.manager.state.cib, "n1", "#health-disk") == "red"
 
 
-def test_deleting_by_a_pattern_also_deletes_what_waits():
+def test_deleting_by_a_pattern_also_deletes_waiting_updates():
     node = ManagerRig()
     node.form()
     node.ask(protocol.AttributeSet(serial=1, request="a", name="ping-a", value="1", delay_ms=5000))
@@ -230,8 +233,8 @@ def test_deleting_by_a_pattern_also_deletes_what_waits():
     assert status.get_attribute(node.manager.state.cib, "n1", "ping-a") is None
 
 
-def test_a_node_that_nobody_knows_is_neither_fenced_nor_confirmed():
-    """At once, and as Pacemaker says it."""
+def test_an_unknown_node_is_neither_fenced_nor_confirmed():
+    """The request is refused at once, in Pacemaker's wording."""
     node = ManagerRig()
     node.form()
     for request in (
@@ -243,7 +246,7 @@ def test_a_node_that_nobody_knows_is_neither_fenced_nor_confirmed():
     assert not node.manager.state.fences
 
 
-def test_a_failure_by_hand_needs_a_history():
+def test_an_injected_failure_needs_a_history():
     node = ManagerRig()
     node.form()
     assert node.ask(protocol.ResourceFail(serial=1, request="x", resource="none", node="n1")).rc == 105
@@ -273,7 +276,7 @@ def test_a_restarted_manager_remembers_who_is_settled():
     assert again.state.presences.keys() >= other_boot.state.presences.keys()
 
 
-def test_a_damaged_disk_is_told():
+def test_a_damaged_disk_is_reported():
     manager = Manager(ManagerConfiguration(cluster="c", node="n1", nodes=(("n1", 1, 1),)))
     stored = ev.StoredState(
         promised_epoch=1, position=Position(1, 0), cib=None, damage_report="cib-3 is damaged; cib-2 is used"
@@ -282,7 +285,7 @@ def test_a_damaged_disk_is_told():
     assert any(isinstance(effect, fx.Report) and effect.code == "stored-state" for effect in effects)
 
 
-def test_the_journal_brings_back_the_same_configuration_with_its_stamps():
+def test_the_journal_restores_the_same_configuration_with_its_stamps():
     node = ManagerRig()
     node.form()
     node.ask(change(1, OPTION))
@@ -299,7 +302,7 @@ def test_the_journal_brings_back_the_same_configuration_with_its_stamps():
     assert first.state.cib.config_digest() == node.manager.state.cib.config_digest()
 
 
-def test_a_veto_of_votequorum_is_told_at_the_top():
+def test_a_veto_of_votequorum_is_shown_at_the_top():
     node = ManagerRig()
     node.form()
     assert node.view is not None
@@ -311,7 +314,7 @@ def test_a_veto_of_votequorum_is_told_at_the_top():
     assert say("manager.vetoed") in answer.banner_messages
 
 
-def test_a_full_disk_stands_at_the_top_of_the_status():
+def test_a_full_disk_is_shown_at_the_top_of_the_status():
     node = ManagerRig("n1")
     node.form()
     warning = say("manager.disk-full", node="n1")
@@ -333,8 +336,8 @@ def test_links_are_listed_with_kind_and_address():
     assert (shown.peer, shown.kind, shown.address, shown.up) == ("n2", "udp", "192.0.2.2:5405", False)
 
 
-def test_a_changed_address_is_listed_while_the_engine_goes_on():
-    """It tells the address with which it was started."""
+def test_a_changed_address_is_listed_while_the_engine_keeps_running():
+    """The engine still reports the address that it was started with."""
     node = ManagerRig("n1", "n2")
     former = group.LinkStatus(
         peer=2, link="net0", up=True, kind="udp", address="10.0.0.2:5405", received=1, lost=0, rtt_us=None
@@ -352,7 +355,7 @@ def test_a_changed_address_is_listed_while_the_engine_goes_on():
     assert (shown.peer, shown.address) == ("n2", "10.0.0.9")
 
 
-def test_links_of_what_was_removed_are_not_listed():
+def test_links_of_removed_nodes_or_networks_are_not_listed():
     node = ManagerRig("n1", "n2", "n3")
     node.form()
     for peer, link in ((2, "net0"), (2, "former"), (3, "net0")):
@@ -368,10 +371,10 @@ def test_links_of_what_was_removed_are_not_listed():
         "net0",
         "udp",
         "10.0.0.2",
-    )  # by the settings that hold
+    )  # according to the settings in effect
 
 
-def test_nodes_without_the_new_key_stand_at_the_top_of_the_status():
+def test_nodes_without_the_new_key_are_shown_at_the_top_of_the_status():
     node = ManagerRig("n1", "n2", "n3")
     node.form(2)
     node.give(ev.FromEngine(event=group.KeyState(newest_epoch=2, sending_epoch=1, lagging_nodes=(2, 3))))
@@ -383,11 +386,11 @@ def test_nodes_without_the_new_key_stand_at_the_top_of_the_status():
     assert (
         answer.key_epoch == 2
         and answer.nodes_with_old_key == ()
-        and "manager.key-changes" not in [said.code for said in answer.banner_messages]
+        and "manager.key-changes" not in [message.code for message in answer.banner_messages]
     )
 
 
-def test_an_engine_that_is_gone_tells_nothing_of_keys():
+def test_an_engine_that_is_gone_reports_nothing_about_keys():
     node = ManagerRig("n1", "n2")
     node.form(2)
     node.give(ev.FromEngine(event=group.KeyState(newest_epoch=2, sending_epoch=1, lagging_nodes=(2,))))
@@ -426,8 +429,8 @@ def test_a_request_with_a_character_that_xml_cannot_hold_is_refused_by_name():
     assert refused.rc == 64 and refused.said == say("refusals.character", field="name", character="'\\x01'")
 
 
-def test_a_journal_that_cannot_be_read_claims_no_more_than_what_was_read():
-    """The first record began a lineage: without it this disk holds the former one only."""
+def test_an_unreadable_journal_claims_only_the_position_that_was_read():
+    """The first record began a lineage. Without that record, this disk has only the previous lineage."""
     node = ManagerRig()
     node.form()
     node.ask(change(1, OPTION))
@@ -463,7 +466,7 @@ def test_a_restarted_manager_still_says_that_its_configuration_is_a_fork():
 
 
 def started(node: ManagerRig, resource: str) -> None:
-    """The resource is started on this node, as the DC asks for it."""
+    """Start the resource on this node, as if the DC had requested it."""
     request = entries.ActionRequest(
         key=f"1:1:0:{resource}",
         node="n1",
@@ -518,8 +521,8 @@ def test_without_a_group_the_policy_of_the_stored_configuration_counts():
     assert not [effect for effect in effects if isinstance(effect, fx.RunAgent)]
 
 
-def test_a_shutdown_by_command_has_an_end_too():
-    """`quorate stop` and `crmadmin -K` ask through the log: the patience is the same as for a signal."""
+def test_a_shutdown_by_command_has_a_deadline_too():
+    """`quorate stop` and `crmadmin -K` request it through the log, and get the same deadline as a signal."""
     node = ManagerRig()
     node.form()
     node.ask(protocol.ShutdownRequest(serial=1, request="s1", node="n1"))

@@ -1,4 +1,4 @@
-"""What the commands show to users whom access lists restrict: what they may read, and no more."""
+"""Tests that commands show users restricted by ACLs what they may read, and no more."""
 
 from __future__ import annotations
 
@@ -39,14 +39,14 @@ ACLS = b"""<acls>
 
 @pytest.fixture(scope="module")
 def node() -> ManagerRig:
-    made = ManagerRig("n1", "n2", two_node=True)
-    made.form(2)
+    rig = ManagerRig("n1", "n2", two_node=True)
+    rig.form(2)
     for number, (section, xml) in enumerate((("resources", RESOURCES), ("acls", ACLS), ("crm_config", OPTIONS)), 1):
         asked = protocol.CibChange(
             serial=number, request=f"r{number}", kind="modify", section=section, xml=xml, allow_create=True, forced=True
         )
-        assert made.ask(asked).rc == 0
-    return made
+        assert rig.ask(asked).rc == 0
+    return rig
 
 
 def run(node: ManagerRig, who: str, *words: str) -> tuple[int, str, str]:
@@ -56,10 +56,10 @@ def run(node: ManagerRig, who: str, *words: str) -> tuple[int, str, str]:
 
 
 @pytest.mark.parametrize("words", [("crm_mon", "-1"), ("crm_mon", "-1", "--output-as=xml"), ("crm", "status")])
-def test_the_status_is_shown_to_who_may_read_it(node: ManagerRig, words: tuple[str, ...]) -> None:
-    code, text, said = run(node, "monitor", *words)
+def test_the_status_is_shown_to_a_user_who_may_read_it(node: ManagerRig, words: tuple[str, ...]) -> None:
+    code, text, output = run(node, "monitor", *words)
     assert code == 0 and "web" in text and "db" in text and "n2" in text and has_message(text, "manager.fencing-off"), (
-        said
+        output
     )
 
 
@@ -67,18 +67,18 @@ def test_the_status_is_shown_to_who_may_read_it(node: ManagerRig, words: tuple[s
     "words", [("crm_mon", "-1rA"), ("crm_mon", "-1", "--output-as=xml"), ("crm_mon", "-s"), ("crm", "status")]
 )
 @pytest.mark.parametrize("who", ["webmaster", "half"])
-def test_a_part_of_it_is_shown_as_well(node: ManagerRig, who: str, words: tuple[str, ...]) -> None:
-    _, text, said = run(node, who, *words)
-    assert text and "Traceback" not in said
+def test_a_partly_readable_status_is_shown_as_well(node: ManagerRig, who: str, words: tuple[str, ...]) -> None:
+    _, text, output = run(node, who, *words)
+    assert text and "Traceback" not in output
     assert "n2" not in text and ("db" not in text or who == "half")
 
 
-def test_who_may_read_nothing_is_told_so(node: ManagerRig) -> None:
-    code, text, said = run(node, "mallory", "crm_mon", "-1")
-    assert code == 4 and not text and has_message(said, "refusals.reads-nothing", user="mallory")
+def test_a_user_who_may_read_nothing_is_told_so(node: ManagerRig) -> None:
+    code, text, output = run(node, "mallory", "crm_mon", "-1")
+    assert code == 4 and not text and has_message(output, "refusals.reads-nothing", user="mallory")
 
 
-def test_resources_are_looked_at_as_far_as_they_may_be_read(node: ManagerRig) -> None:
+def test_resources_are_shown_as_far_as_they_may_be_read(node: ManagerRig) -> None:
     assert run(node, "monitor", "crm_resource", "--list-raw")[:2] == (0, "web\ndb\n")
     assert run(node, "webmaster", "crm_resource", "--list-raw")[:2] == (0, "web\n")
     assert run(node, "webmaster", "crm_resource", "-r", "web", "--get-parameter", "passwd")[:2] == (0, "s3cret\n")
@@ -86,35 +86,35 @@ def test_resources_are_looked_at_as_far_as_they_may_be_read(node: ManagerRig) ->
         map(str, run(node, "monitor", "crm_resource", "-r", "web", "--get-parameter", "passwd"))
     )
     for who, resource in (("monitor", "web"), ("half", "db")):
-        code, text, said = run(node, who, "crm_resource", "-r", resource, "--locate")
-        assert code == 0 and f"resource {resource} is NOT running" in text + said
+        code, text, output = run(node, who, "crm_resource", "-r", resource, "--locate")
+        assert code == 0 and f"resource {resource} is NOT running" in text + output
         assert run(node, who, "crm_resource", "-r", resource, "--why")[0] == 0
     for question in (
         "--locate",
         "--why",
-    ):  # of the state of the nodes he sees nothing, so nobody tells him that it is stopped
-        code, text, said = run(node, "webmaster", "crm_resource", "-r", "web", question)
-        assert code == 4 and has_message(said, "cluster.nodes-hidden") and "NOT" not in text
+    ):  # the user cannot see the node states, so is not told that the resource is stopped
+        code, text, output = run(node, "webmaster", "crm_resource", "-r", "web", question)
+        assert code == 4 and has_message(output, "cluster.nodes-hidden") and "NOT" not in text
 
 
 def test_the_values_themselves_are_reduced(node: ManagerRig) -> None:
     whole = node.ask(protocol.StatusQuery(serial=1))
-    told = node.ask(protocol.StatusQuery(serial=1), user="monitor")
+    reply = node.ask(protocol.StatusQuery(serial=1), user="monitor")
     assert (
         b"s3cret" in whole.cib
-        and b"s3cret" not in told.cib
-        and told.nodes == whole.nodes
-        and told.banners == whole.banners
+        and b"s3cret" not in reply.cib
+        and reply.nodes == whole.nodes
+        and reply.banners == whole.banners
     )
     half = node.ask(protocol.StatusQuery(serial=1, cib=False), user="half")
-    assert half.cib is None and [each.name for each in half.nodes] == ["n1"] and half.quorate == whole.quorate
+    assert half.cib is None and [member.name for member in half.nodes] == ["n1"] and half.quorate == whole.quorate
     assert all("n2" not in text for text in half.banners)
     assert node.ask(protocol.ShutdownRequest(serial=1, request="s"), user="monitor").rc == 4
 
 
 @pytest.fixture
 def fenced(node: ManagerRig) -> Iterator[ManagerRig]:
-    """n1, for a resource, by a device and a node that not everybody may see."""
+    """Record a failed fencing of n1. Its cause, its device and its executor are not visible to every user."""
     request = entries.FenceRequest(
         id="n2-7-1",
         target="n1",
@@ -146,7 +146,7 @@ def fenced(node: ManagerRig) -> Iterator[ManagerRig]:
 
 
 @pytest.mark.parametrize("row", REQUEST_RIGHTS, ids=lambda row: row.request.__name__)
-def test_no_answer_names_what_the_lists_hide(fenced: ManagerRig, row: RequestRights) -> None:
+def test_no_answer_names_what_the_acls_hide(fenced: ManagerRig, row: RequestRights) -> None:
     hidden = re.compile(rb"(?<![\w-])(db|n2)(?![\w])")
     status = fenced.ask(protocol.StatusQuery(serial=1))
     assert hidden.search(protocol.encode(status))
@@ -157,7 +157,7 @@ def test_no_answer_names_what_the_lists_hide(fenced: ManagerRig, row: RequestRig
         assert fenced.manager.state.cib.serialize() == before
 
 
-def test_who_sees_the_node_sees_that_it_was_fenced(fenced: ManagerRig) -> None:
+def test_a_user_who_sees_the_node_sees_that_it_was_fenced(fenced: ManagerRig) -> None:
     (seen,) = fenced.ask(protocol.StatusQuery(serial=1), user="node-n1").fences
     assert (seen.target, seen.state, seen.client) == ("n1", "failed", "quorate")
     (seen,) = fenced.ask(protocol.StatusQuery(serial=1), user="monitor").fences
@@ -182,14 +182,14 @@ CLEANERS = b"""<acls><acl_role id="cleaner"><acl_permission id="c1" kind="read" 
 
 @pytest.fixture
 def failed() -> ManagerRig:
-    """Both resources have failed on n1."""
-    made = ManagerRig()
-    made.form()
+    """Return a manager on which both resources have failed on n1."""
+    rig = ManagerRig()
+    rig.form()
     for number, (section, xml) in enumerate((("resources", RESOURCES), ("acls", CLEANERS), ("crm_config", OPTIONS)), 1):
         asked = protocol.CibChange(
             serial=number, request=f"r{number}", kind="modify", section=section, xml=xml, allow_create=True
         )
-        assert made.ask(asked).rc == 0
+        assert rig.ask(asked).rc == 0
     for resource in ("web", "db"):
         result = entries.ActionResult(
             key=f"1:0:0:{resource}",
@@ -206,9 +206,9 @@ def failed() -> ManagerRig:
             call_id=1,
             reason="",
         )
-        status.record_result(made.manager.state.cib, result)
-        status.set_attribute(made.manager.state.cib, "n1", f"fail-count-{resource}#monitor_10000", "1")
-    return made
+        status.record_result(rig.manager.state.cib, result)
+        status.set_attribute(rig.manager.state.cib, "n1", f"fail-count-{resource}#monitor_10000", "1")
+    return rig
 
 
 def failures(node: ManagerRig) -> str:
@@ -217,12 +217,14 @@ def failures(node: ManagerRig) -> str:
 
 
 @pytest.mark.parametrize("command", ["--cleanup", "--refresh"])
-def test_failures_are_forgotten_by_who_may_write_the_status_of_the_resource(failed: ManagerRig, command: str) -> None:
+def test_failures_can_be_cleared_by_a_user_who_may_write_the_status_of_the_resource(
+    failed: ManagerRig, command: str
+) -> None:
     both = failures(failed)
     assert both == "fail-count-db#monitor_10000 fail-count-web#monitor_10000"
     for who, resource in ("monitor", "web"), ("half-cleaner", "web"), ("cleaner", "db"):
-        code, _, said = run(failed, who, "crm_resource", command, "-r", resource)
-        assert code == 4 and "ermission denied" in said, (who, said)
+        code, _, output = run(failed, who, "crm_resource", command, "-r", resource)
+        assert code == 4 and "ermission denied" in output, (who, output)
         assert failures(failed) == both
     assert run(failed, "cleaner", "crm_resource", command, "-r", "web")[0] == 0
     assert failures(failed) == "fail-count-db#monitor_10000"

@@ -1,4 +1,4 @@
-"""Every event and every timer of the manager reaches a part."""
+"""Tests that every event and every timer of the manager is routed to one of its parts."""
 
 from __future__ import annotations
 
@@ -21,14 +21,14 @@ def test_the_table_has_all_parts_of_a_manager() -> None:
     assert {name: type(part) for name, part in vars(manager).items() if isinstance(part, ManagerPart)} == PARTS
 
 
-def test_every_event_is_heard_by_a_part() -> None:
+def test_every_event_is_routed_to_a_part() -> None:
     heard = {kind for part in PARTS.values() for kind in part.EVENTS}
     assert set(get_args(ev.RoutedEvent)) - heard == {ev.FromEngine, ev.TimerFired}, (
         "the one is unwrapped, the other goes by its name"
     )
 
 
-def test_every_timer_is_heard_by_exactly_one_part() -> None:
+def test_every_timer_is_routed_to_exactly_one_part() -> None:
     names = {
         line.value.value
         for package in PACKAGES

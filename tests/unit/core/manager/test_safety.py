@@ -1,4 +1,6 @@
-"""Two nodes: whether only fencing keeps them apart, and that the configuration says so whatever is done to it."""
+"""Tests for detecting that only fencing protects two nodes from split brain, and that no change removes this mark from
+the configuration.
+"""
 
 from __future__ import annotations
 
@@ -55,8 +57,8 @@ def said(nodes: Several, name: str = "n1") -> str | None:
 
 
 def warnings(nodes: Several, name: str = "n1") -> list[str]:
-    """What the status says of a missing defence."""
-    codes = [each.code for each in nodes.ask(name, protocol.StatusQuery(serial=99, cib=False)).banner_messages]
+    """Return the codes of the status banners about missing split-brain protection."""
+    codes = [banner.code for banner in nodes.ask(name, protocol.StatusQuery(serial=99, cib=False)).banner_messages]
     return [code for code in codes if code.endswith(("-undefended", "-accepted"))]
 
 
@@ -82,7 +84,7 @@ def test_a_fresh_cluster_is_born_with_the_refusal_and_only_the_operators_word_en
     assert said(nodes) == "accepted" and warnings(nodes) == ["manager.two-accepted"]
 
 
-def test_a_configuration_that_knows_nothing_of_it_leaves_it_in_place() -> None:
+def test_a_configuration_without_the_mark_leaves_it_in_place() -> None:
     nodes = Several(2, two_node=True)
     nodes.views((1, 2))
     for serial, (kind, xml) in enumerate((("replace", options(a="1")), ("replace", b"<crm_config/>")), 1):
@@ -106,7 +108,7 @@ def test_three_nodes_that_all_go_on_are_refused_with_the_same_ways_out() -> None
     assert said(nodes) is None
 
 
-def test_it_comes_and_goes_with_the_settings() -> None:
+def test_the_mark_follows_the_settings() -> None:
     nodes = Several(2)
     nodes.views((1, 2))
     assert said(nodes) is None

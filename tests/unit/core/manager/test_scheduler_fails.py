@@ -1,4 +1,6 @@
-"""A scheduler that was ended twice in a row: every node says so, with the input and what has changed since it worked."""
+"""Tests that every node reports a scheduler that failed twice in a row, with its input and what has changed since it
+last worked.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +26,7 @@ INPUT = "/var/lib/quorate/pengine/pe-error-0a1b2c3d.bz2"
 
 
 def run(node: ManagerRig, graph: Graph | None) -> None:
-    """Answer the scheduler's last run; then the next one is due."""
+    """Answer the latest scheduler run, and make the next one due."""
     keys = [effect.key for effect in node.effects if isinstance(effect, fx.RunScheduler)]
     error, name = (ERROR, INPUT) if graph is None else ("", "")
     node.give(ev.SchedulerFinished(key=keys[-1], graph=graph, error=error, input_name=name))
@@ -34,25 +36,25 @@ def run(node: ManagerRig, graph: Graph | None) -> None:
 
 def told(node: ManagerRig) -> list[WaitReason]:
     reply: protocol.StatusReply = node.ask(protocol.StatusQuery(serial=9))
-    found = [each for each in reply.wait_reasons if each.code == "scheduler"]
-    assert all(each.text in reply.banners for each in found)
-    return found
+    reasons = [reason for reason in reply.wait_reasons if reason.code == "scheduler"]
+    assert all(reason.text in reply.banners for reason in reasons)
+    return reasons
 
 
 @pytest.fixture
 def node() -> ManagerRig:
-    made = ManagerRig()
-    made.form()
-    return made
+    rig = ManagerRig()
+    rig.form()
+    return rig
 
 
-def test_the_second_time_says_what_is_known(node: ManagerRig) -> None:
+def test_the_second_failure_is_reported_with_what_is_known(node: ManagerRig) -> None:
     run(node, Graph(synapses=()))
     epoch = node.manager.state.cib.version.epoch
     asked = msgspec.structs.replace(change(1, OPTION), client="cibadmin")
     assert node.ask(asked, user="alice").rc == 0
     run(node, None)
-    assert not told(node)  # it may have been a bad moment
+    assert not told(node)  # a single failure may be transient
     run(node, None)
     (waiting,) = told(node)
     assert waiting.blocks_all_starts and waiting.command in waiting.text

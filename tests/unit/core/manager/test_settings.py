@@ -1,4 +1,6 @@
-"""The cluster's settings as replicated state: agreed by all, changed in two steps, whatever the files say."""
+"""Tests for the cluster settings as replicated state: agreed by all nodes and changed in two steps, whatever the files
+say.
+"""
 
 from __future__ import annotations
 
@@ -38,19 +40,19 @@ def test_the_first_settings_are_those_of_the_files() -> None:
     assert agreed.cluster_id
 
 
-def test_a_time_is_changed_everywhere_and_nothing_moves() -> None:
+def test_a_timeout_is_changed_everywhere_and_nothing_moves() -> None:
     life = Life("n1", "n2")
     owner = life.owners("vip")
-    told = life.tell("n2", set_options(life.holds(), {"token_ms": "3000"}))
-    assert (told.rc, told.message) == (0, "")
-    assert told.agreed is not None and (told.agreed.epoch, told.agreed.token_ms, told.agreed.previous_settings) == (
+    reply = life.tell("n2", set_options(life.holds(), {"token_ms": "3000"}))
+    assert (reply.rc, reply.message) == (0, "")
+    assert reply.agreed is not None and (reply.agreed.epoch, reply.agreed.token_ms, reply.agreed.previous_settings) == (
         2,
         3000,
         None,
     )
     for node in life.nodes.values():
         assert node.manager is not None and node.manager.configuration.token_ms == 3000
-        assert node.machine.disk.settings == told.agreed
+        assert node.machine.disk.settings == reply.agreed
     assert life.owners("vip") == owner
 
 
@@ -59,12 +61,12 @@ def test_a_cluster_grows_and_shrinks_under_its_service(size: int) -> None:
     names = [f"n{i + 1}" for i in range(size)]
     life = Life(*names)
     owner, new = life.owners("vip"), f"n{size + 1}"
-    told = life.tell("n1", add_node(life.holds(), new, [node_address(new)]))
-    assert told.rc == 0, told
-    assert told.agreed is not None and told.agreed.awaited_nodes == (new,)
+    reply = life.tell("n1", add_node(life.holds(), new, [node_address(new)]))
+    assert reply.rc == 0, reply
+    assert reply.agreed is not None and reply.agreed.awaited_nodes == (new,)
     life.world.run_until(life.world.now + 60 * SECOND)
     assert life.owners("vip") == owner  # nobody fences it, or waits for it
-    life.add_machine(new, told.agreed)
+    life.add_machine(new, reply.agreed)
     life.until(
         lambda: (
             life.agreed_settings(new) == life.agreed_settings("n1")
@@ -80,7 +82,7 @@ def test_a_cluster_grows_and_shrinks_under_its_service(size: int) -> None:
     life.until(
         lambda: (
             life.nodes[new].has_departed
-            and not any(each.is_member for each in life.tell("n1").nodes if each.node == new)
+            and not any(member.is_member for member in life.tell("n1").nodes if member.node == new)
         )
     )
     assert life.tell("n1", remove_node(life.holds(), new)).rc == 0
@@ -100,9 +102,9 @@ def test_a_file_that_was_edited_on_one_node_counts_for_nothing_and_is_told() -> 
     life.edit_settings_file("n2", edited)
     life.restart("n2")
     life.until(lambda: life.agreed_settings("n2") is not None and not idle.busy_reason(life))
-    told = life.tell("n1")
-    assert told.agreed is not None and (told.agreed.epoch, told.agreed.token_ms) == (1, 1_000)
-    assert [each.file_settings for each in told.nodes] == [None, edited]
+    reply = life.tell("n1")
+    assert reply.agreed is not None and (reply.agreed.epoch, reply.agreed.token_ms) == (1, 1_000)
+    assert [member.file_settings for member in reply.nodes] == [None, edited]
     for name in ("n1", "n2"):
         manager = life.nodes[name].manager
         assert manager is not None and manager.configuration.token_ms == 1_000
@@ -110,12 +112,12 @@ def test_a_file_that_was_edited_on_one_node_counts_for_nothing_and_is_told() -> 
         assert banner.code == "manager.file-differs" and banner.fields["node"] == "n2"
         assert has_message(in_words(banner), "settings.value", name="token_ms", value="5000", former="1000")
     assert life.tell("n2", msgspec.structs.replace(edited, epoch=1)).rc == 0  # quorate settings adopt
-    told = life.tell("n2")
-    assert told.agreed is not None and (told.agreed.epoch, told.agreed.token_ms) == (2, 5_000)
-    assert [each.file_settings for each in told.nodes] == [None, None]
+    reply = life.tell("n2")
+    assert reply.agreed is not None and (reply.agreed.epoch, reply.agreed.token_ms) == (2, 5_000)
+    assert [member.file_settings for member in reply.nodes] == [None, None]
 
 
-def test_files_that_were_edited_alike_everywhere_are_taken() -> None:
+def test_files_edited_identically_everywhere_are_adopted() -> None:
     life = Life("n1", "n2")
     edited = msgspec.structs.replace(life.holds().without_change_state, token_ms=5_000)
     for name in ("n1", "n2"):
@@ -125,8 +127,10 @@ def test_files_that_were_edited_alike_everywhere_are_taken() -> None:
     assert life.holds().is_equivalent(edited)
 
 
-def test_a_file_that_was_edited_before_the_last_change_is_no_wish() -> None:
-    """Left alone, n1 would be all nodes, and bring back the one that was removed."""
+def test_a_file_edited_before_the_last_change_is_no_proposal() -> None:
+    """Once n1 is the only node, its file would count as the file of all nodes, and would bring back the removed
+    node.
+    """
     life = Life("n1", "n2")
     life.edit_settings_file("n1", msgspec.structs.replace(life.holds().without_change_state, token_ms=5_000))
     life.restart("n1")
@@ -153,7 +157,7 @@ def test_nobody_changes_settings_while_a_node_may_act_by_the_former_ones() -> No
     life.until(lambda: life.tell("n1", set_options(life.holds(), {"token_ms": "3000"})).rc == 0)
 
 
-def test_a_change_that_stops_everything_is_refused_unless_somebody_insists() -> None:
+def test_a_change_that_stops_everything_is_refused_unless_forced() -> None:
     life = Life("n1", "n2", "n3")
     life.nodes["n3"].ask_to_stop()
     life.until(lambda: life.nodes["n3"].has_departed and not life.tell("n1").nodes[2].is_member)
@@ -176,7 +180,7 @@ def on(life: Life, engine: str) -> AgreedSettings:
 
 
 class Stops(Observer):
-    """What was stopped."""
+    """Records which services were stopped."""
 
     def __init__(self) -> None:
         self.seen: list[str] = []
@@ -200,9 +204,9 @@ def test_all_nodes_change_their_engine_together_and_nothing_moves(size: int) -> 
     life = Life(*[f"n{i + 1}" for i in range(size)])
     owner, stops = life.owners("vip"), stops_of(life)
     for engine in ("corosync", "heartbeat"):
-        told = life.tell("n2", on(life, engine))
-        assert (told.rc, told.message) == (0, "")
-        assert told.agreed is not None and (told.agreed.engine, told.agreed.previous_settings) == (engine, None)
+        reply = life.tell("n2", on(life, engine))
+        assert (reply.rc, reply.message) == (0, "")
+        assert reply.agreed is not None and (reply.agreed.engine, reply.agreed.previous_settings) == (engine, None)
         assert engines(life) == {engine}
         life.until(lambda: not idle.busy_reason(life))
         assert life.owners("vip") == owner
@@ -211,13 +215,13 @@ def test_all_nodes_change_their_engine_together_and_nothing_moves(size: int) -> 
 
 
 @pytest.mark.parametrize("size", [2, 3])
-def test_where_one_cannot_start_the_new_engine_all_go_back(size: int) -> None:
+def test_all_nodes_roll_back_if_one_cannot_start_the_new_engine(size: int) -> None:
     life = Life(*[f"n{i + 1}" for i in range(size)])
     owner, stops = life.owners("vip"), stops_of(life)
     life.nodes["n2"].missing_engines.add("corosync")
-    told = life.tell("n1", on(life, "corosync"))
-    assert told.rc == 107 and has_message(
-        told.message, "refusals.engine-not-met", engine="corosync", meet_ms="8 s", former="heartbeat"
+    reply = life.tell("n1", on(life, "corosync"))
+    assert reply.rc == 107 and has_message(
+        reply.message, "refusals.engine-not-met", engine="corosync", meet_ms="8 s", former="heartbeat"
     )
     life.until(
         lambda: engines(life) == {"heartbeat"} and not idle.busy_reason(life) and not idle.describe_wrong_service(life)
@@ -238,8 +242,8 @@ def test_on_a_busy_machine_engines_start_late_and_nothing_is_stopped(there_s: in
 
 
 def test_without_fencing_the_others_wait_for_all_stops_of_a_node_that_does_not_come_back() -> None:
-    """It stops one service after the other. `ExclusiveResourceChecker` looks whether one runs twice."""
-    life = Life("n1")  # so all runs there, and stays
+    """The node stops its services one by one. `ExclusiveResourceChecker` checks that none runs twice."""
+    life = Life("n1")  # so that everything starts on n1 and stays there
     for name in ("n2", "n3"):
         following = add_node(life.holds(), name, [node_address(name)])
         assert life.tell("n1", following).rc == 0
@@ -255,7 +259,7 @@ def test_without_fencing_the_others_wait_for_all_stops_of_a_node_that_does_not_c
     )
 
 
-def test_the_engine_changes_only_while_everybody_is_here() -> None:
+def test_the_engine_changes_only_while_all_nodes_are_online() -> None:
     life = Life("n1", "n2", "n3")
     life.nodes["n3"].ask_to_stop()
     life.until(lambda: life.nodes["n3"].has_departed and not life.tell("n1").nodes[2].is_member)
@@ -267,8 +271,8 @@ def test_the_engine_changes_only_while_everybody_is_here() -> None:
 
 
 @pytest.mark.parametrize("by_cluster", (True, False))
-def test_a_file_that_the_cluster_had_no_time_to_write_is_no_wish(by_cluster: bool) -> None:
-    """The manager ended between the agreement and the file: it is started again with one that is behind."""
+def test_a_file_that_the_cluster_had_no_time_to_write_is_no_proposal(by_cluster: bool) -> None:
+    """The manager exited between the agreement and writing the file, so it restarts with an outdated file."""
     settings = initial_settings(["n1", "n2"])
     configuration = ManagerConfiguration.from_settings(settings, "0.1.0")
     manager = Manager(msgspec.structs.replace(configuration, is_file_generated=by_cluster))
@@ -290,10 +294,10 @@ def test_under_corosync_a_node_is_removed_when_its_corosync_has_left_the_ring() 
     assert ring_obstacle(view, agreed, msgspec.structs.replace(without, engine="heartbeat"))
 
 
-def test_who_has_only_the_first_step_of_a_change_learns_of_its_end() -> None:
-    """Else it stays with a node that was removed, and nobody has quorum with it."""
+def test_a_node_that_has_only_the_first_step_of_a_change_learns_of_its_completion() -> None:
+    """Otherwise it keeps counting a removed node, and nobody has quorum with it."""
     life = Life("n1", "n2", "n3")
-    life.observers.clear()  # whom the others fence is nothing to it
+    life.observers.clear()  # whom the others fence does not matter here
     life.network.partition([life.nodes["n1"].id], [life.nodes[name].id for name in ("n2", "n3")])
     life.on_network_changed()
     manager = life.nodes["n1"].manager
@@ -305,7 +309,7 @@ def test_who_has_only_the_first_step_of_a_change_learns_of_its_end() -> None:
     manager.settings.agreed = last = agreement.complete_change(first)
     assert (
         len(manager.settings._on_peer_settings(last)) == 1
-    )  # it lost the others before its engine was told: who was added is a stranger to that
+    )  # it lost the others before its engine was updated, and that engine does not know an added node
     assert manager.settings._on_peer_settings(msgspec.structs.replace(last, epoch=last.epoch - 1)) == []
 
 
@@ -313,8 +317,8 @@ def test_a_member_of_a_former_release_must_be_upgraded_before_the_token_adapts()
     life = Life("n1", "n2")
     hellos = life.nodes["n1"].manager._cluster.replica._hellos  # type: ignore[union-attr]
     hellos["n2"] = msgspec.structs.replace(hellos["n2"], rules=0)
-    told = life.tell("n1", set_options(life.holds(), {"token_min_ms": "250"}))
-    assert told.rc == 78 and told.message.startswith("n2 runs a version")
+    reply = life.tell("n1", set_options(life.holds(), {"token_min_ms": "250"}))
+    assert reply.rc == 78 and reply.message.startswith("n2 runs a version")
     assert life.tell("n1", set_options(life.holds(), {"token_ms": "3000"})).rc == 0
 
 
@@ -326,5 +330,5 @@ def test_a_member_cannot_take_the_name_of_a_remote_node() -> None:
     cib = manager._cluster.state.cib
     cib.configuration.replace(cib.configuration.find("resources"), etree.fromstring(remote))
     cib.invalidate_caches()
-    told = life.tell("n1", add_node(life.holds(), "n3", [node_address("n3")]))
-    assert told.rc == 78 and has_message(told.message, "refusals.remote-has-name", node="n3")
+    reply = life.tell("n1", add_node(life.holds(), "n3", [node_address("n3")]))
+    assert reply.rc == 78 and has_message(reply.message, "refusals.remote-has-name", node="n3")

@@ -1,4 +1,6 @@
-"""A node that is alive and not in the cluster: no word of a person makes two owners, and the cause stands first."""
+"""Tests for a node that is alive outside the cluster: no manual confirmation creates two owners, and the cause is shown
+first.
+"""
 
 from __future__ import annotations
 
@@ -32,16 +34,16 @@ KEY = SignOfLife(kind="key", node="n3", link="net0", address="10.0.0.3")
 
 
 def sees(nodes: Several, member: str, *signs: SignOfLife) -> None:
-    """As the manager's process of this member tells it (`host/manager/absent_nodes`)."""
+    """Report signs of life as the manager process of `member` does (`host/manager/absent_nodes`)."""
     nodes.now += 1
-    said = protocol.AttributeSet(
+    request = protocol.AttributeSet(
         serial=1,
         request=f"sees-{member}-{nodes.now}",
         name=SIGNS_OF_LIFE_ATTRIBUTE,
         value=encode_signs(signs),
         private=True,
     )
-    assert nodes.ask(member, said).rc == 0
+    assert nodes.ask(member, request).rc == 0
 
 
 def later(nodes: Several, name: str, ns: int) -> None:
@@ -52,7 +54,7 @@ def later(nodes: Several, name: str, ns: int) -> None:
 
 
 def answer(nodes: Several, name: str, request: protocol.Request) -> Any:
-    """In the end."""
+    """Send a request and return its final answer, waiting if it is held back."""
     before = len(nodes.answers[name])
     nodes.give(name, ev.Asked(client=1, uid=0, user="root", request=request))
     nodes.run()
@@ -70,7 +72,7 @@ def now(forced: bool = False) -> protocol.Request:
 
 
 def lost() -> Several:
-    """n3 is lost, and its takeover waits for a person."""
+    """Return a cluster in which n3 is lost and its failover waits for an operator."""
     nodes = WithArbiters(PERSON, count=3)
     nodes.views((1, 2, 3))
     nodes.views((1, 2), (3,))
@@ -79,7 +81,7 @@ def lost() -> Several:
 
 @pytest.mark.parametrize("word", [off, now])
 @pytest.mark.parametrize("witness", ["n1", "n2"])
-def test_a_word_against_a_living_node_is_refused_with_the_cause_wherever_it_is_typed(
+def test_confirming_a_live_node_off_is_refused_with_the_cause_on_every_node(
     word: Callable[..., protocol.Request], witness: str
 ) -> None:
     nodes = lost()
@@ -95,7 +97,7 @@ def test_a_word_against_a_living_node_is_refused_with_the_cause_wherever_it_is_t
     assert answer(nodes, "n1", word(forced=True)).rc == 0
 
 
-def test_who_has_just_cut_the_power_need_not_say_it_twice() -> None:
+def test_an_operator_who_has_just_cut_the_power_need_not_confirm_twice() -> None:
     nodes = lost()
     sees(nodes, "n2", ANSWERS)
     before = len(nodes.answers["n1"])
@@ -108,7 +110,7 @@ def test_who_has_just_cut_the_power_need_not_say_it_twice() -> None:
     assert nodes.managers["n1"].state.presence("n3") is Presence.DOWN
 
 
-def test_a_word_that_waits_is_forgotten_with_its_client() -> None:
+def test_a_waiting_confirmation_is_dropped_with_its_client() -> None:
     nodes = lost()
     sees(nodes, "n1", ANSWERS)
     nodes.give("n1", ev.Asked(client=1, uid=0, user="root", request=off()))
@@ -118,7 +120,7 @@ def test_a_word_that_waits_is_forgotten_with_its_client() -> None:
     assert nodes.managers["n1"].state.presence("n3") is Presence.LOST
 
 
-def test_no_number_of_words_that_wait_lets_one_more_pass() -> None:
+def test_no_number_of_waiting_confirmations_lets_another_one_pass() -> None:
     nodes = lost()
     sees(nodes, "n1", ANSWERS)
     before = len(nodes.answers["n1"])
@@ -126,11 +128,11 @@ def test_no_number_of_words_that_wait_lets_one_more_pass() -> None:
         request = protocol.ConfirmFencingRequest(serial=number, request=f"off-{number}", target="n3")
         nodes.give("n1", ev.Asked(client=1, uid=0, user="root", request=request))
     nodes.run()
-    assert [(each.serial, each.rc) for each in nodes.answers["n1"][before:]] == [(0, 107)]
+    assert [(reply.serial, reply.rc) for reply in nodes.answers["n1"][before:]] == [(0, 107)]
     assert nodes.managers["n1"].state.presence("n3") is Presence.LOST
 
 
-def test_an_arbiter_that_has_given_its_vote_to_the_node_is_a_sign() -> None:
+def test_an_arbiter_that_has_given_its_vote_to_the_node_is_a_sign_of_life() -> None:
     nodes = WithArbiters(LOCK)
     nodes.views((1, 2))
     nodes.words = {("n1", "lock"): Verdict.HELD}
@@ -141,7 +143,7 @@ def test_an_arbiter_that_has_given_its_vote_to_the_node_is_a_sign() -> None:
     assert refused.rc == 107 and "lock" in refused.message
 
 
-def test_no_force_removes_a_living_node_that_may_serve() -> None:
+def test_a_live_node_that_may_be_serving_is_not_removed_even_by_force() -> None:
     nodes = lost()
     sees(nodes, "n1", ANSWERS)
     refused = answer(nodes, "n1", protocol.NodeRemovalRequest(serial=1, request="remove", node="n3"))
@@ -182,11 +184,13 @@ def test_the_status_names_the_cause_first_and_asks_nobody_to_declare_a_living_no
     nodes.now += REPORT_AFTER_NS
     nodes.give("n1", ev.TimerFired(name=WAIT_REPORT_TIMER))
     seen = status(nodes)
-    assert seen.wait_reasons[0].text.startswith("n3 IS ALIVE") and not any("--confirm" in each for each in seen.banners)
+    assert seen.wait_reasons[0].text.startswith("n3 IS ALIVE") and not any(
+        "--confirm" in banner for banner in seen.banners
+    )
     assert seen.pending_decisions == ()
 
 
-def test_of_a_lost_node_that_lives_only_a_no_is_offered() -> None:
+def test_for_a_lost_node_that_is_alive_only_a_no_is_offered() -> None:
     nodes = lost()
     assert status(nodes).pending_decisions[0].choices == ("now", "no")
     sees(nodes, "n1", ANSWERS)
@@ -197,20 +201,20 @@ def test_of_a_lost_node_that_lives_only_a_no_is_offered() -> None:
     )
 
 
-def test_a_node_that_cannot_join_is_told_with_the_cause() -> None:
+def test_a_node_that_cannot_join_is_reported_with_the_cause() -> None:
     nodes = lost()
     assert answer(nodes, "n1", off()).rc == 0
     sees(nodes, "n2", ANSWERS)
     assert status(nodes).wait_reasons == (), "its machine may be on"
     sees(nodes, "n2", KEY)
     later(nodes, "n1", 10 * SECOND)
-    (each,) = status(nodes).wait_reasons
-    assert each.text.startswith("The cluster software runs on n3, but it cannot join") and has_message(
-        each.text, "manager.life-key"
+    (reason,) = status(nodes).wait_reasons
+    assert reason.text.startswith("The cluster software runs on n3, but it cannot join") and has_message(
+        reason.text, "manager.life-key"
     )
 
 
-def test_what_is_written_is_read_again_and_a_newer_release_may_say_more() -> None:
+def test_signs_survive_a_round_trip_and_a_newer_release_may_add_more() -> None:
     text = encode_signs([ANSWERS, KEY, SignOfLife(kind="answers", node="n3", link="net1", address="fd00::3")])
     assert text is not None
     assert list(decode_signs(text + " smells|n3|net0|10.0.0.3 answers")) == [KEY, ANSWERS]

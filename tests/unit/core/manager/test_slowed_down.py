@@ -1,4 +1,4 @@
-"""What is slowed down is among what the cluster waits for: `quorate explain` reads that."""
+"""Tests that backed-off actions are listed among the cluster's waits, which `quorate explain` reads."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from quorate.model.sentences import say
 from tests.unit.core.manager.rig import ManagerRig
 
 
-def test_what_is_slowed_down_is_waited_for_and_told_once(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_backed_off_action_is_listed_as_a_wait_and_reported_once(monkeypatch: pytest.MonkeyPatch) -> None:
     node = ManagerRig("n1")
     node.form()
-    said = say("manager.slowed-down", operation="start", resource="db", place="n1", times=5)
-    monkeypatch.setattr(node.manager.controller, "delay_messages", lambda: [said])
+    message = say("manager.slowed-down", operation="start", resource="db", place="n1", times=5)
+    monkeypatch.setattr(node.manager.controller, "delay_messages", lambda: [message])
     reply = node.ask(protocol.StatusQuery(serial=9))
-    assert ("slowed-down", said) in [
-        (each.code, each.said) for each in reply.wait_reasons
-    ] and reply.banner_messages.count(said) == 1
+    assert ("slowed-down", message) in [
+        (reason.code, reason.said) for reason in reply.wait_reasons
+    ] and reply.banner_messages.count(message) == 1

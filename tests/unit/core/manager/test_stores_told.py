@@ -1,4 +1,4 @@
-"""What a closed store says at the top of each status."""
+"""Tests for the status banner about a closed store."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from quorate.model.words import in_words
 from tests.messages import has_message
 
 
-def test_a_closed_store_names_the_way_out_and_a_waiting_one_is_silent() -> None:
+def test_a_closed_store_names_the_remedy_and_a_waiting_one_is_silent() -> None:
     cib = Cib.parse(b"<cib><configuration/><status/></cib>")
     set_private_attribute(
         cib, "n1", won.ATTRIBUTE, won.format_attribute(won.WonKeysReport(closed_reason="may-be-old", other_node="n2"))
@@ -22,20 +22,20 @@ def test_a_closed_store_names_the_way_out_and_a_waiting_one_is_silent() -> None:
         won.ATTRIBUTE,
         won.format_attribute(won.WonKeysReport(won_keys=1, closed_reason="not-off", other_node="n1")),
     )
-    said = [in_words(each) for each in status_page.store_banners(cib, ("n1", "n2", "n3"))]
+    texts = [in_words(banner) for banner in status_page.store_banners(cib, ("n1", "n2", "n3"))]
     assert (
-        len(said) == 1
-        and has_message(said[0], "manager.store-closed", node="n1")
-        and has_message(said[0], "store.may-be-old", node="n2")
+        len(texts) == 1
+        and has_message(texts[0], "manager.store-closed", node="n1")
+        and has_message(texts[0], "store.may-be-old", node="n2")
     )
 
 
-def test_what_somebody_else_has_written_there_says_nothing() -> None:
+def test_a_foreign_value_in_the_attribute_is_ignored() -> None:
     for text in ("", "1", "x,y,z,n2", "1,1,no-such-reason,n2", None):
         assert won.parse_attribute(text).closed_reason == ""
 
 
-def test_what_a_lost_node_has_won_is_told_until_it_is_off() -> None:
+def test_the_keys_won_by_a_lost_node_are_reported_until_it_is_off() -> None:
     cib = Cib.parse(b"<cib><configuration/><status/></cib>")
     for name in ("n1", "n2"):
         set_private_attribute(cib, name, won.ATTRIBUTE, won.format_attribute(won.WonKeysReport(won_keys=1)))

@@ -1,4 +1,4 @@
-"""A node whose state belongs to another cluster of the same name and key: it has no part, and says so."""
+"""Tests that a node whose state belongs to another cluster with the same name and key takes no part, and says so."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def warnings(life: Life, name: str) -> tuple[Sentence, ...]:
 
 
 def made_foreign(life: Life, name: str) -> None:
-    """Its disk comes from a cluster that was set up beside this one."""
+    """Give the node a disk from another cluster that was set up alongside this one."""
     disk = life.nodes[name].machine.disk
     assert disk.cib is not None and disk.settings is not None
     own, other = disk.settings.cluster_id.encode(), b"f" * 32
@@ -29,7 +29,7 @@ def made_foreign(life: Life, name: str) -> None:
     disk.settings = msgspec.structs.replace(disk.settings, cluster_id=other.decode())
 
 
-def test_it_gets_nothing_and_nobody_fences_it() -> None:
+def test_a_foreign_node_gets_nothing_and_is_not_fenced() -> None:
     life = Life("n1", "n2", "n3")
     life.nodes["n3"].ask_to_stop()
     life.until(lambda: life.nodes["n3"].has_departed)
@@ -55,12 +55,12 @@ def test_it_gets_nothing_and_nobody_fences_it() -> None:
     assert life.nodes["n3"].machine.is_on
 
 
-def test_of_two_clusters_at_work_that_meet_one_stops_and_nobody_is_fenced() -> None:
+def test_when_two_running_clusters_meet_one_stops_and_nobody_is_fenced() -> None:
     life = Life("n1", "n2")
     life.nodes["n2"].ask_to_stop()
     life.until(lambda: life.nodes["n2"].has_departed)
     made_foreign(life, "n2")
-    life.observers.clear()  # there will be two owners: somebody says that n1 is off, and it is not
+    life.observers.clear()  # there will be two owners, because n1 is wrongly confirmed off
     life.network.partition([1], [2])
     life.on_network_changed()
     life.nodes["n2"].start_software()

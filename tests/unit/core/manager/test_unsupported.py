@@ -1,4 +1,4 @@
-"""What the cluster cannot run is refused when it is brought in, in a sentence that says what to do; what is stored stays."""
+"""Tests that an unsupported configuration is refused on entry with a remedy, and that what is already stored stays."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def resources(xml: bytes) -> bytes:
     return b"<resources>" + xml + b"</resources>"
 
 
-def test_it_is_refused_with_what_to_do() -> None:
+def test_an_unsupported_configuration_is_refused_with_a_remedy() -> None:
     node = ManagerRig()
     node.form()
     answer = node.ask(change(1, resources(INSIDE), section="resources"))
@@ -38,7 +38,7 @@ def test_it_is_refused_with_what_to_do() -> None:
 
 
 @pytest.mark.parametrize("xml", [REMOTE, GUEST, PLAIN, FILLED])
-def test_remote_nodes_guests_and_bundles_are_taken(xml: bytes) -> None:
+def test_remote_nodes_guests_and_bundles_are_accepted(xml: bytes) -> None:
     node = ManagerRig()
     node.form()
     assert node.ask(change(1, resources(xml), section="resources")).rc == 0
@@ -76,7 +76,7 @@ def test_a_member_of_a_former_release_must_be_upgraded_before_the_first_remote_n
     assert node.ask(change(3, resources(described), section="resources")).rc == 0
 
 
-def test_and_before_the_first_resource_inside_a_bundle_however_it_comes() -> None:
+def test_an_old_member_must_be_upgraded_before_the_first_resource_inside_a_bundle() -> None:
     node = ManagerRig()
     node.form()
     hellos = node.manager._cluster.replica._hellos  # type: ignore[union-attr]

@@ -1,4 +1,6 @@
-"""An update in the manager: what the status and the alerts say of it, and what happens beside a member of an earlier release."""
+"""Tests for a rolling update in the manager: its status and alerts, and what happens with a member of an earlier
+release.
+"""
 
 from __future__ import annotations
 
@@ -51,7 +53,7 @@ def begun() -> ManagerRig:
     node.form()
     assert wish(node, "plan").rc == 0
     tell(node, outcome="done", survey=PackageSurvey(package_manager="apt", count=1))
-    assert not any("update" in banner for banner in status(node).banners)  # a plan is no news
+    assert not any("update" in banner for banner in status(node).banners)  # a plan causes no banner
     assert wish(node, "begin").rc == 0
     return node
 
@@ -67,23 +69,25 @@ def meet_an_earlier_release(node: ManagerRig) -> None:
 def test_a_stop_is_shown_first_and_is_an_alert() -> None:
     node = begun()
     tell(node, outcome="failed", problem="the disk is full")
-    told = status(node)
-    cib, cause = Cib.parse(told.cib), "An update has stopped: n1: the disk is full"
-    assert [line for line in top_lines(cib.root, 1, told) if cause in line] == [told.banners[0]]
-    first = summarize_health(cib, 1, told)[0]
+    reply = status(node)
+    cib, cause = Cib.parse(reply.cib), "An update has stopped: n1: the disk is full"
+    assert [line for line in top_lines(cib.root, 1, reply) if cause in line] == [reply.banners[0]]
+    first = summarize_health(cib, 1, reply)[0]
     assert first.level == "warning" and in_words(format_point_with_command(first, 1)).startswith(cause)
     assert all(
         "quorate update resume" in in_words(format_point_with_command(first, 1), language) for language in LANGUAGES
     )
     alerts = [
-        each
-        for each in node.effects
-        if isinstance(each, fx.Report) and each.code in RULES_BY_CODE and each.code.startswith("update")
+        effect
+        for effect in node.effects
+        if isinstance(effect, fx.Report) and effect.code in RULES_BY_CODE and effect.code.startswith("update")
     ]
-    assert [each.code for each in alerts] == ["update-begun", "update-stopped"] and cause in alerts[1].fields["text"]
+    assert [effect.code for effect in alerts] == ["update-begun", "update-stopped"] and cause in alerts[1].fields[
+        "text"
+    ]
 
 
-def test_none_begins_beside_an_earlier_release() -> None:
+def test_no_update_begins_beside_an_earlier_release() -> None:
     node = ManagerRig()
     node.form()
     meet_an_earlier_release(node)
@@ -94,17 +98,19 @@ def test_a_run_waits_beside_an_earlier_release_and_can_be_abandoned() -> None:
     node = begun()
     meet_an_earlier_release(node)
     tell(node, outcome="done")
-    told = status(node)
+    reply = status(node)
     assert (
-        told.updates.run.step is UpdateStep.FETCHING
-        and not told.is_update_committed
-        and has_message(told.banners[0], "update.awaits-release", nodes="n0")
+        reply.updates.run.step is UpdateStep.FETCHING
+        and not reply.is_update_committed
+        and has_message(reply.banners[0], "update.awaits-release", nodes="n0")
     )
     assert wish(node, "abandon").rc == 0 and b'id="quorate-update"' not in node.manager.state.cib.serialize()
 
 
 def test_an_earlier_release_is_left_with_no_list_of_runs() -> None:
-    """It would lose the set with the next replacement of the configuration, and the replicas would differ."""
+    """That release would lose the property set at the next replacement of the configuration, and the replicas would
+    differ.
+    """
     node = begun()
     assert wish(node, "abandon").rc == 0 and status(node).updates.finished_runs
     meet_an_earlier_release(node)

@@ -1,4 +1,4 @@
-"""core/manager: a client that waits until nothing is left to do, asked on the DC and on any other node."""
+"""Tests for a client that waits until the cluster is idle, on the DC or on any other node."""
 
 from __future__ import annotations
 
@@ -18,17 +18,19 @@ WAIT = protocol.WaitIdle(serial=5, timeout_ms=60_000)
 
 
 class Cluster(Several):
-    """Schedulers answer when told to (`schedule`), always that there is nothing to do."""
+    """A cluster whose schedulers answer only on `schedule`, and always with an empty graph."""
 
     def schedule(self) -> None:
         for name in self.managers:
-            for effect in self.effects[name]:  # also what an answer that came too late makes it ask again
+            for effect in self.effects[name]:  # including runs that a late answer causes
                 if isinstance(effect, fx.RunScheduler):
                     self.give(name, ev.SchedulerFinished(key=effect.key, graph=Graph(synapses=())))
         self.acknowledge()
 
     def acknowledge(self) -> None:
-        """What every member has received is told to the others, which makes the log stable; twice for what that begins."""
+        """Let all members acknowledge what they have received, which makes the log stable. The second round covers what
+        the first one starts.
+        """
         for _ in range(2):
             for name in self.managers:
                 self.give(name, ev.TimerFired(name="replication-ack"))
@@ -56,7 +58,7 @@ def test_the_wait_ends_on_every_node_once_the_dc_has_nothing_left_to_do():
 
 
 def test_a_wait_outlives_the_dc():
-    """n1, who was asked through the log, is gone: the wait is told to the next DC."""
+    """n1 was asked through the log and is gone, so the wait is passed to the next DC."""
     nodes = Cluster(3)
     nodes.views((1, 2, 3))
     nodes.wait("n3")
@@ -68,7 +70,7 @@ def test_a_wait_outlives_the_dc():
     assert nodes.told("n3") == [0]
 
 
-def test_a_wait_ends_in_words_when_its_time_is_over():
+def test_a_wait_that_times_out_ends_with_a_message():
     nodes = Cluster(3)
     nodes.views((1, 2, 3))
     nodes.wait("n2")
@@ -79,8 +81,10 @@ def test_a_wait_ends_in_words_when_its_time_is_over():
     assert nodes.told("n2") == [124], "and only once"
 
 
-def test_who_has_left_is_not_counted_upon_when_it_starts_again():
-    """The last of all to leave had lost its quorum then: the others are off too, and nobody counts on its end."""
+def test_a_node_that_has_left_is_not_relied_on_to_self_fence_when_it_starts_again():
+    """The last node to leave had lost its quorum by then. The others are off too, and nobody relies on it to
+    self-fence.
+    """
     nodes = Cluster(3, watchdog_ms=15_000)
     nodes.views((1, 2, 3))
     nodes.schedule()
@@ -96,8 +100,8 @@ def test_who_has_left_is_not_counted_upon_when_it_starts_again():
     assert not nodes.managers["n1"].feeder_link.had_quorum
 
 
-def test_a_restarted_manager_shows_the_scheduler_who_had_left():
-    """Without a node_state it would be taken for never seen, and fenced while somebody works on it."""
+def test_a_restarted_manager_shows_the_scheduler_which_nodes_had_left():
+    """Without a `node_state`, the node would count as never seen and be fenced while somebody works on it."""
     nodes = Cluster(2, two_node=True)
     nodes.views((1, 2))
     nodes.managers["n1"].state.record("n2").leaving = True

@@ -1,4 +1,4 @@
-"""What a cluster waits for, in words, and the one command that ends it."""
+"""Tests for the messages that say what a cluster is waiting for, and which command ends each wait."""
 
 from __future__ import annotations
 
@@ -32,9 +32,9 @@ from .requests_helpers import change
 
 def waiting(nodes: Several, name: str = "n1") -> list[tuple[str, str]]:
     reply = nodes.ask(name, protocol.StatusQuery(serial=99, cib=False))
-    assert {each.text for each in reply.wait_reasons} <= set(reply.banners)
-    assert all(each.command in each.text for each in reply.wait_reasons)
-    return [(each.code, each.command) for each in reply.wait_reasons]
+    assert {reason.text for reason in reply.wait_reasons} <= set(reply.banners)
+    assert all(reason.command in reason.text for reason in reply.wait_reasons)
+    return [(reason.code, reason.command) for reason in reply.wait_reasons]
 
 
 def confirm(nodes: Several, target: str) -> int:
@@ -56,7 +56,7 @@ def test_who_begins_without_one_waits_until_a_person_says_that_it_is_off(size: i
     assert rights.quorate and rights.may_take_over
 
 
-def test_a_word_does_not_make_a_majority() -> None:
+def test_a_manual_confirmation_does_not_make_a_majority() -> None:
     nodes = Several(3, wait_for_all=True)
     nodes.views((1,), (2,), (3,))
     assert [code for code, _ in waiting(nodes)] == ["votes"]
@@ -67,10 +67,10 @@ def test_a_word_does_not_make_a_majority() -> None:
 
 def is_thin(nodes: Several) -> bool:
     reply = nodes.ask("n1", protocol.StatusQuery(serial=98, cib=False))
-    return any(said.code == "manager.thin-quorum" for said in reply.banner_messages)
+    return any(message.code == "manager.thin-quorum" for message in reply.banner_messages)
 
 
-def test_it_is_told_when_one_more_lost_node_costs_the_quorum() -> None:
+def test_it_is_reported_when_one_more_lost_node_costs_the_quorum() -> None:
     nodes = Several(3)
     nodes.views((1, 2, 3))
     assert not is_thin(nodes)
@@ -81,7 +81,7 @@ def test_it_is_told_when_one_more_lost_node_costs_the_quorum() -> None:
     assert not is_thin(five)
 
 
-def test_what_waits_for_a_lost_node_stands_above_what_the_next_loss_would_cost() -> None:
+def test_a_wait_for_a_lost_node_comes_before_the_cost_of_the_next_loss() -> None:
     nodes = Several(3)
     nodes.views((1, 2, 3))
     nodes.views((1, 2), (3,))
@@ -107,7 +107,9 @@ def test_the_last_of_a_pair_needs_no_other_and_an_arbiter_takes_the_place_of_a_n
         ("", "", "has decided for the other partition"),
     ],
 )
-def test_an_arbiter_that_waits_itself_has_not_decided_for_the_other_side(holder: str, detail: str, told: str) -> None:
+def test_an_arbiter_that_is_itself_waiting_has_not_decided_for_the_other_partition(
+    holder: str, detail: str, told: str
+) -> None:
     nodes = WithArbiters(LOCK)
     nodes.words = {("n1", "lock"): None, ("n2", "lock"): None}
     nodes.views((1,), (2,))
@@ -115,8 +117,8 @@ def test_an_arbiter_that_waits_itself_has_not_decided_for_the_other_side(holder:
     answer = ArbiterAnswer(arbiter="lock", key=question.key, verdict=Verdict.HELD, holder=holder, detail=detail)
     nodes.give("n1", ev.ArbiterAnswered(answer=answer))
     reply = nodes.ask("n1", protocol.StatusQuery(serial=99, cib=False))
-    (found,) = [each.text for each in reply.wait_reasons if each.code == "arbiter"]
-    assert told in found
+    (text,) = [reason.text for reason in reply.wait_reasons if reason.code == "arbiter"]
+    assert told in text
 
 
 def test_a_lost_node_is_waited_for_until_it_is_fenced() -> None:
@@ -128,7 +130,7 @@ def test_a_lost_node_is_waited_for_until_it_is_fenced() -> None:
 
 
 def test_without_a_majority_nobody_is_asked_whether_lost_nodes_are_off() -> None:
-    """A yes would start nothing."""
+    """A confirmation would start nothing."""
     nodes = Several(3)
     nodes.views((1, 2, 3))
     nodes.views((1,), (2,), (3,))
@@ -164,7 +166,7 @@ def ended(operation: str, rc: int, reason: str = "") -> entries.ActionResult:
 
 
 def tried(manager: Manager, cause: str, **result: object) -> None:
-    """The cluster has tried to fence n2, in its present boot."""
+    """Record that the cluster has tried to fence n2 in its current boot."""
     about = {
         "id": f"f{len(manager.state.fences)}",
         "target": "n2",
@@ -175,8 +177,8 @@ def tried(manager: Manager, cause: str, **result: object) -> None:
     request = entries.FenceRequest(
         **about, origin="n1", client="c", devices=("bmc",), timeout_ms=1, delay_ms=0, cause=cause, at=1
     )
-    told = {"confirmed": False, "device": "", "reason": "bmc reboot: login failed (exit code 1)"} | result
-    manager.state.fences[request.id] = FenceState(request=request, result=entries.FenceResult(**about, **told))
+    fields = {"confirmed": False, "device": "", "reason": "bmc reboot: login failed (exit code 1)"} | result
+    manager.state.fences[request.id] = FenceState(request=request, result=entries.FenceResult(**about, **fields))
 
 
 def with_database(*results: entries.ActionResult) -> tuple[Several, Manager]:
@@ -189,12 +191,12 @@ def with_database(*results: entries.ActionResult) -> tuple[Several, Manager]:
     return nodes, manager
 
 
-def test_of_a_lost_node_it_is_said_what_waits_why_and_what_to_do() -> None:
+def test_for_a_lost_node_the_message_says_what_waits_why_and_what_to_do() -> None:
     nodes, manager = with_database(ended("start", 0))
     nodes.views((1,), (2,))
     tried(manager, "lost")
-    (each,) = (each.for_client for each in manager.waiting_for.current_waits(nodes.now))
-    assert each.text == (
+    (wait,) = (wait.for_client for wait in manager.waiting_for.current_waits(nodes.now))
+    assert wait.text == (
         "n2 was lost and is not fenced, so these are not started elsewhere: db. "
         "Fencing is failing (bmc reboot: login failed (exit code 1)). Query the device now: `stonith_admin --query bmc`. "
         "When the device works again, the cluster fences the node automatically. "
@@ -202,27 +204,27 @@ def test_of_a_lost_node_it_is_said_what_waits_why_and_what_to_do() -> None:
     )
 
 
-def test_while_devices_are_tried_no_person_is_asked() -> None:
+def test_while_devices_are_tried_no_operator_is_asked() -> None:
     nodes, manager = with_database(ended("start", 0))
     nodes.views((1,), (2,))
     tried(manager, "lost")
     (fence,) = manager.state.fences.values()
     fence.result = None
-    (each,) = manager.waiting_for.current_waits(nodes.now)
-    assert each.command == "" and in_words(each.said).startswith("n2 was lost and is being fenced (bmc)")
+    (wait,) = manager.waiting_for.current_waits(nodes.now)
+    assert wait.command == "" and in_words(wait.said).startswith("n2 was lost and is being fenced (bmc)")
 
 
-def test_a_member_that_cannot_be_fenced_is_named_with_the_resource_until_somebody_has_mended_it() -> None:
+def test_a_member_that_cannot_be_fenced_is_named_with_the_resource_until_it_is_fixed() -> None:
     nodes, manager = with_database(ended("start", 0), ended("stop", 1, "target is busy"))
     assert waiting(nodes) == [], "nobody has tried yet"
     tried(manager, "asked for by root")
     assert waiting(nodes) == [], "that was a person's wish"
     tried(manager, "db could not be stopped there (exit code 1; target is busy)")
-    (each,) = (each.for_client for each in manager.waiting_for.current_waits(nodes.now))
-    assert each.text.startswith(
+    (wait,) = (wait.for_client for wait in manager.waiting_for.current_waits(nodes.now))
+    assert wait.text.startswith(
         "n2 needs fencing and is not fenced yet, so db is not started elsewhere. The cause: db could not be stopped there"
     )
-    assert "login failed" in each.text and has_message(each.text, "manager.unfenced-member", resource="db", node="n2")
+    assert "login failed" in wait.text and has_message(wait.text, "manager.unfenced-member", resource="db", node="n2")
     assert waiting(nodes) == [("fencing", "stonith_admin --confirm n2")]
     history = status.find_history(manager.state.cib, "n2", "db")
     assert history is not None
@@ -252,7 +254,7 @@ def reports(nodes: Several, name: str = "n1") -> list[str]:
     ]
 
 
-def test_the_log_is_told_once_it_has_lasted_and_again_when_it_is_over() -> None:
+def test_a_wait_is_logged_once_it_has_lasted_and_again_when_it_is_over() -> None:
     nodes = Several(2, two_node=True, wait_for_all=True)
     nodes.views((1,), (2,))
     nodes.now += REPORT_AFTER_NS - 1
@@ -271,15 +273,15 @@ def refuse(nodes: Several, peer: int) -> None:
     nodes.give("n1", ev.FromEngine(event=diagnosis))
 
 
-def test_a_node_whose_engine_has_ended_is_given_a_moment() -> None:
+def test_a_node_whose_engine_has_exited_is_given_a_moment() -> None:
     nodes = Several(3)
     nodes.views((1, 2, 3))
     refuse(nodes, 3)
     nodes.views((1, 2), (3,))
     assert nodes.managers["n1"].situation.postponed_nodes == ("n3",)
     assert waiting(nodes) == [("engine", "")]
-    (found,) = nodes.ask("n1", protocol.StatusQuery(serial=99, cib=False)).wait_reasons
-    assert re.search(r"is given up to [1-9]\d* s to restart", found.text)
+    (reason,) = nodes.ask("n1", protocol.StatusQuery(serial=99, cib=False)).wait_reasons
+    assert re.search(r"is given up to [1-9]\d* s to restart", reason.text)
     nodes.views((1, 2, 3))
     assert waiting(nodes) == [] and nodes.managers["n1"].situation.postponed_nodes == ()
     refuse(nodes, 3)
@@ -292,7 +294,7 @@ def test_a_node_whose_engine_has_ended_is_given_a_moment() -> None:
     assert nodes.managers["n1"].situation.postponed_nodes == ()
 
 
-def test_the_engine_tells_its_peers_end_by_these_causes() -> None:
+def test_the_engine_reports_the_exit_of_a_peer_with_these_causes() -> None:
     detector = FailureDetector(engine_configuration(1, 3, ("net0",), 1000))
     for beat in range(4):
         detector.on_packet(NodeId(2), "net0", 1, True, beat)

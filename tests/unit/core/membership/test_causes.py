@@ -1,4 +1,6 @@
-"""Why a link is silent: every combination of what a look can show has one cause, and what was not seen proves nothing."""
+"""Tests for diagnosing a silent link: every combination of check results has one cause, and a missing result proves
+nothing.
+"""
 
 from __future__ import annotations
 
@@ -47,7 +49,7 @@ def test_the_cause_follows_from_what_was_seen(seen: LinkEvidence, cause: LinkFai
 
 
 def test_every_sight_has_a_cause_and_every_cause_a_sentence() -> None:
-    found = set()
+    seen_causes = set()
     for heard, carrier, own, peer, echo, others in itertools.product(
         (True, False),
         (True, False, None),
@@ -65,7 +67,7 @@ def test_every_sight_has_a_cause_and_every_cause_a_sentence() -> None:
             others_answer=others,
         )
         cause = diagnose_link_failure(seen)
-        found.add(cause)
+        seen_causes.add(cause)
         if cause in (LinkFailureCause.ONE_WAY_BLOCKED, LinkFailureCause.ONE_WAY_LOSS):
             assert heard
         if cause in (
@@ -77,5 +79,5 @@ def test_every_sight_has_a_cause_and_every_cause_a_sentence() -> None:
             assert not heard and carrier is not False and not own
         if cause is LinkFailureCause.NETWORK_DEAD:
             assert others is False and not peer and not echo
-    assert found == set(LinkFailureCause)
-    assert all(f"cause-{cause.value}" in SENTENCES for cause in found - {LinkFailureCause.UNKNOWN})
+    assert seen_causes == set(LinkFailureCause)
+    assert all(f"cause-{cause.value}" in SENTENCES for cause in seen_causes - {LinkFailureCause.UNKNOWN})

@@ -1,4 +1,4 @@
-"""Who belongs together."""
+"""Tests for choosing which nodes form a view together."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.examples import at_least
 def hearings(
     nodes: int, edges: set[tuple[int, int]], views: dict[int, ViewKey] | None = None
 ) -> dict[int, Connectivity]:
-    """Symmetric edges."""
+    """Return the connectivity of each node, for edges that work in both directions."""
     return {
         n: Connectivity(
             frozenset(b if a == n else a for a, b in edges if n in (a, b)), (views or {}).get(n, NO_VIEW_KEY)
@@ -34,8 +34,8 @@ def complete(*nodes: int) -> set[tuple[int, int]]:
 
 
 def test_all_when_all_hear_each_other() -> None:
-    said = hearings(5, complete(1, 2, 3, 4, 5))
-    assert wanted(3, said) == (1, 2, 3, 4, 5)
+    connectivity = hearings(5, complete(1, 2, 3, 4, 5))
+    assert wanted(3, connectivity) == (1, 2, 3, 4, 5)
 
 
 def test_a_node_that_hears_nobody_wants_a_view_of_itself() -> None:
@@ -43,32 +43,34 @@ def test_a_node_that_hears_nobody_wants_a_view_of_itself() -> None:
 
 
 def test_one_way_hearing_does_not_count() -> None:
-    said = {1: Connectivity(frozenset({2}), NO_VIEW_KEY), 2: Connectivity(frozenset(), NO_VIEW_KEY)}
-    assert wanted(1, said) == (1,)
-    assert wanted(2, said) == (2,)
+    connectivity = {1: Connectivity(frozenset({2}), NO_VIEW_KEY), 2: Connectivity(frozenset(), NO_VIEW_KEY)}
+    assert wanted(1, connectivity) == (1,)
+    assert wanted(2, connectivity) == (2,)
 
 
 def test_not_grown_from_the_lowest_id() -> None:
-    """Four nodes, 1 hears 2 only: {2, 3, 4} exists, so not {1, 2} and {3, 4}."""
-    said = hearings(4, complete(2, 3, 4) | {(1, 2)})
-    assert [wanted(n, said) for n in (1, 2, 3, 4)] == [(1,), (2, 3, 4), (2, 3, 4), (2, 3, 4)]
+    """Of four nodes, 1 hears only 2. The clique {2, 3, 4} exists, so the result is not {1, 2} and {3, 4}."""
+    connectivity = hearings(4, complete(2, 3, 4) | {(1, 2)})
+    assert [wanted(n, connectivity) for n in (1, 2, 3, 4)] == [(1,), (2, 3, 4), (2, 3, 4), (2, 3, 4)]
 
 
 def test_incumbents_win_a_tie() -> None:
     ring = {(1, 2), (2, 3), (3, 4), (1, 4)}
     assert wanted(2, hearings(4, ring)) == (1, 2)
-    said = hearings(4, ring, {2: (7, 2), 3: (7, 2)})
-    assert [wanted(n, said) for n in (1, 2, 3, 4)] == [(1, 4), (2, 3), (2, 3), (1, 4)]
+    connectivity = hearings(4, ring, {2: (7, 2), 3: (7, 2)})
+    assert [wanted(n, connectivity) for n in (1, 2, 3, 4)] == [(1, 4), (2, 3), (2, 3), (1, 4)]
 
 
 def test_a_node_back_from_a_pause_yields_a_tie() -> None:
-    said = hearings(3, {(1, 2), (1, 3)})
-    said[2] = Connectivity(said[2].heard_nodes, NO_VIEW_KEY, is_rejoining=True)
-    assert wanted(1, said) == (1, 3)
+    connectivity = hearings(3, {(1, 2), (1, 3)})
+    connectivity[2] = Connectivity(connectivity[2].heard_nodes, NO_VIEW_KEY, is_rejoining=True)
+    assert wanted(1, connectivity) == (1, 3)
 
 
 def test_newcomers_take_nobodys_place_in_a_majority() -> None:
-    """1, 2 and 3 are together; 4 and 5 come back and are not heard by 1. Four would be more, but 1 did nothing wrong."""
+    """Nodes 1, 2 and 3 are in a view. Nodes 4 and 5 return, and 1 does not hear them. A view of four would be larger,
+    but 1 did nothing wrong.
+    """
     edges = complete(1, 2, 3) | complete(2, 3, 4, 5)
     together = {1: (7, 1), 2: (7, 1), 3: (7, 1)}
     assert wanted(2, hearings(5, edges, together)) == (1, 2, 3)
@@ -76,32 +78,34 @@ def test_newcomers_take_nobodys_place_in_a_majority() -> None:
     assert wanted(2, hearings(5, edges, together | {4: (8, 4), 5: (8, 4)})) == (1, 2, 3)
 
 
-def test_a_side_without_a_majority_yields_to_a_larger_one() -> None:
+def test_a_partition_without_a_majority_yields_to_a_larger_one() -> None:
     edges = complete(1, 2) | complete(2, 3, 4, 5)
-    said = hearings(5, edges, {1: (7, 1), 2: (7, 1)})
-    assert [wanted(n, said) for n in (1, 2, 3)] == [(1,), (2, 3, 4, 5), (2, 3, 4, 5)]
+    connectivity = hearings(5, edges, {1: (7, 1), 2: (7, 1)})
+    assert [wanted(n, connectivity) for n in (1, 2, 3)] == [(1,), (2, 3, 4, 5), (2, 3, 4, 5)]
 
 
-def test_those_who_come_back_from_a_pause_are_no_majority_that_stays() -> None:
+def test_nodes_back_from_a_pause_do_not_count_as_an_incumbent_majority() -> None:
     edges = complete(1, 2, 3) | complete(2, 3, 4, 5)
-    said = hearings(5, edges, {1: (7, 1), 2: (7, 1), 3: (7, 1), 4: (8, 4), 5: (8, 4)})
+    connectivity = hearings(5, edges, {1: (7, 1), 2: (7, 1), 3: (7, 1), 4: (8, 4), 5: (8, 4)})
     for node in (1, 2, 3):
-        said[node] = Connectivity(said[node].heard_nodes, said[node].view, is_rejoining=True)
-    assert wanted(2, said) == (2, 3, 4, 5)
+        connectivity[node] = Connectivity(connectivity[node].heard_nodes, connectivity[node].view, is_rejoining=True)
+    assert wanted(2, connectivity) == (2, 3, 4, 5)
 
 
 def test_the_oldest_wins_a_tie() -> None:
-    """3 is healthy; 1 and 2 restarted, and 1 and 3 do not hear each other yet."""
-    said = hearings(3, {(1, 2), (2, 3)}, {1: (9, 1), 3: (8, 3)})
-    assert wanted(2, said) == (1, 2)
-    said[1] = Connectivity(said[1].heard_nodes, said[1].view, member_since=9)
-    said[3] = Connectivity(said[3].heard_nodes, said[3].view, member_since=4)
-    assert [wanted(n, said) for n in (1, 2, 3)] == [(1,), (2, 3), (2, 3)]
+    """Node 3 is healthy. Nodes 1 and 2 have restarted, and 1 and 3 do not hear each other yet."""
+    connectivity = hearings(3, {(1, 2), (2, 3)}, {1: (9, 1), 3: (8, 3)})
+    assert wanted(2, connectivity) == (1, 2)
+    connectivity[1] = Connectivity(connectivity[1].heard_nodes, connectivity[1].view, member_since=9)
+    connectivity[3] = Connectivity(connectivity[3].heard_nodes, connectivity[3].view, member_since=4)
+    assert [wanted(n, connectivity) for n in (1, 2, 3)] == [(1,), (2, 3), (2, 3)]
 
 
 @pytest.mark.parametrize("nodes", [16, 32])
 def test_bounded_for_many_nodes(nodes: int) -> None:
-    """Everyone hears all but one: 2 to the power of n/2 maximal cliques; the answer is a clique and comes soon."""
+    """Each node hears all but one, which gives 2^(n/2) maximal cliques. The result is a clique, and is found
+    quickly.
+    """
     edges = {(a, b) for a, b in combinations(range(1, nodes + 1), 2) if not (a % 2 and b == a + 1)}
     members = wanted(1, hearings(nodes, edges))
     assert len(members) == nodes // 2
@@ -109,12 +113,14 @@ def test_bounded_for_many_nodes(nodes: int) -> None:
 
 @at_least(100, deadline=None)
 @given(st.integers(2, 7), st.data())
-def test_choices_agree_and_part_the_nodes(nodes: int, data: st.DataObject) -> None:
-    """What one member wants all its members want; nobody is in two groups; no clique is larger than the best."""
+def test_choices_agree_and_partition_the_nodes(nodes: int, data: st.DataObject) -> None:
+    """All members of a group choose the same group, no node is in two groups, and no clique is larger than the largest
+    group.
+    """
     pairs = list(combinations(range(1, nodes + 1), 2))
     edges = set(data.draw(st.lists(st.sampled_from(pairs), unique=True)))
-    said = hearings(nodes, edges)
-    groups = {n: wanted(n, said) for n in said}
+    connectivity = hearings(nodes, edges)
+    groups = {n: wanted(n, connectivity) for n in connectivity}
     for n, members in groups.items():
         assert n in members
         assert all(groups[m] == members for m in members)
@@ -122,7 +128,7 @@ def test_choices_agree_and_part_the_nodes(nodes: int, data: st.DataObject) -> No
     largest = max(
         len(some)
         for size in range(1, nodes + 1)
-        for some in combinations(said, size)
+        for some in combinations(connectivity, size)
         if set(combinations(some, 2)) <= edges
     )
     assert max(map(len, groups.values())) == largest
@@ -134,11 +140,11 @@ def test_choices_agree_whatever_the_nodes_say_of_themselves(nodes: int, data: st
     pairs = list(combinations(range(1, nodes + 1), 2))
     edges = set(data.draw(st.lists(st.sampled_from(pairs), unique=True)))
     views = st.sampled_from(((0, 0), (5, 1), (6, 2)))
-    said = {
+    connectivity = {
         n: Connectivity(plain.heard_nodes, data.draw(views), data.draw(st.booleans()), data.draw(st.integers(0, 3)))
         for n, plain in hearings(nodes, edges).items()
     }
-    groups = {n: wanted(n, said) for n in said}
+    groups = {n: wanted(n, connectivity) for n in connectivity}
     for n, members in groups.items():
         assert n in members and set(combinations(members, 2)) <= edges
         assert all(groups[m] == members for m in members)

@@ -1,4 +1,4 @@
-"""From states to the new view."""
+"""Tests for computing the new view from the states of its members."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def test_marks_are_merged_over_all_views_and_up_to_the_cut_only() -> None:
     assert install.submission_marks == ((1, 100, 7, 6), (2, 100, 9, 5))
 
 
-def test_who_has_no_manager_or_another_one_did_not_come_along() -> None:
+def test_a_node_with_no_manager_or_a_new_one_is_not_transitional() -> None:
     install = conclude_round(ROUND, {1: state(), 2: state(manager=0), 3: state(manager=8)})
     assert install.members == ((1, 100, 1), (2, 100, 0), (3, 100, 8))
     assert install.cuts[0].transitional == (1,)
@@ -64,8 +64,8 @@ def test_marks_of_dead_runs_are_bounded() -> None:
     assert [entry[1] for entry in packed] == [3, 19, 18, 17]
 
 
-def test_who_comes_with_most_keeps_its_age() -> None:
-    """Also who agreed to that view and did not see it begin; of equally many those of the older view."""
+def test_a_member_of_the_largest_section_keeps_its_age() -> None:
+    """This includes a node that agreed to that view but did not see it begin. The older view wins a tie."""
     from_older = ViewCut((5, 1), 0, ((3, 0, ()),), ())
     from_newer = ViewCut((6, 1), 0, ((1, 0, ()), (2, 0, ())), ())
     install = InstallView((7, 1), (), (from_older, from_newer), ())

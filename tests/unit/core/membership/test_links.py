@@ -1,4 +1,4 @@
-"""The failure detector, by its clock."""
+"""Tests for the timing of the failure detector."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ def detector(*links: str) -> FailureDetector:
 
 
 def beat(subject: FailureDetector, at: int, times: int, run: int = 7, link: str = "lan") -> int:
-    """`times` beats, one each interval; returns the time after the last."""
+    """Deliver `times` heartbeats, one per interval, and return the time after the last."""
     for _ in range(times):
         subject.on_packet(PEER, link, run, True, at)
         at += BEAT
@@ -43,7 +43,7 @@ def test_other_packets_keep_a_link_up_but_do_not_prove_it() -> None:
     assert subject.hears(PEER)
 
 
-def test_silence_of_a_token_takes_the_link_down_and_not_a_moment_less() -> None:
+def test_a_link_goes_down_after_exactly_one_token_timeout_of_silence() -> None:
     subject = detector()
     last = beat(subject, 0, 3) - BEAT
     assert subject.check_timeouts(last + SECOND - 1) == []
@@ -78,7 +78,7 @@ def test_a_link_silent_for_some_beats_goes_behind_a_slow_one() -> None:
     assert subject.send_links(PEER) == ("serial0",) and subject.is_slow(PEER)
 
 
-def test_a_lost_link_proves_itself_for_a_token_and_doubles_when_it_flaps() -> None:
+def test_a_lost_link_is_on_probation_for_a_token_timeout_which_doubles_when_it_flaps() -> None:
     subject = detector()
     link = subject.peers[PEER].links["lan"]
     now = beat(subject, 0, 3)
@@ -95,7 +95,7 @@ def test_a_lost_link_proves_itself_for_a_token_and_doubles_when_it_flaps() -> No
         assert beats == expected * 10 + 1 and subject.remaining_probation_ns(link, now) == 0
 
 
-def test_a_hole_while_proving_starts_anew() -> None:
+def test_a_gap_restarts_the_probation() -> None:
     subject = detector()
     now = beat(subject, 0, 3) + 2 * SECOND
     subject.check_timeouts(now)
@@ -106,7 +106,7 @@ def test_a_hole_while_proving_starts_anew() -> None:
     assert subject.hears(PEER)
 
 
-def test_a_link_that_was_long_up_is_no_flapper() -> None:
+def test_a_link_that_was_up_for_long_is_not_flapping() -> None:
     subject = detector()
     link = subject.peers[PEER].links["lan"]
     now = beat(subject, 0, 3) + 2 * SECOND
@@ -125,8 +125,10 @@ def test_a_new_run_means_that_the_peer_restarted() -> None:
     assert subject.hears(PEER)
 
 
-def test_a_peer_that_restarts_again_and_again_is_believed_at_once_each_time() -> None:
-    """Whether its old run was silent for a token before or not: neighbours that saw different things agree."""
+def test_a_peer_that_restarts_repeatedly_is_believed_at_once_each_time() -> None:
+    """This holds whether or not its old run was silent for a token timeout, so that nodes that saw different things
+    agree.
+    """
     subject = detector("lan", "ring")
     now = beat(subject, 0, 3)
     for run in range(8, 28):
@@ -140,7 +142,7 @@ def test_a_peer_that_restarts_again_and_again_is_believed_at_once_each_time() ->
 
 
 def test_the_same_run_heard_again_shows_that_the_link_lost_it() -> None:
-    """A restart in between takes the link back at once, but does not make it a good one."""
+    """A restart in between brings the link up at once, but does not reset its flap count."""
     subject = detector()
     link = subject.peers[PEER].links["lan"]
     now = beat(subject, 0, 3)
@@ -157,7 +159,7 @@ def test_the_same_run_heard_again_shows_that_the_link_lost_it() -> None:
     assert subject.probation_ns(link) == 4 * SECOND
 
 
-def test_after_good_bye_the_run_is_void() -> None:
+def test_after_a_goodbye_the_run_is_ignored() -> None:
     subject = detector()
     now = beat(subject, 0, 5)
     assert [turn.up for turn in subject.on_goodbye(PEER, now)] == [False]
@@ -166,7 +168,7 @@ def test_after_good_bye_the_run_is_void() -> None:
     assert subject.hears(PEER)
 
 
-def test_strangers_and_unknown_links_are_void() -> None:
+def test_unknown_nodes_and_links_are_ignored() -> None:
     subject = detector()
     assert subject.on_packet(NodeId(9), "lan", 1, True, 0) is None
     assert subject.on_packet(PEER, "nowhere", 1, True, 0) is None

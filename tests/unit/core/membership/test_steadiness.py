@@ -1,4 +1,4 @@
-"""A token that adapts: what each link needs, and when a peer is lost by it."""
+"""Tests for the adaptive token timeout: what each link needs, and when a peer counts as lost."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ SHORTEST, TOKEN = 250 * MILLISECOND, SECOND
 
 
 def after(subject: AdaptiveTimeout, begin: int, length: int, gap: int = BEAT) -> int:
-    """Packets with this gap for so long; returns the time after the last."""
+    """Deliver a packet every `gap` for `length`, and return the time after the last."""
     for now in range(begin + gap, begin + length + 1, gap):
         subject.on_packet(gap, SHORTEST, TOKEN, now)
     return begin + length
@@ -41,7 +41,7 @@ def test_a_late_packet_makes_it_longer_at_once_and_for_long() -> None:
     assert subject.timeout_ns == TOKEN
 
 
-def test_it_does_not_shrink_to_what_the_gaps_would_not_bear() -> None:
+def test_the_wait_does_not_shrink_below_what_the_gaps_allow() -> None:
     subject = AdaptiveTimeout(TOKEN, 0)
     after(subject, 0, 10 * CALM_NS, gap=100 * MILLISECOND)
     assert subject.timeout_ns == TOKEN // 2
@@ -52,7 +52,7 @@ def detector(*links: str, shortest_ms: int = 250) -> FailureDetector:
 
 
 def steady(subject: FailureDetector, *links: str, nodes: tuple[NodeId, ...] = (PEER,)) -> int:
-    """Beats for so long that the token is at its shortest; returns the time of the last."""
+    """Deliver heartbeats until the token timeout is at its minimum, and return the time of the last."""
     last = 3 * CALM_NS
     for now in range(0, last + 1, BEAT):
         for node in nodes:
@@ -97,7 +97,7 @@ def test_what_another_node_needs_counts_here_too() -> None:
     last = steady(subject, nodes=(PEER, OTHER))
     subject.peers[OTHER].token_ms = 500
     assert subject.check_timeouts(last + 2 * SHORTEST - 1) == []
-    subject.peers[OTHER].token_ms = 0  # of a release that does not say
+    subject.peers[OTHER].token_ms = 0  # from a release that does not send it
     assert subject.silence_timeout_ns == TOKEN
 
 
@@ -133,7 +133,7 @@ def test_a_carrier_that_comes_and_goes_is_no_evidence_before_the_link_is_steady(
     assert subject.deadline() == last + TOKEN
 
 
-def test_with_one_dark_link_half_of_the_wait_is_enough_on_the_other() -> None:
+def test_with_one_link_without_carrier_half_of_the_wait_is_enough_on_the_other() -> None:
     subject = pair("cable", "lan")
     last = steady(subject, "cable", "lan")
     subject.on_carrier_changed("cable", False, last + 1)
@@ -163,7 +163,7 @@ def test_a_carrier_that_is_back_and_a_packet_since_are_no_evidence() -> None:
         assert subject.check_timeouts(last + SHORTEST - 1) == []
 
 
-def test_among_three_nodes_a_dark_card_is_this_nodes_own_trouble() -> None:
+def test_among_three_nodes_a_lost_carrier_is_this_nodes_own_problem() -> None:
     subject = detector()
     last = steady(subject)
     subject.on_carrier_changed("lan", False, last + 1)

@@ -1,4 +1,4 @@
-"""`since`: how long a member has been with its companions, as it counts when members are chosen."""
+"""Tests for `since`, which says how long a node has been with its fellow members and is used to choose members."""
 
 from __future__ import annotations
 
@@ -22,8 +22,8 @@ def others(round_key: wire.ViewKey, view: wire.ViewKey) -> dict[int, wire.StateP
     return {node: wire.StatePacket(round_key, 10 * node + node, view, 0, (), (), 0, 0, 1) for node in (1, 3)}
 
 
-def test_who_has_no_view_yet_gets_an_age_with_its_first() -> None:
-    """Also when it agreed to the view of the others, and did not see that begin."""
+def test_a_node_gets_an_age_with_its_first_view() -> None:
+    """This also holds if it agreed to the others' view but did not see it begin."""
     subject = newcomer()
     subject.freeze()
     subject.state_packet((5, 1))  # the Install is lost; the others begin without waiting for it

@@ -1,4 +1,4 @@
-"""From one set of settings to the next: what an engine works by meanwhile, step by step."""
+"""Step-by-step tests of the settings that an engine uses while it changes over to new ones."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def configuration(
     return engine_configuration_for(make_settings(nodes, links, token_ms, epoch), ME)
 
 
-def test_meanwhile_it_works_by_all_nodes_and_links_of_both() -> None:
+def test_during_a_changeover_the_nodes_and_links_of_both_settings_are_used() -> None:
     union = merge_configurations(
         configuration((1, 2), _0="blue", _1="green"), configuration((1, 3), _1="red", _2="blue", epoch=2)
     )
@@ -39,7 +39,7 @@ def test_meanwhile_it_works_by_all_nodes_and_links_of_both() -> None:
 
 
 @pytest.mark.parametrize(("former", "following"), [(1000, 4000), (4000, 1000)])
-def test_the_beat_is_the_faster_and_the_patience_the_longer_until_all_have_it(former: int, following: int) -> None:
+def test_the_faster_heartbeat_and_the_longer_timeout_apply_until_all_have_changed(former: int, following: int) -> None:
     changeover = Changeover(configuration(token_ms=former))
     changeover.begin(configuration(token_ms=following, epoch=2), 0)
     assert changeover.current.token_ms == 4000 and changeover.current.heartbeat_interval_ns == SECOND // 10
@@ -62,7 +62,7 @@ def test_the_token_adapts_meanwhile_only_as_far_as_both_allow(former: int, follo
     assert not changeover.is_finished and changeover.current.token_min_ms == meanwhile
 
 
-def test_what_is_no_business_of_an_engine_is_no_change() -> None:
+def test_a_setting_that_does_not_concern_the_engine_is_no_change() -> None:
     present = configuration()
     assert (
         next_configuration(present, msgspec.structs.replace(present.agreed, cluster_id="other", watchdog_ms=15_000))
@@ -70,7 +70,7 @@ def test_what_is_no_business_of_an_engine_is_no_change() -> None:
     )
 
 
-def test_a_change_during_another_goes_on_from_both() -> None:
+def test_a_change_during_another_continues_from_both() -> None:
     changeover = Changeover(configuration(_0="blue"))
     changeover.begin(configuration(_1="green", epoch=2), 0)
     changeover.begin(configuration(_2="red", epoch=3), 1)
@@ -87,19 +87,19 @@ def test_a_removed_node_is_known_until_no_view_has_it() -> None:
     assert changeover.advance((), (1, 2), 3 * SECOND) and changeover.current == changeover.target
 
 
-def test_settings_that_change_nothing_here_are_taken_at_once() -> None:
+def test_settings_that_change_nothing_here_are_applied_at_once() -> None:
     changeover = Changeover(configuration())
     changeover.begin(configuration(epoch=7), 0)
     assert changeover.is_finished and changeover.current.epoch == 7
 
 
-def test_it_is_said_once_that_somebody_is_late() -> None:
+def test_a_late_node_is_reported_once() -> None:
     changeover = Changeover(configuration())
     changeover.begin(configuration(_0="green", epoch=2), 0)
     assert [changeover.should_report_delay(second * SECOND) for second in (1, 11, 12)] == [False, True, False]
 
 
-def test_what_a_running_engine_cannot_take() -> None:
+def test_settings_that_a_running_engine_cannot_apply() -> None:
     present = configuration()
     with pytest.raises(SettingsNotApplicableError, match="not in these settings"):
         next_configuration(present, make_settings((2, 3), {0: "blue"}, 1000, 2))
@@ -115,7 +115,7 @@ def test_another_port_or_another_end_here_is_another_link() -> None:
     assert engine_configuration_for(first, ME).links != engine_configuration_for(moved, ME).links
 
 
-def test_a_serial_line_that_does_not_end_here_is_none_of_ours() -> None:
+def test_a_serial_line_between_other_nodes_is_ignored() -> None:
     three = make_settings((1, 2, 3), {0: "blue"}, 1000)
     line = SerialLink(name="cable", number=1, baud=115200, devices={"node2": "/dev/ttyS0", "node3": "/dev/ttyS0"})
     three = msgspec.structs.replace(three, links=(*three.links, line))
@@ -123,7 +123,7 @@ def test_a_serial_line_that_does_not_end_here_is_none_of_ours() -> None:
     assert engine_configuration_for(three, NodeId(2)).links[1].bytes_per_second == 9792
 
 
-def test_what_a_node_with_other_settings_sends_is_told_when_it_lasts() -> None:
+def test_packets_from_a_node_with_other_settings_are_reported_when_they_persist() -> None:
     engine = HeartbeatEngine(configuration())
     engine.handle(Started(incarnation=1, counter_floor=0), 0)
     engine.handle(ManagerRequest(request=group.JoinRequest(incarnation=5)), 0)
@@ -136,8 +136,8 @@ def test_what_a_node_with_other_settings_sends_is_told_when_it_lasts() -> None:
     assert told == [10, 20]
 
 
-def test_a_node_that_comes_back_with_older_settings_is_told_whom_it_does_not_know() -> None:
-    """Three of four are together without it, and it could join no view with the fourth."""
+def test_a_node_that_returns_with_older_settings_learns_of_the_nodes_it_does_not_know() -> None:
+    """Three of four nodes are in a view without it, and it could not join any view that has the fourth."""
     first = make_settings((1, 2, 3), {0: "blue"}, 1000)
     cluster = ReconfigurableCluster(1, first)
     cluster.run_until_common_view(20)
@@ -153,9 +153,9 @@ def test_a_node_that_comes_back_with_older_settings_is_told_whom_it_does_not_kno
     cluster.start(3)
     cluster.run(5)
     news = {node: cluster.events[node][count:] for node, count in seen.items()}
-    assert not [event for told in news.values() for event in told if isinstance(event, group.ViewChanged)], (
-        "nobody is left for it"
-    )
+    assert not [
+        event for node_events in news.values() for event in node_events if isinstance(event, group.ViewChanged)
+    ], "nobody is left for it"
     heard = [event.settings for event in news[3] if isinstance(event, group.NewerSettingsSeen)]
     assert heard and heard[0] == following
     cluster.nodes[3].send_request(group.ReconfigureRequest(settings=heard[0]))  # as its manager does

@@ -1,4 +1,4 @@
-"""One engine, event by event: what does not need a whole cluster to be seen."""
+"""Event-by-event tests of one engine, for behaviour that does not need a whole cluster."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from tests.rig import Rig
 
 
 class EngineRig(Rig):
-    """An engine of a one-node cluster, in its first view after one beat."""
+    """The engine of a one-node cluster, in its first view after one heartbeat."""
 
     TIMER_FIRED = TimerFired
 
@@ -45,7 +45,7 @@ class EngineRig(Rig):
         return self.engine.handle(event, self.now)
 
     def beat(self, later_ms: int) -> list[Effect]:
-        """The next heartbeat is due after so long."""
+        """Advance the clock by `later_ms` and fire the heartbeat timer."""
         self.now += later_ms * MILLISECOND
         return self.fire("beat")
 
@@ -86,7 +86,7 @@ def _is_view(effect: StoreViewCounter | EngineReport) -> bool:
     return isinstance(effect, StoreViewCounter) or effect.code == "view"
 
 
-def test_a_large_message_is_put_together_in_one_go() -> None:
+def test_a_large_message_is_reassembled_in_one_go() -> None:
     alone = EngineRig()
     alone.ask(group.JoinRequest(incarnation=9))
     payload = bytes(range(256)) * 4000
@@ -118,7 +118,7 @@ def test_room_shrinks_is_told_and_beyond_twice_the_room_submissions_are_refused(
     assert [e.room_bytes for e in told(alone.effects) if isinstance(e, group.FlowControl)][-1] == 10_000
 
 
-def test_a_gone_manager_leaves_and_is_told_when_it_is_back() -> None:
+def test_a_lost_manager_leaves_and_is_notified_when_it_is_back() -> None:
     alone = EngineRig()
     alone.ask(group.JoinRequest(incarnation=9))
     assert told(alone.give(ManagerGone(cause="stamp too old"))) == []
@@ -129,7 +129,7 @@ def test_a_gone_manager_leaves_and_is_told_when_it_is_back() -> None:
     assert [view.id.minor for view in views] == [3]
 
 
-def test_its_own_pause_is_told_and_reforms_the_view() -> None:
+def test_its_own_pause_is_reported_and_reforms_the_view() -> None:
     alone = EngineRig()
     alone.ask(group.JoinRequest(incarnation=9))
     events = told(alone.beat(later_ms=1500))
@@ -138,7 +138,7 @@ def test_its_own_pause_is_told_and_reforms_the_view() -> None:
     assert isinstance(view, group.ViewChanged) and view.view.id.counter == 502
 
 
-def test_troubles_below_are_told_once_in_ten_seconds() -> None:
+def test_transport_problems_are_reported_once_in_ten_seconds() -> None:
     alone = EngineRig()
     alone.ask(group.JoinRequest(incarnation=9))
     trouble = PacketRefused(code="wrong-key", peer=None, link="lan", fields=(("from", "10.0.0.9"),))
@@ -149,25 +149,27 @@ def test_troubles_below_are_told_once_in_ten_seconds() -> None:
     assert len(told(alone.give(trouble))) == 1
 
 
-def test_a_link_that_cannot_send_again_is_told_at_once_though_it_was_up_in_between() -> None:
-    """The fencer forgets the fault of a link that is up; of two nodes that both lose it soon after, both must know."""
+def test_a_new_send_failure_is_reported_at_once_if_the_link_was_up_in_between() -> None:
+    """The fencer forgets the fault of a link that is up. If both nodes lose the link again soon after, both must know
+    of it.
+    """
     pair = EngineRig(nodes=2)
     pair.ask(group.JoinRequest(incarnation=9))
     fault = LinkSendFailed(link="lan", cause="no carrier")
     assert len(told(pair.give(fault))) == 1
     assert told(pair.give(fault)) == []
     pair.engine._on_link_changes([LinkChange(peer=NodeId(2), link="lan", up=True, cause="beats heard")], pair.now)
-    assert [each.code for each in told(pair.give(fault)) if isinstance(each, group.Diagnosis)] == ["send-error"]
+    assert [event.code for event in told(pair.give(fault)) if isinstance(event, group.Diagnosis)] == ["send-error"]
 
 
-def test_packets_of_strangers_and_of_unknown_links_are_void() -> None:
+def test_packets_of_unknown_nodes_and_links_are_ignored() -> None:
     alone = EngineRig()
     for peer, link in ((NodeId(7), "lan"), (NodeId(1), "lan"), (NodeId(7), "nowhere")):
         event = PacketReceived(link=link, peer=peer, incarnation=1, packet=wire.GoodBye("x"), size=60)
         assert not [e for e in alone.give(event) if isinstance(e, (SendPacket, ToManager))]
 
 
-def test_packets_of_another_view_are_void() -> None:
+def test_packets_of_another_view_are_ignored() -> None:
     alone = EngineRig(nodes=2)
     alone.live(1.5)
     block = wire.Block(2, 1, wire.KIND_MESSAGES, (b"stale",))
@@ -194,7 +196,7 @@ def test_a_proposal_with_nodes_that_are_not_heard_is_refused() -> None:
     assert isinstance(sent, wire.ProposalRefusal) and sent.disputed_nodes == (2,)
 
 
-def test_a_stop_says_good_bye_on_every_link_and_ends_all() -> None:
+def test_a_stop_says_goodbye_on_every_link_and_shuts_everything_down() -> None:
     alone = EngineRig(nodes=2)
     sent = [e.packet for e in alone.give(StopRequested(cause="SIGTERM")) if isinstance(e, SendPacket)]
     assert sent == [wire.GoodBye("SIGTERM")] * 3

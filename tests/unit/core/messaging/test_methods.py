@@ -1,4 +1,6 @@
-"""A peer that sends by another method than this node is named, once in a while; one that does not say is not."""
+"""Tests that a peer that uses another transport method is reported occasionally, and one that names no method
+is not.
+"""
 
 from __future__ import annotations
 
@@ -14,10 +16,10 @@ SECOND = 10**9
 
 
 def told(kinds: tuple[LinkKind, LinkKind]) -> list[tuple[int, group.Diagnosis]]:
-    """What two nodes, each with its own kind of link, tell within three seconds."""
+    """Return the `method-differs` diagnoses of two nodes within three seconds, each node with its own kind of link."""
     world = World("methods")
     network = Network(world, ("lan",))
-    found: list[tuple[int, group.Diagnosis]] = []
+    diagnoses: list[tuple[int, group.Diagnosis]] = []
     for number, kind in enumerate(kinds, start=1):
         chosen = engine_configuration(number, 2, ("lan",), 1000)
         chosen = msgspec.structs.replace(
@@ -25,29 +27,29 @@ def told(kinds: tuple[LinkKind, LinkKind]) -> list[tuple[int, group.Diagnosis]]:
         )
         node = EngineNode(world, network, chosen)
         node.listener = lambda event, n=number: (  # type: ignore[misc]
-            found.append((n, event)) if isinstance(event, group.Diagnosis) else None
+            diagnoses.append((n, event)) if isinstance(event, group.Diagnosis) else None
         )
         node.start()
         node.send_request(group.JoinRequest(incarnation=number))
     while world.step(3 * SECOND):
         pass
-    return [(node, event) for node, event in found if event.code == "method-differs"]
+    return [(node, event) for node, event in diagnoses if event.code == "method-differs"]
 
 
-def test_methods_that_differ_are_told_on_both_sides_once() -> None:
-    found = told((LinkKind.UDP, LinkKind.MULTICAST))
-    assert [(node, event.peer, event.link) for node, event in found] == [(1, 2, "lan"), (2, 1, "lan")]
-    assert [event.fields for _, event in found] == [
+def test_different_methods_are_reported_once_on_both_nodes() -> None:
+    diagnoses = told((LinkKind.UDP, LinkKind.MULTICAST))
+    assert [(node, event.peer, event.link) for node, event in diagnoses] == [(1, 2, "lan"), (2, 1, "lan")]
+    assert [event.fields for _, event in diagnoses] == [
         {"theirs": "multicast", "ours": "udp"},
         {"theirs": "udp", "ours": "multicast"},
     ]
 
 
-def test_equal_methods_are_not_told() -> None:
+def test_equal_methods_are_not_reported() -> None:
     assert told((LinkKind.MULTICAST, LinkKind.MULTICAST)) == []
 
 
 def test_the_method_costs_no_byte() -> None:
-    """Flags of node and link together are one byte on the wire, as before."""
+    """The flags of node and link still fit into one byte on the wire."""
     assert (len(wire.LINK_METHODS) << wire.METHOD_SHIFT) | wire.NODE_FLAGS_MASK < 128
     assert {kind.value for kind in LinkKind} == set(wire.LINK_METHODS)

@@ -1,4 +1,4 @@
-"""The log of one view and the coordinator's numbering."""
+"""Tests for the message log of one view, and for the coordinator's sequencing."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ def block(sender: int, start: int = 1) -> Block:
 
 
 def numbered(sequencer: Sequencer) -> list[tuple[int, int]]:
-    """(sender, start) in the order of numbers."""
+    """Return (sender, first submission) of each block, in sequence order."""
     taken = []
     while (next_block := sequencer.next_block()) is not None:
         taken.append((next_block.sender, next_block.first_submission))
@@ -48,8 +48,8 @@ def test_bulk_has_its_turn_however_much_else_waits() -> None:
     sequencer = Sequencer((1, 2), 256, 64, 100_000)
     sequencer.submit(1, 1, [block(1, n) for n in range(1, 4)], is_bulk=True)
     sequencer.submit(2, 1, [block(2, n) for n in range(1, 60)], is_bulk=False)
-    found = [sequencer.next_block() for _ in range(27)]
-    assert [place for place, each in enumerate(found) if each is not None and each.sender == 1] == [8, 17, 26]
+    blocks = [sequencer.next_block() for _ in range(27)]
+    assert [place for place, taken in enumerate(blocks) if taken is not None and taken.sender == 1] == [8, 17, 26]
 
 
 def test_senders_take_turns_and_bulk_yields() -> None:
@@ -83,7 +83,7 @@ def test_the_window_stops_numbering_until_the_slowest_has_acknowledged() -> None
     assert sequencer.stable_up_to == 2, "nobody acknowledges what was not numbered"
 
 
-def test_strangers_submit_nothing_and_early_blocks_are_bounded() -> None:
+def test_unknown_nodes_submit_nothing_and_early_blocks_are_bounded() -> None:
     sequencer = Sequencer((1, 2), 256, 4, 1000)
     sequencer.submit(9, 1, [block(9)], is_bulk=False)
     sequencer.submit(2, 9, [block(2)], is_bulk=False)

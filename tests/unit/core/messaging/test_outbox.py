@@ -1,4 +1,4 @@
-"""Ways to peers, and the pacing of slow links."""
+"""Tests for choosing the links to a peer, and for the pacing of slow links."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def test_large_control_spares_the_slow_link_beside_a_quick_one() -> None:
     assert {e.link for e in subject.take_effects(0) if isinstance(e, SendPacket)} == {"lan", "serial0"}
 
 
-def test_what_was_lost_goes_by_every_quick_link() -> None:
+def test_retransmissions_go_by_every_quick_link() -> None:
     subject, detector = outbox("lan", "ring", "serial0")
     for at in (0, 1, 2):
         for link in ("lan", "ring", "serial0"):

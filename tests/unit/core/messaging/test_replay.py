@@ -1,4 +1,4 @@
-"""Replay windows and the admission of incarnations."""
+"""Tests for the replay windows and the admission of incarnations."""
 
 from __future__ import annotations
 
@@ -72,13 +72,13 @@ def test_an_old_recording_cannot_answer_a_fresh_challenge() -> None:
     assert keeper.admitted_incarnation(PEER) == 8
 
 
-def test_a_nonce_dies() -> None:
+def test_a_nonce_expires() -> None:
     keeper = ReplayGuard((PEER,))
     opened(keeper, 7, 1, nonce=5)
     assert not opened(keeper, 7, 2, wire.ChallengeAnswer(5), now=NONCE_LIFE_NS + 1).is_newly_admitted
 
 
-def test_two_living_nodes_with_one_id_are_told() -> None:
+def test_two_live_nodes_with_one_id_are_reported() -> None:
     keeper = ReplayGuard((PEER,))
     admit(keeper, 7, nonce=1)
     admit(keeper, 8, nonce=2)
@@ -87,7 +87,7 @@ def test_two_living_nodes_with_one_id_are_told() -> None:
     assert keeper.admitted_incarnation(PEER) == 8
 
 
-def test_challenges_of_strangers_are_answered_so_that_both_can_admit_each_other() -> None:
+def test_challenges_of_unknown_nodes_are_answered_so_that_both_can_admit_each_other() -> None:
     keeper = ReplayGuard((PEER,))
     outcome = opened(keeper, 7, 1, wire.Challenge(11), nonce=12)
     assert outcome.answers == (wire.ChallengeAnswer(11), wire.Challenge(12))

@@ -1,4 +1,4 @@
-"""The queue of what the manager asked to send."""
+"""Tests for the queue of messages that the manager has submitted."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def deliver(queue: SubmissionQueue, each: wire.Block) -> list[int | None]:
     return [queue.pop_delivered(each.first_submission)] if each.kind == wire.KIND_LAST else []
 
 
-def test_small_ones_share_a_block_large_ones_are_cut() -> None:
+def test_small_submissions_share_a_block_and_large_ones_are_fragmented() -> None:
     queue = SubmissionQueue(1)
     for token, size in ((1, 30), (2, 40), (3, 60), (4, 250), (5, 10)):
         queue.add(token, bytes([token]) * size, False)
@@ -43,7 +43,7 @@ def test_small_ones_share_a_block_large_ones_are_cut() -> None:
     assert queue.queued_bytes == 0 and queue.is_idle
 
 
-def test_half_empty_blocks_wait_when_much_is_under_way() -> None:
+def test_half_empty_blocks_wait_when_much_is_in_flight() -> None:
     queue = SubmissionQueue(1)
     queue.add(1, bytes(60), False)
     assert queue.next_block(FRAGMENT, True) is None
@@ -51,7 +51,7 @@ def test_half_empty_blocks_wait_when_much_is_under_way() -> None:
     assert [b.first_submission for b in blocks(queue, must_be_full=True)] == [1]
 
 
-def test_a_new_view_starts_anew_above_the_mark_and_reports_the_rest() -> None:
+def test_a_new_view_resends_above_the_mark_and_reports_the_rest() -> None:
     queue = SubmissionQueue(1)
     for token in (11, 12, 13, 14):
         queue.add(token, bytes(90), False)
@@ -85,8 +85,8 @@ def test_when_the_manager_goes_nothing_new_is_sent_for_it() -> None:
 
 @at_least(100, deadline=None)
 @given(st.lists(st.tuples(st.integers(0, 450), st.booleans()), max_size=30), st.lists(st.integers(0, 3), max_size=60))
-def test_every_submission_is_put_together_again(sizes: list[tuple[int, bool]], interruptions: list[int]) -> None:
-    """However views interrupt: each submission is delivered whole, once, in order."""
+def test_every_submission_is_reassembled(sizes: list[tuple[int, bool]], interruptions: list[int]) -> None:
+    """Each submission is delivered whole, once and in order, however view changes interrupt it."""
     queue = SubmissionQueue(1)
     payloads = {}
     for token, (size, bulk) in enumerate(sizes, 1):

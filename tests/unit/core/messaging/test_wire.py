@@ -1,4 +1,4 @@
-"""Header and codec."""
+"""Tests for the packet header and the codec."""
 
 from __future__ import annotations
 
@@ -97,11 +97,11 @@ def test_garbage_bodies_are_refused(body: bytes) -> None:
     except (msgspec.ValidationError, msgspec.DecodeError) as refusal:
         assert str(refusal)
     else:
-        assert wire.decode(wire.encode(packet)) == packet  # by chance it was one
+        assert wire.decode(wire.encode(packet)) == packet  # the random bytes happened to be a valid packet
 
 
 def test_a_heartbeat_of_eight_nodes_is_small() -> None:
-    """Steady state, eight nodes: it must not burden a serial line."""
+    """In the steady state with eight nodes, heartbeats must not overload a serial line."""
     others = (2, 3, 4, 5, 6, 7, 8)
     beat = wire.Heartbeat(
         10**6,

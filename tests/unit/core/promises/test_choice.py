@@ -1,4 +1,4 @@
-"""Which promise follows from the options, and how tables of promises are merged."""
+"""Tests for which promise to self-fence follows from the options, and how tables of promises are merged."""
 
 import msgspec
 import pytest

@@ -1,4 +1,6 @@
-"""The feeder's decisions: what counts as a renewal, when the watchdog is fed, and when a service may start."""
+"""Tests for the watchdog feeder's decisions: what counts as a renewal, when the watchdog is fed, and when a service may
+start.
+"""
 
 import msgspec
 import pytest

@@ -1,4 +1,6 @@
-"""Which clusters would serve twice after a cut, were it not for fencing: every number of nodes by the same rule."""
+"""Tests for which clusters would run services twice after a split if there were no fencing. The same rule covers every
+number of nodes.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +18,7 @@ def electorate(size: int, **more: Any) -> Electorate:
 @pytest.mark.parametrize("size", [2, 3, 4, 5, 32])
 @pytest.mark.parametrize("policy", POLICIES)
 def test_a_majority_takes_over_and_some_policies_let_the_others_go_on(size: int, policy: str) -> None:
-    has_majority = size > 2  # of two nodes neither side has one
+    has_majority = size > 2  # with two nodes, neither partition has one
     goes_on = policy in ("ignore", "freeze", "demote")
     assert partitions_may_overlap(electorate(size), policy) is (policy == "ignore" or (has_majority and goes_on))
     assert can_any_partition_take_over(electorate(size), policy) is (policy == "ignore" or has_majority)

@@ -1,4 +1,6 @@
-"""core/quorum/last_man: every order in which nodes may go, whatever part of them knows of the electorate's last changes."""
+"""Tests for last man standing: every order in which nodes may leave, whichever of them know of the latest changes to
+the electorate.
+"""
 
 from __future__ import annotations
 
@@ -48,7 +50,7 @@ def quorate(voters: Voters | None, members: tuple[str, ...]) -> bool:
     return check_quorum(current_electorate(FIVE, cib_with(voters)), known)[0]
 
 
-def test_what_is_written_is_read() -> None:
+def test_voters_survive_a_round_trip() -> None:
     voters = Voters(version=3, names=("n1", "n2"), former=("n1", "n2", "n3"))
     assert parse_voters(voters_text(cib_with(voters))) == voters
     assert parse_voters("") is None and parse_voters("x n1") is None and parse_voters("3") is None
@@ -63,7 +65,7 @@ def test_a_change_has_two_steps() -> None:
     assert next_voters(FIVE, cib_with(second), ("n1", "n2", "n3"), away, WINDOW) is None
 
 
-def test_nobody_leaves_before_the_window_and_who_is_back_enters() -> None:
+def test_no_node_leaves_before_the_window_and_a_returning_node_reenters() -> None:
     assert next_voters(FIVE, cib_with(None), ("n1", "n2", "n3"), {"n4": WINDOW - 1, "n5": 0}, WINDOW) is None
     small = Voters(version=2, names=("n1", "n2", "n3"))
     back = next_voters(FIVE, cib_with(small), ("n1", "n2", "n3", "n5"), {"n4": WINDOW}, WINDOW)
@@ -83,26 +85,31 @@ SPLITS = [
 
 @pytest.mark.parametrize("survivors", list(itertools.combinations(NAMES, 3)))
 def test_whoever_knows_of_it_two_sides_never_both_have_quorum(survivors: tuple[str, ...]) -> None:
-    """Five become three, three become two. Each state of knowledge that the log allows: a step is begun only when the one before
-    has been committed, by a majority of everything that counted then. Every split of the five into two sides, each of which
-    counts by the newest that one of its members knows."""
+    """Five voters become three, and three become two.
+
+    The test covers each state of knowledge that the log allows: a step begins only when the previous one was committed
+    by a majority of every electorate that counted then. It tries every split of the five into two partitions, each of
+    which uses the newest electorate that one of its members knows.
+    """
     chain: list[Voters | None] = [None, *steps(survivors, NAMES, 1), *steps(survivors[:2], survivors, 3)]
-    has_quorum = {(n, side): quorate_fast(voters, side) for n, voters in enumerate(chain) for side, _ in SPLITS}
+    has_quorum = {
+        (n, partition): quorate_fast(voters, partition) for n, voters in enumerate(chain) for partition, _ in SPLITS
+    }
     checked = 0
     for last in range(1, len(chain)):
         holders_of_former = [h for h in subsets(NAMES) if last == 1 or has_committed(chain[last - 1], h)]
         for former, newest in itertools.product(holders_of_former, subsets(NAMES)):
             if not newest <= former and last > 1:
-                continue  # who has the newest has what came before
+                continue  # a node that has the newest step also has the one before
             knowledge = {
                 name: last if name in newest else last - 1 if name in former else max(0, last - 2) for name in NAMES
             }
-            for one, other in SPLITS:
-                mine, theirs = max(map(knowledge.__getitem__, one)), max(map(knowledge.__getitem__, other))
+            for first, other in SPLITS:
+                mine, theirs = max(map(knowledge.__getitem__, first)), max(map(knowledge.__getitem__, other))
                 checked += 1
-                assert not (has_quorum[mine, one] and has_quorum[theirs, other]), (
+                assert not (has_quorum[mine, first] and has_quorum[theirs, other]), (
                     chain[mine],
-                    one,
+                    first,
                     chain[theirs],
                     other,
                 )
@@ -110,7 +117,7 @@ def test_whoever_knows_of_it_two_sides_never_both_have_quorum(survivors: tuple[s
 
 
 def subsets(names: tuple[str, ...]) -> list[frozenset[str]]:
-    return [frozenset(each) for size in range(len(names) + 1) for each in itertools.combinations(names, size)]
+    return [frozenset(subset) for size in range(len(names) + 1) for subset in itertools.combinations(names, size)]
 
 
 def has_committed(voters: Voters | None, holders: frozenset[str]) -> bool:
@@ -150,7 +157,7 @@ def test_the_fast_count_is_the_real_one() -> None:
             xml=f'<crm_config><cluster_property_set id="cib-bootstrap-options"><nvpair id="b-q" name="{ELECTORATE_SET_ID}"/>'
             "</cluster_property_set></crm_config>".encode(),
         ),
-        Operation(  # a rule that would make the set one of those that do not always count
+        Operation(  # a rule that would make the set conditional
             kind="modify",
             section="crm_config",
             xml=f'<crm_config><cluster_property_set id="{ELECTORATE_SET_ID}"><rule id="r" boolean-op="and"><expression id="e" '

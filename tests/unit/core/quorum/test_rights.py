@@ -1,4 +1,4 @@
-"""core/quorum/rights and core/arbitration: every combination of a small electorate."""
+"""Tests `core/quorum/rights` and `core/arbitration` with every combination of a small electorate."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def electorate(count: int, **options: bool) -> Electorate:
 def test_every_presence_is_settled_present_or_blocks():
     for presence in Presence:
         if presence is Presence.LEFT_WITH_SERVICES:
-            continue  # none of it: what it holds is known, and the scheduler keeps that alone
+            continue  # none of the three: its services are known, and the scheduler holds back only those
         assert [is_present(presence), stop_evidence(presence) is not None, blocks_failover(presence)].count(True) == 1
 
 
@@ -43,11 +43,11 @@ def test_two_sides_never_both_act_by_majority(size: int, policy: str):
     voters = electorate(size)
     names = list(voters.votes)
     for count in range(size + 1):
-        for side in itertools.combinations(names, count):
-            one = {name: Presence.ONLINE if name in side else Presence.LOST for name in names}
-            other = {name: Presence.LOST if name in side else Presence.ONLINE for name in names}
+        for partition in itertools.combinations(names, count):
+            presences = {name: Presence.ONLINE if name in partition else Presence.LOST for name in names}
+            other = {name: Presence.LOST if name in partition else Presence.ONLINE for name in names}
             first, second = (
-                compute_rights(voters, known(one, policy=policy)),
+                compute_rights(voters, known(presences, policy=policy)),
                 compute_rights(voters, known(other, policy=policy)),
             )
             assert not (first.quorate and second.quorate)
@@ -58,7 +58,9 @@ def test_two_sides_never_both_act_by_majority(size: int, policy: str):
 
 @pytest.mark.parametrize("options", [{}, {"two_node": True}, {"two_node": True, "wait_for_all": True}])
 def test_every_combination_of_two_nodes(options: dict[str, bool]):
-    """Taking over always needs the other settled; nothing is right before the state is held."""
+    """A failover always needs the other node to be settled, and there are no rights before the state is
+    synchronized.
+    """
     voters = electorate(2, **options)
     for mine, other in itertools.product(Presence, repeat=2):
         for policy, seen_all, synced in itertools.product(POLICIES, (True, False), (True, False)):
@@ -86,7 +88,7 @@ def test_every_combination_of_two_nodes(options: dict[str, bool]):
             assert {name for name, has in held.items() if not has} == {name for name, _ in granted.denial_reasons}
 
 
-def test_graced_node_counts_for_quorum_and_blocks_nothing():
+def test_a_node_in_its_grace_period_counts_for_quorum_and_blocks_nothing():
     voters = electorate(3)
     granted = compute_rights(
         voters, known({"n0": Presence.ONLINE, "n1": Presence.IN_GRACE_PERIOD, "n2": Presence.DOWN})
@@ -98,16 +100,16 @@ def test_graced_node_counts_for_quorum_and_blocks_nothing():
 @pytest.mark.parametrize(
     "options", [{}, {"two_node": True}, {"arbiter_votes": 1}, {"arbiter_votes": 2}, {"tie_breakers": ("n1",)}]
 )
-def test_who_shuts_out_the_others_is_right(size: int, options: dict[str, object]):
-    """Whenever a side says so, the rest has no quorum, with the grants of all arbiters."""
+def test_a_partition_that_claims_to_deny_the_others_quorum_is_right(size: int, options: dict[str, object]):
+    """Whenever a partition claims this, the rest has no quorum even with the grants of all arbiters."""
     voters = Electorate(votes={f"n{i}": 1 for i in range(size)}, **options)  # type: ignore[arg-type]
     says = 0
     for count in range(1, size + 1):
-        for side in itertools.combinations(voters.votes, count):
-            rest = {name: Presence.LOST if name in side else Presence.ONLINE for name in voters.votes}
+        for partition in itertools.combinations(voters.votes, count):
+            rest = {name: Presence.LOST if name in partition else Presence.ONLINE for name in voters.votes}
             all_grants = ArbiterAnswers(granted_votes=voters.arbiter_votes)
             others = msgspec.structs.replace(known(rest), arbiter_answers=all_grants)
-            if voters.denies_others_quorum(side):
+            if voters.denies_others_quorum(partition):
                 says += 1
                 assert count == size or not compute_rights(voters, others).quorate
     assert says
@@ -153,7 +155,9 @@ def test_an_engines_own_quorum_may_veto_only():
 
 
 def test_of_a_pair_nobody_alone_is_a_majority_for_the_log() -> None:
-    """Else what one of them changes while the other is off is lost when that one, with more votes, comes back by itself first."""
+    """Otherwise a change made by one node while the other is off is lost if the other, with more votes, comes back
+    alone first.
+    """
     pair = Electorate(votes={"n1": 1, "n2": 3}, two_node=True)
     assert not pair.has_majority(("n2",)) and pair.has_majority(("n1", "n2"))
     assert pair.voter_sets == (({"n1": 1, "n2": 3}, 4),) and pair.needed_votes == 1

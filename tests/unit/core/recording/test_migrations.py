@@ -1,4 +1,6 @@
-"""A checkpoint still opens after classes and attributes were added, renamed and removed. The classes here stand for two releases."""
+"""Tests that a checkpoint still loads after classes and attributes were added, renamed and removed. The classes here
+represent two releases.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +24,7 @@ class Obsolete:
         self.items = [1]
 
     def callback(self) -> None:
-        """A method that another part holds."""
+        """Do nothing. Another part holds a reference to this method."""
 
 
 class ObsoleteValue(msgspec.Struct, frozen=True):

@@ -1,4 +1,6 @@
-"""Recordings that earlier releases wrote, with each kind of arbiter, are played to their end. `record_with_release.py` made them."""
+"""Tests that recordings of earlier releases, with each kind of arbiter, replay to their end. `record_with_release.py`
+made them.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +28,7 @@ from .tags_helpers import STARTED
 
 
 class Case(msgspec.Struct, array_like=True):
-    """A file, and the log position and the members that its release had at its end."""
+    """A recording, with the log position and the members that its release had at the end."""
 
     data: bytes
     position: tuple[int, int]
@@ -66,8 +68,8 @@ def test_replay_shows_a_recording(name: str, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", [name for name in CASES if name.endswith("watchdog")])
-def test_a_restored_part_has_exactly_the_attributes_of_today(name: str) -> None:
-    """An attribute that is left over needs a line in `migrations`. If it was renamed, its part would have forgotten what it knew."""
+def test_a_restored_part_has_exactly_the_current_attributes(name: str) -> None:
+    """A leftover attribute needs an entry in `migrations`. If it was renamed, its part would have lost that state."""
     restored = new_player(CASES[name].data).manager
     fresh = Manager(restored.configuration)
     fresh.handle(STARTED, 1)
@@ -101,7 +103,7 @@ def test_a_fencing_of_8512d10f_keeps_its_fields() -> None:
 
 
 def test_an_old_checkpoint_can_be_written_again() -> None:
-    """A report does this when it takes the secrets out."""
+    """A report does this when it removes the secrets."""
     opening, frames = decode_recording(LOCK)
     assert (
         restore_manager(checkpoint.take_checkpoint(restore_manager(opening.checkpoint))).state.position

@@ -1,4 +1,4 @@
-"""A checkpoint from a stranger: nothing in it can run code, name a function or reach into a class."""
+"""Tests for untrusted checkpoints: nothing in one can run code, name a function or modify a class."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def manager() -> Manager:
 
 
 class Call:
-    """Pickled, it is a call."""
+    """An object that pickles as a function call."""
 
     def __init__(self, function: Any, *arguments: Any) -> None:
         self.how = function, arguments
@@ -46,7 +46,7 @@ def read(value: object) -> object:
     return PickleReader(pickle.dumps(value, 5), {}).read()
 
 
-def test_a_manager_comes_back_with_its_configuration_and_its_wires():
+def test_a_manager_is_restored_with_its_configuration_and_its_wiring():
     first = manager()
     again = restore_manager(checkpoint.take_checkpoint(first))
     assert again.configuration == first.configuration
@@ -55,8 +55,8 @@ def test_a_manager_comes_back_with_its_configuration_and_its_wires():
     assert again.executor._stop_timeout_ms.__self__ is again  # type: ignore[attr-defined]
 
 
-def test_so_does_one_that_has_started():
-    """Then its log asks it, too."""
+def test_a_started_manager_is_restored_with_its_wiring():
+    """Once it has started, its log also holds a callback to it."""
     first = manager()
     first.handle(STARTED, 1)
     again = restore_manager(checkpoint.take_checkpoint(first))
@@ -64,8 +64,8 @@ def test_so_does_one_that_has_started():
 
 
 @pytest.mark.parametrize("name", sorted(set(vars(manager())) - {"_cluster"}))
-def test_what_an_earlier_release_did_not_have_is_added(name: str):
-    """Any attribute, with all that is behind it; a new part works with the restored ones."""
+def test_attributes_that_an_earlier_release_did_not_have_are_added(name: str):
+    """Any attribute may be missing, with everything that it refers to. A new part is wired to the restored ones."""
     first = manager()
     delattr(first, name)
     again = restore_manager(checkpoint.take_checkpoint(first))
@@ -74,8 +74,8 @@ def test_what_an_earlier_release_did_not_have_is_added(name: str):
     assert getattr(part, "_cluster", again._cluster) is again._cluster
 
 
-def test_an_entry_that_leaves_out_a_field_comes_back():
-    said = say("reasons.late-why", why="no route to host")
+def test_an_entry_that_omits_a_field_is_restored():
+    message = say("reasons.late-why", why="no route to host")
     failed = FenceResult(
         id="f",
         target="n2",
@@ -84,13 +84,13 @@ def test_an_entry_that_leaves_out_a_field_comes_back():
         executor="n1",
         device="d",
         confirmed=False,
-        reason=in_words(said),
-        said=said,
+        reason=in_words(message),
+        said=message,
     )
     assert read((failed, failed.took_ms)) == (failed, msgspec.UNSET)
 
 
-def test_plain_values_come_back():
+def test_plain_values_are_restored():
     values = [
         1,
         -5,
@@ -134,11 +134,12 @@ def test_no_function_can_be_named_or_called(value: object):
 
 
 def test_no_class_is_changed():
-    """A pickle may give any object a state, a class too."""
+    """A pickle may set the state of any object, including a class."""
     before = EffectiveTokenTimeout.advance_time
     named = pickle.dumps(EffectiveTokenTimeout, 5)[2:-1].partition(b"\x8c")[2]
     attack = b"\x80\x05\x8c" + named + b"N}\x8c\x0cadvance_timeK\x01s\x86b."
-    assert pickle.loads(attack) is EffectiveTokenTimeout and EffectiveTokenTimeout.advance_time == 1  # so it would be
+    # The standard unpickler falls for it.
+    assert pickle.loads(attack) is EffectiveTokenTimeout and EffectiveTokenTimeout.advance_time == 1
     EffectiveTokenTimeout.advance_time = before  # type: ignore[method-assign]
     with pytest.raises(CheckpointError):
         PickleReader(attack, {}).read()
@@ -146,12 +147,12 @@ def test_no_class_is_changed():
 
 
 @pytest.mark.parametrize("length", [0, 1, 50, 2_000, -1])
-def test_a_truncated_one_is_refused(length: int):
+def test_a_truncated_checkpoint_is_refused(length: int):
     with pytest.raises(CheckpointError):
         restore_manager(checkpoint.take_checkpoint(manager())[:length])
 
 
-def test_what_is_no_manager_is_refused():
+def test_a_checkpoint_that_is_not_a_manager_is_refused():
     with pytest.raises(CheckpointError) as refused:
         restore_manager(msgspec.msgpack.encode((pickle.dumps([1], 5), ())))
     assert refused.value.said == say("recordings.no-manager", kind="list")

@@ -1,4 +1,4 @@
-"""Checkpoints that a release has written."""
+"""Tests with checkpoints that a release has written."""
 
 from __future__ import annotations
 
@@ -16,21 +16,21 @@ from quorate.model.arbiters import Verdict
 
 from .decisions import IN_WAITS, play
 
-# of n1 in `simulation/life`: two nodes and a lock service, and n2 has been stopped
+# A checkpoint of n1 in `simulation/life`: two nodes and a lock service, after n2 was stopped.
 WITH_ARBITER = Path(__file__).with_name("checkpoint-14befdf9.gz")
 # What f90bde2e decides for each event of `IN_WAITS`. Its effects had the digests that 4089d070 recorded.
 RELEASED = msgspec.json.decode(
     lzma.decompress(Path(__file__).with_name("decisions-f90bde2e.xz").read_bytes()), type=dict[str, list[list[str]]]
 )
 NEW_REPORT = "report notice promise-changed"
-RENEWAL = "arbiter office renew"  # A grant on which a promise rests is renewed more often, so not at the same events.
-# Where this release decides otherwise on purpose: the wait, the number of the event, and what it decides.
+RENEWAL = "arbiter office renew"  # A grant that backs a promise is renewed more often, so at different events.
+# Where this release deliberately decides differently: the wait, the number of the event, and the decision.
 CHANGED = {
-    # With Corosync a manager sends itself a message to be renewed.
+    # With Corosync, a manager sends itself a message to get its renewal.
     ("engine restart", 82): ["submit note"],
-    # Arbitration learns its lineage at the first event, and takes back a grant that is not needed without waiting for its timer.
+    # Arbitration learns its lineage at the first event, and withdraws an unneeded grant without waiting for its timer.
     ("engine change", 0): ["submit arbiter"],
-    # The shorter interval of renewals is over at this event, so the grant is given back earlier.
+    # The shorter renewal interval is over at this event, so the grant is released earlier.
     ("quorum regained", 98): ["report notice arbiter-says", "submit arbiter"],
     # A retry that would reach into the other node's turn is left out (`core/fencing/turns`).
     ("pause after a failed fencing", 43): ["report warning fencing-step-failed", "submit fenced"],
@@ -38,7 +38,7 @@ CHANGED = {
 }
 
 
-def test_a_released_manager_with_an_arbiter_is_built_again_and_goes_on() -> None:
+def test_a_released_manager_with_an_arbiter_is_restored_and_continues() -> None:
     arbitration = restore_manager(gzip.decompress(WITH_ARBITER.read_bytes())).arbitration_inputs.arbitration
     (line,) = arbitration.states
     assert line.last_answer is not None and line.last_answer.verdict is Verdict.GRANTED
@@ -46,7 +46,7 @@ def test_a_released_manager_with_an_arbiter_is_built_again_and_goes_on() -> None
 
 
 @pytest.mark.parametrize("wait", IN_WAITS)
-def test_a_released_manager_goes_on_from_the_midst_of_a_wait_with_equal_decisions(wait: str) -> None:
+def test_a_released_manager_continues_from_within_a_wait_with_equal_decisions(wait: str) -> None:
     decided, released = play(wait), RELEASED[wait]
     assert sum(map(len, released)) >= 20
     for number, (present, former) in enumerate(zip(decided, released, strict=True)):
@@ -58,7 +58,7 @@ def test_a_released_manager_goes_on_from_the_midst_of_a_wait_with_equal_decision
 
 
 def test_no_attribute_of_a_released_manager_is_left_under_a_former_name() -> None:
-    """Else the present attribute would begin empty, and the part would have forgotten what it knew."""
+    """Otherwise the current attribute would start empty, and the part would have lost that state."""
     restored = restore_manager(IN_WAITS["lapse"][0])
 
     def compare(old: object, new: object) -> None:

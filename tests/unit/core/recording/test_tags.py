@@ -1,4 +1,6 @@
-"""Every class that a recording can hold has one fixed tag, and a recording depends on nothing else about its name."""
+"""Tests that every class that a recording can hold has one fixed tag, so that recordings do not depend on class
+names.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Remote nodes that are away are called, and connected when they answer."""
+"""Tests that offline remote nodes are polled, and connected when they answer."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ STARTING = '<lrm_rsc_op id="far_last_0" operation="start" interval="0" rc-code="
 
 
 def with_connection(*histories: str, wish: str = "", resources: str = CONNECTION) -> Cib:
-    """`histories`: of the connection, on n1, n2, ..."""
+    """Return a CIB with a remote node. `histories` are those of its connection on n1, n2 and so on."""
     states = "".join(
         f'<node_state id="{i}" uname="n{i}"><lrm id="{i}"><lrm_resources><lrm_resource id="far" {AGENT}>{history}</lrm_resource>'
         f"</lrm_resources></lrm></node_state>"
@@ -66,10 +66,10 @@ def with_connection(*histories: str, wish: str = "", resources: str = CONNECTION
         (with_connection(FAILED, UP), None),
     ],
 )
-def test_a_remote_node_is_called_only_while_it_is_away(document: Cib, found: tuple[bool, bool] | None) -> None:
+def test_a_remote_node_is_polled_only_while_it_is_offline(document: Cib, found: tuple[bool, bool] | None) -> None:
     assert [
-        (each.name, each.address, each.port, each.has_requested_shutdown, each.has_start_failed)
-        for each in offline_remotes(document)
+        (offline.name, offline.address, offline.port, offline.has_requested_shutdown, offline.has_start_failed)
+        for offline in offline_remotes(document)
     ] == ([("far", "10.0.0.9", remote.PORT, *found)] if found else [])
 
 
@@ -77,11 +77,11 @@ def test_a_connection_may_have_a_template() -> None:
     template = f'<template id="t" {AGENT}>{SERVER}</template><primitive id="far" template="t"/><primitive id="web" template="u"/>'
     document = with_connection(FAILED, resources=template)
     assert remote_names(document) == {"far"}
-    assert [each.address for each in offline_remotes(document)] == ["10.0.0.9"]
+    assert [offline.address for offline in offline_remotes(document)] == ["10.0.0.9"]
 
 
 class AbsentRig(Rig):
-    """`Absent` on n1."""
+    """Runs the poller for offline remote nodes on n1."""
 
     def __init__(self, dc: str = "n1") -> None:
         super().__init__(SECOND)
@@ -94,11 +94,11 @@ class AbsentRig(Rig):
         return self.absent.handle(event, ClusterEventContext(self.now, 0, ReplicatedState(cib=self.cib), str))
 
     def does(self, event: ev.Event) -> list[fx.Effect]:
-        """The effects of an event, without the timer."""
+        """Handle an event and return its effects, except for timers."""
         return [effect for effect in self.give(event) if not isinstance(effect, fx.SetTimer)]
 
     def calls(self) -> list[fx.CallRemote]:
-        """At the next time that its timer tells."""
+        """Fire the poll timer when it is next due, and return the polls."""
         self.now = self.timers[POLL_TIMER]
         return all_of(self.give(ev.TimerFired(name=POLL_TIMER)), fx.CallRemote)
 
@@ -107,12 +107,12 @@ class AbsentRig(Rig):
 
 
 @pytest.mark.parametrize("port", ["0", "65536", "9" * 5_000, "\u00b2", "x"])
-def test_what_is_no_port_is_not_called(port: str) -> None:
+def test_an_invalid_port_is_not_polled(port: str) -> None:
     given = f'<instance_attributes id="i"><nvpair id="p" name="port" value="{port}"/></instance_attributes>'
     assert not [*offline_remotes(with_connection(FAILED, resources=f'<primitive id="far" {AGENT}>{given}</primitive>'))]
 
 
-def test_what_kept_it_away_is_forgotten_when_it_answers() -> None:
+def test_its_failures_are_cleared_when_the_node_answers() -> None:
     node = AbsentRig()
     (call,) = node.calls()
     assert (call.address, node.now) == ("10.0.0.9", SECOND + DC_POLL_NS)
@@ -124,7 +124,7 @@ def test_what_kept_it_away_is_forgotten_when_it_answers() -> None:
     assert node.calls() == []
 
 
-def test_one_that_answers_and_cannot_be_connected_is_called_less_and_less() -> None:
+def test_a_node_that_answers_but_cannot_be_connected_is_polled_less_and_less() -> None:
     node = AbsentRig()
     times = []
     while len(times) < 4:
@@ -135,7 +135,7 @@ def test_one_that_answers_and_cannot_be_connected_is_called_less_and_less() -> N
     assert pauses == [BACKOFF_NS_MIN, 2 * BACKOFF_NS_MIN, 4 * BACKOFF_NS_MIN]
 
 
-def test_others_than_the_dc_call_too_and_who_may_start_nothing_does_not() -> None:
+def test_members_other_than_the_dc_poll_too_unless_they_may_start_nothing() -> None:
     node = AbsentRig(dc="n2")
     assert node.timers[POLL_TIMER] == SECOND + NON_DC_POLL_NS
     none = msgspec.structs.replace(situation().rights, may_take_over=False)
@@ -143,7 +143,7 @@ def test_others_than_the_dc_call_too_and_who_may_start_nothing_does_not() -> Non
     assert node.calls() == []
 
 
-def test_a_call_does_not_disturb_a_connection_that_was_begun_meanwhile() -> None:
+def test_a_poll_does_not_disturb_a_connection_that_was_started_meanwhile() -> None:
     node = AbsentRig()
     (call,) = node.calls()
     assert node.near.connection("start", "s") is not None

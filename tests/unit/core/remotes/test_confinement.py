@@ -1,4 +1,6 @@
-"""What an untrusted remote node sends affects only that node, and nothing in it makes the manager raise."""
+"""Tests that what an untrusted remote node sends affects only that node, and cannot make the manager raise an
+exception.
+"""
 
 from __future__ import annotations
 
@@ -171,9 +173,9 @@ def test_its_update_result_fits_into_the_configuration() -> None:
 
 
 def test_a_message_that_is_too_deep_to_pass_on_is_refused() -> None:
-    said: LocalizedText = "why"
+    text: LocalizedText = "why"
     for _ in range(100):
-        said = say("flaws.and-remedy", problem=said, remedy="")
-    message = remote.ActionOutcome(entry=msgspec.structs.replace(result("db", "stop", "far"), said=said))
+        text = say("flaws.and-remedy", problem=text, remedy="")
+    message = remote.ActionOutcome(entry=msgspec.structs.replace(result("db", "stop", "far"), said=text))
     with pytest.raises(msgspec.DecodeError, match="nested"):
         remote.decode_from_remote(remote.encode(message))

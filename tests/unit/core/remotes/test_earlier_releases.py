@@ -1,4 +1,4 @@
-"""The result of an action is exchanged with releases that do not know its field `event`."""
+"""Tests for exchanging action results with releases that do not know the field `event`."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from quorate.model.messages import remote
 
 from .sessions_helpers import connected
 
-# `entries.encode` of b1b848a, 8512d10f and f90bde2e has written these same bytes.
+# `entries.encode` of b1b848a, 8512d10f and f90bde2e wrote these same bytes.
 RELEASED = bytes.fromhex(Path(__file__).with_name("result-f90bde2e.hex").read_text())
 
 
@@ -33,7 +33,9 @@ def test_a_result_without_an_event_is_encoded_as_by_earlier_releases() -> None:
 
 @pytest.mark.parametrize("host_knows_events", [True, False])
 def test_a_failure_with_an_event_is_logged_once(host_knows_events: bool, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A host of an earlier release drops the event when it decodes the result, and so acknowledges the result without it."""
+    """A host of an earlier release drops the event when it decodes the result, and so acknowledges the result without
+    it.
+    """
     near, far = connected()
     sent: list[entries.ActionResult] = []
     hear = near.hear

@@ -1,4 +1,6 @@
-"""What a manager does for commands on a remote node: reads, the node's own attributes, and nothing else unless the node is trusted."""
+"""Tests for what a manager allows commands on a remote node: reads and the node's own attributes, and more only if the
+node is trusted.
+"""
 
 from __future__ import annotations
 
@@ -71,7 +73,7 @@ def option(name: str, value: str = "1") -> bytes:
         ),
     ],
 )
-def test_it_changes_nothing_of_others(node: ManagerRig, request_: protocol.Request) -> None:  # noqa: F811
+def test_it_changes_nothing_that_belongs_to_others(node: ManagerRig, request_: protocol.Request) -> None:  # noqa: F811
     before = node.manager.state.cib.serialize()
     answer = ask(node, request_)
     assert answer.rc == 4 and "remote-trusted" in answer.message
@@ -82,38 +84,38 @@ def test_it_changes_nothing_of_others(node: ManagerRig, request_: protocol.Reque
     "request_",
     [
         change(2, on_node("far", "colour", 'uname="far" type="remote"'), section="nodes"),
-        change(2, on_node("1", "db-data-status"), section="nodes"),  # pgsql says whose data is old
+        change(2, on_node("1", "db-data-status"), section="nodes"),  # pgsql records whose data is outdated
         change(2, option("db_REPL_INFO")),
         attribute("colour", "far"),
-        attribute("db-bootstrap", "n1"),  # galera says who begins
+        attribute("db-bootstrap", "n1"),  # galera records which node bootstraps
         attribute("master-db", "n1"),
         protocol.ClearHistory(serial=1, request="c", node="far", resource="db"),
         protocol.StatusQuery(serial=1),
         protocol.FenceDevices(serial=1),
     ],
 )
-def test_its_own_and_that_of_its_services_is_open_to_it(node: ManagerRig, request_: protocol.Request) -> None:  # noqa: F811
+def test_it_may_write_its_own_and_its_services_attributes(node: ManagerRig, request_: protocol.Request) -> None:  # noqa: F811
     assert ask(node, request_).rc == 0
 
 
-def test_many_attributes_at_once_do_not_hold_up_the_manager(node: ManagerRig) -> None:  # noqa: F811
+def test_many_attributes_at_once_do_not_stall_the_manager(node: ManagerRig) -> None:  # noqa: F811
     pairs = "".join(f'<nvpair id="p{number}" name="db-{number}"/>' for number in range(1_700))
     xml = f'<nodes><node id="far" uname="far" type="remote"><instance_attributes id="n">{pairs}</instance_attributes></node></nodes>'
     began = time.process_time()
     assert ask(node, change(2, xml.encode(), section="nodes")).rc == 4
-    assert time.process_time() - began < 1  # 4 s, when each name was searched for
+    assert time.process_time() - began < 1  # a search for each name would take 4 s
 
 
 def test_passwords_of_what_it_never_runs_are_not_shown(node: ManagerRig) -> None:  # noqa: F811
     document = ask(node, protocol.CibQuery(serial=1)).data
     assert b'id="power"' in document and b"s3cret" not in document
     seen = ask(node, protocol.StatusQuery(serial=1, cib=True))
-    assert b'id="power"' in seen.cib and b"s3cret" not in seen.cib and {each.name for each in seen.nodes} >= {"n1"}
+    assert b'id="power"' in seen.cib and b"s3cret" not in seen.cib and {member.name for member in seen.nodes} >= {"n1"}
     assert b"s3cret" in node.ask(protocol.CibQuery(serial=1)).data  # it is all there again
 
 
 @pytest.mark.parametrize(("at", "resource"), [("far", "far"), ("inside", "vm")])
-def test_a_trusted_one_may_change_all(node: ManagerRig, at: str, resource: str) -> None:  # noqa: F811
+def test_a_trusted_remote_node_may_change_everything(node: ManagerRig, at: str, resource: str) -> None:  # noqa: F811
     refused = ask(node, change(2, NEW, section="resources"), at)
     assert f"attribute of {resource}" in refused.message
     trusted = f'<resources><primitive id="{resource}"><meta_attributes id="t">{pair("t", rights.TRUSTED_META_ATTRIBUTE, "true")}'
@@ -125,13 +127,13 @@ def test_a_trusted_one_may_change_all(node: ManagerRig, at: str, resource: str) 
     assert b"s3cret" in ask(node, protocol.CibQuery(serial=1), at).data
 
 
-def test_all_are_trusted_by_the_defaults_of_resources(node: ManagerRig) -> None:  # noqa: F811
+def test_resource_defaults_can_make_all_remote_nodes_trusted(node: ManagerRig) -> None:  # noqa: F811
     defaults = f'<rsc_defaults><meta_attributes id="t">{pair("t", rights.TRUSTED_META_ATTRIBUTE, "yes")}</meta_attributes></rsc_defaults>'
     assert node.ask(change(3, defaults.encode(), section="rsc_defaults")).rc == 0
     assert ask(node, change(4, NEW, section="resources"), "inside").rc == 0
 
 
-def test_it_does_not_say_how_actions_of_other_nodes_have_ended(node: ManagerRig) -> None:  # noqa: F811
+def test_a_remote_node_cannot_report_results_for_other_nodes(node: ManagerRig) -> None:  # noqa: F811
     def action(node: str, resource: str = "web") -> entries.ActionRequest:
         return entries.ActionRequest(
             key="k",
@@ -149,17 +151,17 @@ def test_it_does_not_say_how_actions_of_other_nodes_have_ended(node: ManagerRig)
             meta={},
         )
 
-    cib, said = node.manager.state.cib, result("web", "stop", "far")
-    assert not rights.is_result_acceptable(cib, {"k": action("n2")}, "far", said)
-    assert not rights.is_result_acceptable(cib, {"k": action("far", "db")}, "far", said)
-    assert rights.is_result_acceptable(cib, {"k": action("far")}, "far", said)
+    cib, outcome = node.manager.state.cib, result("web", "stop", "far")
+    assert not rights.is_result_acceptable(cib, {"k": action("n2")}, "far", outcome)
+    assert not rights.is_result_acceptable(cib, {"k": action("far", "db")}, "far", outcome)
+    assert rights.is_result_acceptable(cib, {"k": action("far")}, "far", outcome)
 
 
-def test_it_is_given_no_secrets_by_saying_that_a_service_runs_there(node: ManagerRig) -> None:  # noqa: F811
-    """The cluster would stop it, with all that its agent needs for that."""
+def test_a_remote_node_gets_no_secrets_by_claiming_that_a_service_runs_there(node: ManagerRig) -> None:  # noqa: F811
+    """The cluster would stop the service there, and send all parameters that its agent needs for that."""
     cib = node.manager.state.cib
     assert rights.is_result_acceptable(cib, {}, "far", result("db:1", "monitor", "far"))
-    assert not rights.is_result_acceptable(cib, {}, "far", result("web", "start", "far"))  # never looked for there
+    assert not rights.is_result_acceptable(cib, {}, "far", result("web", "start", "far"))  # never probed there
     assert not rights.is_result_acceptable(
         cib, {}, "far", msgspec.structs.replace(result("db:0", "start", "far"), agent_class="stonith")
     )
@@ -168,14 +170,14 @@ def test_it_is_given_no_secrets_by_saying_that_a_service_runs_there(node: Manage
 @pytest.mark.parametrize(
     "odd", [{"changed_at": 2**64 - 1}, {"rc": -5}, {"digest": "x" * rights.BYTES_MAX}, {"call_id": 1 << 62}]
 )
-def test_results_with_which_nobody_can_calculate_do_not_count(node: ManagerRig, odd: dict[str, Any]) -> None:  # noqa: F811
-    said = result("db:0", "monitor", "far")
-    assert rights.is_result_acceptable(node.manager.state.cib, {}, "far", said)
-    assert not rights.is_result_acceptable(node.manager.state.cib, {}, "far", msgspec.structs.replace(said, **odd))
+def test_results_with_unusable_values_are_rejected(node: ManagerRig, odd: dict[str, Any]) -> None:  # noqa: F811
+    outcome = result("db:0", "monitor", "far")
+    assert rights.is_result_acceptable(node.manager.state.cib, {}, "far", outcome)
+    assert not rights.is_result_acceptable(node.manager.state.cib, {}, "far", msgspec.structs.replace(outcome, **odd))
 
 
 def test_the_ids_of_its_attributes_count_too(node: ManagerRig) -> None:  # noqa: F811
-    """The id of the set is in that of each attribute."""
+    """The id of the set is part of the id of each attribute."""
     ask(node, msgspec.structs.replace(attribute("first", "far"), set_id="s" * 5_000))
     codes = [ask(node, attribute(f"a{number}", "far")).rc for number in range(100)]
     assert codes[:10] == [0] * 10 and codes[-1] == 4
@@ -190,7 +192,7 @@ def test_it_does_not_fill_the_memory_of_the_members(node: ManagerRig) -> None:  
     assert ask(node, msgspec.structs.replace(first, request="c", value=None)).rc == 0
     assert ask(node, msgspec.structs.replace(second, request="d")).rc == 0
     later = [attribute(f"later-{number}", "far", delay_ms=60_000) for number in range(9)]
-    assert [ask(node, msgspec.structs.replace(each, value=half[:50_000])).rc for each in later] == [0, 0, *7 * [4]]
+    assert [ask(node, msgspec.structs.replace(reply, value=half[:50_000])).rc for reply in later] == [0, 0, *7 * [4]]
     codes = []
     for number in range(9, 29):
         xml = on_node("far", f"a{number}", 'uname="far" type="remote"').replace(b'"1"', b'"%b"' % (b"x" * 60_000))

@@ -1,4 +1,6 @@
-"""A remote node and the managers that serve it: what runs there, over losses, restarts and moves of the connection."""
+"""Tests for a remote node and the managers that connect to it: what runs there across losses, restarts and moves of the
+connection.
+"""
 
 from __future__ import annotations
 
@@ -31,28 +33,30 @@ def test_an_action_runs_there_and_its_result_is_logged_once() -> None:
 
 
 @pytest.mark.parametrize(("operation", "rc"), [("monitor", 7), ("start", 1), ("stop", 0)])
-def test_no_fence_device_gets_there_with_its_password(operation: str, rc: int, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_fence_device_is_sent_there_with_its_password(
+    operation: str, rc: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
     near, _ = connected()
-    told: list[remote.ToRemote] = []
-    monkeypatch.setattr(near, "tell", told.append)
+    sent: list[remote.ToRemote] = []
+    monkeypatch.setattr(near, "tell", sent.append)
     near.ask(operation, "1:1:0:u", resource="power", p="s3cret", kind="stonith")
-    assert not told and near.results() == [("power", operation, rc, 0)]
+    assert not sent and near.results() == [("power", operation, rc, 0)]
 
 
-def test_one_that_says_more_than_the_log_takes_is_called_anew() -> None:
+def test_a_node_that_sends_more_than_the_log_takes_is_reconnected() -> None:
     near, far = connected()
     near.ask("start", "1:1:0:u")
     far.exits()
-    (said,) = [entry for entry in near.log if isinstance(entry, ActionResult)]
+    (logged,) = [entry for entry in near.log if isinstance(entry, ActionResult)]
     codes = []
     for number in range(PENDING_RESULTS_MAX + 1):  # none of them is applied
-        message = remote.ActionOutcome(entry=msgspec.structs.replace(said, execution_ms=number + 10))
+        message = remote.ActionOutcome(entry=msgspec.structs.replace(logged, execution_ms=number + 10))
         heard = ev.RemoteHeard(node="far", call=near.call, message=message)
         codes.append([type(out).__name__ for out in near.hosts.handle(heard, EventContext(near.now))])
     assert codes[:-1] == [["SubmitEntry"]] * PENDING_RESULTS_MAX and "HangUp" in codes[-1] and "CallRemote" in codes[-1]
 
 
-def test_its_wish_to_be_emptied_is_logged_once_a_second() -> None:
+def test_its_drain_request_is_logged_once_a_second() -> None:
     near, _ = connected()
     for _ in range(5):
         near.hear(remote.RemoteShutdownRequest())
@@ -65,7 +69,7 @@ def test_nobody_notices_a_short_interruption() -> None:
     near.cut()
     far.exits()
     near.ask("monitor", "2:1:0:u", 10_000)
-    assert near.connection("monitor", "m", 10_000) is None  # it waits for what comes of it
+    assert near.connection("monitor", "m", 10_000) is None  # it waits for the outcome of the interruption
     near.heal()
     assert near.exited["m"].rc == 0
     assert far.begun == ["web start", "web monitor"] and near.results() == [("web", "start", 0, 0)]
@@ -79,27 +83,29 @@ def test_a_move_waits_for_an_interruption_to_end() -> None:
     assert near.exited["t"].rc == 0
 
 
-def test_a_node_that_stays_away_is_lost_and_unfinished_actions_have_failed() -> None:
+def test_a_node_that_stays_offline_is_lost_and_unfinished_actions_have_failed() -> None:
     near, far = connected()
     near.ask("stop", "1:1:0:u")
     near.cut()
     near.passes(PATIENCE_S + 1)
     assert near.results() == [("web", "stop", 1, NOT_CONNECTED), ("far", "asyncmon", 1, 0)]
     assert near.said[-1] == "remote-lost"
-    near.ask("start", "2:1:0:u")  # of a plan that did not know it yet
+    near.ask("start", "2:1:0:u")  # from a plan that did not know of the loss yet
     assert near.results()[-1] == ("web", "start", 1, NOT_CONNECTED)
 
 
 @pytest.mark.parametrize("operation", ["start", "stop", "migrate_from"])
-def test_what_never_got_there_has_not_failed(operation: str) -> None:
-    """The connection moved to another node while the plan was carried out. A failure would condemn it there."""
+def test_an_action_that_never_reached_the_node_has_not_failed(operation: str) -> None:
+    """The connection moved to another node while the plan was executed. A failure would ban the service from the remote
+    node.
+    """
     near, _ = connected()
     near.connection("stop", "p")
     near.ask(operation, "1:1:0:u")
     assert near.results() == [("web", operation, RC_REFUSED, ERROR)]
 
 
-def test_one_that_does_not_answer_fails_its_start_in_time() -> None:
+def test_a_node_that_does_not_answer_fails_its_start_in_time() -> None:
     near = Near(Far())
     near.plugged = False
     assert near.connection("start", "s") is None
@@ -110,8 +116,8 @@ def test_one_that_does_not_answer_fails_its_start_in_time() -> None:
 
 
 @pytest.mark.parametrize("end", ["it gives up", "stop", "start"])
-def test_what_was_asked_of_a_node_that_never_came_is_answered(end: str) -> None:
-    """Else the cluster waits for it, and then takes the service for one that may run there."""
+def test_requests_for_a_node_that_never_connected_are_answered(end: str) -> None:
+    """Otherwise the cluster waits for them, and then assumes that the service may be running there."""
     near = Near(Far())
     near.plugged = False
     near.connection("start", "s")
@@ -133,8 +139,8 @@ def test_a_new_run_of_quorate_remote_is_looked_into() -> None:
     far.start("boot-1", "run-2")
     near.heal()
     assert near.results() == [("web", "start", RC_REFUSED, 4), ("far", "monitor", 0, 0)]
-    told = near.log[-1]
-    assert getattr(told, "output", "") == "boot-1"  # by this the log has everything there looked for
+    logged = near.log[-1]
+    assert getattr(logged, "output", "") == "boot-1"  # this makes the log request probes of everything there
     near.ask("monitor", "2:2:7:u")
     assert far.begun == ["web start", "web monitor"]
 
@@ -155,8 +161,8 @@ def test_a_live_move_takes_the_monitors_along() -> None:
 
 
 @pytest.mark.parametrize("ends_first", [True, False])
-def test_a_new_host_hears_nothing_of_monitors_that_are_no_more(ends_first: bool) -> None:
-    """By their results the cluster would believe that the services are still monitored."""
+def test_a_new_host_gets_no_results_of_cancelled_monitors(ends_first: bool) -> None:
+    """Their results would make the cluster believe that the services are still monitored."""
     near, far = connected()
     near.ask("start", "1:1:0:u")
     near.ask("monitor", "2:1:0:u", 10_000)
@@ -180,7 +186,7 @@ def test_a_host_of_an_older_cluster_state_is_sent_away() -> None:
     assert far.begun == ["web start"]
 
 
-def test_a_former_host_that_comes_back_does_not_take_it_away() -> None:
+def test_a_former_host_that_returns_does_not_take_the_connection() -> None:
     near, far = connected()
     near.cut()
     other = Near(far, "n2")
@@ -192,7 +198,7 @@ def test_a_former_host_that_comes_back_does_not_take_it_away() -> None:
     assert getattr(near.log[-1], "key", "").split(":")[2] == "7"  # it has moved, and that is no failure
 
 
-def test_nothing_begins_there_without_the_right_to_it() -> None:
+def test_nothing_starts_there_without_the_right_to_do_so() -> None:
     near, far = connected()
     near.give(
         situation(
@@ -205,7 +211,7 @@ def test_nothing_begins_there_without_the_right_to_it() -> None:
     assert far.begun == [] and near.results() == [("web", "start", RC_REFUSED, 4)]
 
 
-def test_what_waits_there_does_not_begin_when_the_cluster_is_gone() -> None:
+def test_queued_actions_do_not_start_when_the_cluster_is_gone() -> None:
     near, far = connected()
     near.ask("stop", "1:1:0:u")
     near.ask("start", "2:1:0:u")
@@ -224,11 +230,14 @@ def test_a_restarted_manager_finds_its_remote_node() -> None:
     assert far.near is again and again.results() == [("far", "monitor", 0, 0)]
 
 
-def test_who_is_told_to_stop_asks_to_be_emptied_first() -> None:
+def test_a_remote_node_that_is_told_to_stop_asks_to_be_drained_first() -> None:
     near, far = connected()
     far.do(far.node.request_shutdown())
-    wish = near.log[-1]
-    assert isinstance(wish, AttributeUpdate) and (wish.node, wish.name) == ("far", "shutdown")
+    drain_request = near.log[-1]
+    assert isinstance(drain_request, AttributeUpdate) and (drain_request.node, drain_request.name) == (
+        "far",
+        "shutdown",
+    )
     assert near.connection("stop", "x") is not None and far.near is None
 
 
@@ -243,18 +252,18 @@ def test_a_restarted_manager_waits_until_it_knows_the_cluster() -> None:
     assert far.near is again
 
 
-def test_the_wish_to_be_emptied_outlives_a_change_of_view() -> None:
+def test_the_drain_request_outlives_a_view_change() -> None:
     near, far = connected()
     far.do(far.node.request_shutdown())
-    (wish,) = near.log
-    near.give(ev.EntryLost(entry=wish, cause="view changed"))
-    assert near.log == [wish, wish]
+    (drain_request,) = near.log
+    near.give(ev.EntryLost(entry=drain_request, cause="view changed"))
+    assert near.log == [drain_request, drain_request]
     assert near.connection("stop", "x") is not None
-    near.give(ev.EntryLost(entry=wish, cause="view changed"))
+    near.give(ev.EntryLost(entry=drain_request, cause="view changed"))
     assert len(near.log) == 2
 
 
-def test_a_cluster_that_was_set_up_anew_learns_what_to_do() -> None:
+def test_a_cluster_that_was_set_up_again_learns_what_to_do() -> None:
     far = Far()
     former, anew = Near(far, "n1", epoch=900), Near(far, "n1", epoch=1)
     assert former.connection("start", "s") is not None and former.connection("stop", "x") is not None
@@ -263,7 +272,7 @@ def test_a_cluster_that_was_set_up_anew_learns_what_to_do() -> None:
     assert "restart quorate-remote" in anew.exited["s"].reason
 
 
-def test_a_restart_during_a_live_move_is_looked_into() -> None:
+def test_a_restart_during_a_live_move_causes_probes() -> None:
     near, far = connected()
     assert near.connection("migrate_to", "t") is not None
     near.cut()
@@ -275,8 +284,8 @@ def test_a_restart_during_a_live_move_is_looked_into() -> None:
 
 
 @pytest.mark.parametrize("how", ["another host starts the connection", "quorate remote is killed", "the machine boots"])
-def test_a_service_is_looked_for_as_what_it_runs_with(how: str) -> None:
-    """Its parameters were changed meanwhile. Looked for with the new ones, it would seem to have them."""
+def test_a_service_is_probed_with_the_parameters_that_it_runs_with(how: str) -> None:
+    """Its parameters have changed meanwhile. If it were probed with the new ones, it would seem to have them."""
     near, far = connected()
     near.ask("start", "1:1:0:u", p="old")
     far.exits()

@@ -1,5 +1,7 @@
-"""What members of the former release do not know stands in the state only while there are none. Otherwise each view would begin with a
-snapshot, and with a look for everything that runs on remote nodes."""
+"""Tests that data unknown to the previous release is in the state only while no member runs that release.
+
+Otherwise each view would begin with a snapshot, and with probes of everything that runs on remote nodes.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +19,9 @@ from .bus import Bus
 
 
 class Former(ReplicationMachine):
-    """As in commit ce95ccd: it knows no times of fence devices and no codes of causes, and keeps attributes that are new to it."""
+    """Behaves like commit ce95ccd: it knows neither fence device durations nor cause codes, and keeps unknown
+    attributes.
+    """
 
     given = b""
 
@@ -85,12 +89,12 @@ def times(bus: Bus) -> list[object]:
 
 
 def causes(bus: Bus) -> list[LocalizedText]:
-    """As the state has them, and their results."""
+    """Return the causes of the completed fencings in the state, from both their requests and their results."""
     fences = bus.members["n1"].replica.state.fences.values()
-    return [said for fence in fences if fence.result is not None for said in (fence.request.why, fence.result.why)]
+    return [cause for fence in fences if fence.result is not None for cause in (fence.request.why, fence.result.why)]
 
 
-def test_members_of_two_releases_hold_the_same() -> None:
+def test_members_of_two_releases_hold_the_same_state() -> None:
     bus = Bus(3)
     bus.members["n2"].replica.__class__ = Former
     bus.views(bus.names)
@@ -101,7 +105,7 @@ def test_members_of_two_releases_hold_the_same() -> None:
     assert causes(bus) == ["the node is gone without a word", "timed out"]
 
 
-def test_it_is_forgotten_when_a_member_of_the_former_release_comes() -> None:
+def test_new_data_is_dropped_when_a_member_of_the_previous_release_joins() -> None:
     bus = Bus(3)
     bus.views(bus.names)
     bus.views(["n1", "n2"])
@@ -113,7 +117,7 @@ def test_it_is_forgotten_when_a_member_of_the_former_release_comes() -> None:
     assert causes(bus) == ["the node is gone without a word", "timed out"]
 
 
-def test_it_gets_no_word_of_which_nodes_the_log_has_followed() -> None:
+def test_an_old_member_is_not_sent_which_nodes_the_log_has_followed() -> None:
     bus = Bus(3)
     bus.views(bus.names)
     assert LOGGED_SINCE_BOOT_ATTRIBUTE.encode() in bus.members["n1"].replica.state.encode()

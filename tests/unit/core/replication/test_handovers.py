@@ -1,4 +1,4 @@
-"""`quorate reload`: what a node's history had holds for the manager that takes over, unless something is not clear."""
+"""Tests for `quorate reload`: the new manager keeps a node's resource history, unless something in it is uncertain."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ IP = b'<primitive id="ip" class="ocf" provider="heartbeat" type="Dummy"/>'
 
 def records(state: ReplicatedState, resource: str = "ip") -> list[tuple[str | None, str | None]]:
     history = status.find_history(state.cib, "n2", resource)
-    return [] if history is None else [(each.get("operation"), each.get("rc-code")) for each in history]
+    return [] if history is None else [(record.get("operation"), record.get("rc-code")) for record in history]
 
 
 def test_what_ran_runs_on_and_its_monitor_is_asked_for_again() -> None:
@@ -35,7 +35,7 @@ def test_what_ran_runs_on_and_its_monitor_is_asked_for_again() -> None:
     assert tasks(state) == planned - {("cancel", "n2")}, "it is not looked for"
 
 
-def test_what_is_stopped_is_not_looked_for() -> None:
+def test_a_stopped_service_is_not_probed() -> None:
     state = cluster()
     done(state, "start")
     done(state, "stop")
@@ -55,11 +55,11 @@ def test_a_fence_device_stays_started() -> None:
     [
         ([("start", 1)], None),  # what a failed start leaves behind
         ([("start", 0), ("stop", 1)], None),
-        ([("start", 0)], 7),  # the monitor has seen it fail, and nobody has mended it
-        ([("start", 0)], 8),  # promoted, by whomsoever
+        ([("start", 0)], 7),  # the monitor saw it fail, and it was not recovered
+        ([("start", 0)], 8),  # promoted, no matter by whom
     ],
 )
-def test_what_is_not_clear_is_looked_for(operations: list[tuple[str, int]], monitor: int | None) -> None:
+def test_a_service_in_an_uncertain_state_is_probed(operations: list[tuple[str, int]], monitor: int | None) -> None:
     state = cluster()
     for operation, rc in operations:
         done(state, operation, rc)
@@ -73,7 +73,7 @@ def test_what_is_not_clear_is_looked_for(operations: list[tuple[str, int]], moni
 
 @pytest.mark.parametrize("rules", [entries.HANDOVERS, entries.REMOTE_NODES])
 @pytest.mark.parametrize("is_reloaded", [True, False])
-def test_only_a_planned_replacement_keeps_it_and_only_where_all_members_do(
+def test_only_a_planned_reload_keeps_the_history_and_only_if_all_members_do(
     monkeypatch: pytest.MonkeyPatch, rules: int, is_reloaded: bool
 ) -> None:
     monkeypatch.setattr(entries, "RULES", rules)
@@ -104,10 +104,8 @@ def test_only_a_planned_replacement_keeps_it_and_only_where_all_members_do(
         ("start", ("ip",), True),  # it may have been promoted there since
     ],
 )
-def test_what_the_node_did_while_nobody_heard_it_is_looked_for(
-    known: str, active: tuple[str, ...], is_alone: bool
-) -> None:
-    """Without a group it stops what it runs, and by some policies it serves on alone."""
+def test_what_the_node_did_while_it_was_isolated_is_probed(known: str, active: tuple[str, ...], is_alone: bool) -> None:
+    """Without a group the node stops its services, and under some policies it keeps serving alone."""
     bus = Bus(3)
     bus.views(bus.names)
     bus.submit("n1", change(1, section="resources", xml=IP))
@@ -124,17 +122,19 @@ def test_what_the_node_did_while_nobody_heard_it_is_looked_for(
         assert records(member.replica.state) == [], member.name
 
 
-def test_the_numbers_of_operations_go_on() -> None:
+def test_call_numbers_continue() -> None:
     state = cluster()
     assert highest_call_id(state.cib) == 0
     done(state, "start")
     done(state, "monitor", interval_ms=10_000)
     assert (
-        highest_call_id(state.cib) == max(int(each.get("call-id")) for each in state.cib.status.iter("lrm_rsc_op")) > 0
+        highest_call_id(state.cib)
+        == max(int(record.get("call-id")) for record in state.cib.status.iter("lrm_rsc_op"))
+        > 0
     )
 
 
-def test_what_came_by_live_migration_runs_on() -> None:
+def test_a_service_that_arrived_by_live_migration_keeps_running() -> None:
     state = cluster()
     done(state, "monitor", 7, target=7)
     done(state, "migrate_from")

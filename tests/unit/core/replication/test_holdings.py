@@ -1,4 +1,4 @@
-"""What runs is never forgotten, and what is not known to run is no reason to fence."""
+"""Tests that a running service is never forgotten, and that one not known to run is no reason to fence."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def test_a_clean_departure_proves_only_what_was_emptied(operations: list[tuple[s
     assert holder_boot_ids(state.cib) == ({"n2": "boot-n2"} if holds else {})
 
 
-def test_an_operation_under_way_is_remembered() -> None:
+def test_an_operation_in_flight_is_remembered() -> None:
     state = cluster()
     request = entries.ActionRequest(
         key=f"1:7:0:{UUID}",
@@ -65,9 +65,10 @@ def test_an_operation_under_way_is_remembered() -> None:
 
 
 @pytest.mark.parametrize("ran", [False, True])
-def test_a_question_that_was_not_heard_any_more_holds_nothing(ran: bool) -> None:
-    """A service is configured while a node leaves: the node would be fenced for a probe that it never got. What ran there, and is looked
-    for after a refresh, is another matter."""
+def test_a_probe_that_the_node_never_received_holds_nothing(ran: bool) -> None:
+    """A service is configured while a node leaves, and the node must not be fenced for a probe that it never got. A
+    service that ran there and is probed after a refresh is a different case.
+    """
     state = cluster()
     if ran:
         done(state, "start")
@@ -120,14 +121,14 @@ def test_no_cleanup_forgets_it(node: str | None, failures_only: bool) -> None:
     assert possibly_active_resources(state.cib, "n2") == ("ip",)
 
 
-def test_the_disk_keeps_who_holds_something_and_nothing_else_of_the_status() -> None:
+def test_the_disk_keeps_which_nodes_hold_services_and_nothing_else_of_the_status() -> None:
     state = left_with_a_service()
     back = replay_journal(state.cib.serialize(), ()).cib
-    assert [each.get("uname") for each in back.status] == ["n2"]
+    assert [node_state.get("uname") for node_state in back.status] == ["n2"]
     assert possibly_active_resources(back, "n2") == ("ip",)
 
 
-def test_a_snapshot_carries_it_and_who_does_not_know_it_reads_a_node_that_left() -> None:
+def test_a_snapshot_carries_held_services_and_an_older_reader_sees_a_node_that_left() -> None:
     state = left_with_a_service()
     assert ReplicatedState.decode(state.encode(), Position(1, 0)).presence("n2") is Presence.LEFT_WITH_SERVICES
     assert _NodeRow("n2", 2, "left", "", 0, "", False).is_holding is False
@@ -139,7 +140,7 @@ def test_nobody_is_fenced_for_the_stop_of_what_is_not_known_to_run(seen: tuple[s
     state = cluster()
     done(state, *seen, target=7 if seen[0] == "monitor" else 0)
     done(state, "stop", 1)
-    done(state, "stop", 1)  # also when it is tried again
+    done(state, "stop", 1)  # also when it is retried
     assert ("stonith", "n2") not in tasks(state)
 
 
@@ -162,7 +163,7 @@ def test_to_delete_a_primitive_leaves_the_instances_that_bear_its_name() -> None
     assert possibly_active_resources(state.cib, "n2") == ("s:0", "s:1")
     apply_entry(
         state, entries.HistoryCleared(request="r", node="n2", resource="s"), RULES
-    )  # an operator's refresh means all
+    )  # an operator's refresh covers all of them
     assert {("monitor", "n2")} <= tasks(state)
     for name in ("s:0", "s:1"):
         done(state, "monitor", 7, 7, resource=name)
@@ -180,7 +181,7 @@ CLEARINGS: dict[str, dict[str, Any]] = {
 
 
 def with_a_deleted_one(*operations: tuple[str, int], maintenance: bool = True) -> ReplicatedState:
-    """`old` is not configured any more, and this was done with it on n2."""
+    """Return a state in which `old` is no longer configured, after these operations on n2."""
     state = cluster()
     if maintenance:
         state.cib = Cib.parse(state.cib.serialize().replace(b'<nvpair id="o-s"', MAINTENANCE + b'<nvpair id="o-s"'))
@@ -190,14 +191,14 @@ def with_a_deleted_one(*operations: tuple[str, int], maintenance: bool = True) -
 
 
 def old(state: ReplicatedState) -> set[str]:
-    """What the next transition does with it."""
+    """Return the operations that the next transition runs for the resource `old`."""
     graph = schedule(state.cib.root, 2_000).graph
     return {action.operation for synapse in graph.synapses for action in synapse.actions if action.resource == "old"}
 
 
 @pytest.mark.parametrize("clearing", CLEARINGS.values(), ids=CLEARINGS)
 @pytest.mark.parametrize("last", [("start", 0), ("stop", 1)])
-def test_what_was_deleted_while_it_ran_is_looked_for_before_it_is_forgotten(
+def test_a_resource_deleted_while_it_ran_is_probed_before_it_is_forgotten(
     last: tuple[str, int], clearing: dict[str, Any]
 ) -> None:
     state = with_a_deleted_one(("start", 0), last)
@@ -223,11 +224,13 @@ BY_HAND = {
 
 @pytest.mark.parametrize("change", BY_HAND.values(), ids=BY_HAND)
 @pytest.mark.parametrize("presence", [Presence.ONLINE, Presence.LEFT_WITH_SERVICES, Presence.DOWN])
-def test_nor_is_it_forgotten_when_somebody_deletes_the_status(change: dict[str, Any], presence: Presence) -> None:
+def test_a_deleted_resource_is_not_forgotten_when_the_status_is_deleted(
+    change: dict[str, Any], presence: Presence
+) -> None:
     state = with_a_deleted_one(("start", 0))
     state.nodes["n2"].presence = presence
-    made = entries.Change(**{"request": "q", "origin": "n1", "client": "cibadmin", "user": "root", **change})
-    assert apply_entry(state, made, RULES).rc == 0
+    entry = entries.Change(**{"request": "q", "origin": "n1", "client": "cibadmin", "user": "root", **change})
+    assert apply_entry(state, entry, RULES).rc == 0
     assert possibly_active_resources(state.cib, "n2") == (() if presence is Presence.DOWN else ("old",))
     assert len(state.cib.status.findall(".//lrm_rsc_op")) == (presence is Presence.LEFT_WITH_SERVICES), (
         "a member can be asked"
@@ -236,7 +239,7 @@ def test_nor_is_it_forgotten_when_somebody_deletes_the_status(change: dict[str, 
         assert ("stonith", "n2") not in tasks(state)
 
 
-def test_it_is_looked_for_once_and_then_stopped() -> None:
+def test_a_deleted_resource_is_probed_once_and_then_stopped() -> None:
     state = with_a_deleted_one(("start", 0), maintenance=False)
     apply_entry(state, entries.HistoryCleared(request="q", node=None, resource=None), RULES)
     assert old(state) == {"monitor"}
@@ -261,8 +264,8 @@ def test_it_is_looked_for_once_and_then_stopped() -> None:
     assert {"stop", "delete"} <= old(state)
 
 
-def test_a_stop_that_nobody_knows_the_end_of_is_no_reason_to_forget() -> None:
-    """The manager of the node died with it, and what was deleted is looked for by nobody else."""
+def test_a_stop_with_an_unknown_outcome_is_no_reason_to_forget() -> None:
+    """The node's manager died during the stop, and nothing else would probe a deleted resource."""
     state = with_a_deleted_one(("start", 0), maintenance=False)
     request = entries.ActionRequest(
         key=f"1:8:0:{UUID}",
@@ -285,7 +288,7 @@ def test_a_stop_that_nobody_knows_the_end_of_is_no_reason_to_forget() -> None:
     assert old(state) == {"monitor"}
 
 
-def test_what_is_deleted_before_the_probe_has_found_it_is_looked_for_all_the_same() -> None:
+def test_a_resource_deleted_before_its_probe_has_found_it_is_still_probed() -> None:
     state = cluster()
     done(state, "start")
     reset_history_for_probing(state.cib, "n2")
@@ -297,14 +300,14 @@ def test_what_is_deleted_before_the_probe_has_found_it_is_looked_for_all_the_sam
 
 
 def test_a_new_manager_remembers_what_no_probe_would_find() -> None:
-    """Of the same boot: what is configured is looked for."""
+    """The new manager runs in the same boot. Configured resources are probed anyway."""
     state = cluster()
     for name in ("ip", "deleted", "ip:0"):
         done(state, "start", resource=name)
         done(state, "monitor", resource=name, interval_ms=10_000)
     reset_history_for_probing(state.cib, "n2")
     assert possibly_active_resources(state.cib, "n2") == ("deleted", "ip:0")
-    assert {each.get("interval") for each in state.cib.status.iter("lrm_rsc_op")} == {"0"}
+    assert {record.get("interval") for record in state.cib.status.iter("lrm_rsc_op")} == {"0"}
 
 
 @pytest.mark.parametrize(
@@ -312,8 +315,8 @@ def test_a_new_manager_remembers_what_no_probe_would_find() -> None:
     [("", "", ()), ("true", "", ("ip",)), ("", "true", ("ip",))],
     ids=["managed", "cluster", "node"],
 )
-def test_what_is_left_alone_by_the_configuration(option: str, node: str, alone: tuple[str, ...]) -> None:
-    """Also by a manager that has no status yet."""
+def test_which_resources_the_configuration_leaves_unmanaged(option: str, node: str, alone: tuple[str, ...]) -> None:
+    """This also works in a manager that has no status yet."""
     text = CIB.replace(
         b'<nvpair id="o-s"', b'<nvpair id="o-m" name="maintenance-mode" value="%s"/><nvpair id="o-s"' % option.encode()
     )

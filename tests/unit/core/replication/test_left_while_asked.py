@@ -1,4 +1,6 @@
-"""A node in maintenance is left alone, and its cluster software is stopped right after a refresh: what runs there was being looked for."""
+"""Tests for a node in maintenance whose cluster software is stopped right after a refresh, while its services are being
+probed.
+"""
 
 from __future__ import annotations
 

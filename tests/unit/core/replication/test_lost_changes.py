@@ -1,4 +1,4 @@
-"""core/replication/saving: what is a loss and what is merely old."""
+"""Tests for `core/replication/saving`: when a configuration has lost changes, and when it is merely outdated."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from .machine_helpers import options, settled_down
 
 
 def started_again(bus: Bus, name: str) -> Member:
-    """The node has booted: what its disk has is what it had."""
+    """Reboot a node whose disk holds the state that it had before."""
     before = bus.members[name]
     after = bus.boot(name, before.id, incarnation=2)
     state = after.replica.state
@@ -37,7 +37,7 @@ def codes(member: Member) -> list[str]:
     return [report.code for report in member.reports if report.code.startswith("configuration-")]
 
 
-def test_of_two_nodes_that_were_alone_one_after_the_other_one_loses_its_change_and_it_is_told():
+def test_of_two_nodes_that_were_alone_in_turn_one_loses_its_change_and_that_is_reported():
     bus = Bus(2, two_node=True)
     bus.views(bus.names)
     bus.submit("n1", change(1))
@@ -60,7 +60,7 @@ def test_of_two_nodes_that_were_alone_one_after_the_other_one_loses_its_change_a
     assert len({"o2", "o3"} & options(bus, "n1")) == 1
 
 
-def test_who_was_away_while_others_went_on_has_lost_nothing():
+def test_a_node_that_was_offline_while_others_continued_has_lost_nothing():
     bus = Bus(3)
     bus.views(bus.names)
     bus.submit("n1", change(1))
@@ -77,7 +77,7 @@ def test_who_was_away_while_others_went_on_has_lost_nothing():
 
 
 def test_the_lineage_of_one_that_was_alone_may_outrank_what_a_majority_had_written_meanwhile():
-    """The positions say that n1 is merely behind; the changes say that it has lost one."""
+    """By the log positions n1 is merely behind, but the changes show that it has lost one."""
     bus = Bus(3)
     bus.views(bus.names)
     bus.submit("n1", change(1))
@@ -86,7 +86,7 @@ def test_the_lineage_of_one_that_was_alone_may_outrank_what_a_majority_had_writt
     copy, position, behind = left.cib.copy(), left.position, left.lineages
     bus.submit("n1", change(2))
     bus.run()
-    left.cib, left.position, left.lineages = copy, position, behind  # it was down before the second one
+    left.cib, left.position, left.lineages = copy, position, behind  # it was down before the second change
     bus.views(["n3"])
     settled_down(bus, "n3", "n1")
     settled_down(bus, "n3", "n2")
@@ -99,8 +99,8 @@ def test_the_lineage_of_one_that_was_alone_may_outrank_what_a_majority_had_writt
     assert bus.members["n1"].kept[0].has_lost_changes and bus.members["n1"].kept[0].common_position == position
 
 
-def test_a_change_that_was_under_way_is_kept_and_nobody_is_alarmed():
-    """Its client was never told that it is done, and asks again."""
+def test_a_change_that_was_in_flight_is_kept_without_an_alarm():
+    """Its client was never told that it succeeded, and will retry."""
     bus = Bus(3)
     bus.views(bus.names)
     bus.submit("n1", change(1))
@@ -123,19 +123,19 @@ def test_a_change_that_was_under_way_is_kept_and_nobody_is_alarmed():
 
 def test_lineages_are_told_apart_by_their_first_change():
     common = with_change(with_change((), Position(MAJORITY_STEP, 1), "a"), Position(MAJORITY_STEP, 2), "b")
-    assert [each.index for each in common] == [2]
-    one = with_change(common, Position(MAJORITY_STEP + 1, 1), "c")
+    assert [lineage.index for lineage in common] == [2]
+    first = with_change(common, Position(MAJORITY_STEP + 1, 1), "c")
     other = with_change(common, Position(MAJORITY_STEP + 1, 1), "d")
     assert (
-        contains_all_changes(one, common)
-        and not contains_all_changes(one, other)
-        and not contains_all_changes(common, one)
+        contains_all_changes(first, common)
+        and not contains_all_changes(first, other)
+        and not contains_all_changes(common, first)
     )
-    assert common_ancestor(one, other) == Position(MAJORITY_STEP, 2)
-    assert contains_all_changes((), one) is None and contains_all_changes(one, ()) is None
+    assert common_ancestor(first, other) == Position(MAJORITY_STEP, 2)
+    assert contains_all_changes((), first) is None and contains_all_changes(first, ()) is None
 
 
-def test_of_what_is_older_than_all_that_is_remembered_nothing_is_said():
+def test_changes_older_than_all_remembered_lineages_are_not_reported():
     old = with_change((), Position(1, 1), "old")
     known = old
     for number in range(2, LINEAGES_MAX + 5):
@@ -147,7 +147,7 @@ def test_of_what_is_older_than_all_that_is_remembered_nothing_is_said():
 @pytest.mark.parametrize(
     "reaches", [(), (LineageProgress(2_000_000, "0" * 16, 7), LineageProgress(2_000_001, "f" * 16, 1))]
 )
-def test_they_come_back_with_the_stored_document(reaches: history.Lineages):
+def test_lineages_are_restored_with_the_stored_document(reaches: history.Lineages):
     document = b"<cib><status/></cib>" + history.format_lineages_comment(reaches)
     assert history.parse_lineages_comment(document) == reaches
     assert history.parse_lineages_comment(b"<cib><!-- quorate-lineages 1:x:2 --></cib>") == ()

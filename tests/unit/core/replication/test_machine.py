@@ -1,4 +1,4 @@
-"""core/replication/machine: synchronisation, commit, merge, by an ideal group layer."""
+"""Tests for synchronization, commit and merge in `core/replication/machine`, on an ideal group layer."""
 
 from __future__ import annotations
 
@@ -57,13 +57,13 @@ def test_change_waits_for_a_majority_of_disks():
     assert all(change(1) in m.committed for m in bus.members.values())
 
 
-def test_a_disk_without_room_is_told_once_and_so_is_its_end():
+def test_a_full_disk_and_its_recovery_are_each_reported_once():
     replica = Bus(1).members["n1"].replica
-    told = []
+    report_codes = []
     for shortage in ("", "full", "full", "", ""):
         effects = replica.handle_saved(ev.SaveFinished(key=77, disk_space_warning=shortage))
-        told += [effect.code for effect in effects if isinstance(effect, fx.Report)]
-    assert told == ["storage-low", "storage-room"]
+        report_codes += [effect.code for effect in effects if isinstance(effect, fx.Report)]
+    assert report_codes == ["storage-low", "storage-room"]
 
 
 def test_minority_cannot_change_the_configuration_and_adopts_the_majority():
@@ -216,7 +216,9 @@ def test_same_request_twice_is_one_change():
 
 
 def test_an_odd_replica_finds_out_and_takes_the_others_state():
-    """One replica differs (here by a stray element): at the next comparison it reports, keeps what it had, and leaves."""
+    """One replica differs, here by a stray attribute. At the next comparison it reports that, saves what it had, and
+    leaves.
+    """
     bus = Bus(3)
     bus.views(bus.names)
     odd = bus.members["n3"]
@@ -235,8 +237,9 @@ def test_an_odd_replica_finds_out_and_takes_the_others_state():
 
 
 def test_a_members_own_history_survives_views_that_never_settled():
-    """n3 comes back from another component; the view in which it said so ends at once. In the next one n2 and n3 came
-    along together, and yet n2 knows nothing of what n3 did alone."""
+    """n3 returns from another partition, and the view in which it says so ends at once. In the next view n2 and n3 come
+    from the same view, and yet n2 knows nothing of what n3 did alone.
+    """
     bus = Bus(3)
     bus.views(bus.names)
     bus.views(["n1", "n2"], ["n3"])
@@ -253,7 +256,9 @@ def test_a_members_own_history_survives_views_that_never_settled():
     [("ignore", "reboot", Presence.LOST), ("ignore", "off", Presence.DOWN), ("stop", "reboot", Presence.DOWN)],
 )
 def test_a_rebooted_node_may_be_up_on_the_side_of_one_that_is_lost_later(policy: str, action: str, after: Presence):
-    """Seed 6995: with the policy ignore both sides of a cut served, each holding the other's rebooted node for off."""
+    """In seed 6995, with the policy `ignore`, both partitions served, and each considered the other's rebooted node
+    off.
+    """
     bus = Bus(4)
     bus.views(bus.names)
     xml = (
@@ -269,7 +274,9 @@ def test_a_rebooted_node_may_be_up_on_the_side_of_one_that_is_lost_later(policy:
 
 
 def test_a_graced_nodes_disk_is_missing_from_a_majority():
-    """n2's machine is up and its manager gone: it is neither a member with the entry on its disk nor certainly down."""
+    """n2's machine is up but its manager is gone. It is neither a member with the entry on its disk nor
+    certainly down.
+    """
     bus = Bus(3)
     bus.views(bus.names)
     bus.views(["n1", "n2"])
@@ -295,7 +302,7 @@ def test_a_graced_nodes_disk_is_missing_from_a_majority():
 
 
 def test_a_fencing_of_a_node_never_seen_says_nothing_once_it_is_here():
-    """Start-up fencing names no boot; the node that joins meanwhile is alive, whatever the device says later."""
+    """Startup fencing names no boot. A node that joins meanwhile is alive, whatever the device reports later."""
     bus = Bus(3)
     bus.views(["n1", "n2"])
     bus.submit(
@@ -331,11 +338,11 @@ def test_a_fencing_of_a_node_never_seen_says_nothing_once_it_is_here():
         assert result is not None and result.void
 
 
-def test_what_a_forced_fork_outdoes_is_told_as_lost():
-    """Two forced writes of a lone node go further than the majority's last one: that one is kept and named as lost."""
+def test_a_change_that_a_forced_fork_overtakes_is_reported_as_lost():
+    """Two forced writes of a lone node get ahead of the majority's last change, which is saved and reported as lost."""
     bus = Bus(3)
     bus.views(bus.names)
-    bus.members["n2"].view = None  # n2 does not hear it
+    bus.members["n2"].view = None  # n2 does not receive the change
     bus.submit("n1", change(1))
     bus.run()
     assert change(1) in bus.members["n1"].committed
@@ -350,7 +357,9 @@ def test_what_a_forced_fork_outdoes_is_told_as_lost():
 
 @pytest.mark.parametrize("writes", [False, True])
 def test_being_left_alone_does_not_outrank_what_a_later_majority_writes(writes: bool):
-    """Neither the epochs that a sole survivor went through, nor what it changed in them (seed 8890): that is kept as a fork."""
+    """Neither the epochs that a sole survivor went through nor its changes in them win (seed 8890). They are saved as a
+    fork.
+    """
     bus = Bus(3)
     bus.views(bus.names)
     settled_down(bus, "n1", "n2")
@@ -390,13 +399,13 @@ def test_the_survivors_own_change_begins_its_lineage():
 
 
 def acks(bus: Bus) -> list[entries.Ack]:
-    """Those that are on the wire."""
+    """Return the acknowledgements that are in transit."""
     messages = [entries.decode(submit.payload).message for _, submit in bus.wire]
     return [message for message in messages if isinstance(message, entries.Ack)]
 
 
 def acks_while_running(bus: Bus) -> int:
-    """Delivers all, and counts the acknowledgements that were sent."""
+    """Deliver all messages, and return the number of acknowledgements that were sent."""
     count = 0
     while bus.wire:
         count += isinstance(entries.decode(bus.wire[0][1].payload).message, entries.Ack)
@@ -418,7 +427,7 @@ def test_a_change_is_acknowledged_once_and_after_the_disk():
     assert bus.members["n1"].committed == [change(1)]
 
 
-def test_what_came_is_told_when_the_disk_is_slow():
+def test_receipt_is_acknowledged_when_the_disk_is_slow():
     """The others' answers wait for every member to have the change, not for every disk."""
     bus = Bus(3)
     bus.views(bus.names)
@@ -434,8 +443,8 @@ def test_what_came_is_told_when_the_disk_is_slow():
     assert replica.is_applied_everywhere(replica.applied_index)
 
 
-def test_an_acknowledgement_that_the_engine_lost_is_said_again_after_a_while():
-    """An engine that has left loses whatever it is given: no loop."""
+def test_an_acknowledgement_that_the_engine_lost_is_resent_after_a_while():
+    """An engine that has left loses everything that it is given, so an immediate retry would loop."""
     bus = Bus(3)
     bus.views(bus.names)
     bus.submit("n1", change(1))
@@ -453,7 +462,9 @@ def test_an_acknowledgement_that_the_engine_lost_is_said_again_after_a_while():
 
 
 def test_changes_one_after_the_other_are_acknowledged_once_each():
-    """The timer that was set for the change before, and found its disk quick, hurries nobody later."""
+    """The timer of an earlier change, whose disk write was quick, must not cause an early acknowledgement of a later
+    one.
+    """
     bus = Bus(3)
     bus.views(bus.names)
     for number in (1, 2):
@@ -470,8 +481,9 @@ def test_changes_one_after_the_other_are_acknowledged_once_each():
 
 
 def test_a_forced_write_stays_a_fork_until_the_survivors_lineage_begins():
-    """The others are settled: it is served, and yet a majority that comes back without it writes with more right. So it is
-    named as a fork, and its loss is told."""
+    """The other nodes are settled, so the forced write is in effect. But a majority that returns without it takes
+    precedence, so it is marked as a fork and its loss is reported.
+    """
     bus = Bus(3)
     bus.views(bus.names)
     bus.views(["n1"])
@@ -505,7 +517,9 @@ def test_the_survivors_own_change_makes_its_fork_the_configuration():
 
 @pytest.mark.parametrize("snapshot", [True, False])
 def test_a_node_that_was_taken_for_off_while_it_was_away_goes_down_when_it_is_back(snapshot: bool):
-    """The device lied, or the person who confirmed it was wrong: the others have had its services to start since."""
+    """The device or the operator who confirmed it was wrong, and the others have been free to start its
+    services since.
+    """
     bus = Bus(3)
     bus.views(bus.names)
     bus.views(["n1", "n2"], ["n3"])
@@ -517,11 +531,11 @@ def test_a_node_that_was_taken_for_off_while_it_was_away_goes_down_when_it_is_ba
     assert bus.members["n3"].stops == ["off"], "as was asked of the device"
     assert "fenced-and-alive" in [report.code for report in bus.members["n3"].reports]
     assert not bus.members["n1"].stops and not bus.members["n2"].stops
-    for name in ("n1", "n2"):  # they know what the device is worth
+    for name in ("n1", "n2"):  # they know that the device is unreliable
         assert refuted_devices(bus.members[name].replica.state) == {"d": "n3"}
 
 
-def test_its_next_boot_stays():
+def test_the_next_boot_of_a_fenced_node_stays_up():
     bus = Bus(3)
     bus.views(bus.names)
     bus.views(["n1", "n2"])
@@ -543,8 +557,8 @@ def test_a_fork_is_on_disk_before_the_change_that_makes_it_one_and_until_it_is_n
     outputs = replica.submit(change(2, forced=True))
     sent = next(effect.request for effect in outputs if isinstance(effect, fx.ToEngine))
     assert isinstance(sent, group.SubmitRequest) and replica.view is not None
-    said = group.MessageDelivered(view=replica.view.id, sender=1, payload=sent.payload, token=sent.token)
-    outputs = replica.handle_engine(said, 0)
+    delivery = group.MessageDelivered(view=replica.view.id, sender=1, payload=sent.payload, token=sent.token)
+    outputs = replica.handle_engine(delivery, 0)
     kinds = [type(effect) for effect in outputs if isinstance(effect, (fx.SavePromisedEpoch, fx.AppendJournal))]
     assert kinds == [fx.SavePromisedEpoch, fx.AppendJournal] and marks(outputs) == [(False, True)]
     bus.carry("n1", outputs)
@@ -575,15 +589,15 @@ def test_a_manager_that_was_restarted_knows_its_fork():
     again.state.cib, again.state.position = before.state.cib, before.state.position
     again.restore(dirty=before._disk_saver.dirty, forked=before.state.fork_name)
     bus.views(bus.names)
-    told = [report for report in bus.members["n1"].reports if report.code == "configuration-lost"]
-    assert len(told) == 1 and told[0].fields["forked"].startswith("n1 by root at ")
+    reports = [report for report in bus.members["n1"].reports if report.code == "configuration-lost"]
+    assert len(reports) == 1 and reports[0].fields["forked"].startswith("n1 by root at ")
 
 
 @pytest.mark.parametrize(
     ("boot_id", "kept"), [("boot-n2-1", {"pingd": "100", "fail-count-a#start_0": "INFINITY"}), ("another", {})]
 )
-def test_what_is_said_of_a_node_outlives_its_manager_but_not_its_boot(boot_id: str, kept: dict[str, str]):
-    """Else a service that needs the attribute would move away from a node whose manager was started again."""
+def test_node_attributes_outlive_the_manager_but_not_the_boot(boot_id: str, kept: dict[str, str]):
+    """Otherwise a service that needs the attribute would move away from a node whose manager was restarted."""
     bus = Bus(3)
     bus.views(bus.names)
     for name, value in {"pingd": "100", "fail-count-a#start_0": "INFINITY", "shutdown": "1700000000"}.items():
@@ -620,14 +634,14 @@ def test_a_long_hello_on_a_slow_line_is_waited_for_as_long_as_it_comes():
     bus.views(bus.names)
     replica = bus.members["n1"].replica
     view = group.View(id=ViewId(99, 1), nodes=(1, 2), members=(1, 2), transitional=(1, 2))
-    begun = replica.handle_engine(group.ViewChanged(view=view), 0)
-    own = next(each.request for each in begun if isinstance(each, fx.ToEngine))
+    view_effects = replica.handle_engine(group.ViewChanged(view=view), 0)
+    own = next(effect.request for effect in view_effects if isinstance(effect, fx.ToEngine))
     replica.handle_engine(group.MessageDelivered(view=view.id, sender=1, payload=own.payload, token=own.token), 0)
     part = entries.encode(view.id, entries.Part(message=1, number=0, count=9, data=b"x"))
     replica.handle_engine(group.MessageDelivered(view=view.id, sender=2, payload=part, token=None), 2 * SECOND)
 
     def at_the_timer(now: int) -> list[Any]:
-        return [type(each).__name__ for each in replica.handle_timer(HELLO_TIMER, now)]
+        return [type(effect).__name__ for effect in replica.handle_timer(HELLO_TIMER, now)]
 
     assert at_the_timer(3 * SECOND) == ["SetTimer"]
     assert "ToEngine" in at_the_timer(5 * SECOND), "it goes on without who has stopped talking"
@@ -638,14 +652,16 @@ def test_what_a_view_decided_and_could_not_send_is_void_with_it():
     bus.views(bus.names)
     replica = bus.members["n1"].replica
     replica.handle_engine(group.FlowControl(room_bytes=0), 0)
-    decided, told, forced = entries.ShutdownDone(node="n2"), change(1), change(2, forced=True)
-    assert replica.submit(decided) == replica.submit(told) == replica.submit(forced) == []
+    decided, decided_entry, forced = entries.ShutdownDone(node="n2"), change(1), change(2, forced=True)
+    assert replica.submit(decided) == replica.submit(decided_entry) == replica.submit(forced) == []
     view = group.View(id=ViewId(99, 1), nodes=(1, 2), members=(1, 2), transitional=(1, 2))
-    lost = [each for each in replica.handle_engine(group.ViewChanged(view=view), 0) if isinstance(each, ev.EntryLost)]
-    assert [each.entry for each in lost] == [decided, forced], (
+    lost = [
+        effect for effect in replica.handle_engine(group.ViewChanged(view=view), 0) if isinstance(effect, ev.EntryLost)
+    ]
+    assert [effect.entry for effect in lost] == [decided, forced], (
         "who may force it with quorum may not make a fork of it without"
     )
-    assert replica._outbox.queued_entries == [told]
+    assert replica._outbox.queued_entries == [decided_entry]
 
 
 _DIGITS = b"9" * 5_000
@@ -684,12 +700,12 @@ def test_no_entry_ends_the_managers(odd: entries.Entry):
 
 
 def falsely_fenced(bus: Bus, side: str, victim: str) -> None:
-    """`side` alone takes `victim` for off."""
+    """Make only the partition of `side` believe that `victim` is off."""
     settled_down(bus, side, victim)
 
 
 def test_a_node_that_was_falsely_fenced_goes_down_also_when_the_view_begins_with_its_own_state():
-    """Its configuration is the newer one, so the others start from its state, which says nothing of its being off."""
+    """Its configuration is newer, so the others start from its state, which does not record that it is off."""
     bus = Bus(3)
     bus.views(bus.names)
     bus.views(["n1"], ["n2", "n3"])

@@ -1,4 +1,6 @@
-"""Where a service is that moves alive, whatever happens to the two nodes in between; and that nothing of it is left over afterwards."""
+"""Tests for where a live-migrating service is, whatever happens to the two nodes meanwhile, and that the migration
+leaves nothing behind.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +28,7 @@ MOVE = {"migrate_source": "n1", "migrate_target": "n2"}
 
 
 class Cluster:
-    """Three nodes; the guest `vm` runs on n1."""
+    """Three nodes, with the guest `vm` running on n1."""
 
     def __init__(self) -> None:
         self.state = ReplicatedState(cib=Cib.parse(CIB))
@@ -61,7 +63,7 @@ class Cluster:
         return key
 
     def did(self, operation: str, node: str, *, rc: int = 0, target: int = 0) -> None:
-        """All clocks show the same second: no order can be read from them."""
+        """Request and complete an operation. All clocks show the same second, so timestamps reveal no order."""
         self.ended(self.asked(operation, node, target), operation, node, rc=rc)
 
     def ended(self, key: str, operation: str, node: str, *, rc: int = 0) -> None:
@@ -97,8 +99,8 @@ class Cluster:
         return {(action.operation, action.node) for synapse in graph.synapses for action in synapse.actions}
 
     def left_over(self) -> set[str]:
-        found = self.state.cib.status.iterfind(".//lrm_rsc_op[@migrate_source]")
-        return {f"{each.get('operation')} {each.get('on_node')}" for each in found}
+        records = self.state.cib.status.iterfind(".//lrm_rsc_op[@migrate_source]")
+        return {f"{record.get('operation')} {record.get('on_node')}" for record in records}
 
 
 @pytest.mark.parametrize("has_ended", [True, False])
@@ -116,7 +118,7 @@ def test_who_leaves_before_the_guest_has_arrived_may_have_it(has_ended: bool) ->
     assert "start" not in {operation for operation, _ in cluster.tasks()}
 
 
-def test_the_guest_is_looked_for_where_it_went_when_its_former_node_is_off() -> None:
+def test_the_guest_is_probed_at_its_target_when_its_source_is_off() -> None:
     cluster = Cluster()
     cluster.did("migrate_to", "n1")
     mark_stopped(cluster.state, "n1", Presence.DOWN)
@@ -127,7 +129,7 @@ def test_the_guest_is_looked_for_where_it_went_when_its_former_node_is_off() -> 
 
 @pytest.mark.parametrize("rc", [0, 1])
 def test_a_guest_that_was_there_before_is_on_its_way_there_again(rc: int) -> None:
-    """Its former arrival does not say that it was stopped there since. It is to run on a third node now."""
+    """Its earlier arrival does not show that it has been stopped there since. It is now to run on a third node."""
     cluster = Cluster()
     cluster.migrates("n1", "n2")
     cluster.migrates("n2", "n1")
@@ -147,21 +149,21 @@ def test_a_guest_that_cannot_be_stopped_where_it_went_is_a_reason_to_fence() -> 
     assert cluster.state.cib.status.find(".//lrm_rsc_op[@never-begun]") is None
 
 
-def test_a_target_that_was_asked_in_the_midst_of_it_has_not_spoken() -> None:
-    """Its probe has the later number, and nobody completes the migration: the cluster is in maintenance."""
+def test_a_probe_of_the_target_during_the_migration_proves_nothing() -> None:
+    """The probe has the later call number, and nobody completes the migration because the cluster is in maintenance."""
     cluster = Cluster()
     key = cluster.asked("migrate_to", "n1")
-    begun = cluster.calls
+    first_call = cluster.calls
     cluster.did("monitor", "n2", rc=7, target=7)
-    cluster.calls, asked = begun, cluster.calls
+    cluster.calls, asked = first_call, cluster.calls
     cluster.ended(key, "migrate_to", "n1")
     cluster.calls = asked
     (vm,) = unpack(cluster.state.cib.root, 2_000).all_resources
     assert "n2" in [node.name for node in vm.running_on]
 
 
-def test_a_probe_that_began_before_the_guest_was_let_go_is_no_word_of_its_arrival() -> None:
-    """The manager of n2 is started again meanwhile, and its first look is slow."""
+def test_a_probe_that_began_before_the_guest_was_sent_says_nothing_of_its_arrival() -> None:
+    """The manager of n2 restarts meanwhile, and its first probe is slow."""
     cluster = Cluster()
     key, probe = cluster.asked("migrate_to", "n1"), cluster.asked("monitor", "n2", 7)
     cluster.ended(key, "migrate_to", "n1")
@@ -172,7 +174,7 @@ def test_a_probe_that_began_before_the_guest_was_let_go_is_no_word_of_its_arriva
     assert {
         ("stop", "n1"),
         ("stop", "n2"),
-    } <= cluster.tasks()  # nobody completes the move: it starts anew, once it has ended at both ends
+    } <= cluster.tasks()  # nobody completes the migration, so the guest is stopped on both nodes and started again
 
 
 def test_a_refused_migration_moves_nothing() -> None:

@@ -1,4 +1,6 @@
-"""A node boots, and an agent only fails there: what it needs is not up yet. What runs on another node is left alone."""
+"""Tests for a node that boots and on which an agent only fails, because something that it needs is not up yet. The
+instance on another node must be left alone.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +35,7 @@ def test_what_runs_elsewhere_runs_on_while_a_booted_nodes_agent_only_fails(how: 
     assert [op.task for op in unpack(cluster.state.cib.root, cluster.at).failures][:1] == ["stop"], "it is shown"
 
 
-def test_it_is_taken_over_where_it_can_run_when_its_node_fails_too() -> None:
+def test_the_service_fails_over_to_where_it_can_run_when_its_node_fails_too() -> None:
     cluster = Cluster()
     cluster.serves("n2")
     cluster.fails("monitor", "stop")
@@ -46,7 +48,7 @@ def test_it_is_taken_over_where_it_can_run_when_its_node_fails_too() -> None:
     assert cluster.actions() == {("svc_start_0", "n3")}
 
 
-def test_the_agent_is_asked_again_and_the_node_is_free_when_it_answers() -> None:
+def test_the_probe_is_retried_and_the_node_is_free_when_it_succeeds() -> None:
     cluster = Cluster()
     cluster.serves("n2")
     cluster.fails("monitor", "stop")
@@ -83,8 +85,10 @@ def test_what_may_have_run_there_is_a_second_instance(known: str) -> None:
     assert cluster.where() == ["n1", "n2"]
 
 
-def test_a_member_of_an_earlier_release_changes_nothing_for_what_serves() -> None:
-    """It knows no marks. The others go by them no more in the log, and do not ask what would be misunderstood."""
+def test_a_member_of_an_earlier_release_changes_nothing_for_the_running_service() -> None:
+    """That member does not know the marks. The others stop using them in the log, and request nothing that it would
+    misunderstand.
+    """
     cluster = Cluster()
     cluster.serves("n2")
     cluster.fails("monitor")
@@ -119,7 +123,7 @@ def test_what_may_run_on_the_booted_node_alone_is_started_nowhere_before_the_age
 @pytest.mark.parametrize("state", ["monitor", "stop", "stopping"])
 @pytest.mark.parametrize("event", ["cleanup", "refresh", "void"])
 def test_a_forgotten_failure_is_no_reason_to_think_that_it_runs(event: str, state: str) -> None:
-    """An impatient administrator, or a view change in the middle of it."""
+    """The failure is cleared by an impatient administrator, or a view change interrupts the recovery."""
     cluster = Cluster()
     cluster.serves("n2")
     cluster.fails("monitor")
@@ -148,7 +152,7 @@ def test_a_node_that_leaves_does_not_hold_what_was_never_seen_there() -> None:
     assert cluster.state.presence("n1") is Presence.LEFT and not possibly_active_resources(cluster.state.cib, "n1")
 
 
-def test_members_of_a_group_run_on() -> None:
+def test_members_of_a_group_keep_running() -> None:
     cluster = Cluster(f'<group id="g">{service("fs")}{service("ip")}{service("db")}</group>')
     cluster.serves("n2", "fs", "ip", "db")
     cluster.did("monitor", "n1", "ip", rc=7)
@@ -165,7 +169,7 @@ def test_members_of_a_group_run_on() -> None:
 
 
 @pytest.mark.parametrize("meta", KINDS, ids=str)
-def test_other_instances_of_a_clone_and_what_needs_them_run_on(meta: dict[str, str]) -> None:
+def test_other_instances_of_a_clone_and_their_dependents_keep_running(meta: dict[str, str]) -> None:
     promoted = "promotable" in meta
     order = '<rsc_order id="o" first="c" then="app"/>' + (
         '<rsc_colocation id="w" rsc="app" with-rsc="c" with-rsc-role="Promoted" score="INFINITY"/>' if promoted else ""
@@ -209,7 +213,7 @@ def looked_for(cluster: Cluster) -> None:
     cluster.fails("monitor", "stop")
 
 
-def test_a_node_whose_agent_goes_on_failing_does_not_keep_a_service_down() -> None:
+def test_a_node_whose_agent_keeps_failing_does_not_keep_a_service_down() -> None:
     cluster = Cluster()
     looked_for(cluster)
     cluster.is_asked_again()
@@ -233,7 +237,7 @@ STOPPED = '<meta_attributes id="m"><nvpair id="m-t" name="target-role" value="St
     ],
     ids=["no other place", "on-fail", "not wanted"],
 )
-def test_it_is_not_fenced_in_vain(resources: str, constraints: str) -> None:
+def test_the_node_is_not_fenced_in_vain(resources: str, constraints: str) -> None:
     cluster = Cluster(resources, constraints)
     looked_for(cluster)
     for _ in range(4):
@@ -242,7 +246,7 @@ def test_it_is_not_fenced_in_vain(resources: str, constraints: str) -> None:
 
 
 def test_nobody_is_fenced_while_no_agent_has_answered() -> None:
-    """All have lost their power, and boot together."""
+    """All nodes have lost power, and boot together."""
     cluster = Cluster()
     for name in ("n1", "n2", "n3"):
         cluster.fails("monitor", "stop", node=name)
@@ -256,8 +260,10 @@ def test_nobody_is_fenced_while_no_agent_has_answered() -> None:
     assert ("stonith-n1-reboot", "n1") in cluster.actions()
 
 
-def test_whoever_wants_certainty_has_it_without_an_interruption() -> None:
-    """A person has asked for it by name: the second instance that may be there costs its node the power, and the good one runs on."""
+def test_on_fail_fence_gives_certainty_without_an_interruption() -> None:
+    """The administrator has asked for it explicitly. The node with the possible second instance is fenced, and the
+    healthy instance keeps running.
+    """
     cluster = Cluster(ON_FAIL.format("fence"))
     cluster.serves("n2")
     cluster.fails("monitor")

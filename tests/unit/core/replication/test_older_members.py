@@ -1,4 +1,6 @@
-"""A member of a release that does not know remote nodes is not let in where there are some: as DC it would start their services again."""
+"""Tests that a member of a release without remote node support is not admitted to a cluster that has remote nodes. As
+DC, it would start their services a second time.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +22,7 @@ BOX = b'<bundle id="b"><podman image="x"/><network control-port="3124"/><primiti
 
 
 class Former(ReplicationMachine):
-    """As in commit b1b848a: it says nothing of remote nodes, and shuts nobody out."""
+    """Behaves like commit b1b848a: it announces no support for remote nodes, and rejects no member."""
 
     def _send(self, message: Any) -> None:
         if isinstance(message, entries.Hello):
@@ -42,12 +44,12 @@ def add_remote(bus: Bus, by: str) -> None:
 
 
 def phases(bus: Bus) -> dict[str, str | None]:
-    """Who is DC by each member that is at work."""
+    """Return the DC according to each synchronized member."""
     return {name: member.replica.dc for name, member in bus.members.items() if member.replica.is_synced}
 
 
 def without_n1(count: int = 3) -> Bus:
-    """n1 was away when the remote node was added; by its id it would be the DC."""
+    """Return a cluster in which n1 was offline when the remote node was added. By its id, n1 would be the DC."""
     bus = Bus(count)
     bus.views(bus.names)
     bus.views([name for name in bus.names if name != "n1"])
@@ -64,8 +66,8 @@ def test_it_gets_nothing_and_is_never_dc(is_alone_first: bool) -> None:
     bus.views(bus.names)
     assert "n1" not in bus.members["n2"].replica.synced_names
     assert "n1" not in {dc for name, dc in phases(bus).items() if name != "n1"} and phases(bus).get("n1") is None
-    told = [report for report in bus.members["n2"].reports if report.code == "release-too-old"]
-    assert [report.fields for report in told] == [{"node": "n1"}]
+    reports = [report for report in bus.members["n2"].reports if report.code == "release-too-old"]
+    assert [report.fields for report in reports] == [{"node": "n1"}]
     bus.submit("n2", change(2))
     bus.run()
     assert change(2) in bus.members["n3"].committed and change(2) not in bus.members["n1"].committed
@@ -79,8 +81,8 @@ def test_it_gets_nothing_and_is_never_dc(is_alone_first: bool) -> None:
     )
 
 
-def test_also_with_another_member_that_needs_the_state() -> None:
-    """The snapshot is not for the old one."""
+def test_an_old_member_is_excluded_also_when_another_member_needs_the_state() -> None:
+    """The snapshot is not meant for the old member."""
     bus = without_n1(4)
     former(bus, "n1", incarnation=2)
     bus.boot("n4", 4, incarnation=2)
@@ -88,8 +90,8 @@ def test_also_with_another_member_that_needs_the_state() -> None:
     assert set(phases(bus)) == {"n2", "n3", "n4"}
 
 
-def test_who_is_at_work_when_the_first_new_member_comes_stays() -> None:
-    """The configuration has had a remote node all the time, and former releases left it alone."""
+def test_old_members_that_are_active_when_the_first_new_member_joins_stay() -> None:
+    """The configuration has always had a remote node, which earlier releases ignored."""
     bus = Bus(3)
     for name in bus.names:
         former(bus, name)
@@ -110,7 +112,9 @@ def test_who_is_at_work_when_the_first_new_member_comes_stays() -> None:
 
 
 def test_two_nodes_one_of_them_upgraded() -> None:
-    """Nothing was changed while the other was away. Who comes back with the old release is not let in; who serves with it stays."""
+    """Nothing changed while the other node was offline. A node that already serves with the old release stays a
+    member.
+    """
     bus = Bus(2)
     former(bus, "n1")
     former(bus, "n2")
@@ -124,10 +128,10 @@ def test_two_nodes_one_of_them_upgraded() -> None:
     member.replica.state.cib, member.replica.state.position = state.cib, state.position
     bus.views(bus.names)
     assert set(phases(bus)) == {"n1", "n2"}
-    assert not any(isinstance(each, fx.Report) and each.code == "release-too-old" for each in member.reports)
+    assert not any(isinstance(report, fx.Report) and report.code == "release-too-old" for report in member.reports)
 
 
-def test_who_comes_back_with_the_former_release_is_not_let_in_though_nothing_was_changed() -> None:
+def test_a_node_that_returns_with_the_old_release_is_not_admitted_although_nothing_changed() -> None:
     bus = Bus(2)
     former(bus, "n2")
     bus.views(bus.names)
@@ -143,8 +147,8 @@ def test_who_comes_back_with_the_former_release_is_not_let_in_though_nothing_was
     assert phases(bus) == {"n1": "n1"}
 
 
-def test_nobody_is_shut_out_while_an_older_member_is_at_work() -> None:
-    """It would let the other one in, and the members would part."""
+def test_no_node_is_excluded_while_an_older_member_is_active() -> None:
+    """The older member would admit the other one, and the members would disagree."""
     bus = Bus(3)
     for name in bus.names:
         former(bus, name)
@@ -166,8 +170,8 @@ def test_nobody_is_shut_out_while_an_older_member_is_at_work() -> None:
     assert all(change(2) in member.committed for member in bus.members.values())
 
 
-def test_a_planted_bug_is_seen(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Everybody is let in: the former release decides when the DC is lost."""
+def test_a_mutant_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The mutant admits every node, so the old release becomes DC when the DC is lost."""
     monkeypatch.setattr(machine, "outdated_members", lambda hellos: ())
     bus = without_n1()
     former(bus, "n1", incarnation=2)
@@ -177,7 +181,7 @@ def test_a_planted_bug_is_seen(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 class BeforeBundles(ReplicationMachine):
-    """As in commit 6d994e32: it knows remote nodes, but not those of bundles."""
+    """Behaves like commit 6d994e32: it supports remote nodes, but not those of bundles."""
 
     def _send(self, message: Any) -> None:
         if isinstance(message, entries.Hello):
@@ -189,7 +193,9 @@ class BeforeBundles(ReplicationMachine):
 
 
 @pytest.mark.parametrize(("xml", "members"), [(FAR, {"n1", "n2", "n3"}), (BOX, {"n2", "n3"})])
-def test_who_knows_only_remote_nodes_is_not_let_in_where_bundles_have_services(xml: bytes, members: set[str]) -> None:
+def test_a_member_that_knows_only_remote_nodes_is_not_admitted_where_bundles_have_services(
+    xml: bytes, members: set[str]
+) -> None:
     bus = Bus(3)
     bus.views(bus.names)
     bus.views(["n2", "n3"])

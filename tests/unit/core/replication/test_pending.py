@@ -1,4 +1,4 @@
-"""core/replication/apply: which requests are still under way, as the executor sees it."""
+"""Tests that `core/replication/apply` agrees with the executor on which requests are still in flight."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ RULES = ApplyContext(feature_set="3.16.1", can_commit_configuration=True)
 
 
 class Both:
-    """The replicated state and the executor of n1, given the same log."""
+    """The replicated state and the executor of n1, both fed the same log."""
 
     def __init__(self) -> None:
         self.state = ReplicatedState(cib=Cib.empty(feature_set="3.16.1", cluster_name="c"))
@@ -95,7 +95,7 @@ def clear(**more: object) -> entries.HistoryCleared:
 
 
 def test_a_monitor_that_a_stop_ended_before_it_was_heard_of_is_not_waited_for():
-    """It was: for its timeout and the cluster's delay, and then it counted as a failure."""
+    """Otherwise it would be awaited for its timeout plus the cluster delay, and then count as a failure."""
     both = Both()
     both.take(request("1", "monitor", 10_000))
     assert both.pending == ["1:1:0:u"]
@@ -104,7 +104,7 @@ def test_a_monitor_that_a_stop_ended_before_it_was_heard_of_is_not_waited_for():
     both.exit(rc=0)
     both.exit(rc=0)
     assert both.pending == [] and not both.log[0].rc  # type: ignore[union-attr]
-    assert [each.get("operation") for each in both.state.cib.status.iter("lrm_rsc_op")] == ["stop"], (
+    assert [record.get("operation") for record in both.state.cib.status.iter("lrm_rsc_op")] == ["stop"], (
         "nor is it shown as under way"
     )
 
@@ -117,7 +117,7 @@ def test_a_notification_and_a_probe_leave_the_monitor_alone():
     assert both.pending == ["1:1:0:u", "1:2:0:u", "1:3:0:u"]
 
 
-def test_a_monitor_that_is_cancelled_or_asked_for_anew_is_not_waited_for():
+def test_a_monitor_that_is_cancelled_or_requested_again_is_not_waited_for():
     both = Both()
     both.take(request("1", "monitor", 10_000))
     both.take(request("2", "monitor", 10_000))
@@ -129,7 +129,7 @@ def test_a_monitor_that_is_cancelled_or_asked_for_anew_is_not_waited_for():
     assert both.pending == []
 
 
-def test_refresh_forgets_monitors_and_keeps_what_is_under_way():
+def test_refresh_forgets_monitors_and_keeps_actions_in_flight():
     both = Both()
     both.take(request("1", "start"))
     both.take(request("2", "monitor", 10_000))
@@ -149,7 +149,7 @@ def test_cleanup_leaves_monitors_running():
     assert both.pending == ["1:1:0:u"]
 
 
-def test_a_failure_told_in_other_words_counts_once():
+def test_a_failure_reported_with_another_reason_counts_once():
     """An unmanaged resource stays as it is, and its agent may name a process or a time in its reason."""
     both = Both()
     both.take(request("1", "monitor", 10_000))
@@ -161,7 +161,7 @@ def test_a_failure_told_in_other_words_counts_once():
     counted = status.get_attribute(both.state.cib, "n1", "fail-count-r#monitor_10000")
     apply_entry(
         both.state, msgspec.structs.replace(failed, changed_at=failed.changed_at + 30), RULES
-    )  # well, and ill again
+    )  # it recovered and failed again
     assert (counted, status.get_attribute(both.state.cib, "n1", "fail-count-r#monitor_10000")) == ("1", "2")
 
 

@@ -1,4 +1,4 @@
-"""What the log makes of remote nodes: met, met again, moved, fenced."""
+"""Tests for how the log tracks remote nodes that connect, reconnect, move and are fenced."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ class Log:
         apply_entry(self.state, ActionResult(**(values | more)), msgspec.structs.replace(RULES, version=rules))  # type: ignore[arg-type]
 
     def known(self) -> tuple[tuple[str, ...], bool]:
-        """What may run on the remote node, and whether that is known for certain."""
+        """Return the resources that may be running on the remote node, and whether the state of `web` is certain."""
         history = status.find_history(self.state.cib, "far", "web")
         return possibly_active_resources(self.state.cib, "far"), history is not None and history.get("sought") is None
 
@@ -80,22 +80,22 @@ def served() -> Log:
     return log
 
 
-def test_met_again_in_the_same_boot_all_is_looked_for_and_nothing_forgotten() -> None:
+def test_after_a_reconnect_in_the_same_boot_all_is_probed_and_nothing_forgotten() -> None:
     log = served()
     log.result("far", "start", "n2", output="boot-1")
     history = status.find_history(log.state.cib, "far", "web")
     assert history is not None and history.get("sought") == "true" and log.attribute() == "red"
 
 
-def test_after_a_live_move_nothing_has_to_be_looked_for() -> None:
+def test_after_a_live_move_nothing_has_to_be_probed() -> None:
     log = served()
     log.result("far", "migrate_from", "n2", output="boot-1")
     assert log.known() == (("web",), True) and log.attribute() == "red"
 
 
 @pytest.mark.parametrize("rules", [entries.RULES, entries.OUTDATED_PROBES - 1])
-def test_of_one_that_has_rebooted_during_a_live_move_nothing_is_left(rules: int) -> None:
-    """What the connection finds at its arrival is no outdated probe."""
+def test_nothing_is_left_of_a_remote_node_that_rebooted_during_a_live_move(rules: int) -> None:
+    """What the connection finds on arrival is not treated as an outdated probe."""
     log = served()
     log.result("far", "monitor", "n2", rules=rules, rc=7)
     log.result("far", "migrate_to", "n1", rules=rules, migrate_source="n1", migrate_target="n2")
@@ -105,13 +105,13 @@ def test_of_one_that_has_rebooted_during_a_live_move_nothing_is_left(rules: int)
     assert "far" in possibly_active_resources(log.state.cib, "n2")
 
 
-def test_of_another_boot_nothing_is_left() -> None:
+def test_nothing_is_left_of_another_boot() -> None:
     log = served()
     log.result("far", "start", "n1", output="boot-2")
     assert log.known() == ((), False) and log.attribute() is None
 
 
-def test_fenced_it_holds_nothing_and_may_be_fenced_again_once_it_was_back() -> None:
+def test_a_fenced_node_holds_nothing_and_may_be_fenced_again_once_it_was_back() -> None:
     log = served()
     request = FenceRequest(
         id="f",
@@ -135,7 +135,7 @@ def test_fenced_it_holds_nothing_and_may_be_fenced_again_once_it_was_back() -> N
     state = status.find_node_state(log.state.cib, "far")
     assert state is not None and (state.get("node_fenced"), state.get("in_ccm")) == ("1", "false")
     assert log.known() == ((), False) and log.state.presence("far") is Presence.DOWN
-    log.result("far", "start", "n1", output="boot-1")  # the same kernel, as of a container
+    log.result("far", "start", "n1", output="boot-1")  # the same kernel, as with a container
     assert log.state.presence("far") is Presence.UNSEEN and state.get("node_fenced") == "0"
     again = msgspec.structs.replace(request, id="g", boot_id="boot-0")
     assert apply_entry(log.state, again, RULES).is_void
@@ -147,7 +147,7 @@ def test_a_guest_whose_host_was_stopped_holds_nothing() -> None:
     assert log.known() == ((), False)
 
 
-def test_what_its_lost_host_had_begun_there_is_looked_for() -> None:
+def test_actions_that_its_lost_host_had_begun_there_are_probed() -> None:
     log = served()
     stop = ActionRequest(
         key="9:1:0:u",
@@ -174,12 +174,12 @@ def test_what_its_lost_host_had_begun_there_is_looked_for() -> None:
     "moved, kind, rules, stands",
     [
         (True, "remote", entries.RULES, True),
-        (False, "remote", entries.RULES, True),  # it is called, and connected when it answers
+        (False, "remote", entries.RULES, True),  # it is polled, and connected when it answers
         (False, "remote", entries.RETURNS_ALIVE, False),
         (False, "guest", entries.RULES, False),
     ],
 )
-def test_a_stopped_connection_ends_the_wish_to_leave(moved: bool, kind: str, rules: int, stands: bool) -> None:
+def test_a_stopped_connection_ends_the_drain_request(moved: bool, kind: str, rules: int, stands: bool) -> None:
     log = served()
     if kind == "guest":
         (resources,) = log.state.cib.configuration.iterfind("resources")
@@ -196,10 +196,12 @@ def test_a_stopped_connection_ends_the_wish_to_leave(moved: bool, kind: str, rul
 @pytest.mark.parametrize(
     "rules, lapsed", [(entries.RETURNS_ALIVE, True), (entries.TRUE_HISTORIES, False), (entries.HANDOVERS, False)]
 )
-def test_what_its_host_did_beside_the_others_is_looked_for(
+def test_what_its_host_did_in_another_partition_is_probed(
     monkeypatch: pytest.MonkeyPatch, rules: int, lapsed: bool
 ) -> None:
-    """`lapsed`: the others took the host for off. Members of an older release would not look, and the logs of all must stay alike."""
+    """`lapsed` says that the others considered the host off. Members of an older release would not probe, and the logs
+    of all members must stay identical.
+    """
     monkeypatch.setattr(entries, "RULES", rules)
     bus = Bus(3)
     bus.views(bus.names)

@@ -1,4 +1,4 @@
-"""A node that counted as off comes back, and was not off."""
+"""Tests for a node that counted as off and returns without having been off."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ from .holdings_helpers import done
 
 @pytest.mark.parametrize("rules", [entries.RETURNS_ALIVE, entries.TRUE_HISTORIES])
 @pytest.mark.parametrize("counted_as", [Presence.PRESUMED_OFF, Presence.LOST])
-def test_what_runs_there_is_looked_for(monkeypatch: pytest.MonkeyPatch, rules: int, counted_as: Presence) -> None:
-    """Members of an older release would not look, and the logs of all must stay alike."""
+def test_its_services_are_probed(monkeypatch: pytest.MonkeyPatch, rules: int, counted_as: Presence) -> None:
+    """Members of an older release would not probe, and the logs of all members must stay identical."""
     monkeypatch.setattr(entries, "RULES", rules)
     bus = Bus(3)
     bus.views(bus.names)

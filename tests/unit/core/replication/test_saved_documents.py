@@ -1,4 +1,6 @@
-"""A saved configuration that is brought back has an old status in it: who is here and what runs is known better."""
+"""Tests that restoring a saved configuration ignores its old status, because the cluster knows better which nodes and
+services are up.
+"""
 
 from __future__ import annotations
 
@@ -26,8 +28,8 @@ NAMES = ("with another status", "with an empty one", "erased")
 
 
 @pytest.mark.parametrize("change", BROUGHT_BACK, ids=NAMES)
-def test_whether_there_is_quorum_is_not_taken_from_it(change: Operation) -> None:
-    """A backup from a moment without quorum stopped everything."""
+def test_quorum_is_not_taken_from_a_saved_document(change: Operation) -> None:
+    """Otherwise a backup from a moment without quorum would stop everything."""
     cib = Cib.parse(document(3, ""))
     cib.root.set("have-quorum", "1")
     cib.root.set("dc-uuid", "2")
@@ -41,7 +43,7 @@ def test_whether_there_is_quorum_is_not_taken_from_it(change: Operation) -> None
     assert (cib.root.get("have-quorum"), cib.root.get("dc-uuid")) == ("1", "2")
 
 
-def test_nor_from_a_part_of_a_document() -> None:
+def test_quorum_is_not_taken_from_a_part_of_a_document() -> None:
     cib = Cib.parse(document(3, ""))
     cib.root.set("have-quorum", "1")
     assert (
@@ -55,5 +57,5 @@ def test_nor_from_a_part_of_a_document() -> None:
 def test_the_status_stays_as_it_is(change: Operation) -> None:
     cib = Cib.parse(document(3, NODE.format(1, "true", "") + NODE.format(2, "false", "boot-2")))
     assert apply_guarded(cib, change).rc == 0
-    found = [(state.get("uname"), state.get("in_ccm"), state.get("holding")) for state in cib.status]
-    assert found == [("n1", "true", ""), ("n2", "false", "boot-2")]
+    states = [(state.get("uname"), state.get("in_ccm"), state.get("holding")) for state in cib.status]
+    assert states == [("n1", "true", ""), ("n2", "false", "boot-2")]

@@ -1,4 +1,4 @@
-"""The cluster's settings stand in the CIB, and no change of the configuration meets them."""
+"""Tests that no configuration change affects the cluster settings, although they are stored in the CIB."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ BY_HAND = b"<crm_config>" + agreement.settings_xml("{}") + b"</crm_config>"
 
 
 def step(cib: Cib, following: AgreedSettings, client: str = INTERNAL_CLIENT_NAME) -> str:
-    """Why it was refused; "" when it was not."""
+    """Apply a settings change, and return why it was refused, or "" if it was accepted."""
     change = agreement.settings_change_entry(following, request="r", node="n1", at=0, client=client)
     operation = Operation(kind=change.kind, section=change.section, xml=change.xml, allow_create=True, client=client)
     return apply_guarded(cib, operation).message
@@ -39,10 +39,10 @@ def step(cib: Cib, following: AgreedSettings, client: str = INTERNAL_CLIENT_NAME
 
 @pytest.fixture
 def cib() -> Cib:
-    made = Cib.parse(CIB)
-    assert step(made, FIRST) == ""
-    assert agreed_settings(made) == FIRST
-    return made
+    document = Cib.parse(CIB)
+    assert step(document, FIRST) == ""
+    assert agreed_settings(document) == FIRST
+    return document
 
 
 def foreign() -> bytes:
@@ -63,20 +63,20 @@ def foreign() -> bytes:
     ),
     ids=("all", "by another cluster's", "options", "erased", "deleted", "by path", "written by hand"),
 )
-def test_no_change_of_the_configuration_touches_them(cib: Cib, change: Operation) -> None:
+def test_no_configuration_change_touches_the_settings(cib: Cib, change: Operation) -> None:
     before = cib.configuration.find(f"crm_config/*[@id='{SETTINGS_SET_ID}']")
     apply_guarded(cib, change)
     assert agreed_settings(Cib.parse(cib.serialize())) == agreed_settings(cib) == FIRST
     assert cib.find_id(SETTINGS_SET_ID) is before is not None
 
 
-def test_a_document_cannot_bring_the_first_ones() -> None:
+def test_a_document_cannot_introduce_the_first_settings() -> None:
     cib = Cib.parse(CIB)
     assert apply_guarded(cib, Operation(kind="replace", xml=foreign())).rc == 0
     assert agreed_settings(cib) is None
 
 
-def test_readers_do_not_see_them_and_their_patches_fit(cib: Cib) -> None:
+def test_readers_do_not_see_the_settings_and_their_patches_still_apply(cib: Cib) -> None:
     whole = cib.serialize()
     with hide_internal_sets(cib):
         shown = Cib.parse(cib.serialize())
@@ -87,7 +87,7 @@ def test_readers_do_not_see_them_and_their_patches_fit(cib: Cib) -> None:
     assert agreed_settings(cib) == FIRST and b'value="true"' in cib.serialize()
 
 
-def test_they_change_by_one_step_after_the_other(cib: Cib) -> None:
+def test_the_settings_change_one_step_at_a_time(cib: Cib) -> None:
     wanted = msgspec.structs.replace(FIRST, token_ms=2000)
     first = agreement.begin_change(FIRST, wanted)
     late = agreement.begin_change(FIRST, msgspec.structs.replace(FIRST, token_ms=3000))
@@ -114,12 +114,12 @@ def test_a_node_has_its_new_name_everywhere_from_the_first_step_on(cib: Cib) -> 
     here = b'<constraints><rsc_location id="here" rsc-pattern="web" node="n2" score="5"/></constraints>'
     apply_guarded(cib, Operation(kind="replace", section="constraints", xml=here))
     following = agreement.begin_change(FIRST, rename_node(FIRST, "n2", "db2"))
-    for each in (following, agreement.complete_change(following)):
-        assert step(cib, each) == ""
+    for settings in (following, agreement.complete_change(following)):
+        assert step(cib, settings) == ""
         assert [node.get("uname") for node in cib.configuration.iterfind("nodes/node")] == ["n1", "db2"]
         assert b'node="db2" score="5"' in cib.serialize()
         assert [is_configured_node(cib, name) for name in ("db2", "n2", "n3")] == [
             True,
-            each.previous_settings is not None,
+            settings.previous_settings is not None,
             False,
         ]

@@ -1,5 +1,8 @@
-"""An agent only fails on a booted node, and nodes of three releases are in one cluster: all of them hold the same of it, and the scheduler
-of the release between reads it by the name that it knows."""
+"""Tests for an agent that only fails on a booted node, in a cluster with nodes of three releases.
+
+All members hold the same state, and the scheduler of the middle release reads the mark under the name that it
+knows.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +25,7 @@ from .bus import Bus
 
 
 class Between(ReplicationMachine):
-    """As in commit 6d994e32: it knows the marks, and does not change them when a member comes that does not."""
+    """Behaves like commit 6d994e32: it knows the marks, and does not change them when a member without them joins."""
 
     rules = entries.UNSEEN_FAILURES
 
@@ -38,7 +41,7 @@ class Between(ReplicationMachine):
 
 
 class Before(Between):
-    """As in commit 8512d10f: it knows none, and keeps what it gets."""
+    """Behaves like commit 8512d10f: it knows no marks, and keeps what it gets."""
 
     rules = entries.AWAITED_REMOTES
 
@@ -51,7 +54,7 @@ def boot(bus: Bus, name: str, release: type[ReplicationMachine], incarnation: in
 
 
 def fail(bus: Bus, node: str) -> None:
-    """The probe of a service, as after a boot."""
+    """Log a failed probe of a service, as after a boot."""
     key = "1:7:7:fa2abf77-44e2-40bb-895d-e60b4c6a7e42"
     of = {
         "key": key,
@@ -86,7 +89,7 @@ def fail(bus: Bus, node: str) -> None:
 
 
 def marks(bus: Bus, *names: str) -> list[str]:
-    """What they have of the service, all the same."""
+    """Return the marks on the service, after checking that these members hold the same state."""
     cibs = [bus.members[name].replica.state.cib for name in names]
     assert len({bus.members[name].replica.state.digest() for name in names}) == 1
     records = cibs[0].status.findall(".//lrm_rsc_op")
@@ -98,8 +101,8 @@ def marks(bus: Bus, *names: str) -> list[str]:
 
 
 @pytest.mark.parametrize("first", ["n1", "n3"], ids=["new", "between"])
-def test_all_hold_the_same_when_a_member_comes_that_knows_nothing_of_it(first: str) -> None:
-    """`first`: whose state all start from."""
+def test_all_hold_the_same_state_when_a_member_without_marks_joins(first: str) -> None:
+    """`first` is the member whose state all start from."""
     bus = Bus(4)
     for name in ("n1", "n2", "n3"):
         boot(bus, name, Between if name == "n3" else ReplicationMachine, 1 if name == first else 2)
@@ -114,7 +117,7 @@ def test_all_hold_the_same_when_a_member_comes_that_knows_nothing_of_it(first: s
     assert marks(bus, "n1", "n2", "n3") == [NEVER_SEEN_ATTRIBUTE]
 
 
-def test_the_release_between_gets_the_name_that_it_knows() -> None:
+def test_the_middle_release_gets_the_name_that_it_knows() -> None:
     bus = Bus(4)
     bus.views(["n1", "n2"])
     fail(bus, "n2")

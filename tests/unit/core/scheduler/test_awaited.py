@@ -1,4 +1,4 @@
-"""A lost node is to be fenced, and that is held back for a moment: what would only follow from the fencing is not begun before it."""
+"""Tests that while the fencing of a lost node is held back, actions that only follow from the fencing do not start."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ BEHIND = '<rsc_order id="o" first="base" then="a"/>'
 
 
 def awaited(root: etree._Element) -> etree._Element:
-    """As the controller tells it while n3 may come back."""
+    """Mark n3 as expected back, as the controller does while it may return."""
     state = root.find(".//node_state[@uname='n3']")
     assert state is not None
     state.set(RETURN_AWAITED_ATTRIBUTE, "true")
@@ -24,13 +24,13 @@ def awaited(root: etree._Element) -> etree._Element:
 
 
 def of_both(*first: tuple[str, int, int]) -> dict[int, str]:
-    """`base` runs on n3, `a` on n1."""
+    """Return the histories for `base` running on n3 and `a` on n1."""
     own = {1: history("a", *first), 2: history("a", NEVER), 3: history("a", NEVER)}
     return {node: own[node] + ON_LOST[node] for node in own}
 
 
 def keys(plan: Plan) -> set[str]:
-    return {one.key for one in plan.actions if one.operation not in ("monitor", "stonith")}
+    return {action.key for action in plan.actions if action.operation not in ("monitor", "stonith")}
 
 
 def test_what_is_ordered_behind_its_services_runs_on() -> None:
@@ -39,7 +39,7 @@ def test_what_is_ordered_behind_its_services_runs_on() -> None:
     assert not keys(Plan(awaited(root)))
 
 
-def test_so_it_does_behind_a_promotion() -> None:
+def test_resources_ordered_after_its_promotion_keep_running() -> None:
     database = clone("first", primitive("db"), promotable="true", promoted_max="1", clone_max="1")
     order = ordered("first", "a", 'first-action="promote" then-action="start"')
     status = {
@@ -53,7 +53,7 @@ def test_so_it_does_behind_a_promotion() -> None:
 
 
 @pytest.mark.parametrize("fenced", ["true", "false"])
-def test_so_it_does_without_quorum_where_all_is_to_run_on(fenced: str) -> None:
+def test_resources_keep_running_without_quorum_if_the_policy_says_so(fenced: str) -> None:
     root = cluster(
         watched("base") + watched("a"),
         of_both(("start", 0, 0)),
@@ -67,19 +67,19 @@ def test_so_it_does_without_quorum_where_all_is_to_run_on(fenced: str) -> None:
 
 
 @pytest.mark.parametrize("task", ["start", "stop", "migrate_to"])
-def test_so_it_does_while_something_is_under_way_there(task: str) -> None:
+def test_resources_keep_running_while_an_action_is_in_flight_on_the_lost_node(task: str) -> None:
     root = begun(cluster(watched("base") + watched("a"), of_both(("start", 0, 0)), BEHIND), ("base", task, "n3"))
     assert not keys(Plan(awaited(root)))
 
 
 def test_the_fencing_stays_in_the_plan_and_starts_wait_for_it() -> None:
-    """What the lost node had is not started elsewhere."""
+    """The services of the lost node are not started elsewhere."""
     status = {node: text + history("new", NEVER) for node, text in of_both(("start", 0, 0)).items()}
     plan = Plan(awaited(cluster(watched("base") + watched("a") + watched("new"), status, BEHIND)))
     assert keys(plan) == {"new_start_0"} and waits(plan, "new_start_0", plan.get("new_start_0").node or "")
 
 
-def test_so_it_does_where_nothing_else_is_managed() -> None:
+def test_only_the_fencing_is_planned_where_nothing_else_is_managed() -> None:
     """The watchdog fences, so there is no device either."""
     options = {
         "stonith-watchdog-timeout": "10s",
@@ -88,7 +88,7 @@ def test_so_it_does_where_nothing_else_is_managed() -> None:
         "dc-version": "quorate-0.1.0",
     }
     plan = Plan(awaited(live_cib(watched("base"), options=options, status=ON_LOST, states=LOST)))
-    assert [(one.operation, one.node) for one in plan.actions] == [("stonith", "n3")]
+    assert [(action.operation, action.node) for action in plan.actions] == [("stonith", "n3")]
 
 
 def test_an_unrelated_recovery_waits_for_nothing() -> None:
@@ -97,13 +97,15 @@ def test_an_unrelated_recovery_waits_for_nothing() -> None:
     assert keys(plan) == {"a_stop_0", "a_start_0"} and not waits(plan, "a_start_0")
 
 
-def test_what_died_behind_its_services_is_back_before_the_fencing() -> None:
+def test_a_failed_resource_ordered_after_its_services_is_back_before_the_fencing() -> None:
     plan = Plan(awaited(cluster(watched("base") + watched("a"), of_both(*DIED), BEHIND)))
     assert not waits(plan, "a_start_0")
 
 
 def test_a_fence_device_that_was_started_there_stays_and_displaces_nobody() -> None:
-    """Any node can use it for the fencing. On another node it would count as one more resource there, and others would move away."""
+    """Any node can use the device for the fencing. On another node it would count as one more resource there, and
+    others would move away.
+    """
     status = {1: history("base", NEVER), 2: history("base", ("start", 0, 0)), 3: history("base", NEVER)}
     root = awaited(cluster(watched("base"), status))
     for state, code in (("n1", "7"), ("n2", "7"), ("n3", "0")):
@@ -112,14 +114,16 @@ def test_a_fence_device_that_was_started_there_stays_and_displaces_nobody() -> N
             entry.set("rc-code", code)
             entry.set("operation", "monitor")
     plan = Plan(root)
-    assert not keys(plan) and [(one.operation, one.node) for one in plan.actions if one.operation == "stonith"] == [
-        ("stonith", "n3")
-    ]
+    assert not keys(plan) and [
+        (action.operation, action.node) for action in plan.actions if action.operation == "stonith"
+    ] == [("stonith", "n3")]
 
 
 @pytest.mark.parametrize("fenced", ["true", "false"])
-def test_the_services_of_a_node_that_is_joining_run_on_there(fenced: str) -> None:
-    """After `quorate reload`. Nobody starts them a second time, or makes room for them: with no stickiness, others would be displaced."""
+def test_the_services_of_a_joining_node_keep_running_there(fenced: str) -> None:
+    """This is the state after `quorate reload`. The services are not started a second time and no room is made for
+    them, which would displace others that have no stickiness.
+    """
     place = {"power": 1, "a": 2, "b": 3, "c": 1}
     status = {
         node: "".join(history(name, ("start", 0, 0) if place[name] == node else NEVER) for name in place)

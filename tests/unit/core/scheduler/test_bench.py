@@ -1,4 +1,4 @@
-"""bench/scheduler.py: what it measures is what it says it is."""
+"""Tests that bench/scheduler.py measures what it claims to."""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Services inside bundles in a cluster of ours: what their containers are started with, and what a cleanup does to them."""
+"""Tests for services inside bundles in a quorate cluster: how their containers are started, and what a cleanup does to
+them.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +38,7 @@ def test_a_container_gets_our_daemon_its_own_key_and_a_place_for_logs() -> None:
 @pytest.mark.parametrize(
     ("asked", "run"), [("/usr/sbin/pacemaker_remoted", bundles.CONTAINER_COMMAND), ("/start --now", "/start --now")]
 )
-def test_a_command_of_the_users_stays_unless_it_is_pacemakers_daemon(asked: str, run: str) -> None:
+def test_a_users_command_stays_unless_it_is_pacemakers_daemon(asked: str, run: str) -> None:
     assert container(live_cib(DEVICE + box(f'run-command="{asked}"'), options=OURS))["run_cmd"] == run
 
 
@@ -57,7 +59,7 @@ def test_beside_an_older_member_the_containers_stay_as_it_starts_them_and_nothin
     "runtime", ["", 'replicas="3"', 'promoted-max="2"', 'masters="2" replicas="0"', 'replicas="999"']
 )
 @pytest.mark.parametrize("beside", ["", primitive("b-0")])
-def test_the_log_and_the_scheduler_call_the_guests_alike(runtime: str, beside: str) -> None:
+def test_the_log_and_the_scheduler_give_the_guests_the_same_names(runtime: str, beside: str) -> None:
     root = live_cib(beside + box(runtime), options=OURS)
     assert sorted(bundles.all_guest_nodes(root)) == sorted(
         node.name for node in unpack(root, NOW).nodes if node.is_guest

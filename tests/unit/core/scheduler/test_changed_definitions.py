@@ -1,4 +1,4 @@
-"""What runs with former parameters is started anew, whatever the cluster did with it last."""
+"""Tests that a resource running with outdated parameters is restarted, whatever its last operation was."""
 
 from __future__ import annotations
 
@@ -16,24 +16,24 @@ ABSENT = history("s", ("monitor", 0, 7))
 
 
 def formerly(*operations: tuple[str, int, int]) -> str:
-    """A history whose operations had other parameters."""
+    """Return a history whose operations had other parameters."""
     return re.sub("operation=", 'op-digest="of-before" operation=', history("s", *operations))
 
 
 @pytest.mark.parametrize("last", ["start", "migrate_from"])
-def test_of_a_plain_resource(last: str) -> None:
+def test_a_changed_plain_resource_is_restarted(last: str) -> None:
     root = live_cib(primitive("s", PARAMETER), status={1: formerly((last, 0, 0)), 2: ABSENT, 3: ABSENT})
     assert actions(root) == {("s_stop_0", "n1"), ("s_start_0", "n1")}
 
 
 @pytest.mark.parametrize("last", ["start", "demote"])
-def test_of_a_promoted_one_and_of_its_replicas(last: str) -> None:
+def test_a_changed_promoted_instance_and_its_replicas_are_restarted(last: str) -> None:
     replica = formerly((last, 0, 0))
     root = live_cib(
         PROMOTABLE.format(primitive("s", PARAMETER)),
         BEST,
         status={1: formerly(("promote", 0, 0)), 2: replica, 3: replica},
     )
-    found = {(key.replace("s:", "s_").split("_")[-2], node) for key, node in actions(root) if node}
+    operations = {(key.replace("s:", "s_").split("_")[-2], node) for key, node in actions(root) if node}
     everywhere = {(task, f"n{number}") for task in ("stop", "start") for number in (1, 2, 3)}
-    assert found == everywhere | {("demote", "n1"), ("promote", "n1")}
+    assert operations == everywhere | {("demote", "n1"), ("promote", "n1")}

@@ -1,4 +1,4 @@
-"""Clones, groups, colocations, room and live migration: one small cluster for each rule."""
+"""Tests for clones, groups, colocations, utilization and live migration, with one small cluster for each rule."""
 
 from __future__ import annotations
 
@@ -62,13 +62,13 @@ def summary(root: etree._Element) -> list[str]:
 def test_a_stop_tells_the_start_that_cannot_be() -> None:
     status = {1: history("a", ("start", 0, 0)) + history("b", ("start", 0, 0))}
     root = live_cib(primitive("a", STOPPED.format("a")) + primitive("b"), ordered("a", "b"), nodes=1, status=status)
-    told = reasons(root)
-    assert told["b_start_0"] == "required a start"
-    assert told.get("b_stop_0") is None
+    action_reasons = reasons(root)
+    assert action_reasons["b_start_0"] == "required a start"
+    assert action_reasons.get("b_stop_0") is None
 
 
 def test_a_required_stop_does_not_ask_for_the_stop_of_what_is_unmanaged() -> None:
-    """A new member before unmanaged ones: their stop stays optional, so the group has nothing to stop."""
+    """A new member comes before unmanaged ones. Their stop stays optional, so the group has nothing to stop."""
     held = meta("b", is_managed="false")
     status = {1: history("b", ("start", 0, 0))}
     root = live_cib(f'<group id="g">{primitive("a")}{primitive("b", held)}</group>', nodes=1, status=status)
@@ -86,12 +86,12 @@ def test_later_members_tell_the_member_before_them() -> None:
     root = live_cib(
         f'<group id="g">{primitive("a", monitor)}{primitive("b")}{primitive("c")}</group>', nodes=1, status=status
     )
-    told = reasons(root)
-    assert told["b_start_0"] == "required a start"
-    assert told["c_start_0"] == "required b start"
+    action_reasons = reasons(root)
+    assert action_reasons["b_start_0"] == "required a start"
+    assert action_reasons["c_start_0"] == "required b start"
 
 
-def test_an_order_with_a_whole_is_an_order_with_its_end_alone() -> None:
+def test_an_order_with_a_collective_is_an_order_with_its_end_alone() -> None:
     """An optional order after a group that will not be complete orders nothing."""
     root = live_cib(
         f'<group id="g">{primitive("a")}{primitive("b", STOPPED.format("b"))}</group>{primitive("z")}',
@@ -124,8 +124,8 @@ def test_a_group_takes_ordered_from_its_clone() -> None:
     assert ids[first] not in waits[second]
 
 
-def test_what_must_be_with_a_blocked_start_stops() -> None:
-    """The primary cannot start anywhere: a running dependent stops and tells why."""
+def test_a_resource_colocated_with_a_blocked_start_stops() -> None:
+    """The primary cannot start anywhere, so its running dependent stops, with that as the reason."""
     status = {1: history("b", ("start", 0, 0))}
     root = live_cib(
         primitive("a") + primitive("b") + primitive("gate", STOPPED.format("gate")),
@@ -182,8 +182,10 @@ def test_a_later_member_is_wanted_where_its_group_is() -> None:
     assert (place(ws, "p"), place(ws, "a"), place(ws, "b")) == ("n2", "n2", "n2")
 
 
-def test_a_group_stands_for_itself_by_its_first_member() -> None:
-    """Its first member speaks for a group that something depends on, its last one when its own wishes are asked."""
+def test_a_group_is_represented_by_its_first_member() -> None:
+    """The first member represents a group that something depends on. The last one does when the group's own preferences
+    are asked for.
+    """
     status = {1: history("a", ("start", 0, 0)) + history("b", ("start", 0, 0))}
     sticky = meta("g", resource_stickiness="10")
     ws = settled(
@@ -205,8 +207,8 @@ def test_a_group_stands_for_itself_by_its_first_member() -> None:
     assert (own[0], asked[0]) == (20, 10)
 
 
-def test_blocked_instances_are_no_company() -> None:
-    """What must be with a clone does not go where its only instance is blocked."""
+def test_blocked_instances_do_not_satisfy_a_colocation() -> None:
+    """A resource colocated with a clone avoids a node whose only instance is blocked."""
     failed = history("i", ("start", 0, 0), ("stop", 0, 1))
     status = {1: failed, 2: history("i", ("start", 0, 0))}
     ws = settled(
@@ -298,7 +300,7 @@ def test_a_role_colocation_follows_the_node_attribute() -> None:
     assert promoted == {"n1", "n2"}
 
 
-def test_nothing_is_promoted_beside_what_is_nowhere() -> None:
+def test_nothing_is_promoted_with_a_resource_that_runs_nowhere() -> None:
     status = {1: history("i", ("start", 0, 0))}
     root = promotion(
         live_cib(
@@ -325,7 +327,7 @@ def roomy(root: etree._Element, *rooms: int) -> etree._Element:
 UTILIZATION = {"placement-strategy": "utilization"}
 
 
-def test_room_is_sought_for_all_that_is_colocated() -> None:
+def test_capacity_is_sought_for_all_colocated_resources() -> None:
     root = roomy(
         live_cib(
             primitive("a", use("a", 2)) + primitive("b", use("b", 4)),
@@ -340,7 +342,7 @@ def test_room_is_sought_for_all_that_is_colocated() -> None:
     assert (place(ws, "a"), place(ws, "b")) == ("n2", "n2")
 
 
-def test_a_group_needs_room_for_every_member() -> None:
+def test_a_group_needs_capacity_for_every_member() -> None:
     root = roomy(
         live_cib(
             f'<group id="g">{primitive("a", use("a", 2))}{primitive("b", use("b", 4))}</group>',
@@ -370,7 +372,7 @@ def test_without_a_node_for_all_the_emptiest_is_preferred() -> None:
     assert place(settled(root), "a") == "n2"
 
 
-def test_room_does_not_count_by_default() -> None:
+def test_utilization_does_not_count_by_default() -> None:
     ws = settled(roomy(live_cib(primitive("a", use("a", 5)), nodes=1), 1))
     rsc: Resource = ws.resource_by_id["a"]
     assert ban_insufficient_capacity(ws, rsc) is None and place(ws, "a") == "n1"
@@ -395,7 +397,9 @@ def with_operations(name: str, *operations: str) -> str:
 
 
 def test_a_target_that_was_cleaned_up_is_probed() -> None:
-    """It left for a node whose history of it is gone: nothing is known to run there until a probe says so."""
+    """The resource migrated to a node whose history of it is gone. It is not known to run there until a probe
+    says so.
+    """
     status = {
         1: with_operations("vm", migration("vm", "migrate_to", 1, 2, 5)),
         2: "",
@@ -420,7 +424,7 @@ def test_a_lone_order_with_a_migration_is_kept_when_the_first_only_stops() -> No
     assert ids["b_stop_0"] in waits["a_migrate_to_0"]
 
 
-def test_an_instance_that_restarts_ends_the_migration_of_what_needs_it() -> None:
+def test_an_instance_that_restarts_prevents_the_migration_of_its_dependents() -> None:
     status = {
         1: history("i", ("start", 0, 0)) + history("vm", ("start", 0, 0)),
         2: history("i", ("monitor", 0, 7)) + history("vm", ("monitor", 0, 7)),
@@ -435,7 +439,7 @@ def test_an_instance_that_restarts_ends_the_migration_of_what_needs_it() -> None
     assert "vm_migrate_to_0" not in done and {"vm_stop_0", "vm_start_0"} <= done
 
 
-def test_a_promotion_that_cannot_be_is_shown() -> None:
+def test_an_impossible_promotion_is_shown() -> None:
     root = live_cib(promotable("k", "i"), nodes=1, options={"no-quorum-policy": "stop"})
     root.set("have-quorum", "0")
     root = promotion(root, {1: {"master-i": "10"}})

@@ -1,5 +1,6 @@
-"""Services inside bundles of rkt that are stored in a cluster of ours: nothing is done with them, and nothing else waits for them. Remote
-and guest nodes are planned as Pacemaker does."""
+"""Tests that services inside stored rkt bundles are left alone in a quorate cluster, and that nothing waits for them.
+Remote and guest nodes are scheduled as in Pacemaker.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +24,7 @@ def status(*names: str) -> dict[int, str]:
     return {n: "".join(history(name, ("monitor", 0, 7)) for name in ("power", *names)) for n in (1, 2, 3)}
 
 
-def test_what_is_inside_a_bundle_of_rkt_is_left_alone() -> None:
+def test_resources_inside_an_rkt_bundle_are_left_alone() -> None:
     root = live_cib(DEVICE + primitive("a") + INSIDE, options=OURS, status=status("a"))
     done = {key for key, _ in actions(root)}
     assert {"a_start_0", "power_start_0"} <= done
@@ -43,17 +44,19 @@ def test_files_of_pacemakers_clusters_are_planned_as_pacemaker_does() -> None:
     assert unpack(root, NOW).node_by_name["b-0"].is_remote_or_guest
 
 
-def test_services_are_sought_over_an_unmanaged_connection_without_quorum() -> None:
+def test_services_are_probed_over_an_unmanaged_connection_without_quorum() -> None:
     unmanaged = '<meta_attributes id="u"><nvpair id="u1" name="is-managed" value="false"/></meta_attributes>'
     remote = REMOTE.replace("/>", f">{unmanaged}</primitive>")
-    found = history("a", ("monitor", 0, 7)) + history("far", ("monitor", 0, 0)) + history("power", ("monitor", 0, 7))
-    root = live_cib(DEVICE + remote + primitive("a"), options=OURS, status={**status("a", "far"), 1: found})
+    histories = (
+        history("a", ("monitor", 0, 7)) + history("far", ("monitor", 0, 0)) + history("power", ("monitor", 0, 7))
+    )
+    root = live_cib(DEVICE + remote + primitive("a"), options=OURS, status={**status("a", "far"), 1: histories})
     root.set("have-quorum", "0")
     assert ("a_monitor_0", "far") in actions(root)
 
 
 def with_far(resources: str, constraints: str, here: str, there: str) -> etree._Element:
-    """One node, which is connected to the remote node `far`; what runs on each."""
+    """Return a CIB with one node that is connected to the remote node `far`. `here` and `there` are their histories."""
     connected = history("far", ("start", 0, 0)).replace(DUMMY, 'class="ocf" provider="pacemaker" type="remote"')
     options = {**OURS, "no-quorum-policy": "freeze", "fencing-enabled": "false"}
     root = live_cib(REMOTE + resources, constraints, options=options, nodes=1, status={1: here + connected})
@@ -65,7 +68,7 @@ def with_far(resources: str, constraints: str, here: str, there: str) -> etree._
 
 
 def test_without_quorum_nothing_is_moved_to_a_remote_node() -> None:
-    """The other side would fence the host of its connection, and start the service elsewhere."""
+    """The other partition would fence the host of the connection, and start the service elsewhere."""
     prefers = '<rsc_location id="l" rsc="a" node="far" score="100"/>'
     root = with_far(primitive("a"), prefers, history("a", ("start", 0, 0)), history("a", ("monitor", 0, 7)))
     assert ("a_start_0", "far") in actions(root)

@@ -1,4 +1,6 @@
-"""Two nodes without any defence: what would run twice is not started, unless a lock keeps it to one node."""
+"""Tests for two nodes without split-brain protection: a service that could run twice is not started, unless a lock
+confines it to one node.
+"""
 
 from __future__ import annotations
 
@@ -28,19 +30,19 @@ def started(resources: str, constraints: str = "", **more: object) -> set[str]:
     return {name.partition(":")[0] for name in found}
 
 
-def test_nothing_exclusive_is_started_until_it_is_accepted() -> None:
+def test_nothing_exclusive_is_started_until_the_risk_is_accepted() -> None:
     everything = primitive("a") + f'<clone id="c">{primitive("everywhere")}</clone>'
     assert started(everything) == {"everywhere"}
     assert started(everything, options={TWO_NODE_DEFENCE_OPTION: "accepted"}) == {"a", "everywhere"}
     assert started(everything, options={}) == {"a", "everywhere"}
 
 
-def test_with_fencing_it_means_nothing() -> None:
+def test_with_fencing_nothing_is_refused() -> None:
     device = '<primitive id="power" class="stonith" type="fence_dummy"/>'
     assert started(primitive("a") + device, options={**REFUSED, "fencing-enabled": "true"}) == {"a", "power"}
 
 
-def test_what_runs_already_may_go_on_and_move() -> None:
+def test_a_running_service_may_continue_and_move() -> None:
     here, not_there = history("a", ("start", 0, 0)), history("a", ("monitor", 0, 7))
     away = '<rsc_location id="l" rsc="a" node="n1" score="-INFINITY"/>'
     assert started(primitive("a"), away, status={1: here, 2: not_there}) == {"a"}
@@ -84,20 +86,20 @@ def test_a_lock_defends_what_depends_on_it_for_certain(resources: str, constrain
     assert started(resources, constraints.replace("{0}", "lock").replace("{1}", "a")) == expected
 
 
-def test_what_depends_on_what_is_defended_is_defended_too() -> None:
+def test_dependents_of_a_protected_resource_are_protected_too() -> None:
     first = f'<group id="g">{LOCK}{primitive("a")}</group>'
     chain = "".join((ORDER + TOGETHER).replace("{0}", one).replace("{1}", two) for one, two in (("g", "h"), ("h", "z")))
     text = f'{first}<group id="h">{primitive("b")}{primitive("c")}</group>{primitive("z")}{primitive("other")}'
     assert started(text, chain) == {"lock", "a", "b", "c", "z"}
 
 
-def test_the_refused_are_named_by_the_configuration_alone() -> None:
+def test_refused_resources_are_determined_from_the_configuration_alone() -> None:
     text = f'<group id="g">{LOCK}{primitive("a")}</group><group id="h">{primitive("b")}{primitive("c")}</group>{primitive("d")}'
     assert resources_refused_without_protection(live_cib(text, nodes=2, options=REFUSED), NOW) == ("h", "d")
     assert resources_refused_without_protection(live_cib(text, nodes=2), NOW) == ()
 
 
-def test_what_stands_before_the_lock_in_a_group_is_not_defended() -> None:
+def test_group_members_before_the_lock_are_not_protected() -> None:
     assert started(f'<group id="g">{primitive("a")}{LOCK}{primitive("b")}</group>') == set()
 
 

@@ -1,4 +1,6 @@
-"""A node is in doubt about a service that runs elsewhere: no further instance is started or promoted before the doubt has ended."""
+"""Tests for a node on which the state of a service is in doubt while it runs elsewhere. No further instance is started
+or promoted until the doubt is resolved.
+"""
 
 from __future__ import annotations
 
@@ -84,7 +86,7 @@ def test_a_start_waits_for_the_stop_that_may_end_the_doubt() -> None:
     assert cluster.actions() == {("svc_stop_0", "n2"), ("svc_start_0", "n3")}
 
 
-def test_a_node_whose_agent_goes_on_failing_is_fenced_and_the_healthy_instance_runs_on() -> None:
+def test_a_node_whose_agent_keeps_failing_is_fenced_and_the_healthy_instance_keeps_running() -> None:
     cluster = in_doubt()
     cluster.is_asked_again()
     assert cluster.actions() == set()
@@ -93,7 +95,7 @@ def test_a_node_whose_agent_goes_on_failing_is_fenced_and_the_healthy_instance_r
 
 
 @pytest.mark.parametrize("why", ["on-fail=block", "a node is down", "two are in doubt"])
-def test_it_is_not_fenced_against_the_configuration_or_at_the_price_of_the_quorum(why: str) -> None:
+def test_the_node_is_not_fenced_against_the_configuration_or_at_the_cost_of_quorum(why: str) -> None:
     cluster = Cluster(ON_FAIL.format("block") if why == "on-fail=block" else SVC)
     cluster.did("start", "n2")
     cluster.fails("monitor", "stop")

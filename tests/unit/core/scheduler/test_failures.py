@@ -1,4 +1,4 @@
-"""Failures, fail counts, cancellations and what is not managed: one small cluster for each rule."""
+"""Tests for failures, fail counts, cancellations and unmanaged resources, with one small cluster for each rule."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def failed_monitor(on_fail: str = "") -> etree._Element:
     return root
 
 
-def test_expired_failure_is_cleared_and_the_monitor_started_anew() -> None:
+def test_expired_failure_is_cleared_and_the_monitor_restarted() -> None:
     done = actions(failed_monitor())
     assert ("a_clear_failcount_0", "n1") in done
     assert ("a_stop_0", "n1") not in done
@@ -48,14 +48,14 @@ def test_count_without_a_failed_entry_expires_too() -> None:
     assert actions(root) == {("a_clear_failcount_0", "n1")}
 
 
-def test_expired_probe_that_could_not_run_is_asked_again() -> None:
+def test_expired_probe_that_could_not_run_is_repeated() -> None:
     inner = '<meta_attributes id="a-m"><nvpair id="a-t" name="failure-timeout" value="10s"/></meta_attributes>'
     root = live_cib(primitive("a", inner), nodes=1, status={1: history("a", ("monitor", 0, 5))})
     root.find(".//lrm_rsc_op").set("transition-key", "1:1:0:u")
     assert ("a_monitor_0", "n1") in actions(root)
 
 
-def test_what_is_not_managed_is_at_most_monitored() -> None:
+def test_an_unmanaged_resource_is_at_most_monitored() -> None:
     inner = (
         '<meta_attributes id="a-m"><nvpair id="a-t" name="is-managed" value="false"/></meta_attributes>'
         '<operations><op id="a-mon" name="monitor" interval="10s"/></operations>'
@@ -68,11 +68,11 @@ def test_what_is_not_managed_is_at_most_monitored() -> None:
 def test_operation_that_is_gone_is_cancelled_once() -> None:
     ran = history("a", ("start", 0, 0), ("monitor", 10_000, 0))
     root = live_cib(primitive("a"), nodes=1, status={1: ran})
-    found = [action for synapse in schedule(root, NOW).graph.synapses for action in synapse.actions]
-    assert [(action.operation, action.key) for action in found] == [("cancel", "a_monitor_10000")]
+    matches = [action for synapse in schedule(root, NOW).graph.synapses for action in synapse.actions]
+    assert [(action.operation, action.key) for action in matches] == [("cancel", "a_monitor_10000")]
 
 
-def test_start_under_way_on_a_node_that_is_left_is_not_repeated_there() -> None:
+def test_start_in_flight_on_a_node_that_is_being_vacated_is_not_repeated_there() -> None:
     pending = (
         f'<lrm_resource id="a" {DUMMY}><lrm_rsc_op id="a_start_0" operation="start" interval="0" op-status="-1" '
         'rc-code="193" call-id="-1" transition-key="0:1:0:u"/></lrm_resource>'
@@ -86,7 +86,7 @@ def test_start_under_way_on_a_node_that_is_left_is_not_repeated_there() -> None:
     assert ("a_start_0", "n2") not in done
 
 
-def test_what_cannot_be_stopped_nor_fenced_is_left_alone() -> None:
+def test_a_resource_that_can_neither_be_stopped_nor_fenced_is_left_alone() -> None:
     options = {"fencing-enabled": "true", "no-quorum-policy": "freeze"}
     root = live_cib(
         primitive("a") + '<primitive id="f" class="stonith" type="null"/>',
@@ -193,7 +193,7 @@ def test_node_with_something_blocked_does_not_shut_down() -> None:
     assert not shutdowns(("start", 0, 0), ("stop", 0, 1))
 
 
-def test_instance_that_loses_its_role_while_it_moves_is_started_anew() -> None:
+def test_instance_that_loses_its_role_while_it_moves_is_restarted() -> None:
     clone = (
         '<clone id="c"><meta_attributes id="m"><nvpair id="p" name="promotable" value="true"/>'
         f'<nvpair id="q" name="clone-max" value="1"/></meta_attributes>{primitive("s")}</clone>'
@@ -214,8 +214,8 @@ def test_fail_count_of_a_healthy_monitor_does_not_restart_it() -> None:
     assert actions(root) == {("a_clear_failcount_0", "n1")}
 
 
-def test_shutdown_needs_the_stop_of_what_is_blocked() -> None:
-    """It cannot be done, but what collects the stops (a clone) must know of it."""
+def test_shutdown_needs_the_stop_of_a_blocked_resource() -> None:
+    """The stop cannot run, but a collective such as a clone must know of it."""
     ran = history("a", ("start", 0, 0), ("stop", 0, 1))
     ws = schedule(
         set_attribute(live_cib(primitive("a"), nodes=2, status={1: ran}), 1, "shutdown", str(NOW - 5)), NOW

@@ -1,4 +1,4 @@
-"""The graph as text: the same bytes as the tree printed, whatever the names and values."""
+"""Tests that the graph's text has the same bytes as its serialized XML tree, whatever the names and values."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ SYNAPSES = st.builds(
 
 
 def numbered(synapses: list[Synapse]) -> tuple[Synapse, ...]:
-    """An action's number is its own."""
+    """Give each action a unique id."""
     numbers = count(1)
     return tuple(
         replace(synapse, actions=tuple(replace(action, id=next(numbers)) for action in synapse.actions))
@@ -64,7 +64,7 @@ def test_the_text_is_the_tree_printed(graph: Graph) -> None:
     assert to_bytes(graph) == etree.tostring(to_element(graph), pretty_print=True)
 
 
-def test_what_cannot_be_an_attributes_name_is_a_param_and_comes_back() -> None:
+def test_an_invalid_attribute_name_becomes_a_param_and_survives_a_round_trip() -> None:
     action = Action(
         id=1,
         kind=ActionKind.RESOURCE,

@@ -1,4 +1,6 @@
-"""Guest and remote nodes, bundles, tickets, unfencing and simulated events: one small cluster for each rule."""
+"""Tests for guest and remote nodes, bundles, tickets, unfencing and simulated events, with one small cluster for each
+rule.
+"""
 
 from __future__ import annotations
 
@@ -15,12 +17,12 @@ from .guests_helpers import FENCER, FENCING, REMOTE, remote_state, with_remote
 
 
 def scheduled(root: etree._Element) -> dict[tuple[str, str | None], Action]:
-    found = schedule(root, NOW).graph
-    return {(action.key, action.node): action for synapse in found.synapses for action in synapse.actions}
+    graph = schedule(root, NOW).graph
+    return {(action.key, action.node): action for synapse in graph.synapses for action in synapse.actions}
 
 
 def waits_for(root: etree._Element, key: str) -> set[str]:
-    """Keys of every action that comes before, directly or not."""
+    """Return the keys of all actions that come before `key`, directly or indirectly."""
     graph = schedule(root, NOW).graph
     keys = {action.id: action.key for synapse in graph.synapses for action in synapse.actions}
     inputs = {action.id: synapse.inputs for synapse in graph.synapses for action in synapse.actions}
@@ -49,7 +51,7 @@ def test_remote_node_never_seen_is_unclean_until_it_is_connected() -> None:
     assert not any(key.startswith("stonith-") for key, _ in actions(root))
 
 
-def test_removed_remote_node_is_emptied_and_its_connection_closed() -> None:
+def test_removed_remote_node_is_drained_and_its_connection_closed() -> None:
     root = with_remote(history("a", ("start", 0, 0)))
     connection = root.find(".//primitive[@id='r']")
     connection.getparent().remove(connection)
@@ -125,12 +127,12 @@ def test_nodes_of_an_unmanaged_bundle_are_told_of_maintenance() -> None:
     entries = history("b-podman-0", ("start", 0, 0)).replace(DUMMY, podman) + history("b-0", ("start", 0, 0)).replace(
         DUMMY, REMOTE
     )
-    for told, expected in (("0", True), ("1", False)):
+    for in_maintenance, expected in (("0", True), ("1", False)):
         root = live_cib(bundle, nodes=2, status={1: entries})
         status = root.find("status")
         assert status is not None
         state = etree.fromstring(remote_state("b-0"))
-        state.set("node_in_maintenance", told)
+        state.set("node_in_maintenance", in_maintenance)
         status.append(state)
         assert (("maintenance_nodes", None) in scheduled(root)) is expected
 
@@ -181,7 +183,7 @@ def test_what_stops_is_banned_from_every_node() -> None:
     assert len(ws.resource_by_id["a"].allowed_node_scores) == 3
 
 
-def test_changed_fencing_device_unfences_anew() -> None:
+def test_changed_fencing_device_unfences_again() -> None:
     device = (
         '<primitive id="d" class="stonith" type="new"><meta_attributes id="m"><nvpair id="p" name="provides" '
         'value="unfencing"/></meta_attributes></primitive>'
@@ -191,16 +193,16 @@ def test_changed_fencing_device_unfences_anew() -> None:
     node = root.find("configuration/nodes/node")
     block = etree.SubElement(node, "instance_attributes", id="u")
     etree.SubElement(block, "nvpair", id="v", name="#node-unfenced", value="1")
-    found = scheduled(root)[("stonith-n1-on", "n1")]
-    assert found.attributes["CRM_meta_stonith_action"] == "on"
-    assert found.attributes["CRM_meta_digests_all"].startswith("d:new:")
+    unfencing = scheduled(root)[("stonith-n1-on", "n1")]
+    assert unfencing.attributes["CRM_meta_stonith_action"] == "on"
+    assert unfencing.attributes["CRM_meta_digests_all"].startswith("d:new:")
 
 
-@pytest.mark.parametrize(
-    "came_by", ["start", "monitor", "migrate_from"]
-)  # a manager that is started again finds the connection
-def test_what_moves_to_a_remote_node_is_active_there_whichever_history_is_read_first(came_by: str) -> None:
-    """n1's history comes before that of the connection, which is on n2. Taken for active on n1 alone, it would run twice."""
+@pytest.mark.parametrize("came_by", ["start", "monitor", "migrate_from"])  # a restarted manager finds the connection
+def test_a_resource_migrating_to_a_remote_node_is_active_there_whichever_history_is_read_first(came_by: str) -> None:
+    """n1's history is read before that of the connection, which is on n2. If the resource counted as active only on n1,
+    it would run twice.
+    """
     probe = history("a", ("monitor", 0, 7)).replace("<lrm_resource ", '<lrm_resource arriving-from="n1" ')
     entries = history("r", (came_by, 0, 0)).replace(DUMMY, REMOTE)
     moves = '<meta_attributes id="a-m"><nvpair id="a-t" name="allow-migrate" value="true"/></meta_attributes>'
@@ -213,5 +215,5 @@ def test_what_moves_to_a_remote_node_is_active_there_whichever_history_is_read_f
     assert departure is not None
     departure.set("migrate_source", "n1")
     departure.set("migrate_target", "r")
-    found = unpack(root, NOW).resource_by_id["a"]
-    assert "r" in {node.name for node in found.running_on} and not found.failed
+    resource = unpack(root, NOW).resource_by_id["a"]
+    assert "r" in {node.name for node in resource.running_on} and not resource.failed

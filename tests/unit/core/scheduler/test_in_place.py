@@ -1,4 +1,6 @@
-"""A node is lost and its fencing takes long: what restarts where it was does not wait for it, unless that node may have it."""
+"""Tests that a restart in place does not wait for the slow fencing of a lost node, unless that node may have the
+service.
+"""
 
 from __future__ import annotations
 
@@ -22,19 +24,19 @@ def test_a_service_that_died_is_back_before_the_fencing_ends(lost: tuple[tuple[s
     assert not waits(plan, "a_start_0") and plan.waits(plan.get("a_start_0"), plan.get("a_stop_0"))
 
 
-def test_pacemakers_own_files_are_planned_as_it_does() -> None:
+def test_pacemakers_own_files_are_planned_as_pacemaker_does() -> None:
     assert waits(Plan(cluster(watched("a"), of_a(), dc_version="2.1.5")), "a_start_0")
 
 
 @pytest.mark.parametrize("lost", [(), (("start", 0, 0), ("stop", 0, 1)), (("monitor", 0, 1),)])
-def test_it_waits_where_the_lost_node_may_have_it(lost: tuple[tuple[str, int, int], ...]) -> None:
-    """Nothing is known; a stop failed; a probe could not tell."""
+def test_a_restart_waits_where_the_lost_node_may_have_the_service(lost: tuple[tuple[str, int, int], ...]) -> None:
+    """On the lost node the state is unknown, a stop has failed, or a probe was inconclusive."""
     plan = Plan(cluster(watched("a"), of_a(lost=lost)))
-    start = next(one for one in plan.actions if one.key == "a_start_0")
+    start = next(action for action in plan.actions if action.key == "a_start_0")
     assert waits(plan, "a_start_0", start.node or "")
 
 
-def test_it_waits_where_the_lost_nodes_agent_only_failed_while_it_served_here() -> None:
+def test_a_restart_waits_where_the_lost_nodes_agent_only_failed_while_it_served_here() -> None:
     """That machine may have started an instance by itself."""
     document = cluster(watched("a"), of_a(lost=(("monitor", 0, 1),)))
     for record in document.iterfind("status/node_state[@uname='n3']//lrm_resource[@id='a']/lrm_rsc_op"):
@@ -43,28 +45,30 @@ def test_it_waits_where_the_lost_nodes_agent_only_failed_while_it_served_here() 
 
 
 @pytest.mark.parametrize("task", ["start", "monitor", "stop"])
-def test_it_waits_where_something_is_under_way_on_the_lost_node(task: str) -> None:
+def test_a_restart_waits_where_an_action_is_in_flight_on_the_lost_node(task: str) -> None:
     plan = Plan(begun(cluster(watched("a"), of_a()), ("a", task, "n3")))
-    start = next(one for one in plan.actions if one.key == "a_start_0")
+    start = next(action for action in plan.actions if action.key == "a_start_0")
     assert waits(plan, "a_start_0", start.node or "")
 
 
 def test_a_start_elsewhere_waits() -> None:
-    """Also when it was active on a healthy node; and so does what was stopped before."""
+    """This holds even if the service was active on a healthy node. The start of a previously stopped service
+    waits too.
+    """
     away = '<rsc_location id="l" rsc="a" node="n1" score="-INFINITY"/>'
     assert waits(Plan(cluster(watched("a"), of_a(), away)), "a_start_0", "n2")
     here = '<rsc_location id="l" rsc="a" node="n1" score="50"/>'
     assert waits(Plan(cluster(watched("a"), of_a((("start", 0, 0), ("stop", 0, 0))), here)), "a_start_0")
 
 
-def test_what_was_on_the_lost_node_waits() -> None:
+def test_a_service_of_the_lost_node_waits() -> None:
     status = {1: history("a", NEVER), 2: history("a", NEVER), 3: history("a", ("start", 0, 0))}
     plan = Plan(cluster(watched("a"), status))
     assert waits(plan, "a_start_0", plan.get("a_start_0").node or "")
 
 
-def test_what_it_depends_on_is_awaited() -> None:
-    """`base` was on the lost node: its next start waits for the fencing, and `a` for that."""
+def test_a_restart_waits_for_its_dependencies() -> None:
+    """`base` was on the lost node. Its next start waits for the fencing, and `a` waits for that start."""
     base = {1: history("base", NEVER), 2: history("base", NEVER), 3: history("base", ("start", 0, 0))}
     status = {node: text + base[node] for node, text in of_a().items()}
     plan = Plan(cluster(watched("base") + watched("a"), status, '<rsc_order id="o" first="base" then="a"/>'))
@@ -79,7 +83,7 @@ def test_a_group_is_back_as_a_whole() -> None:
 
 
 def promotable(lost: str) -> Plan:
-    """Promoted on n1, where it died; the other instance is on n2."""
+    """Return the plan for a clone whose promoted instance on n1 has died. The other instance is on n2."""
     meta = "".join(
         f'<nvpair id="m-{name}" name="{name}" value="{value}"/>'
         for name, value in (("promotable", "true"), ("clone-max", "2"))

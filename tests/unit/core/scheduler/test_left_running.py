@@ -1,4 +1,4 @@
-"""A node's software has been stopped, and its services run on: nothing elsewhere is stopped because of that."""
+"""Tests that nothing is stopped elsewhere when a node's cluster software is stopped and its services keep running."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ MAINTENANCE = '<instance_attributes id="m"><nvpair id="m-m" name="maintenance" v
 
 @pytest.mark.parametrize("maintained", [True, False], ids=["maintenance", "not-fenceable"])
 @pytest.mark.parametrize("promoted", [True, False])
-def test_what_is_ordered_behind_it_on_another_node_runs_on(maintained: bool, promoted: bool) -> None:
+def test_dependents_on_another_node_keep_running(maintained: bool, promoted: bool) -> None:
     first = (
         clone("first", primitive("db"), promotable="true", promoted_max="1", clone_max="1")
         if promoted

@@ -1,4 +1,4 @@
-"""Cluster options of schemas before pacemaker-3.0 that are defaults of resources and operations."""
+"""Tests for cluster options of schemas before pacemaker-3.0 that act as resource and operation defaults."""
 
 from __future__ import annotations
 

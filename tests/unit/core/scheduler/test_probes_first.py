@@ -1,4 +1,4 @@
-"""Nothing is stopped for a promotion that a probe may find done."""
+"""Tests that nothing is stopped for a promotion that a probe may find to be done already."""
 
 from __future__ import annotations
 
@@ -15,7 +15,9 @@ from tests.unit.core.scheduler.under_way_helpers import Plan, begun
 
 
 def waits_for(version: str, notify: str, known: str, here: str = "", **partition: str) -> set[str | None]:
-    """Of the application's stop on n1: where the database is looked for first. Its history is forgotten, or n1's part of it."""
+    """Return the nodes whose database probes the stop of the application on n1 waits for. The database's history is
+    cleared, either entirely or on n1.
+    """
     databases = clone("ms", primitive("db"), promotable="true", notify=notify)
     order = ordered("ms", "app", 'first-action="promote" then-action="start"')
     status = {1: history("app", ("start", 0, 0)) + here, 2: history("app", ("monitor", 0, 7)) + known}
@@ -34,19 +36,19 @@ def waits_for(version: str, notify: str, known: str, here: str = "", **partition
 
 
 @pytest.mark.parametrize("notify", ["true", "false"])
-def test_a_forgotten_promotion_is_looked_for_before_what_stands_on_it_is_stopped(notify: str) -> None:
+def test_a_forgotten_promotion_is_probed_before_its_dependents_are_stopped(notify: str) -> None:
     assert waits_for("quorate-0.1.0", notify, "") == {"n1", "n2"}
     assert waits_for("quorate-0.1.0", notify, history("db", ("start", 0, 0))) == {"n1"}
 
 
-def test_so_it_is_where_nothing_may_be_promoted() -> None:
-    """A frozen partition: after a refresh the database is only known to have run."""
+def test_the_probe_comes_first_also_where_nothing_may_be_promoted() -> None:
+    """The partition is frozen. After a refresh, all that is known is that the database has run."""
     refreshed = history("db").replace(">", ' sought="true">', 1)
     assert waits_for("quorate-0.1.0", "true", "", refreshed, have_quorum="0") == {"n1"}
     assert waits_for("2.1.5", "true", "", refreshed, have_quorum="0") == set()
 
 
-def test_files_of_pacemaker_are_planned_as_it_does() -> None:
+def test_pacemakers_files_are_planned_as_pacemaker_does() -> None:
     assert waits_for("2.1.5", "true", "") == set()
 
 
@@ -66,14 +68,14 @@ def test_nobody_is_promoted_while_a_node_in_maintenance_may_have_the_promoted_on
     )
     assert work
     while work:
-        one = work.pop()
-        before.add(one)
-        work += [id for id in by_id[one][1].inputs if id not in before]
+        current = work.pop()
+        before.add(current)
+        work += [id for id in by_id[current][1].inputs if id not in before]
     assert {by_id[id][0].node for id in before if by_id[id][0].operation == "monitor"} == looked_for
 
 
 @pytest.mark.parametrize("is_under_way", [False, True], ids=["asked for next", "under way"])
-def test_what_is_looked_for_stops_nobody_whom_it_would_not_have_moved(is_under_way: bool) -> None:
+def test_a_resource_being_probed_stops_no_dependent_that_it_would_not_have_moved(is_under_way: bool) -> None:
     """After a refresh, the database would go to n2, though it may run on n1 and would stay there."""
     database = primitive(
         "db", '<meta_attributes id="m"><nvpair id="m1" name="resource-stickiness" value="500"/></meta_attributes>'
@@ -97,10 +99,12 @@ def test_what_is_looked_for_stops_nobody_whom_it_would_not_have_moved(is_under_w
 @pytest.mark.parametrize(
     "needs", [colocated("app", "db", "INFINITY"), ordered("db", "app")], ids=["colocated", "ordered"]
 )
-def test_what_is_looked_for_over_a_new_connection_does_not_hold_up_the_end_of_the_old_one(
+def test_a_probe_over_a_new_connection_does_not_block_the_stop_of_the_old_one(
     why: str, is_sought: bool, needs: str
 ) -> None:
-    """The connection to the remote node ends after the stops there, and the probe there waits for the next connection."""
+    """The connection to the remote node is stopped after the services there, and the probe there waits for the next
+    connection.
+    """
     remote = 'class="ocf" provider="pacemaker" type="remote"'
     monitored = '<operations><op id="o" name="monitor" interval="10s"/></operations>'
     moves = '<rsc_location id="f" rsc="far" node="n1" score="-INFINITY"/>' if why == "moves" else ""
@@ -123,7 +127,7 @@ def test_what_is_looked_for_over_a_new_connection_does_not_hold_up_the_end_of_th
     plan = Plan(root)
     probe = plan.get("db_monitor_0", "far")
     assert plan.find("far_stop_0", "n1")
-    assert not any(plan.waits(one, probe) for one in plan.actions if one.id in plan.inputs[probe.id])
+    assert not any(plan.waits(action, probe) for action in plan.actions if action.id in plan.inputs[probe.id])
 
 
 CHAIN = ordered("g", "web") + ordered("web", "app")
@@ -132,10 +136,8 @@ BESIDE = colocated("web", "g", "INFINITY") + colocated("app", "web", "INFINITY")
 
 @pytest.mark.parametrize("is_under_way", [False, True], ids=["asked for next", "under way"])
 @pytest.mark.parametrize(("constraints", "home"), [(CHAIN + BESIDE, 1), (CHAIN, 2)], ids=["beside it", "elsewhere"])
-def test_what_needs_the_service_by_another_one_waits_for_the_probe_too(
-    is_under_way: bool, constraints: str, home: int
-) -> None:
-    """The database is the last of a group; `web` stands on the group, and `app` on `web`."""
+def test_indirect_dependents_wait_for_the_probe_too(is_under_way: bool, constraints: str, home: int) -> None:
+    """The database is the last member of a group. `web` depends on the group, and `app` on `web`."""
     resources = f'<group id="g">{primitive("ip")}{primitive("db")}</group>{primitive("web")}{primitive("app")}'
     absent = "".join(history(name, ("monitor", 0, 7)) for name in ("web", "app"))
     running = history("web", ("start", 0, 0)) + history("app", ("start", 0, 0))
@@ -166,8 +168,8 @@ def test_nothing_is_demoted_for_a_service_that_a_new_manager_has_yet_to_find(our
     assert plan.waits(demotion, plan.get("ip_monitor_0", "n2")) is (ours != "no")
 
 
-def test_each_probe_of_a_long_group_looks_at_each_member_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    """After a refresh all of it is looked for at once."""
+def test_each_probe_of_a_long_group_visits_each_member_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    """After a refresh, all members are probed at once."""
     looked_at: list[str] = []
     find = probe_orders.find_actions
 

@@ -1,4 +1,4 @@
-"""A side without quorum: the other one may have its remote nodes by now."""
+"""Tests for a partition without quorum, whose remote nodes may belong to the other partition by now."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ DEVICE = '<primitive id="f" class="stonith" type="fence_x"/>'
     ("quorum", "policy", "fences"),
     [("1", "stop", True), ("0", "stop", False), ("0", "freeze", False), ("0", "ignore", True)],
 )
-def test_it_fences_none_of_them(quorum: str, policy: str, fences: bool) -> None:
+def test_a_partition_without_quorum_fences_no_remote_node(quorum: str, policy: str, fences: bool) -> None:
     connected = history("far", ("start", 0, 0)).replace(DUMMY, REMOTE)
     options = {"fencing-enabled": "true", "no-quorum-policy": policy}
     root = live_cib(

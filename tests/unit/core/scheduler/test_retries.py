@@ -1,4 +1,4 @@
-"""A start that failed for want of something outside the cluster is tried again without anybody's word."""
+"""Tests that a start that failed for lack of something outside the cluster is retried without an operator."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ OURS = {"dc-version": "quorate-0.1.0", "fencing-enabled": "false"}
 def refused(
     agent: str, age: int, *, meta: str = "", options: dict[str, str] | None = None, stop_rc: int = 0
 ) -> etree._Element:
-    """One node, on which `a` could not be started `age` seconds ago."""
+    """Return a CIB with one node, on which the start of `a` failed `age` seconds ago."""
     pair = f'<meta_attributes id="a-m"><nvpair id="a-t" name="{meta}" value="0"/></meta_attributes>' if meta else ""
     entry = (
         '<lrm_rsc_op id="{}" operation="{}" interval="0" op-status="0" rc-code="{}" call-id="{}" transition-key="1:1:0:u" '
@@ -36,8 +36,8 @@ def refused(
     block = etree.SubElement(etree.SubElement(state, "transient_attributes", id="1"), "instance_attributes", id="s")
     failed = ["start_0", *(["stop_0"] if stop_rc else [])]
     for name, value in [
-        (f"{what}-a#{each}", value)
-        for each in failed
+        (f"{what}-a#{operation}", value)
+        for operation in failed
         for what, value in (("fail-count", "INFINITY"), ("last-failure", str(NOW - age)))
     ]:
         etree.SubElement(block, "nvpair", id=name, name=name, value=value)
@@ -45,7 +45,7 @@ def refused(
 
 
 @pytest.mark.parametrize("agent", [LOCK, SHELF, DEVICE])
-def test_after_a_pause_the_failure_is_forgotten_and_the_start_tried_again(agent: str) -> None:
+def test_after_a_pause_the_failure_is_cleared_and_the_start_retried(agent: str) -> None:
     early = schedule(refused(agent, START_RETRY_DELAY_MS // 1000 - 1), NOW).graph
     assert not early.synapses
     assert early.recheck_at == NOW + 1
@@ -61,9 +61,9 @@ def test_after_a_pause_the_failure_is_forgotten_and_the_start_tried_again(agent:
     ],
     ids=["a service of the cluster's own", "Pacemaker's configuration", "the operator's own failure-timeout"],
 )
-def test_what_else_failed_waits_for_a_person(agent: str, more: dict[str, object]) -> None:
-    found = schedule(refused(agent, 10_000, **more), NOW).graph  # type: ignore[arg-type]
-    assert not found.synapses and found.recheck_at is None
+def test_other_failures_wait_for_an_operator(agent: str, more: dict[str, object]) -> None:
+    graph = schedule(refused(agent, 10_000, **more), NOW).graph  # type: ignore[arg-type]
+    assert not graph.synapses and graph.recheck_at is None
 
 
 def test_a_failed_stop_is_never_forgotten() -> None:

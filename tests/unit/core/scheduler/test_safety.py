@@ -1,4 +1,4 @@
-"""What a constraint forbids does not happen, also where Pacemaker's own decision would let it (docs/decisions/0112)."""
+"""Tests that the scheduler never does what a constraint forbids, even where Pacemaker would (docs/decisions/0112)."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def done(result: Schedule) -> set[tuple[str, str | None]]:
     }
 
 
-def test_clones_that_must_not_meet_do_not() -> None:
+def test_anti_colocated_clones_do_not_share_a_node() -> None:
     result = done(decide(clone("a") + clone("b"), '<rsc_colocation id="c" rsc="b" with-rsc="a" score="-INFINITY"/>'))
     assert {("ap_start_0", "n1"), ("ap_start_0", "n2")} <= {
         (key.replace(":0", "").replace(":1", ""), node) for key, node in result
@@ -45,7 +45,7 @@ def test_clones_that_must_not_meet_do_not() -> None:
     assert not [key for key, _ in result if key.startswith("bp")]
 
 
-def test_what_waits_for_a_start_that_a_colocation_blocks_waits() -> None:
+def test_dependents_of_a_start_that_a_colocation_blocks_wait_too() -> None:
     stopped = '<meta_attributes id="t"><nvpair id="ts" name="target-role" value="Stopped"/></meta_attributes>'
     result = done(
         decide(

@@ -1,4 +1,4 @@
-"""Decisions on small clusters, each readable by itself."""
+"""Self-contained tests of the scheduler's decisions on small clusters."""
 
 from __future__ import annotations
 
@@ -118,7 +118,7 @@ def test_graph_survives_its_xml() -> None:
     ]
 
 
-def test_bad_input_is_told() -> None:
+def test_bad_input_is_reported() -> None:
     root = live_cib(
         primitive("a"),
         '<rsc_location id="l" rsc="ghost" node="n1" score="1"/>'

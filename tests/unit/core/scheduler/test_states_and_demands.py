@@ -1,4 +1,4 @@
-"""Node states, history entries and what failures demand, where the usual cases do not reach: one small cluster for each rule."""
+"""Tests for unusual node states, history entries and `on-fail` actions, with one small cluster for each rule."""
 
 from __future__ import annotations
 
@@ -33,14 +33,14 @@ def fenced(root: etree._Element) -> dict[str, LocalizedText]:
     return {node.name: node.fence_reason or "" for node in unpack(root, NOW).nodes if node.unclean}
 
 
-def test_a_node_whose_fencing_was_asked_for_is_fenced_while_it_joins_too() -> None:
+def test_a_node_whose_fencing_was_requested_is_fenced_even_while_it_joins() -> None:
     def asked(state: str) -> dict[str, LocalizedText]:
         return fenced(transient(live_cib(FENCER, options=FENCING, nodes=2, states={2: state}), 2, "terminate", "true"))
 
     assert (
         asked(UP) == asked(UP.replace('expected="member"', 'expected="down"')) == {"n2": say("reasons.peer-requested")}
     )
-    assert asked(LOST) == {}  # that is done
+    assert asked(LOST) == {}  # the fencing is done
 
 
 @pytest.mark.parametrize(
@@ -52,7 +52,7 @@ def test_a_node_that_is_late_in_joining_is_fenced(expected: str, since: int, is_
     assert bool(fenced(root)) is is_fenced
 
 
-def test_only_a_lost_node_has_the_head_start_of_what_it_runs() -> None:
+def test_only_a_lost_node_gets_the_fencing_delay_for_what_it_runs() -> None:
     important = primitive("a", '<meta_attributes id="m"><nvpair id="p" name="priority" value="5"/></meta_attributes>')
 
     def delay(state: str) -> str | None:
@@ -110,7 +110,7 @@ def test_attributes_of_a_remote_node_count_once_it_is_connected() -> None:
     assert not standby(False)
 
 
-def test_entries_that_tell_nothing_of_the_state_leave_it() -> None:
+def test_entries_that_say_nothing_about_the_state_leave_it_unchanged() -> None:
     root = live_cib(
         primitive("a"), nodes=1, status={1: history("a", ("stop", 0, 0), ("reload-agent", 0, 0), ("start", 0, 0))}
     )
@@ -119,7 +119,7 @@ def test_entries_that_tell_nothing_of_the_state_leave_it() -> None:
     assert unpack(root, NOW).resource_by_id["a"].role is Role.STOPPED
 
 
-def test_a_start_that_failed_is_no_longer_under_way() -> None:
+def test_a_failed_start_is_no_longer_in_flight() -> None:
     root = live_cib(primitive("a"), nodes=1, status={1: history("a", ("start", 0, 1), ("start", 0, 193))})
     failed, pending = root.findall(".//lrm_rsc_op")
     failed.set("id", "a_last_failure_0")
@@ -171,7 +171,7 @@ def demand(task: str, on_fail: str, *, interval: int = 0, role: str = "", more: 
     return operation_settings(ws, ws.resource_by_id["a"], None, task, interval * 1000).on_fail
 
 
-def test_a_demand_that_an_operation_cannot_have_gives_way_to_its_default() -> None:
+def test_an_on_fail_that_is_invalid_for_an_operation_falls_back_to_its_default() -> None:
     assert [demand("stop", text) for text in ("standby", "demote", "stop", "restart-container")] == [OnFail.BLOCK] * 4
     assert demand("stop", "ignore") is OnFail.IGNORE
     assert demand("monitor", "restart-container", interval=10) is OnFail.RESTART
@@ -226,7 +226,7 @@ def test_an_unknown_loss_policy_is_no_licence_to_run_without_the_ticket() -> Non
     assert ("a_stop_0", "n1") in actions(root)
 
 
-def test_what_is_no_ocf_agent_is_not_promoted() -> None:
+def test_only_ocf_agents_are_promoted() -> None:
     clone = (
         '<clone id="c"><meta_attributes id="m"><nvpair id="p" name="promotable" value="true"/></meta_attributes>'
         '<primitive id="a" class="systemd" type="x"/></clone>'
@@ -237,7 +237,9 @@ def test_what_is_no_ocf_agent_is_not_promoted() -> None:
 
 
 def test_a_guests_state_is_no_state_of_a_remote_node() -> None:
-    """A guest has no fencing of its own: resource-discovery-enabled counts there though fencing is disabled."""
+    """A guest has no fencing of its own, so `resource-discovery-enabled` applies there even though fencing is
+    disabled.
+    """
     host = primitive("vm", '<meta_attributes id="m"><nvpair id="p" name="remote-node" value="g"/></meta_attributes>')
     started = history("vm", ("start", 0, 0)) + history("g", ("start", 0, 0)).replace('type="Dummy"', 'type="remote"')
     root = live_cib(host + primitive("a"), nodes=1, status={1: started})
@@ -271,7 +273,7 @@ def test_a_set_without_a_sequence_keeps_nobody_apart() -> None:
 
 
 def failed_start(digest: str) -> etree._Element:
-    """A start that failed so often that the node is out of the question, with other parameters than those of now."""
+    """Return a CIB with a start that failed often enough to ban the node, with the parameter digest `digest`."""
     root = live_cib(primitive("a"), nodes=1, status={1: history("a", ("start", 0, 1))})
     entry = root.find(".//lrm_rsc_op")
     entry.set("id", "a_last_failure_0")
@@ -284,7 +286,7 @@ def test_a_fail_count_that_is_about_to_be_cleared_drives_nothing_away() -> None:
     assert ("a_start_0", "n1") not in actions(failed_start(parameters_digest({})))
 
 
-def test_history_of_what_was_removed_while_it_failed_is_kept_until_it_is_stopped() -> None:
+def test_history_of_a_resource_removed_while_failed_is_kept_until_it_is_stopped() -> None:
     ran = {1: history("gone", ("start", 0, 0), ("monitor", 10_000, 1))}
     done = actions(live_cib(primitive("a"), nodes=1, status=ran))
     assert ("gone_stop_0", "n1") in done

@@ -1,4 +1,4 @@
-"""Dates, durations, intervals and rules."""
+"""Tests for dates, durations, intervals and rules."""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""A plan made in the middle of things: what is under way is in it once more, and what depends on it waits for it."""
+"""Tests for plans made while actions are in flight: the plan contains those actions again, and their dependents wait
+for them.
+"""
 
 from __future__ import annotations
 
@@ -40,50 +42,69 @@ def test_what_is_ordered_behind_a_promotion_waits_for_its_end() -> None:
     assert plan.waits(plan.get("after_start_0", "n1"), promote)
 
 
-def test_who_is_promoted_is_told_to_all_afterwards_and_not_announced_again() -> None:
+def test_a_promotion_in_flight_gets_post_notifications_and_no_second_pre_notification() -> None:
     plan = promoting()
-    promote = next(one for one in plan.actions if one.in_flight_key)
-    told = [one for one in plan.actions if one.operation == "notify" and one.resource is not None and one.node]
-    assert {(one.node, one.attributes["CRM_meta_notify_type"]) for one in told} == {("n1", "post"), ("n2", "post")}
-    for one in told:
-        assert plan.waits(one, promote)
-        assert one.attributes["CRM_meta_notify_promote_uname"] == "n1"
-        assert one.attributes["CRM_meta_notify_promoted_uname"].strip() == ""
+    promote = next(action for action in plan.actions if action.in_flight_key)
+    notifications = [
+        action
+        for action in plan.actions
+        if action.operation == "notify" and action.resource is not None and action.node
+    ]
+    assert {(action.node, action.attributes["CRM_meta_notify_type"]) for action in notifications} == {
+        ("n1", "post"),
+        ("n2", "post"),
+    }
+    for action in notifications:
+        assert plan.waits(action, promote)
+        assert action.attributes["CRM_meta_notify_promote_uname"] == "n1"
+        assert action.attributes["CRM_meta_notify_promoted_uname"].strip() == ""
 
 
 def test_instances_that_are_chosen_in_the_middle_of_a_promotion_are_promoted_after_it() -> None:
-    """Galera's agent promotes the others from within the promotion of the first, and they find nobody until that has ended."""
+    """Galera's agent promotes the other instances from within the first promotion, and they find no primary until that
+    has finished.
+    """
     clone = PROMOTABLE.replace('name="clone-max" value="2"', 'name="promoted-max" value="3"')
     chosen = "".join(f'<rsc_location id="l{n}" rsc="ms" role="Promoted" node="n{n}" score="100"/>' for n in (1, 2, 3))
     root = live_cib(clone, chosen, status={n: history("s", ("start", 0, 0)) for n in (1, 2, 3)})
     for under_way in (("n3",), ("n1", "n3")):
         plan = Plan(begun(root, *(("s", "promote", node) for node in under_way)))
-        promotions = {one.node: one for one in plan.actions if one.operation == "promote" and one.node}
+        promotions = {action.node: action for action in plan.actions if action.operation == "promote" and action.node}
         assert set(promotions) == {"n1", "n2", "n3"}
         for node, promotion in promotions.items():
-            others = [promotions[each] for each in under_way if each != node]
+            others = [promotions[name] for name in under_way if name != node]
             assert all(plan.waits(promotion, other) is (node not in under_way) for other in others)
 
 
-def test_a_promotion_that_is_not_wanted_any_more_is_taken_back_before_another() -> None:
+def test_an_unwanted_promotion_is_undone_before_another() -> None:
     plan = promoting(best=2)
-    demote = next(one for one in plan.actions if one.operation == "demote" and one.node == "n1" and one.resource)
-    promote = next(one for one in plan.actions if one.operation == "promote" and one.node == "n2" and one.resource)
+    demote = next(
+        action for action in plan.actions if action.operation == "demote" and action.node == "n1" and action.resource
+    )
+    promote = next(
+        action for action in plan.actions if action.operation == "promote" and action.node == "n2" and action.resource
+    )
     assert plan.waits(promote, demote) and plan.adopted() == set()
 
 
-def test_a_demotion_under_way_comes_before_another_promotion() -> None:
+def test_a_demotion_in_flight_comes_before_another_promotion() -> None:
     for best in (1, 2):
         plan = promoting("demote", best)
-        demote = next(one for one in plan.actions if one.operation == "demote" and one.node == "n1" and one.resource)
-        promote = next(one for one in plan.actions if one.operation == "promote" and one.node and one.resource)
+        demote = next(
+            action
+            for action in plan.actions
+            if action.operation == "demote" and action.node == "n1" and action.resource
+        )
+        promote = next(
+            action for action in plan.actions if action.operation == "promote" and action.node and action.resource
+        )
         assert demote.in_flight_key and promote.node == f"n{best}" and plan.waits(promote, demote)
-        assert not any(one.operation == "stop" for one in plan.actions)
+        assert not any(action.operation == "stop" for action in plan.actions)
 
 
 @pytest.mark.parametrize("node", ["n1", "n2"])
-def test_a_stop_under_way_comes_before_any_start(node: str) -> None:
-    """Also where no monitor tells that it is still there."""
+def test_a_stop_in_flight_comes_before_any_start(node: str) -> None:
+    """This holds even if no monitor shows that the resource is still there."""
     where = f'<rsc_location id="l" rsc="a" node="{node}" score="50"/>'
     status = {**ABSENT, 1: history("a", ("start", 0, 0))}
     plan = Plan(begun(live_cib(primitive("a"), where, status=status), ("a", "stop", "n1")))
@@ -91,15 +112,15 @@ def test_a_stop_under_way_comes_before_any_start(node: str) -> None:
     assert stop.in_flight_key and plan.waits(start, stop)
 
 
-def test_a_stop_under_way_that_is_wanted() -> None:
+def test_a_stop_in_flight_that_is_wanted() -> None:
     stopped = '<meta_attributes id="m"><nvpair id="t" name="target-role" value="Stopped"/></meta_attributes>'
     status = {**ABSENT, 1: history("a", ("start", 0, 0))}
     plan = Plan(begun(live_cib(primitive("a", stopped), status=status), ("a", "stop", "n1")))
-    assert [(one.key, bool(one.in_flight_key)) for one in plan.actions] == [("a_stop_0", True)]
+    assert [(action.key, bool(action.in_flight_key)) for action in plan.actions] == [("a_stop_0", True)]
 
 
 @pytest.mark.parametrize("clone", [False, True])
-def test_followers_wait_for_a_start_under_way(clone: bool) -> None:
+def test_dependents_wait_for_a_start_in_flight(clone: bool) -> None:
     first, name = primitive("a"), "a"
     if clone:
         first, name = f'<clone id="c">{first}</clone>', "c"
@@ -108,14 +129,14 @@ def test_followers_wait_for_a_start_under_way(clone: bool) -> None:
     status = {1: history("a", ("monitor", 0, 7)), 2: started, 3: started}
     status = {n: text + history("b", ("monitor", 0, 7)) for n, text in status.items()}
     plan = Plan(begun(live_cib(first + primitive("b"), order, status=status), ("a", "start", "n1")))
-    start = next(one for one in plan.actions if one.in_flight_key)
+    start = next(action for action in plan.actions if action.in_flight_key)
     assert start.operation == "start" and start.node == "n1"
     assert plan.waits(plan.get("b_start_0"), start)
-    assert not any(one.operation == "stop" for one in plan.actions)
+    assert not any(action.operation == "stop" for action in plan.actions)
 
 
-def test_what_a_start_under_way_stands_on_is_not_taken_away_before_it() -> None:
-    """The lower one must be restarted: first the upper one, which is being started, is stopped."""
+def test_the_dependency_of_a_start_in_flight_is_not_stopped_before_it() -> None:
+    """The lower resource must be restarted, so the upper one, which is starting, is stopped first."""
     failed = history("low", ("start", 0, 0), ("monitor", 10_000, 1))
     monitor = '<operations><op id="o" name="monitor" interval="10s"/></operations>'
     status = {n: history("low", ("monitor", 0, 7)) + history("up", ("monitor", 0, 7)) for n in (2, 3)}
@@ -131,47 +152,49 @@ def test_a_start_that_recovers_from_a_failure_is_not_done_twice() -> None:
     status = {**ABSENT, 1: history("a", ("start", 0, 0), ("monitor", 10_000, 1))}
     plan = Plan(begun(live_cib(primitive("a", monitor), status=status), ("a", "start", "n1")))
     assert plan.adopted() == {("a_start_0", "n1")}
-    assert not any(one.operation == "stop" for one in plan.actions)
+    assert not any(action.operation == "stop" for action in plan.actions)
 
 
-def test_a_reload_under_way_does_not_hide_what_runs() -> None:
+def test_a_reload_in_flight_does_not_hide_what_runs() -> None:
     status = {**ABSENT, 1: history("a", ("start", 0, 0))}
     plan = Plan(begun(live_cib(primitive("a"), status=status), ("a", "reload-agent", "n1")))
     assert plan.actions == []
 
 
-def test_probes_under_way_are_awaited() -> None:
+def test_probes_in_flight_are_awaited() -> None:
     status = {1: history("a", ("monitor", 0, 7)), 2: history("a", ("monitor", 0, 7))}
     plan = Plan(begun(live_cib(primitive("a"), status=status), ("a", "monitor", "n3")))
     probe = plan.get("a_monitor_0", "n3")
     assert probe.in_flight_key and plan.waits(plan.get("a_start_0"), probe)
 
 
-def test_who_is_being_stopped_has_been_demoted_before() -> None:
-    """The entry of the stop has taken the place of the demotion's, and the monitor of the former role is still there."""
+def test_an_instance_that_is_being_stopped_is_already_demoted() -> None:
+    """The history entry of the stop has replaced that of the demotion, and the monitor of the previous role is still
+    there.
+    """
     status = both("s", ("start", 0, 0)) | {1: history("s", ("monitor", 10_000, 8))}
     plan = Plan(begun(live_cib(PROMOTABLE, BEST.format(2), status=status), ("s", "stop", "n1")))
-    assert not any(one.operation == "demote" for one in plan.actions)
-    stop = next(one for one in plan.actions if one.operation == "stop" and one.resource)
+    assert not any(action.operation == "demote" for action in plan.actions)
+    stop = next(action for action in plan.actions if action.operation == "stop" and action.resource)
     assert stop.in_flight_key and stop.node == "n1"
 
 
 UNMANAGED = '<meta_attributes id="um"><nvpair id="um1" name="is-managed" value="false"/></meta_attributes>'
 
 
-def test_what_is_unmanaged_in_the_midst_of_its_promotion_is_awaited_all_the_same() -> None:
+def test_a_resource_unmanaged_during_its_promotion_is_still_awaited() -> None:
     status = {n: text + history("after", ("monitor", 0, 7)) for n, text in both("s", ("start", 0, 0)).items()}
     promotable = PROMOTABLE.replace(
         '<nvpair id="m3"', '<nvpair id="um" name="is-managed" value="false"/><nvpair id="m3"'
     )
     root = live_cib(promotable + primitive("after"), BEHIND + BEST.format(1), status=status)
     plan = Plan(begun(root, ("s", "promote", "n1")))
-    promote = next(one for one in plan.actions if one.in_flight_key)
+    promote = next(action for action in plan.actions if action.in_flight_key)
     assert (promote.operation, promote.node) == ("promote", "n1")
     assert plan.waits(plan.get("after_start_0", "n1"), promote)
 
 
-def test_what_is_unmanaged_in_the_midst_of_its_start_is_awaited_all_the_same() -> None:
+def test_a_resource_unmanaged_during_its_start_is_still_awaited() -> None:
     order = '<rsc_order id="o" first="a" then="b"/>'
     status = {n: history("a", ("monitor", 0, 7)) + history("b", ("monitor", 0, 7)) for n in (1, 2, 3)}
     plan = Plan(begun(live_cib(primitive("a", UNMANAGED) + primitive("b"), order, status=status), ("a", "start", "n1")))
@@ -179,8 +202,8 @@ def test_what_is_unmanaged_in_the_midst_of_its_start_is_awaited_all_the_same() -
     assert plan.waits(plan.get("b_start_0"), plan.get("a_start_0"))
 
 
-def test_what_migrates_away_from_a_node_that_is_lost_is_stopped_where_it_was_going() -> None:
-    """Nobody can say any more whether it has arrived there, and it is started on a third node."""
+def test_a_resource_migrating_from_a_lost_node_is_stopped_at_its_target() -> None:
+    """It is no longer possible to tell whether it has arrived there, and it is started on a third node."""
     lost = {1: 'in_ccm="false" crmd="offline" join="member" expected="member"'}
     status = {1: history("a", ("monitor", 0, 7), ("start", 0, 0)), 2: ABSENT[2], 3: ABSENT[3]}
     elsewhere = '<rsc_location id="l" rsc="a" node="n3" score="100"/>'

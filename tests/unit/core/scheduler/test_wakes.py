@@ -1,4 +1,6 @@
-"""What turns with time wakes the cluster when it turns: between two wakes nothing would be decided otherwise."""
+"""Tests that the scheduler is woken whenever a time-dependent input changes, so that no decision would differ between
+two wakeups.
+"""
 
 from __future__ import annotations
 
@@ -10,11 +12,11 @@ from lxml import etree
 from quorate.core.scheduler import schedule
 from tests.build import NOW, history, live_cib, meta, op, operations, primitive
 
-WINDOW = 40  # seconds in which all of these turn
+WINDOW = 40  # seconds within which all of these change
 
 
 def failed(*failures: tuple[str, int, int], kept: bool = True, **values: str) -> etree._Element:
-    """`a` has failed on n1: (operation, interval, seconds ago)."""
+    """Return a CIB in which `a` has failed on n1. Each failure is (operation, interval, seconds ago)."""
     inner = meta("a", failure_timeout="15s", **values) + operations(op("a"))
     root = live_cib(
         primitive("a", inner), nodes=2, status={1: history("a", ("start", 0, 0), ("monitor", 10_000, 7)), 2: ""}
@@ -74,10 +76,10 @@ def decided(root: etree._Element, at: int) -> tuple[list[tuple[str, str | None]]
 @pytest.mark.parametrize("name", CASES)
 def test_nothing_turns_between_two_wakes(name: str) -> None:
     root = CASES[name]()
-    found = [decided(root, NOW + second) for second in range(WINDOW)]
-    turns = [second for second in range(1, WINDOW) if found[second][0] != found[second - 1][0]]
+    decisions = [decided(root, NOW + second) for second in range(WINDOW)]
+    turns = [second for second in range(1, WINDOW) if decisions[second][0] != decisions[second - 1][0]]
     wakes, at = [], 0
-    while (wake := found[at][1]) is not None and wake - NOW < WINDOW:
+    while (wake := decisions[at][1]) is not None and wake - NOW < WINDOW:
         at = wake - NOW
         wakes.append(at)
     assert turns and set(turns) <= set(wakes), (turns, wakes)

@@ -1,4 +1,6 @@
-"""An exception disables the store of a node: what the failing process leaves, and what the two machines then tell each other."""
+"""Tests for an exception that disables a node's store: what the failing process leaves behind, and what the two state
+machines then exchange.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +32,7 @@ BOTH = ReplicaSet(1, ("d1", "d2"))
 
 
 class Pair:
-    """Two machines whose disks and messages work at once."""
+    """Two store state machines whose disk writes and messages complete at once."""
 
     def __init__(self) -> None:
         self.stores = {
@@ -114,14 +116,14 @@ def test_a_disabled_store_answers_nothing_from_its_empty_table(request_: rq.Stor
     assert pair.ask("n1", request_) == rq.UnavailableReply("disabled")
 
 
-def test_the_other_node_stays_closed_if_the_disabled_store_had_gone_on_alone() -> None:
+def test_the_other_node_stays_closed_if_the_disabled_store_had_continued_alone() -> None:
     pair = Pair()
     pair.disable_n1(ReplicaSet(2, ("d1",)))
     assert pair.ask("n2", rq.ClaimRequest("job")) == rq.UnavailableReply("may-be-old")
     assert pair.ask("n1", rq.ReleaseClaimRequest("job", "h")) == rq.UnavailableReply("disabled", may_take_effect=True)
 
 
-def test_people_are_not_told_that_a_node_with_a_disabled_store_leaves() -> None:
+def test_a_node_with_a_disabled_store_is_not_reported_as_leaving() -> None:
     assert (
         rq.unavailable_message(rq.UnavailableReply("leaving", because=say("store.disabled"))).code == "store.disabled"
     )
@@ -138,7 +140,7 @@ def test_a_machine_that_has_raised_handles_nothing_more(monkeypatch: pytest.Monk
 
 
 class Exited(BaseException):
-    """The process has called `os._exit`."""
+    """Raised when the process calls `os._exit`."""
 
 
 @pytest.fixture
@@ -171,7 +173,7 @@ def test_an_exception_is_recorded_for_one_process_without_its_text(
 
 
 @pytest.mark.parametrize(("cpu_seconds", "codes"), [(3.0, [75, 75, 75, 70]), (0.0, [75, 75, 75, 75])])
-def test_a_store_that_spins_again_and_again_is_disabled_and_a_frozen_one_is_not(
+def test_a_store_that_spins_repeatedly_is_disabled_and_a_frozen_one_is_not(
     cpu_seconds: float, codes: list[int], service: StoreService, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module.time, "process_time", itertools.count(0.0, cpu_seconds).__next__)

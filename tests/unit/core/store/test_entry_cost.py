@@ -1,4 +1,6 @@
-"""The cost of an entry is bounded before it is logged, and the store opens with any journal that an earlier release has written."""
+"""Tests that the cost of an entry is bounded before it is logged, and that the store opens any journal of an earlier
+release.
+"""
 
 from __future__ import annotations
 
@@ -31,8 +33,8 @@ from quorate.model.store.entries import (
 from quorate.store.files import StoreFiles
 from tests.unit.store.alone import Alone, coded, served
 
-# The directory `store` of both nodes of a lab with f90bde2e, taken while their stores crashed in a loop. A client had written 9,900 keys
-# through the etcd gateway, and then sent eight transactions with 1,700 deletions of an empty range.
+# The `store` directories of both nodes of a lab with f90bde2e, copied while the stores crashed in a loop. A client had
+# written 9,900 keys through the etcd gateway, and then sent eight transactions with 1,700 deletions of an empty range.
 CRASH_LOOP = Path(__file__).with_name("crash-loop-f90bde2e.tar.xz")
 EMPTY_RANGE = Delete(b"/service/", b"/service/")
 

@@ -1,4 +1,4 @@
-"""What an entry does to the store's values: revisions, transactions, leases and limits, as in etcd."""
+"""Tests for what an entry does to the store's values: revisions, transactions, leases and limits, as in etcd."""
 
 from __future__ import annotations
 
@@ -52,8 +52,10 @@ def test_the_keys_of_a_lease_go_with_it() -> None:
     assert [event.key for event in events] == [b"a"] and list(table.rows) == [b"b"]
 
 
-def test_who_asks_again_and_again_for_a_claim_does_not_fill_the_store() -> None:
-    """Each time with another lease: the one who waits for it, and the one who has it and wants it for longer."""
+def test_repeated_requests_for_a_claim_do_not_fill_the_store() -> None:
+    """Each request has a new lease, both from the node that waits for the claim and from the one that holds and extends
+    it.
+    """
     table = KeyTable(StoreSnapshot())
     for number in range(1, 3 * entries.LEASES_MAX, 2):
         for node, lease in (("n1", number), ("n2", number + 1)):
@@ -67,8 +69,10 @@ def test_who_asks_again_and_again_for_a_claim_does_not_fill_the_store() -> None:
     assert list(table.leases) == [number]
 
 
-def test_who_has_taken_an_absent_key_with_a_lease_has_won_it() -> None:
-    """As Patroni's primary, which later moves the key to a new lease. Its replica has a lease, too, for a key that it simply writes."""
+def test_a_node_that_has_created_an_absent_key_with_a_lease_has_won_it() -> None:
+    """Patroni's primary does this, and later moves the key to a new lease. Its replica has a lease too, for a key that
+    it simply writes.
+    """
     table = KeyTable(StoreSnapshot())
     primary, renewed, replica = Lease(1, 5000, "n1", "b1"), Lease(2, 5000, "n1", "b1"), Lease(3, 5000, "n2", "b2")
 
@@ -97,11 +101,11 @@ def test_who_has_taken_an_absent_key_with_a_lease_has_won_it() -> None:
     assert table.contested_key_counts("n1") == WonKeysReport()
 
 
-def test_what_uses_a_lease_that_is_gone_is_refused() -> None:
+def test_a_request_with_an_expired_lease_is_refused() -> None:
     assert KeyTable(StoreSnapshot()).apply(put(b"a", b"", 7)) == (RefusedReply(code="no-lease"), [])
 
 
-def test_a_full_store_still_changes_what_it_has() -> None:
+def test_a_full_store_still_updates_existing_keys() -> None:
     table = KeyTable(StoreSnapshot())
     size = 50_000
     for number in range(entries.BYTES_MAX // size + 1):
@@ -110,7 +114,7 @@ def test_a_full_store_still_changes_what_it_has() -> None:
     assert isinstance(table.apply(put(b"0", b"short"))[0], TransactionDone)
 
 
-def test_a_range_ends_before_its_end() -> None:
+def test_a_range_excludes_its_end() -> None:
     table = KeyTable(StoreSnapshot())
     for key in (b"a", b"b", b"c"):
         table.apply(put(key))

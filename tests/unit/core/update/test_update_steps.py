@@ -1,4 +1,6 @@
-"""The steps of an update, the wishes of people, and the updater of a node: each is a pure function."""
+"""Tests for the steps of a rolling update, the operator's requests, and the updater of a node. Each is a pure
+function.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +36,7 @@ WITHOUT_N3 = {"n1": "a", "n2": "b"}
 
 
 def at(step: UpdateStep, **changes: Any) -> UpdateRun:
-    """It is the turn of n2."""
+    """Return an update run that is at `step` for n2."""
     is_touched = step in (
         UpdateStep.INSTALLING,
         UpdateStep.CHECKING,
@@ -66,8 +68,8 @@ def at(step: UpdateStep, **changes: Any) -> UpdateRun:
 
 
 def after(run: UpdateRun, **seen: Any) -> UpdateRun | None:
-    found = steps.next_state(Updates(run=run), replace(WELL, **seen))
-    return None if found is None else found.run or found.finished_runs[-1]
+    following = steps.next_state(Updates(run=run), replace(WELL, **seen))
+    return None if following is None else following.run or following.finished_runs[-1]
 
 
 def told(outcome: Any, boot_id: str = "b", key: str = "r/7", **more: Any) -> dict[str, OrderResult]:
@@ -75,8 +77,8 @@ def told(outcome: Any, boot_id: str = "b", key: str = "r/7", **more: Any) -> dic
 
 
 def wished(run: UpdateRun | None, verb: Any, **seen: Any) -> Any:
-    wish = UpdateChange(serial=1, request="x", verb=verb, turns=(NodeUpdateTurn(node="n9"),) if run is None else ())
-    return requests.apply_request(Updates(run=run), wish, replace(WELL, **seen), "root")
+    request = UpdateChange(serial=1, request="x", verb=verb, turns=(NodeUpdateTurn(node="n9"),) if run is None else ())
+    return requests.apply_request(Updates(run=run), request, replace(WELL, **seen), "root")
 
 
 @pytest.mark.parametrize(
@@ -129,7 +131,7 @@ def test_a_node_that_is_out_comes_back_before_the_run_stops_for_another() -> Non
     )
 
 
-def test_a_word_of_another_order_or_of_the_old_boot_is_not_back() -> None:
+def test_a_report_for_another_order_or_from_the_old_boot_does_not_count_as_back() -> None:
     assert after(at(UpdateStep.INSTALLING), updater_results=told("done", key="r/6")) is None
     assert after(at(UpdateStep.INSTALLING), updater_results=told("done", has_rebooted=True)) is None
 
@@ -163,7 +165,7 @@ def test_a_window_over_midnight(minute: int, has_begun: bool, step: UpdateStep |
     assert (run and run.step) is step
 
 
-def test_it_is_held_when_the_services_were_watched() -> None:
+def test_the_run_is_held_after_the_services_were_watched() -> None:
     run, active = at(UpdateStep.WATCHING, options=UpdateOptions(pause_after_nodes=1)), {"n2": ("web",)}
     assert after(run, primitives_by_node=active, step_elapsed_s=29) is None
     held = after(run, primitives_by_node=active, step_elapsed_s=30)
@@ -180,7 +182,7 @@ def test_a_complete_node_is_better_than_none() -> None:
     assert freed is not None and (freed.step, freed.drained_node) == (UpdateStep.STOPPED, "")
 
 
-def test_a_wish_is_taken_or_refused_by_the_step_of_the_update() -> None:
+def test_a_request_is_accepted_or_refused_by_the_step_of_the_update() -> None:
     assert has_message(in_words(wished(at(UpdateStep.WAITING), "plan")), "update.another", by="root")
     assert "no node n9" in in_words(wished(None, "plan"))
     assert has_message(in_words(wished(at(UpdateStep.DRAINING), "resume")), "update.not-stopped")
@@ -203,7 +205,7 @@ def test_reboots_take_turns() -> None:
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
-def test_every_step_has_its_words(language: str) -> None:
+def test_every_step_has_a_message(language: str) -> None:
     assert len({in_words(format_status(at(step, stop_reasons=("why",))), language) for step in UpdateStep}) == len(
         UpdateStep
     )

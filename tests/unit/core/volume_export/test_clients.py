@@ -1,4 +1,4 @@
-"""Which clients may have gone on by another path while their requests waited."""
+"""Tests for which clients may have continued on another path while their requests were waiting."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ def test_a_lost_connection_counts_until_requests_have_flowed_without_it() -> Non
     assert not clients.poll({"a": 0}, 15 * SECOND, is_flowing=True)
 
 
-def test_silence_is_a_loss_and_a_word_ends_it() -> None:
+def test_silence_is_a_loss_and_a_message_ends_it() -> None:
     clients = ClientConnectionTracker(6 * SECOND)
     assert not clients.poll({"a": 5 * SECOND}, SECOND, is_flowing=False)
     assert clients.poll({"a": 6 * SECOND}, 2 * SECOND, is_flowing=False)
     assert not clients.poll({"a": 0}, 3 * SECOND, is_flowing=False)
 
 
-def test_after_a_standstill_what_flows_must_show_it_anew() -> None:
+def test_after_a_standstill_traffic_must_prove_the_connection_again() -> None:
     clients = ClientConnectionTracker(6 * SECOND)
     for now in range(1, 20):
         clients.poll({"a": 0}, now * SECOND, is_flowing=True)

@@ -1,4 +1,6 @@
-"""One front: the order of its steps in each takeover, and what it does when nobody goes on."""
+"""Tests for one front (a controller's export of a volume): the order of its steps in each takeover, and what it does
+when no controller takes over.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +28,7 @@ def test_the_first_promotion_opens_the_volume_before_the_clients_come() -> None:
     assert front.ask("monitor") == 8
 
 
-def test_a_controller_that_returns_is_the_remote_side() -> None:
+def test_a_controller_that_returns_takes_the_remote_role() -> None:
     front = Driven()
     assert front.ask("start", owner="n2") == 0
     assert front.steps == [
@@ -50,7 +52,7 @@ def test_giving_up_the_set_takes_the_lending_back_before_it_holds() -> None:
 
 
 def test_while_both_hold_the_former_owner_logs_in_at_the_next_one() -> None:
-    """So clients wait for the set alone."""
+    """This way, clients wait only for the storage set."""
     former, following = Driven(REAL), Driven(REMOTE)
     assert following.notify("pre", "demote", "n2", successor="n1") == 0 and following.steps == [
         "LoadTable wait",
@@ -88,7 +90,7 @@ def test_a_successor_that_does_not_get_the_set_takes_its_lending_back() -> None:
     assert front.steps == ["LoadTable wait", "LendVolume", "StopLending", "LoadTable remote"]
 
 
-def test_the_remote_side_holds_first_and_takes_over_without_closing_a_session() -> None:
+def test_the_remote_controller_holds_first_and_takes_over_without_closing_a_session() -> None:
     front = Driven(REMOTE)
     assert front.notify("pre", "demote", "n2") == 0
     assert front.front.state is ExportState.HELD
@@ -96,7 +98,7 @@ def test_the_remote_side_holds_first_and_takes_over_without_closing_a_session() 
     assert front.steps == ["LoadTable wait", "LoadTable real", "PreferPath", "LendVolume", "LogOutOfLender"]
 
 
-def test_the_owner_dies_and_what_waits_is_sent_to_the_volume_here() -> None:
+def test_when_the_owner_dies_waiting_requests_go_to_the_local_volume() -> None:
     front = Driven(REMOTE)
     front.fails["FindLender"] = "n2 does not answer"
     front.look(is_flowing=False)
@@ -105,7 +107,7 @@ def test_the_owner_dies_and_what_waits_is_sent_to_the_volume_here() -> None:
     assert front.steps == ["FindLender", "LoadTable real", "PreferPath", "LendVolume", "LogOutOfLender"]
 
 
-def test_a_hold_of_the_remote_side_that_comes_to_nothing_goes_back() -> None:
+def test_a_fruitless_hold_of_the_remote_controller_is_reverted() -> None:
     front = Driven(REMOTE)
     front.notify("pre", "demote", "n2")
     front.wait(3)
@@ -114,8 +116,8 @@ def test_a_hold_of_the_remote_side_that_comes_to_nothing_goes_back() -> None:
     assert front.front.state is ExportState.REMOTE
 
 
-def test_a_hold_goes_on_while_the_owner_is_silent() -> None:
-    """It is lost, and this one takes over; or it is heard again."""
+def test_a_hold_continues_while_the_owner_is_silent() -> None:
+    """Either the owner is lost and this controller takes over, or the owner is heard again."""
     front = Driven(REMOTE)
     front.fails["FindLender"] = "n2 does not answer"
     front.notify("pre", "demote", "n2")
@@ -151,7 +153,7 @@ def test_a_hold_ends_at_its_limit_where_the_volume_is_gone() -> None:
     assert front.steps[-3:] == ["CloseSessions", "LoadTable fail", "FindLender"]
 
 
-def test_what_a_lost_client_has_left_is_never_sent_on() -> None:
+def test_requests_left_by_a_lost_client_are_never_forwarded() -> None:
     front = Driven(REMOTE)
     front.notify("pre", "demote", "n2")
     front.client_lost = True
@@ -179,7 +181,7 @@ def test_a_node_that_stood_still_in_a_hold_does_not_go_back_to_the_volume() -> N
     assert front.steps.count("LoadTable real") == 1
 
 
-def test_what_came_while_the_remote_side_stood_still_is_not_sent_on() -> None:
+def test_requests_that_came_while_the_remote_controller_stood_still_are_not_forwarded() -> None:
     front = Driven(REMOTE)
     front.now += 9 * 10**9
     front.look()
@@ -189,7 +191,7 @@ def test_what_came_while_the_remote_side_stood_still_is_not_sent_on() -> None:
     assert front.steps[:2] == ["CloseSessions", "LoadTable fail"]
 
 
-def test_a_new_keeper_does_not_vouch_for_what_waits() -> None:
+def test_a_new_keeper_does_not_vouch_for_waiting_requests() -> None:
     held = Driven(REMOTE)
     held.notify("pre", "demote", "n2")
     front = Driven(held.front.kernel_state)
@@ -197,7 +199,7 @@ def test_a_new_keeper_does_not_vouch_for_what_waits() -> None:
     assert front.steps[:2] == ["CloseSessions", "LoadTable fail"]
 
 
-def test_a_new_keeper_fails_what_waits_if_the_sessions_were_closed_already() -> None:
+def test_a_new_keeper_fails_waiting_requests_if_the_sessions_were_closed_already() -> None:
     held = Driven(REMOTE)
     held.notify("pre", "demote", "n2")
     front = Driven(msgspec.structs.replace(held.front.kernel_state, is_open=False))
@@ -225,7 +227,7 @@ def test_the_journal_writes_back_with_two_copies_only() -> None:
         assert front.front.kernel_state.write_back is expected
 
 
-def test_a_failed_step_is_told_and_a_lost_way_is_only_a_warning() -> None:
+def test_a_failed_step_is_reported_and_a_lost_path_is_only_a_warning() -> None:
     front = Driven()
     front.fails = {"LoadTable real": "no volume lun in vmd11", "FindLender": "n2 does not answer"}
     front.ask("start")
@@ -240,7 +242,7 @@ def test_a_failed_step_is_told_and_a_lost_way_is_only_a_warning() -> None:
 
 
 def test_a_stop_is_given_several_attempts() -> None:
-    """If it fails, the controller is fenced."""
+    """If the stop fails, the controller is fenced."""
     front = Driven(REMOTE)
     front.fails["LogOutOfLender"] = "iscsiadm has not ended in 20 s"
     assert front.ask("stop") is None
@@ -269,7 +271,7 @@ def test_what_notifications_say() -> None:
     assert parse_notification({}) is None
 
 
-def test_a_volume_that_was_extended_is_put_anew_on_both_controllers() -> None:
+def test_an_extended_volume_is_reloaded_on_both_controllers() -> None:
     for facts, name in ((REAL, "LoadTable real"), (REMOTE, "LoadTable remote")):
         front = Driven(facts)
         front.tell(interface.VolumeResized())
@@ -278,7 +280,7 @@ def test_a_volume_that_was_extended_is_put_anew_on_both_controllers() -> None:
         assert front.steps == [name] * 2 and front.reports == []
 
 
-def test_a_session_in_which_no_disk_appears_is_made_anew() -> None:
+def test_a_session_in_which_no_disk_appears_is_recreated() -> None:
     front = Driven()
     front.fails["LoadTable remote"] = "no disk of it appears here"
     assert front.ask("start", owner="n2") == 0

@@ -1,4 +1,4 @@
-"""Each kind of arbiter that a node asks has a driver and stands in the docs."""
+"""Tests that each kind of arbiter that a node asks has a driver and is documented."""
 
 from __future__ import annotations
 

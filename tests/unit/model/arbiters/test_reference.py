@@ -1,4 +1,6 @@
-"""The reference addresses' options; what they see on a real network is tests/contract/test_reference.py."""
+"""Tests for the options of the reference-address arbiter. tests/contract/test_reference.py covers it on a real
+network.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +30,7 @@ from tests.unit.host.arbiters.surroundings import arbiter, look, surroundings
         ({"addresses": "10.0.0.1", "adresses": "x"}, "unknown option adresses"),
     ],
 )
-def test_options_that_cannot_be_used_are_one_sentence(tmp_path: Path, options: dict[str, str], sentence: str) -> None:
+def test_unusable_options_give_one_sentence(tmp_path: Path, options: dict[str, str], sentence: str) -> None:
     with pytest.raises(ValueError, match=sentence) as raised:
         open_driver(arbiter("reference", **options), surroundings(tmp_path))
     assert "\n" not in str(raised.value)
@@ -65,11 +67,11 @@ def test_enough_answers_are_clear_and_fewer_object(tmp_path: Path, monkeypatch: 
 
 def test_an_address_of_this_node_itself_never_counts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     faked(monkeypatch, {"10.0.0.1": 1, "10.0.0.2": None}, own="10.0.0.1")
-    told = answer(tmp_path, addresses="10.0.0.1,10.0.0.2")
-    assert told.verdict is Verdict.OBJECTS and "10.0.0.1 is this node's own and proves nothing" in told.detail
+    reply = answer(tmp_path, addresses="10.0.0.1,10.0.0.2")
+    assert reply.verdict is Verdict.OBJECTS and "10.0.0.1 is this node's own and proves nothing" in reply.detail
 
 
-def test_a_look_that_could_not_be_taken_is_silence(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_check_that_could_not_run_is_silence(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     faked(monkeypatch, ProbeError("no socket for ICMP"))
-    told = answer(tmp_path, addresses="10.0.0.1")
-    assert (told.verdict, told.detail) == (Verdict.SILENT, "no socket for ICMP")
+    reply = answer(tmp_path, addresses="10.0.0.1")
+    assert (reply.verdict, reply.detail) == (Verdict.SILENT, "no socket for ICMP")

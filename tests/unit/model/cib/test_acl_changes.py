@@ -1,4 +1,6 @@
-"""No change that access lists permit gives its author more than he had; what existed is judged before the change and after it."""
+"""Tests that no change permitted by ACLs gives its author more access. Existing elements are checked both before and
+after the change.
+"""
 
 from __future__ import annotations
 
@@ -20,8 +22,10 @@ ROLES = """<acl_role id="read"><acl_permission id="read-1" kind="read" xpath="/c
 
 
 def document(*permissions: str, resources: str = RESOURCES) -> Cib:
-    """`permissions`: of eve, who may read all but what is denied. Each: kind, then what it is for."""
-    split = (each.partition(" ") for each in permissions)
+    """Return a CIB in which eve may read everything that is not denied, and has `permissions`. Each is a kind followed
+    by its target.
+    """
+    split = (permission.partition(" ") for permission in permissions)
     own = "".join(f'<acl_permission id="own-{i}" kind="{kind}" {what}/>' for i, (kind, _, what) in enumerate(split))
     return Cib.parse(
         f"""<cib validate-with="pacemaker-3.9" crm_feature_set="3.20.1" epoch="1" num_updates="0" admin_epoch="0"><configuration>
@@ -33,7 +37,7 @@ def document(*permissions: str, resources: str = RESOURCES) -> Cib:
 
 
 def tried(cib: Cib, kind: str, xml: str, section: str | None = None, **more: str) -> int:
-    """The exit code; a refused change leaves the document as it was."""
+    """Apply a change as eve and return its exit code, checking that a refused change leaves the document unchanged."""
     before = cib.serialize()
     outcome = apply(
         cib, Operation(kind=kind, section=section, xml=xml.encode() or None, allow_create=True, user="eve", **more)
@@ -68,7 +72,7 @@ def test_nothing_is_renamed_into_what_may_be_written() -> None:
 
 
 def test_nothing_is_deleted_under_the_id_of_what_may_be_written() -> None:
-    """The ids change places first, then the one that is the writer's by name goes."""
+    """The ids are swapped first, and then the element that now has the writable id is deleted."""
     steps = (
         modified(f"{SET}/nvpair[@id='o-m']", "id", "o-x"),
         modified(f"{SET}/nvpair[@id='o-a']", "id", "o-m"),
@@ -86,19 +90,19 @@ def test_comments_are_elements_too() -> None:
 
 
 def test_a_grant_by_id_is_for_the_element_that_has_the_id() -> None:
-    """Else who may write one pair could make a resource of that id, and with it run any program."""
+    """Otherwise a user who may write one nvpair could create a resource with that id, and so run any program."""
     path = "/cib/configuration/resources/primitive[@id='web']/meta_attributes[@id='web-m']"
     gone = f"""<change operation="delete" path="{path}/nvpair[@id='web-t']"/>"""
     program = '<primitive id="web-t" class="ocf" provider="heartbeat" type="anything"/>'
     back = '<nvpair id="web-t" name="target-role" value="Stopped"/>'
-    made = '<change operation="create" path="{}" position="0">{}</change>'
+    creation = '<change operation="create" path="{}" position="0">{}</change>'
     cib = document('write reference="web-t"')
-    assert patched(cib, gone, made.format("/cib/configuration/resources", program)) == ExitCode.INSUFFICIENT_PRIV
-    assert patched(cib, gone, made.format(path, back)) == 0
+    assert patched(cib, gone, creation.format("/cib/configuration/resources", program)) == ExitCode.INSUFFICIENT_PRIV
+    assert patched(cib, gone, creation.format(path, back)) == 0
     assert etree.tostring(cib.find_id("web-t")).decode() == back
 
 
-def test_a_denied_attribute_is_not_written_by_making_its_element_anew() -> None:
+def test_a_denied_attribute_is_not_written_by_recreating_its_element() -> None:
     cib = document('write xpath="//resources"', 'deny object-type="nvpair" attribute="value"')
     other = '<nvpair id="web-q" name="passwd" value="known"/>'
     assert tried(cib, "modify", '<nvpair id="web-p" value="known"/>', "resources") == ExitCode.INSUFFICIENT_PRIV
@@ -121,29 +125,30 @@ LATER = '<rule id="free-r" score="0"><date_expression id="free-e" operation="gt"
         f'<cluster_property_set id="o">{LATER}</cluster_property_set>',
     ],
 )
-def test_who_may_write_options_does_not_switch_the_lists_off(xml: str) -> None:
+def test_a_user_who_may_write_options_cannot_disable_acls(xml: str) -> None:
     assert tried(document('write xpath="//crm_config"'), "modify", xml, "crm_config") == ExitCode.INSUFFICIENT_PRIV
     assert tried(document('write xpath="/cib"', 'deny xpath="//acls"'), "modify", xml, "crm_config") == 4
-    assert tried(document('write xpath="/cib"'), "modify", xml, "crm_config") == 0  # who may write the lists is free to
+    # A user who may write the ACLs is free to.
+    assert tried(document('write xpath="/cib"'), "modify", xml, "crm_config") == 0
 
 
-def test_other_options_stay_theirs() -> None:
+def test_other_options_stay_writable() -> None:
     cib = document('write xpath="//crm_config"')
     xml = '<cluster_property_set id="o"><nvpair id="o-n" name="batch-limit" value="3"/></cluster_property_set>'
     assert tried(cib, "modify", xml, "crm_config") == 0
 
 
-def test_who_may_write_one_role_gives_others_rights_but_not_himself() -> None:
+def test_a_user_who_may_write_one_role_can_give_rights_only_to_others() -> None:
     grant = '<acl_role id="{}"><acl_permission id="more" kind="write" xpath="//nodes"/></acl_role>'
     target = '<acl_target id="eve"><role id="guests"/></acl_target>'
     cib = document('write xpath="//acl_role"', "write xpath=\"//acl_target[@id='eve']\"")
     assert tried(cib, "modify", grant.format("own"), "acls") == ExitCode.INSUFFICIENT_PRIV
     assert tried(cib, "delete", '<acl_role id="own"/>', "acls") != 0  # it is referred to
     assert tried(cib, "modify", grant.format("guests"), "acls") == 0
-    assert tried(cib, "modify", target, "acls") == ExitCode.INSUFFICIENT_PRIV  # which writes nodes now
+    assert tried(cib, "modify", target, "acls") == ExitCode.INSUFFICIENT_PRIV  # that role may write nodes now
 
 
-def test_the_lists_are_not_replaced_with_what_is_around_them() -> None:
+def test_the_acls_are_not_replaced_along_with_their_parent() -> None:
     cib = document('write xpath="/cib/configuration"', "deny xpath=\"//acl_role[@id='own']\"")
     configuration = etree.tostring(cib.configuration).decode()
     more = configuration.replace('kind="deny"', 'kind="read"')
@@ -154,7 +159,7 @@ def test_the_lists_are_not_replaced_with_what_is_around_them() -> None:
     assert tried(cib, "erase", "", force=True) == ExitCode.INSUFFICIENT_PRIV  # type: ignore[arg-type]
 
 
-def test_what_an_xpath_looks_at_is_not_changed_to_get_at_more() -> None:
+def test_what_an_xpath_tests_cannot_be_changed_to_gain_access() -> None:
     cib = document(
         "write xpath=\"//primitive[@description='hers']\"", 'write object-type="primitive" attribute="description"'
     )
@@ -163,7 +168,7 @@ def test_what_an_xpath_looks_at_is_not_changed_to_get_at_more() -> None:
     assert tried(cib, "modify", '<primitive id="db" description="free"/>', "resources") == 0
 
 
-def test_an_ancestor_keeps_what_the_lists_know_it_by() -> None:
+def test_an_ancestor_keeps_what_the_acls_identify_it_by() -> None:
     cib = document(
         "write xpath=\"//primitive[@description='free']//nvpair\"",
         'write object-type="primitive" attribute="description"',
@@ -172,8 +177,8 @@ def test_an_ancestor_keeps_what_the_lists_know_it_by() -> None:
     assert tried(cib, "modify", '<primitive id="web" description="hers"/>', "resources") == 0
 
 
-def test_a_patch_set_between_two_documents_is_judged_as_well() -> None:
-    """As a shadow configuration is committed."""
+def test_a_patch_set_between_two_documents_is_checked_as_well() -> None:
+    """This is how a shadow CIB is committed."""
     cib = document(ONE_OPTION)
     shadow = cib.copy()
     assert (
@@ -210,11 +215,11 @@ OLD = """<cib validate-with="pacemaker-1.3" epoch="3" num_updates="2" admin_epoc
         '<write id="r" xpath="//resources"/><deny id="d" ref="web" attribute="type"/>',
     ],
 )
-def test_an_upgrade_of_the_schema_gives_nobody_more(rule: str) -> None:
+def test_a_schema_upgrade_gives_nobody_more_access(rule: str) -> None:
     cib = Cib.parse(OLD.format(OPTIONS, RESOURCES, rule).encode())
     before = acl.Permissions(cib, acl.permissions_of(cib, "eve"))
     elements = list(cib.section("resources").iter(etree.Element))  # type: ignore[union-attr]
-    places = [(each, name) for each in elements for name in (None, *map(str, each.attrib))]
+    places = [(element, name) for element in elements for name in (None, *map(str, element.attrib))]
     had = {place: (before.may_read(*place), before.may_write(*place)) for place in places}
     assert apply(cib, Operation(kind="upgrade", force=True)).rc == 0
     after = acl.Permissions(cib, acl.permissions_of(cib, "eve"))

@@ -1,4 +1,4 @@
-"""Access control that a date switches on: the time of the change decides, on every replica."""
+"""Tests for ACLs that a date rule enables: the time of the change decides, on every replica."""
 
 from __future__ import annotations
 

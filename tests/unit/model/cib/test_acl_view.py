@@ -1,4 +1,6 @@
-"""What a restricted user sees of a document, element by element, and that the document is whole again afterwards."""
+"""Tests for what a restricted user sees of a document, element by element, and that the document is intact
+afterwards.
+"""
 
 from __future__ import annotations
 
@@ -19,8 +21,8 @@ STATUS = '<status><node_state id="1" uname="n1"/><node_state uname="n2"/></statu
 
 
 def document(*rules: str) -> Cib:
-    """`rules`: of eve. Each: kind, then what it is for."""
-    split = (each.partition(" ") for each in rules)
+    """Return a CIB in which eve has the ACL `rules`. Each is a kind followed by its target."""
+    split = (rule.partition(" ") for rule in rules)
     own = "".join(f'<acl_permission id="own-{i}" kind="{kind}" {what}/>' for i, (kind, _, what) in enumerate(split))
     lists = f'<acls><acl_role id="own">{own}</acl_role><acl_target id="eve"><role id="own"/></acl_target></acls>'
     return Cib.parse(f"{HEAD}{OPTIONS}<nodes/>{RESOURCES}<constraints/>{lists}</configuration>{STATUS}</cib>".encode())
@@ -68,7 +70,7 @@ CASES: dict[tuple[str, ...], str | None] = {
 
 
 @pytest.mark.parametrize(("rules", "expected"), CASES.items())
-def test_a_user_sees_what_the_lists_grant(rules: tuple[str, ...], expected: str | None) -> None:
+def test_a_user_sees_what_the_acls_grant(rules: tuple[str, ...], expected: str | None) -> None:
     cib = document(*rules)
     before, elements = cib.serialize(), list(cib.root.iter())
     seen = acl.readable_copy(cib, "eve")
@@ -87,8 +89,8 @@ def test_the_document_is_whole_again_after_an_error_and_after_sections_were_miss
     assert cib.find_id("web") is not None
 
 
-def test_nothing_but_what_the_lists_speak_of_is_looked_at_one_by_one() -> None:
-    """Each attribute of each element took seconds, in which the manager did nothing else."""
+def test_only_elements_that_the_acls_name_are_visited_one_by_one() -> None:
+    """Visiting each attribute of each element would take seconds, during which the manager does nothing else."""
     attributes = " ".join(f'a{number}="{number}"' for number in range(20))
     operations = "".join(
         f'<lrm_resource id="r{n}"><lrm_rsc_op id="o{n}" {attributes}/></lrm_resource>' for n in range(10_000)

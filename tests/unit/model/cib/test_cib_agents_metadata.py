@@ -1,4 +1,4 @@
-"""Agents' metadata as values."""
+"""Tests for parsing the metadata of agents."""
 
 from __future__ import annotations
 
@@ -88,5 +88,5 @@ def test_bad_metadata_names_the_agent(data: bytes) -> None:
     assert caught.value.report.remedy
 
 
-def test_what_stands_before_the_xml_is_passed_over() -> None:
+def test_text_before_the_xml_is_skipped() -> None:
     assert parse_metadata(b"warning: old shell\n" + OCF_10).name == "Old"

@@ -1,4 +1,4 @@
-"""Operation digests against values that Pacemaker wrote into status sections."""
+"""Tests operation digests against values that Pacemaker wrote into status sections."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Parsing, sections, versions, the index and the digests."""
+"""Tests for the CIB document: parsing, sections, versions, the id index and the digests."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def test_bad_input_is_one_clear_error(data: bytes, code: str) -> None:
 
 
 def test_a_billion_laughs_cost_nothing() -> None:
-    """Refused by the parser's own bound or for its document type, whichever comes first."""
+    """The document is refused by the parser's own limit or for its document type, whichever comes first."""
     with pytest.raises(CibError) as caught:
         Cib.parse(LAUGHS)
     assert caught.value.report.code in ("cib-not-xml", "cib-doctype")
@@ -108,33 +108,33 @@ def test_versions_compare_by_admin_epoch_then_epoch() -> None:
 
 def test_find_id_prefers_the_configuration_and_follows_changes() -> None:
     cib = Cib.parse(RICH)
-    found = cib.find_id("w1")
-    assert found is not None and found.tag == "primitive"
+    element = cib.find_id("w1")
+    assert element is not None and element.tag == "primitive"
     state = cib.find_id("status-1")
     assert state is not None and state.tag == "instance_attributes"
     assert cib.find_id("nothing") is None
     edit = Edit(cib)
-    edit.remove(found)
+    edit.remove(element)
     left = cib.find_id("w1")
     assert left is not None and left.tag != "primitive"
     edit.undo()
-    assert cib.find_id("w1") is found
+    assert cib.find_id("w1") is element
 
 
 def test_find_id_survives_changes_behind_its_back() -> None:
     cib = Cib.parse(RICH)
     cib.ids()
-    found = cib.find_id("fence")
-    assert found is not None
-    found.set("id", "other")
-    assert cib.find_id("other") is found
+    element = cib.find_id("fence")
+    assert element is not None
+    element.set("id", "other")
+    assert cib.find_id("other") is element
     left = cib.find_id("fence")
     assert left is None or left.tag == "resource_ref"
     cib.invalidate_caches()
-    assert list(cib.ids()["other"]) == [found]
+    assert list(cib.ids()["other"]) == [element]
 
 
-def test_copies_are_apart() -> None:
+def test_copies_are_independent() -> None:
     cib = Cib.parse(RICH)
     other = cib.copy()
     other.root.set("epoch", "99")
@@ -147,10 +147,10 @@ def test_config_digest_is_kept_until_the_configuration_changes() -> None:
     first = cib.config_digest()
     Edit(cib).set(cib.status[0], "crmd", "offline")
     assert cib.config_digest() == first
-    found = cib.find_id("w1")
-    assert found is not None
+    element = cib.find_id("w1")
+    assert element is not None
     edit = Edit(cib)
-    edit.set(found, "description", "d")
+    edit.set(element, "description", "d")
     assert cib.config_digest() != first
     edit.undo()
     assert cib.config_digest() == first
@@ -172,8 +172,8 @@ def test_digests_as_cibadmin_prints_them() -> None:
 
 
 @pytest.mark.parametrize("who", ["", ' crm-debug-origin="x"', ' cib-last-written="x"', ' update-user="b"'])
-def test_who_wrote_an_element_is_not_in_the_digest_of_a_patch(who: str) -> None:
-    """As cibadmin --md5-sum-versioned prints it for each of them."""
+def test_the_writer_of_an_element_is_not_in_the_digest_of_a_patch(who: str) -> None:
+    """The expected digest is what `cibadmin --md5-sum-versioned` prints for each of them."""
     text = '<cib crm_feature_set="3.16.1" epoch="1" num_updates="0" admin_epoch="0"><status><node_state id="1"{}/></status></cib>'
     assert document_digest(etree.fromstring(text.format(who))) == "c08237f2cff0e9c80b5d61e1e7d53490"
 
@@ -199,7 +199,7 @@ def test_large_documents_parse() -> None:
     assert Cib.parse(data).find_id("r29999") is not None
 
 
-def test_no_two_documents_have_the_same_key_for_what_is_derived_from_them() -> None:
-    """A document that takes another's place in memory, too, as the second snapshot after the one that was read."""
+def test_no_two_documents_have_the_same_cache_key() -> None:
+    """This includes a document that reuses the memory address of another, as a later snapshot may."""
     keys = {Cib.empty(feature_set="3.16.1", cluster_name="c").configuration_changes for _ in range(20)}
     assert len(keys) == 20

@@ -1,4 +1,6 @@
-"""A change takes as long as it is large, in whichever way it is large: every node applies it, and does nothing else meanwhile."""
+"""Tests that the cost of a change is linear in its size, in every dimension. Every node applies it, and does nothing
+else meanwhile.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +14,7 @@ from quorate.model.cib import Cib, Operation, apply, apply_patchset, validate
 from quorate.model.cib.document import attributes_of
 from tests.counting import calls, growth
 
-LINEAR = 5.5  # times the work for four times as much; with the square it would be near 16
+LINEAR = 5.5  # work factor for four times the size; quadratic growth would be near 16
 
 
 def document(count: int) -> Cib:
@@ -25,9 +27,9 @@ def document(count: int) -> Cib:
         f'<cib epoch="1" num_updates="0" admin_epoch="0" validate-with="pacemaker-3.9"><configuration><crm_config/><nodes/>'
         f"<resources>{resources}</resources><constraints/></configuration><status/></cib>"
     )
-    made = Cib.parse(text.encode())
-    made.ids()
-    return made
+    parsed = Cib.parse(text.encode())
+    parsed.ids()
+    return parsed
 
 
 def a_patch(*changes: str) -> Operation:
@@ -58,7 +60,7 @@ def one_section_many_times(count: int) -> Operation:
 
 
 def alike_in_pairs(count: int) -> Operation:
-    """Siblings that cannot be told apart, in the status, where anything may stand."""
+    """Return a change with pairs of indistinguishable siblings in the status, which may contain anything."""
     pairs = "".join(f'<x id="{n}"/><x id="{n}"/>' for n in range(count))
     return Operation(kind="replace", section="status", xml=f"<status>{pairs}</status>".encode())
 
@@ -90,7 +92,7 @@ def test_the_work_grows_with_the_change(name: str) -> None:
 
 
 class Watched(etree.ElementBase):
-    """An element that counts what makes libxml2 go through all siblings, or through all attributes for each of them."""
+    """An element that counts the calls that make libxml2 scan all siblings, or all attributes for each attribute."""
 
     searches = 0
 
@@ -128,11 +130,13 @@ def test_a_search_through_all_siblings_is_not_done_for_each_path() -> None:
     )
     assert apply_patchset(cib, a_patch(*changes).xml or b"").rc == 0
     assert Watched.searches <= 8
-    assert [each.get("description") for each in cib.configuration.iter("primitive")] == [str(n) for n in range(40)]
+    assert [primitive.get("description") for primitive in cib.configuration.iter("primitive")] == [
+        str(n) for n in range(40)
+    ]
 
 
 def test_attributes_are_not_looked_up_one_by_one_where_there_are_thousands() -> None:
-    """lxml's `items` does so: 100,000 take more than half a minute."""
+    """lxml's `items` does that, and takes more than half a minute for 100,000 attributes."""
     pairs = " ".join(f'a{n}="{n}&lt;"' for n in range(3000))
     text = f'<x xmlns:o="urn:o" o:id="1" {pairs}/>'.encode()
     parser = etree.XMLParser()
@@ -140,7 +144,7 @@ def test_attributes_are_not_looked_up_one_by_one_where_there_are_thousands() -> 
     assert attributes_of(etree.fromstring(text, parser)) == etree.fromstring(text).attrib.items()
 
 
-def test_complaints_about_one_element_end() -> None:
+def test_complaints_about_one_element_are_bounded() -> None:
     cib = document(1)
     first = next(cib.configuration.iter("primitive"))
     for number in range(1000):
@@ -151,7 +155,7 @@ def test_complaints_about_one_element_end() -> None:
 
 @pytest.mark.parametrize("places", [(1, 0), (0, 0, 0), (5, 2)])
 def test_an_element_that_a_patch_moves_twice_counts_as_moved(places: tuple[int, ...]) -> None:
-    """So it is in every release, and all nodes must come to the same version."""
+    """Every release behaves this way, and all nodes must arrive at the same version."""
     cib = document(1)
     moves = [f'<change operation="move" path="{path(0)}" position="{place}"/>' for place in places]
     outcome = apply(cib, a_patch(*moves))

@@ -1,4 +1,4 @@
-"""Name-value pairs with the ids that crm_attribute and crm_resource generate."""
+"""Tests for name-value pairs with the ids that crm_attribute and crm_resource generate."""
 
 from __future__ import annotations
 
@@ -53,8 +53,8 @@ def test_a_pair_stays_where_it_is() -> None:
     cib = Cib.parse(TEXT)
     apply(cib, set_pair(cib, cluster_options_location(), "a", "1", set_id="mine", pair_id="odd"))
     apply(cib, set_pair(cib, cluster_options_location(), "a", "2"))
-    found = cib.find_id("odd")
-    assert found is not None and found.get("value") == "2"
+    element = cib.find_id("odd")
+    assert element is not None and element.get("value") == "2"
     assert values_at(cib, cluster_options_location()) == {"a": "2"}
 
 
@@ -81,9 +81,9 @@ def test_the_bootstrap_set_and_then_the_score_decide() -> None:
     assert section is not None
     for set_id, rank, limit in (("low", "1", "1"), ("high", "2", "2"), ("cib-bootstrap-options", "0", "3")):
         apply(cib, set_pair(cib, cluster_options_location(), "batch-limit", limit, set_id=set_id))
-        found = cib.find_id(set_id)
-        assert found is not None
-        found.set("score", rank)
+        element = cib.find_id(set_id)
+        assert element is not None
+        element.set("score", rank)
     cib.invalidate_caches()
     assert options_at(cib, 0).batch_limit == 3
     section.remove(section[2])

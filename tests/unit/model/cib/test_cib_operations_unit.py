@@ -1,4 +1,6 @@
-"""What the recorded runs of cibadmin do not show: stamps, messages, sections made, access, damaged input."""
+"""Tests for what the recorded runs of cibadmin do not cover: update stamps, messages, created sections, ACLs and
+damaged input.
+"""
 
 from __future__ import annotations
 
@@ -48,7 +50,7 @@ def test_stamps_go_with_configuration_changes_only() -> None:
     ]
 
 
-def test_a_missing_section_is_made() -> None:
+def test_a_missing_section_is_created() -> None:
     document = Cib.empty("3.20.1")
     apply(
         document,
@@ -98,7 +100,7 @@ def test_schema_refusals_name_element_line_and_remedy() -> None:
     assert outcome.reports[0].remedy == say("configuration.must-be", name="score", kind=say("configuration.a-score"))
 
 
-def test_a_new_element_may_not_take_an_id_that_stands_further_down() -> None:
+def test_a_new_element_may_not_take_an_id_that_is_used_further_down() -> None:
     document = rich()
     taken = next(pair for pair in document.root.iterfind("configuration/resources//nvpair")).get("id")
     xml = f'<cluster_property_set id="new"><nvpair id="{taken}" name="a" value="b"/></cluster_property_set>'.encode()
@@ -119,9 +121,9 @@ def test_a_replacement_without_status_keeps_it() -> None:
     new.root.remove(new.status)
     new.root.attrib.pop("validate-with")
     new.root.set("epoch", "9")
-    found = new.find_id("w1")
-    assert found is not None
-    found.set("description", "d")
+    element = new.find_id("w1")
+    assert element is not None
+    element.set("description", "d")
     outcome = apply(document, Operation(kind="replace", xml=new.serialize()))
     assert outcome.rc == 0 and document.version.epoch == 10
     assert len(document.status) == 1 and document.root.get("validate-with") == "pacemaker-3.9"
@@ -233,7 +235,7 @@ def test_access_is_free_for_root_or_when_not_enabled() -> None:
     assert not acl.is_restricted(restricted(), None)
 
 
-def test_a_user_reads_only_what_the_access_lists_allow() -> None:
+def test_a_user_reads_only_what_the_acls_allow() -> None:
     document = restricted()
     assert acl.readable_copy(document, "bob") is None
     for user, groups in (("ann", ()), ("bob", ("staff",))):
@@ -253,7 +255,7 @@ def test_a_user_reads_only_what_the_access_lists_allow() -> None:
         (b'<nvpair id="w1-i-port" value="81"/>', False),
     ],
 )
-def test_a_user_writes_only_what_the_access_lists_allow(xml: bytes, allowed: bool) -> None:
+def test_a_user_writes_only_what_the_acls_allow(xml: bytes, allowed: bool) -> None:
     document = restricted()
     operation = Operation(kind="modify", xml=xml)
     reports = permission_errors(document, "ann", operation)
@@ -278,18 +280,18 @@ LIMITED = b"""<cib validate-with="pacemaker-3.9" crm_feature_set="3.20.1" epoch=
     [
         ("eve", "", '<nvpair id="p" name="target-role" value="Stopped"/>', True),
         ("eve", "", '<nvpair id="p" name="is-managed" value="false"/>', False),
-        ("eve", "", "", False),  # nothing that may be written is in it
+        ("eve", "", "", False),  # it contains nothing that may be written
         ("eve", 'score="5"', '<nvpair id="p" name="target-role" value="Stopped"/>', False),
         ("dan", "", '<nvpair id="p" name="target-role" value="Stopped"/>', False),
     ],
 )
-def test_who_may_write_a_value_may_make_its_set(user: str, attributes: str, inner: str, allowed: bool) -> None:
+def test_a_user_who_may_write_a_value_may_create_its_set(user: str, attributes: str, inner: str, allowed: bool) -> None:
     xml = f'<primitive id="web"><meta_attributes id="m" {attributes}>{inner}</meta_attributes></primitive>'
     outcome = apply(Cib.parse(LIMITED), Operation(kind="modify", section="resources", xml=xml.encode(), user=user))
     assert outcome.rc == (ExitCode.OK if allowed else ExitCode.INSUFFICIENT_PRIV), outcome.message
 
 
-def test_nobody_grants_himself_access() -> None:
+def test_users_cannot_grant_themselves_access() -> None:
     document = restricted()
     for operation in (
         Operation(
@@ -310,8 +312,8 @@ def test_nobody_grants_himself_access() -> None:
         assert outcome.reports[0].code == acl.CODE
 
 
-def test_delete_all_of_the_status_empties_it_and_ends() -> None:
-    """The element itself stays: it must not be found again and again."""
+def test_delete_all_of_the_status_empties_it_and_terminates() -> None:
+    """The element itself stays, so it must not be matched again and again."""
     cib = Cib.empty(feature_set="3.16.1", cluster_name="c")
     assert (
         apply(
@@ -343,7 +345,9 @@ def test_no_deletion_takes_away_the_configuration_or_names_a_section_within_itse
 
 
 def test_a_patch_set_is_in_the_order_of_the_document() -> None:
-    """What is removed comes first; a move is told after what changed inside. As `crm_diff` of Pacemaker has it."""
+    """Deletions come first, and a move comes after the changes inside the moved element, as in Pacemaker's
+    `crm_diff`.
+    """
     old = (
         '<cib epoch="1"><configuration><nodes><node id="1"/><node id="2"/><node id="3"><x id="x"/></node></nodes>'
         "<tags/></configuration></cib>"
@@ -367,7 +371,7 @@ def test_a_patch_set_is_in_the_order_of_the_document() -> None:
 
 
 def tags(name: str, count: int) -> bytes:
-    """All of the resource `a`."""
+    """Return `count` tags that all refer to the resource `a`."""
     return (
         "<tags>" + "".join(f'<tag id="{name}{n}"><obj_ref id="a"/></tag>' for n in range(count)) + "</tags>"
     ).encode()
@@ -384,7 +388,7 @@ def tags(name: str, count: int) -> bytes:
     ids=["at once", "one by one", "for another", "for as many others"],
 )
 def test_many_elements_may_name_the_same_resource(operation: Operation) -> None:
-    """All managers remove them at the same moment, and would count as hanging if it took time in proportion to the square of the number."""
+    """All managers remove them at the same moment, and would count as hung if that took quadratic time."""
     document = Cib.parse(b"<cib><configuration>" + tags("old", 30_000) + b"</configuration><status/></cib>")
     document.ids()
     assert apply(document, operation, validate=False).rc == 0

@@ -1,4 +1,6 @@
-"""Options: each declared once, typed, found by every name; reports and exit codes."""
+"""Tests that each option is declared once, is typed, and is found by all its names. Also covers reports and
+exit codes.
+"""
 
 from __future__ import annotations
 
@@ -49,13 +51,13 @@ def test_names_are_unique_and_defaults_are_valid(table: tuple[options.Option, ..
 
 def test_options_are_read_as_values_of_their_type() -> None:
     cib = with_options(stonith_enabled="no", dc_deadtime="2min", batch_limit="7", no_quorum_policy="Suicide")
-    found = options_at(cib, 0)
-    assert (found.stonith_enabled, found.dc_deadtime_ms, found.batch_limit) == (False, 120_000, 7)
-    assert (found.no_quorum_policy, found.effective_no_quorum_policy) == (
+    options = options_at(cib, 0)
+    assert (options.stonith_enabled, options.dc_deadtime_ms, options.batch_limit) == (False, 120_000, 7)
+    assert (options.no_quorum_policy, options.effective_no_quorum_policy) == (
         "fence",
         "stop",
     )  # without fencing nobody can be fenced
-    assert (found.symmetric_cluster, found.node_health_red, found.cluster_name) == (True, -1_000_000, None)
+    assert (options.symmetric_cluster, options.node_health_red, options.cluster_name) == (True, -1_000_000, None)
 
 
 def test_newer_names_win_and_older_ones_count_last() -> None:
@@ -121,10 +123,10 @@ def test_exit_codes_as_crm_error_lists_them() -> None:
         assert EXIT_DESCRIPTIONS[int(number)] == text.strip()
 
 
-def test_what_another_set_hides_at_all_times_is_not_complained_of() -> None:
+def test_a_value_that_another_set_always_hides_gives_no_complaint() -> None:
     rule = '<rule id="r" score="0"><date_expression id="e" operation="lt" end="2020-01-01"/></rule>'
     sets = {"cib-bootstrap-options": "true", "lower": "ture"}
-    for extra, found in (("", 0), (rule, 1)):
+    for extra, expected in (("", 0), (rule, 1)):
         cib = Cib.empty()
         for name, value in sets.items():
             inside = extra if name == "cib-bootstrap-options" else ""
@@ -132,4 +134,4 @@ def test_what_another_set_hides_at_all_times_is_not_complained_of() -> None:
             cib.configuration[0].append(
                 etree.fromstring(f'<cluster_property_set id="{name}">{inside}{pair}</cluster_property_set>')
             )
-        assert len(check_cluster_options(cib.root)) == found
+        assert len(check_cluster_options(cib.root)) == expected

@@ -1,4 +1,4 @@
-"""Upgrading old documents."""
+"""Tests for upgrading old CIB documents."""
 
 from __future__ import annotations
 

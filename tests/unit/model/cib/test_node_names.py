@@ -1,4 +1,4 @@
-"""A node's name in the configuration: where it stands, and a new one."""
+"""Tests for where a node's name appears in the configuration, and for renaming a node."""
 
 from quorate.model.cib import Cib
 from quorate.model.cib.node_names import NodeReference, node_references, rename_node

@@ -1,4 +1,4 @@
-"""Patch sets between documents whose comments and elements changed their places."""
+"""Tests for patch sets between documents whose comments and elements were reordered."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def test_every_order_can_be_reached_and_no_comment_is_moved(every_place: bool) -
         assert replica.serialize() == wanted.serialize(), (old, new, changes)
 
 
-def test_a_comment_stays_with_the_element_that_it_stands_before() -> None:
+def test_a_comment_stays_with_the_element_that_it_precedes() -> None:
     changes = etree.fromstring(
         create_patchset(document((PARTS[0], PARTS[2])), document((PARTS[3], PARTS[0], PARTS[2])))
     )
@@ -43,15 +43,15 @@ def test_a_comment_stays_with_the_element_that_it_stands_before() -> None:
 
 def test_a_comment_stays_at_its_place_though_the_elements_after_it_change_theirs() -> None:
     old, new = document((PARTS[0], PARTS[2], PARTS[3])), document((PARTS[0], PARTS[3], PARTS[2]))
-    told = [
+    listed = [
         (change.get("operation"), change.get("position"))
         for change in etree.fromstring(create_patchset(old, new)).iter("change")
     ]
-    assert told == [("move", "1")]
+    assert listed == [("move", "1")]
 
 
-def test_crm_diff_tells_all_that_changed_their_place_and_the_patch_can_be_applied() -> None:
-    """As Pacemaker 3.0.0 writes it: both of two elements, and attributes that kept their value."""
+def test_crm_diff_reports_all_moved_elements_and_the_patch_can_be_applied() -> None:
+    """As in Pacemaker 3.0.0, the patch lists both swapped elements, and reordered attributes that kept their value."""
     old = document(("<!--x-->", '<node id="1" type="member" uname="a"/>', '<node id="2"/>'))
     new = document(("<!--x-->", '<node id="2"/>', '<node id="1" uname="a" type="member"/>'))
     call, out, _ = capturing_invocation("crm_diff", "-O", old.serialize().decode(), "-N", new.serialize().decode())
@@ -86,10 +86,10 @@ def test_crm_diff_gives_the_result_no_version_that_the_changes_do_not_name() -> 
     assert (result.get("epoch"), len(result.findall(".//node"))) == ("1", 1)
 
 
-def test_what_is_removed_is_told_in_the_order_of_the_document() -> None:
+def test_removals_are_listed_in_document_order() -> None:
     changes = etree.fromstring(create_patchset(document(PARTS), document(())))
-    told = [(change.get("path").rpartition("/")[2], change.get("position")) for change in changes.iter("change")]
-    assert told == [
+    listed = [(change.get("path").rpartition("/")[2], change.get("position")) for change in changes.iter("change")]
+    assert listed == [
         ("comment", "0"),
         ("comment", "0"),
         ("node[@id='1']", None),
@@ -98,7 +98,7 @@ def test_what_is_removed_is_told_in_the_order_of_the_document() -> None:
     ]
 
 
-def test_who_may_write_may_take_comments_away_with_the_elements_between_them() -> None:
+def test_a_user_who_may_write_may_remove_comments_with_the_elements_between_them() -> None:
     acls = (
         '<acls><acl_role id="r"><acl_permission id="p" kind="write" xpath="//nodes"/></acl_role>'
         '<acl_target id="ann"><role id="r"/></acl_target></acls>'
@@ -117,7 +117,7 @@ def test_who_may_write_may_take_comments_away_with_the_elements_between_them() -
 
 
 @pytest.mark.parametrize(("option", "code", "epoch"), [((), 0, "7"), (("--cib",), 103, None)])
-def test_crm_diff_looks_at_versions_only_when_told_to(option: tuple[str, ...], code: int, epoch: str | None) -> None:
+def test_crm_diff_compares_versions_only_when_told_to(option: tuple[str, ...], code: int, epoch: str | None) -> None:
     changes = create_patchset(document(PARTS[2:4]), document(PARTS[2:5])).decode()
     call, out, err = capturing_invocation(
         "crm_diff", "-O", document(PARTS[2:4], epoch=7).serialize().decode(), "-p", "-", *option, stdin=changes.encode()

@@ -1,4 +1,4 @@
-"""Every constant regular expression of the package compiles, and stands for the compiled one."""
+"""Tests that every constant regular expression of the package compiles, and behaves like the compiled pattern."""
 
 from __future__ import annotations
 
@@ -14,18 +14,18 @@ from quorate.model.patterns import lazy_pattern
 
 
 def test_every_constant_pattern_compiles() -> None:
-    found = 0
+    count = 0
     for module in pkgutil.walk_packages(quorate.__path__, "quorate."):
         if module.name.endswith("__main__"):
             continue
         for name, value in vars(importlib.import_module(module.name)).items():
             if isinstance(value, patterns._LazyPattern):
-                found += 1
+                count += 1
                 assert re.compile(value.pattern, value._flags), (module.name, name)
-    assert found > 50
+    assert count > 50
 
 
-def test_it_does_what_the_compiled_one_does() -> None:
+def test_a_constant_pattern_behaves_like_the_compiled_one() -> None:
     lazy, real = lazy_pattern(r"(a+)(b?)", re.IGNORECASE), re.compile(r"(a+)(b?)", re.IGNORECASE)
     for text in ("AAb", "xab", ""):
         for method in ("match", "fullmatch", "search"):

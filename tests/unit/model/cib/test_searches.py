@@ -1,4 +1,6 @@
-"""model/cib/paths: which searches are quick, that they find what XPath finds, and how a change names what was found."""
+"""Tests for `model/cib/paths`: which searches are quick, that they match XPath, and how a change names what was
+found.
+"""
 
 from __future__ import annotations
 
@@ -47,8 +49,8 @@ SLOW = [
 
 def found(cib: Cib, search: str) -> list[Element]:
     result = []
-    for each in etree.XPath(search)(cib.root):
-        result.append(each if isinstance(each, etree._Element) else each.getparent())
+    for match in etree.XPath(search)(cib.root):
+        result.append(match if isinstance(match, etree._Element) else match.getparent())
     return result
 
 
@@ -73,12 +75,12 @@ def test_whatever_is_quick_finds_the_same(path: str, end: str) -> None:
 
 
 @pytest.mark.parametrize("search", SLOW)
-def test_all_others_are_left_to_who_asks(search: str) -> None:
+def test_all_other_searches_are_left_to_the_client(search: str) -> None:
     assert not paths.is_quick_search(search) and paths.quick_search(Cib.parse(CIB).root, search) is None
 
 
-def test_what_grew_with_the_square_of_the_document_does_not_any_more() -> None:
-    """An agent asks this of a running cluster (`rabbitmq-cluster`)."""
+def test_a_descendant_search_is_not_quadratic_in_the_document_size() -> None:
+    """The agent `rabbitmq-cluster` runs this search on a live cluster."""
     operations = "".join(f'<lrm_resource id="r{n}"><lrm_rsc_op id="o{n}"/></lrm_resource>' for n in range(20_000))
     cib = Cib.parse(
         f'<cib><configuration/><status><node_state id="1" crmd="online">{operations}</node_state></status></cib>'.encode()
@@ -102,10 +104,10 @@ def test_a_change_names_what_was_found_by_ids_and_by_what_was_asked() -> None:
 @pytest.mark.parametrize(
     "search", ["//primitive", "//*[@id]", "//comment()", "//rule | //lrm_resource", "//expression"]
 )
-def test_deletions_take_away_what_was_found(search: str) -> None:
+def test_deletions_remove_what_was_found(search: str) -> None:
     ours, theirs = Cib.parse(CIB), Cib.parse(CIB)
     deletions = paths.deletion_patch(paths.affected_matches("delete-all", found(ours, search)), search)
-    assert all(paths.is_absolute_path(each.get("path", "")) for each in etree.fromstring(deletions))
+    assert all(paths.is_absolute_path(deletion.get("path", "")) for deletion in etree.fromstring(deletions))
     assert apply(ours, Operation(kind="patch", xml=deletions), validate=False).rc == 0
     assert apply(theirs, Operation(kind="delete-all", xpath=search), validate=False).rc == 0
     assert etree.tostring(ours.root) == etree.tostring(theirs.root)

@@ -1,4 +1,4 @@
-"""The key file's format: accepted, damaged, not private, not ours."""
+"""Tests for the key file: its format, damaged files, and wrong permissions or owners."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ KEY = AuthKey(epoch=3, secret=bytes(range(32)))
 TEXT = format_key_file([KEY])
 
 
-def test_what_is_written_is_read() -> None:
+def test_keys_survive_a_round_trip() -> None:
     assert parse_key_file(TEXT, "authkey") == (KEY,)
 
 

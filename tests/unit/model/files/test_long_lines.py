@@ -1,4 +1,4 @@
-"""The search for the lines of keys, on lines that would keep a backtracking pattern busy for hours."""
+"""Tests the search for the lines of keys on input that would keep a backtracking pattern busy for hours."""
 
 from quorate.model.files.problems import key_line_numbers
 

@@ -1,4 +1,6 @@
-"""Each place where a pattern of a user is looked for: one that keeps a backtracking engine busy for ever costs nothing."""
+"""Tests each place that matches a user's pattern: one that would keep a backtracking engine busy forever costs
+nothing.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +18,7 @@ NAME = "a" * 60 + "-b"
 
 
 def with_patterns(constraints: str, node: str = "n1") -> Cib:
-    """One node and one resource, and two fencing levels that choose their targets by a pattern."""
+    """Return a CIB with one node, one resource, and two fencing levels that choose their targets by a pattern."""
     levels = (
         f'<fencing-topology><fencing-level id="f" target-pattern="{COSTLY}" index="1" devices="d"/>'
         '<fencing-level id="g" target-pattern="^N[1-9]$" index="2" devices="e"/></fencing-topology>'
@@ -32,14 +34,16 @@ def with_patterns(constraints: str, node: str = "n1") -> Cib:
     )
 
 
-def test_in_a_location_constraint() -> None:
-    found = with_patterns(f'<rsc_location id="l" rsc-pattern="!{COSTLY}" node="n1" score="5"/>')
-    ws = schedule(found.root, 0).working_set
+def test_a_costly_pattern_in_a_location_constraint() -> None:
+    document = with_patterns(f'<rsc_location id="l" rsc-pattern="!{COSTLY}" node="n1" score="5"/>')
+    ws = schedule(document.root, 0).working_set
     assert ws is not None and [location.scores for location in ws.locations] == [{0: 5}]
-    assert [rsc.id for rsc in constrained_resources(ws, found.configuration.find("constraints/rsc_location"))] == [NAME]
+    assert [rsc.id for rsc in constrained_resources(ws, document.configuration.find("constraints/rsc_location"))] == [
+        NAME
+    ]
 
 
-def test_what_it_found_is_part_of_an_attributes_name() -> None:
+def test_a_submatch_becomes_part_of_an_attribute_name() -> None:
     rule = '<rule id="r" score-attribute="weight-%1"><expression id="e" attribute="weight-%1" operation="eq" value="7"/></rule>'
     ws = schedule(
         with_patterns(f'<rsc_location id="l" rsc-pattern="-([a-z])$">{rule}</rsc_location>').root, 0
@@ -47,25 +51,25 @@ def test_what_it_found_is_part_of_an_attributes_name() -> None:
     assert ws is not None and [location.scores for location in ws.locations] == [{0: 7}]
 
 
-def test_what_is_no_pattern_is_said_and_passed_over() -> None:
-    found = with_patterns('<rsc_location id="l" rsc-pattern="(a" node="n1" score="5"/>')
-    ws = unpack(found.root, 0)
+def test_an_invalid_pattern_is_reported_and_skipped() -> None:
+    document = with_patterns('<rsc_location id="l" rsc-pattern="(a" node="n1" score="5"/>')
+    ws = unpack(document.root, 0)
     assert constrained_resources(ws, etree.fromstring('<rsc_location id="l" rsc-pattern="(a"/>')) == []
     assert "'(a' is not a pattern (character 1: this ( is not closed)" in " ".join(
-        m.text for m in schedule(found.root, 0).messages
+        m.text for m in schedule(document.root, 0).messages
     )
 
 
-def test_in_a_fencing_level() -> None:
+def test_a_costly_pattern_in_a_fencing_level() -> None:
     assert fencing_levels(with_patterns("", NAME), NAME, {}) == ()
-    assert fencing_levels(with_patterns(""), "n1", {}) == (("e",),)  # whatever the case, as in Pacemaker
+    assert fencing_levels(with_patterns(""), "n1", {}) == (("e",),)  # case-insensitive, as in Pacemaker
 
 
-def test_in_the_names_of_attributes() -> None:
-    found = with_patterns("")
-    status.set_attribute(found, "n1", NAME, "1")
-    assert not status.delete_attributes(found, "n1", COSTLY)
-    assert status.delete_attributes(found, "n1", "^a+-b$")
+def test_a_costly_pattern_for_attribute_names() -> None:
+    document = with_patterns("")
+    status.set_attribute(document, "n1", NAME, "1")
+    assert not status.delete_attributes(document, "n1", COSTLY)
+    assert status.delete_attributes(document, "n1", "^a+-b$")
     assert not AttributeSelection(section="nodes", pattern=COSTLY).matches(NAME)
     assert AttributeSelection(section="nodes", pattern="a+").matches(NAME) and not AttributeSelection(
         section="nodes", pattern="-b"

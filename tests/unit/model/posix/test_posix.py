@@ -1,4 +1,6 @@
-"""model/posix: what a pattern finds, what its groups hold, what is refused, and that no pattern takes long."""
+"""Tests for `model/posix`: what a pattern matches, what its groups hold, what is refused, and that no pattern takes
+long.
+"""
 
 from __future__ import annotations
 
@@ -128,14 +130,14 @@ names = st.text("ab-", max_size=8)
 
 @settings(max_examples=200, deadline=None)
 @given(st.sampled_from(["", "^"]), trees, st.sampled_from(["", "$"]), names)
-def test_it_finds_what_re_finds(begin: str, tree: str, end: str, name: str) -> None:
+def test_a_pattern_matches_what_re_matches(begin: str, tree: str, end: str, name: str) -> None:
     pattern = begin + tree + end
     assert (compile_pattern(pattern).search(name) is None) == (re.search(pattern, name) is None)
 
 
 @settings(max_examples=100, deadline=None)
 @given(trees, names)
-def test_it_takes_the_longest_of_what_begins_first(tree: str, name: str) -> None:
+def test_the_leftmost_longest_match_wins(tree: str, name: str) -> None:
     spans = [(i, j) for i in range(len(name) + 1) for j in range(len(name), i - 1, -1) if re.fullmatch(tree, name[i:j])]
     match = compile_pattern(tree).search(name)
     assert (None if match is None else match[0]) == (name[slice(*spans[0])] if spans else None)
@@ -147,7 +149,7 @@ parts = st.sampled_from(["a*", "[ab]+", "b?a", "(?:ab)*", "(?:a|b){1,3}", ".?"])
 @settings(max_examples=100, deadline=None)
 @given(st.lists(parts, min_size=1, max_size=4), st.lists(st.text("ab", max_size=4), min_size=1, max_size=4))
 def test_groups_hold_what_they_do_in_re(groups: list[str], texts: list[str]) -> None:
-    pattern, name = f"^{'-'.join(f'({each})' for each in groups)}$", "-".join(texts)
+    pattern, name = f"^{'-'.join(f'({group})' for group in groups)}$", "-".join(texts)
     ours, theirs = compile_pattern(pattern).search(name), re.search(pattern, name)
     assert (ours is None) == (theirs is None)
     if ours is not None and theirs is not None:

@@ -1,4 +1,4 @@
-"""Dates of rules as the clock on the wall shows them, and the moment at which they turn."""
+"""Tests for date rules in local time, and for the moment at which their result changes."""
 
 from __future__ import annotations
 
@@ -53,15 +53,15 @@ def test_a_zone_is_what_the_c_library_makes_of_tz(name: str, monkeypatch: pytest
     monkeypatch.setenv("TZ", name)
     time.tzset()
     try:
-        found, chance = zone(name), random.Random(1)
+        time_zone, chance = zone(name), random.Random(1)
         for moment in (chance.randrange(utc("1975-01-01"), utc("2037-01-01")) for _ in range(300)):
-            assert found.offset(moment) == time.localtime(moment).tm_gmtoff
+            assert time_zone.offset(moment) == time.localtime(moment).tm_gmtoff
     finally:
         monkeypatch.undo()
         time.tzset()
 
 
-def test_nights_are_nights_where_the_machine_stands() -> None:
+def test_night_hours_are_in_the_local_time_zone() -> None:
     night = spec(hours="0-5")
     noon_in_beijing = utc("2026-12-20 04:00")
     assert not evaluate_rule(night, RuleInput(now=noon_in_beijing, zone=zone("Asia/Shanghai")))
@@ -69,7 +69,7 @@ def test_nights_are_nights_where_the_machine_stands() -> None:
     assert evaluate_rule(night, RuleInput(now=utc("2026-12-20 18:00"), zone=zone("Asia/Shanghai")))
 
 
-def test_a_date_spec_says_when_it_turns() -> None:
+def test_a_date_spec_says_when_it_changes() -> None:
     given = RuleInput(now=utc("2026-12-20 04:00"), zone=zone("Asia/Shanghai"))
     assert not evaluate_rule(spec(hours="0-5"), given)
     assert given.next_change == utc("2026-12-20 16:00")
@@ -81,17 +81,17 @@ def test_a_date_spec_says_when_it_turns() -> None:
 @pytest.mark.parametrize(
     ("now", "turns"),
     [
-        ("2026-03-29 00:30", "2026-03-29 01:00"),  # at two the clock is put to three
-        ("2026-10-25 00:30", "2026-10-25 02:00"),  # from two to three it is twice: 0:00 to 2:00 UTC
+        ("2026-03-29 00:30", "2026-03-29 01:00"),  # at two the clock is set forward to three
+        ("2026-10-25 00:30", "2026-10-25 02:00"),  # the hour from two to three occurs twice: 0:00 to 2:00 UTC
     ],
 )
-def test_a_turn_is_right_when_the_clock_is_changed(now: str, turns: str) -> None:
+def test_the_next_change_is_right_across_daylight_saving_time(now: str, turns: str) -> None:
     given = RuleInput(now=utc(now), zone=zone("Europe/Berlin"))
     evaluate_rule(spec(hours="3-"), given)
     assert given.next_change == utc(turns)
 
 
-def test_between_now_and_the_turn_nothing_changes() -> None:
+def test_the_result_is_constant_until_the_next_change() -> None:
     chance = random.Random(5)
     bounds = {
         "hours": (0, 23),
@@ -128,7 +128,7 @@ def test_between_now_and_the_turn_nothing_changes() -> None:
                 assert evaluate_rule(condition, RuleInput(now=turn, zone=zone(name))) != held, (name, fields, now, turn)
 
 
-def test_what_never_comes_is_not_waited_for() -> None:
+def test_a_date_that_never_comes_is_not_waited_for() -> None:
     for never in (spec(years="2001"), spec(hours="30"), spec(seconds="0-")):
         given = RuleInput(now=utc("2026-12-20 04:00"))
         evaluate_rule(never, given)
@@ -143,11 +143,11 @@ def test_a_date_without_a_zone_is_local_and_one_with_a_zone_is_not() -> None:
     assert parse_moment("12:00", utc("2026-12-01 23:30"), berlin) == utc("2026-12-02 11:00")
     assert parse_moment("2026-12-01", None, berlin) == utc(
         "2026-12-01 00:00"
-    )  # a day alone begins in UTC, as the peer's
+    )  # a date without a time begins in UTC, as in Pacemaker
     assert parse_moment_with_zone("2026-12-01 12:00 +05:30") == (utc("2026-12-01 06:30"), fixed_zone(19_800))
 
 
-def test_times_that_the_clock_skips_or_shows_twice_come_when_it_first_shows_them_or_more() -> None:
+def test_a_skipped_or_repeated_local_time_maps_to_the_first_moment_it_is_reached() -> None:
     berlin = zone("Europe/Berlin")
     assert parse_moment("2026-03-29 02:30", None, berlin) == utc("2026-03-29 01:00")
     assert parse_moment("2026-10-25 02:30", None, berlin) == utc("2026-10-25 00:30")

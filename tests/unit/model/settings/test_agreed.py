@@ -1,4 +1,4 @@
-"""The settings that all nodes hold alike, as one line in the CIB."""
+"""Tests for the settings that all nodes share, which are stored as one line in the CIB."""
 
 import msgspec
 import pytest
@@ -51,7 +51,7 @@ token_file = "/etc/quorate/token"
 """
 
 
-def test_settings_survive_the_way_through_the_cib():
+def test_settings_survive_a_round_trip_through_the_cib():
     chosen = Settings.parse(FILE, "quorate.toml")
     agreed = AgreedSettings.from_settings(chosen)
     assert AgreedSettings.parse(agreed.text) == agreed
@@ -75,13 +75,13 @@ def test_a_link_keeps_its_number():
         )
 
 
-def test_what_is_no_settings_is_refused():
+def test_invalid_settings_text_is_refused():
     for text in ("", "{}", "[1]", '{"cluster":5}'):
         with pytest.raises(AgreedSettingsError):
             AgreedSettings.parse(text)
 
 
-def test_differences_are_told_in_words():
+def test_differences_are_described_in_words():
     chosen = Settings.parse(FILE, "x")
     agreed = AgreedSettings.from_settings(chosen)
     other = (
@@ -90,17 +90,17 @@ def test_differences_are_told_in_words():
         .replace('name = "lock"', 'name = "locks"')
     )
     other = other.replace('node = "n1"', 'node = "n1"\ntoken_ms = 2000')
-    told = tuple(
-        in_words(each)
-        for each in describe_differences(agreed, AgreedSettings.from_settings(Settings.parse(other, "x")))
+    texts = tuple(
+        in_words(difference)
+        for difference in describe_differences(agreed, AgreedSettings.from_settings(Settings.parse(other, "x")))
     )
-    assert told[:4] == (
+    assert texts[:4] == (
         "node n2 differs in votes",
         "link net0 differs in addresses",
         "arbiter lock is missing",
         "arbiter locks is added",
     )
-    assert "token_ms is 2000 instead of 1000" in told
+    assert "token_ms is 2000 instead of 1000" in texts
     assert describe_differences(agreed, agreed) == ()
 
 
@@ -108,9 +108,9 @@ def test_requests_about_settings_survive_the_socket():
     agreed = AgreedSettings.from_settings(Settings.parse(FILE, "x"))
     asked = protocol.SettingsChange(serial=1, request="a", next=agreed)
     assert msgspec.msgpack.decode(msgspec.msgpack.encode(asked), type=protocol.SettingsChange) == asked
-    told = protocol.SettingsReply(
+    reply = protocol.SettingsReply(
         serial=1,
         agreed=agreed,
         nodes=(protocol.NodeSettings(node="n1", is_member=True, epoch=1, file_settings=agreed),),
     )
-    assert msgspec.msgpack.decode(msgspec.msgpack.encode(told), type=protocol.SettingsReply) == told
+    assert msgspec.msgpack.decode(msgspec.msgpack.encode(reply), type=protocol.SettingsReply) == reply

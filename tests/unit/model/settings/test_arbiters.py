@@ -1,4 +1,6 @@
-"""[[arbiters]], [watchdog] and what of [quorum] goes together with them: accepted values, and each mistake in words."""
+"""Tests for [[arbiters]], [watchdog] and the related keys of [quorum]: accepted values, and the message for each
+mistake.
+"""
 
 from __future__ import annotations
 
@@ -81,7 +83,7 @@ def test_lists_numbers_and_switches_become_text() -> None:
         ("[arbiters]\nname = 1\n", "write [[arbiters]] (two brackets) above each"),
     ],
 )
-def test_mistakes_are_told_with_the_remedy(text: str, words: str) -> None:
+def test_mistakes_are_reported_with_the_remedy(text: str, words: str) -> None:
     assert words in refused(WHOLE + text)
 
 
@@ -116,11 +118,11 @@ def test_who_breaks_a_tie() -> None:
 
 
 def test_a_lock_makes_two_nodes_a_fine_cluster() -> None:
-    assert any(has_message(each, "advice.no-majority-of-two") for each in read(WHOLE).warnings())
-    assert not any("two nodes without two_node" in each for each in read(WHOLE + LOCK).warnings())
+    assert any(has_message(warning, "advice.no-majority-of-two") for warning in read(WHOLE).warnings())
+    assert not any("two nodes without two_node" in warning for warning in read(WHOLE + LOCK).warnings())
 
 
-def test_a_watchdog_may_be_shorter_than_the_grace() -> None:
+def test_a_watchdog_timeout_may_be_shorter_than_the_grace_period() -> None:
     """The feeder does not depend on the manager, so a manager's restart does not starve the watchdog."""
     text = '[watchdog]\ndevice = "/dev/watchdog"\ntimeout_ms = 8000\n'
     assert list(read(WHOLE + text).warnings()) == list(read(WHOLE).warnings())

@@ -1,4 +1,4 @@
-"""The table [console]: what is right, and one clear sentence for what is not."""
+"""Tests for the table [console]: what is valid, and one clear sentence for each mistake."""
 
 from __future__ import annotations
 
@@ -46,16 +46,16 @@ def test_a_mistake_in_the_table_is_named_once(line: str, said: str) -> None:
     assert said in str(raised.value) and len(raised.value.problems) == 1
 
 
-def test_check_looks_whether_the_machine_fits(tmp_path: Path) -> None:
+def test_check_verifies_that_the_machine_fits(tmp_path: Path) -> None:
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))
         taken.listen(1)
         port = taken.getsockname()[1]
         lines = f'listen = "127.0.0.1:{port}"\nmetrics_listen = "192.0.2.77:9664"\ncertificate = "/no/c"\ncertificate_key = "/no/k"\n'
         chosen = build.settings(f'run_dir = "{tmp_path}"\n[console]\n{lines}')
-        found = [str(each) for each in check.examine_console(chosen)]
-    assert [each.startswith("warning: quorate.toml: console.") for each in found] == [True] * 4
-    assert f"port {port} is in use" in found[0] and has_message(
-        found[1], "machine.strange-address", address="192.0.2.77"
+        problems = [str(problem) for problem in check.examine_console(chosen)]
+    assert [problem.startswith("warning: quorate.toml: console.") for problem in problems] == [True] * 4
+    assert f"port {port} is in use" in problems[0] and has_message(
+        problems[1], "machine.strange-address", address="192.0.2.77"
     )
-    assert has_message(found[2], "machine.certificate-unread", path="/no/c")
+    assert has_message(problems[2], "machine.certificate-unread", path="/no/c")

@@ -1,4 +1,6 @@
-"""Other settings for a Corosync that runs: which texts it gets, one after the other, and what of its file stays."""
+"""Tests for changing the settings of a running Corosync: which configuration files it gets in turn, and what is kept of
+its file.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +41,7 @@ NET0, NET1 = (link for link in parsed().links if isinstance(link, UdpLink))
 FILE = corosync_conf.format_conf(parsed()) + EXTRA
 
 
-def test_what_is_so_already_is_left_alone() -> None:
+def test_a_file_that_already_matches_is_left_alone() -> None:
     assert plan_reloads(FILE, parsed(), parsed()).step_texts == ()
 
 
@@ -56,34 +58,38 @@ def test_nodes_links_and_times_are_written_and_the_rest_stays() -> None:
         nodes=(*parsed().nodes, ConfiguredNode(name="d", id=4)),
         links=(msgspec.structs.replace(NET0, addresses={**NET0.addresses, "d": "10.0.0.4"}),),
     )
-    made = plan_reloads(FILE, parsed(), four)
-    assert made.step_texts == (made.final_text,) and made.problem is None
-    assert corosync_conf.check_conf(made.final_text, four) == []
+    plan = plan_reloads(FILE, parsed(), four)
+    assert plan.step_texts == (plan.final_text,) and plan.problem is None
+    assert corosync_conf.check_conf(plan.final_text, four) == []
     assert (
-        "model: net" in made.final_text
-        and "# of the house" in made.final_text
-        and "crypto_hash: sha256" in made.final_text
+        "model: net" in plan.final_text
+        and "# of the house" in plan.final_text
+        and "crypto_hash: sha256" in plan.final_text
     )
     assert (
-        made.final_text.count("token:") == 1
-        and made.final_text.count("Together") == 1
-        and "ring1_addr" not in made.final_text
+        plan.final_text.count("token:") == 1
+        and plan.final_text.count("Together") == 1
+        and "ring1_addr" not in plan.final_text
     )
-    assert plan_reloads(made.final_text, four, four).step_texts == ()
+    assert plan_reloads(plan.final_text, four, four).step_texts == ()
 
 
 def test_an_arbiter_takes_the_veto_from_votequorum() -> None:
-    """It would stop the node that the arbiter lets go on. Without the arbiter, it counts again."""
+    """Votequorum would stop the node that the arbiter lets continue. Without the arbiter, its veto applies again."""
     alone = msgspec.structs.replace(parsed(links=1), nodes=parsed().nodes[:2], quorum=Quorum())
     helped = msgspec.structs.replace(alone, arbiters=(Arbiter(name="q", kind="lock"),))
     file = corosync_conf.format_conf(alone)
-    (made,) = plan_reloads(file, alone, helped).step_texts
-    assert "two_node: 1" not in file and "two_node: 1" in made and plan_reloads(made, helped, helped).step_texts == ()
-    (back,) = plan_reloads(made, helped, alone).step_texts
+    (with_arbiter,) = plan_reloads(file, alone, helped).step_texts
+    assert (
+        "two_node: 1" not in file
+        and "two_node: 1" in with_arbiter
+        and plan_reloads(with_arbiter, helped, helped).step_texts == ()
+    )
+    (back,) = plan_reloads(with_arbiter, helped, alone).step_texts
     assert "two_node: 1" not in back
 
 
-def test_a_link_with_other_addresses_goes_and_comes_while_another_stays() -> None:
+def test_a_link_with_other_addresses_is_removed_and_added_while_another_stays() -> None:
     following = with_links(moved(NET0), NET1)
     first, last = plan_reloads(FILE, parsed(), following).step_texts
     assert "ring0_addr" not in first and "ring1_addr: 10.1.0.1" in first and "expected_votes: 3" in first
@@ -92,27 +98,27 @@ def test_a_link_with_other_addresses_goes_and_comes_while_another_stays() -> Non
 
 @pytest.mark.parametrize("following", [with_links(moved(NET0), moved(NET1)), with_links(moved(NET0))])
 def test_without_another_link_it_waits_for_the_next_start(following: Settings) -> None:
-    made = plan_reloads(FILE, parsed(), following)
-    assert made.step_texts == () and made.problem == say(
+    plan = plan_reloads(FILE, parsed(), following)
+    assert plan.step_texts == () and plan.problem == say(
         "conf.link-moved", links=tuple(link.name for link in following.links)
     )
-    assert corosync_conf.check_conf(made.final_text, following) == []
+    assert corosync_conf.check_conf(plan.final_text, following) == []
 
 
-def test_link_0_cannot_go() -> None:
+def test_link_0_cannot_be_removed() -> None:
     with pytest.raises(ValueError, match=pattern_of("conf.no-first-link")):
         plan_reloads(FILE, parsed(), with_links(NET1))
 
 
 def test_the_users_own_times_stay_while_the_token_does() -> None:
     own = FILE.replace("token: 454", "token: 700")
-    made = plan_reloads(own, parsed(), with_links(NET0))
-    assert "token: 700" in made.final_text
+    plan = plan_reloads(own, parsed(), with_links(NET0))
+    assert "token: 700" in plan.final_text
     assert "token: 700" not in plan_reloads(own, parsed(), msgspec.structs.replace(parsed(), token_ms=3000)).final_text
 
 
 def former(token_ms: int = 1000, links: int = 2) -> str:
-    """As earlier versions wrote it."""
+    """Return a corosync.conf as earlier versions wrote it."""
     text = corosync_conf.format_conf(parsed(token_ms, links)) + EXTRA
     text = re.sub(r"    (link_mode|token_retransmits_before_loss_const): .*\n", "", text)
     timeout = min(250, token_ms // 4)
@@ -125,7 +131,7 @@ def former(token_ms: int = 1000, links: int = 2) -> str:
 def test_the_times_of_an_earlier_version_are_corrected(token_ms: int, links: int) -> None:
     chosen = parsed(token_ms, links)
     text = update_pings(former(token_ms, links), chosen)
-    assert {each.description.code for each in corosync_conf.check_conf(text, chosen)} <= {"conf.switched-off"}
+    assert {problem.description.code for problem in corosync_conf.check_conf(text, chosen)} <= {"conf.switched-off"}
     assert (
         "link_mode: active" in text and "model: net" in text and "# of the house" in text and text.count(" token:") == 1
     )
@@ -135,7 +141,7 @@ def test_the_times_of_an_earlier_version_are_corrected(token_ms: int, links: int
     )
 
 
-def test_times_of_a_person_stay_at_a_start() -> None:
+def test_times_set_by_an_administrator_stay_at_a_start() -> None:
     own = FILE.replace("knet_ping_timeout: 700", "knet_ping_timeout: 400")
     assert update_pings(own, parsed()) == own
     assert update_pings("totem {", parsed()) == "totem {"
@@ -144,9 +150,9 @@ def test_times_of_a_person_stay_at_a_start() -> None:
 
 
 def test_pings_fit_the_number_of_links() -> None:
-    one = plan_reloads(FILE, parsed(), parsed(links=1)).final_text
-    assert "knet_ping_timeout: 2000" in one
-    two = plan_reloads(one, parsed(links=1), parsed()).final_text
+    single_link = plan_reloads(FILE, parsed(), parsed(links=1)).final_text
+    assert "knet_ping_timeout: 2000" in single_link
+    two = plan_reloads(single_link, parsed(links=1), parsed()).final_text
     assert two.count("knet_ping_timeout: 700") == 2
     own = FILE.replace("knet_ping_timeout: 700", "knet_ping_timeout: 600")
     longer = parsed(3000)
@@ -176,14 +182,16 @@ def test_corosync_is_found_where_its_sockets_are_files(place: str) -> None:
 def pair(quorum: Quorum) -> Settings:
     whole = parsed()
     links = tuple(
-        msgspec.structs.replace(each, addresses={name: each.addresses[name] for name in "ab"}) for each in (NET0, NET1)
+        msgspec.structs.replace(link, addresses={name: link.addresses[name] for name in "ab"}) for link in (NET0, NET1)
     )
     return msgspec.structs.replace(whole, nodes=whole.nodes[:2], links=links, quorum=quorum)
 
 
 @pytest.mark.parametrize("decides", ["arbiter", "tie breaker"])
 def test_votequorum_takes_nothing_from_one_of_two_nodes_whose_quorum_others_decide(decides: str) -> None:
-    """It knows nothing of them. Its own no would stop the services of the one that may go on."""
+    """Votequorum knows nothing of arbiters or the tie-breaker. Its veto would stop the services of the node that may
+    continue.
+    """
     before = pair(Quorum(two_node=True, wait_for_all=True))
     after = pair(Quorum(auto_tie_breaker=decides == "tie breaker", wait_for_all=False))
     if decides == "arbiter":
@@ -194,7 +202,7 @@ def test_votequorum_takes_nothing_from_one_of_two_nodes_whose_quorum_others_deci
     ):
         assert text.count("two_node: 1") == 1 and text.count("wait_for_all: 0") == 1 and "wait_for_all: 1" not in text
         assert corosync_conf.check_conf(text, after) == []
-    (told,) = corosync_conf.check_conf(corosync_conf.format_conf(after).replace("two_node: 1", ""), after)
-    assert told.description == say("conf.two-node-decided")
+    (problem,) = corosync_conf.check_conf(corosync_conf.format_conf(after).replace("two_node: 1", ""), after)
+    assert problem.description == say("conf.two-node-decided")
     with_device = plan_reloads(corosync_conf.format_conf(pair(Quorum())) + EXTRA, pair(Quorum()), after).final_text
     assert "two_node" not in with_device, "Corosync refuses both"

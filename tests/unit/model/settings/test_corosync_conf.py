@@ -1,4 +1,6 @@
-"""corosync.conf: what is written passes its own check and Corosync's; each fault is named with its remedy."""
+"""Tests that a generated corosync.conf passes our check and Corosync's, and that each fault is reported with its
+remedy.
+"""
 
 from __future__ import annotations
 
@@ -19,18 +21,20 @@ from .corosync_conf_helpers import TOML, parsed
 
 def found(text: str, severity: str = "error", token_ms: int = 1000) -> list[str]:
     return [
-        str(each) for each in corosync_conf.check_conf(text, parsed(token_ms), "c.conf") if each.severity == severity
+        str(problem)
+        for problem in corosync_conf.check_conf(text, parsed(token_ms), "c.conf")
+        if problem.severity == severity
     ]
 
 
 def codes(text: str) -> list[str]:
-    return [each.description.code for each in corosync_conf.check_conf(text, parsed(), "c.conf")]
+    return [problem.description.code for problem in corosync_conf.check_conf(text, parsed(), "c.conf")]
 
 
 @pytest.mark.parametrize("token_ms", [200, 1000, 30_000])
-def test_what_is_written_is_sound(token_ms: int) -> None:
+def test_the_generated_file_is_sound(token_ms: int) -> None:
     text = corosync_conf.format_conf(parsed(token_ms))
-    assert [each.description.code for each in corosync_conf.check_conf(text, parsed(token_ms))] == (
+    assert [problem.description.code for problem in corosync_conf.check_conf(text, parsed(token_ms))] == (
         ["conf.switched-off"] if token_ms < 1000 else []
     )
     assert (
@@ -43,12 +47,13 @@ def test_what_is_written_is_sound(token_ms: int) -> None:
 @pytest.mark.parametrize("links", [1, 2])
 @pytest.mark.parametrize("token_ms", [200, 250, 278, 500, 800, 1000, 3000, 30_000])
 def test_times_are_possible_for_libknet_and_corosync(token_ms: int, links: int) -> None:
-    """libknet asks at its links every 200 ms, whatever it is told, and from 1.27 on takes no shorter time-out; Corosync sends a token
-    again after 30 ms or later (totemconfig.c, MINIMUM_TIMEOUT)."""
+    """libknet pings its links every 200 ms whatever is configured, and from 1.27 on accepts no shorter timeout.
+    Corosync retransmits a token after 30 ms at the earliest (totemconfig.c, MINIMUM_TIMEOUT).
+    """
     totem = corosync_conf.parse_conf(corosync_conf.format_conf(parsed(token_ms, links)), "").merged_section("totem")
     for interface in totem.subsections("interface"):
         interval, timeout = (int(interface.values[key]) for key in ("knet_ping_interval", "knet_ping_timeout"))
-        lost = (timeout - 1) // 200  # answers in a row that may be missing
+        lost = (timeout - 1) // 200  # consecutive replies that may be missing
         assert interval == 200 and lost >= (3 if links > 1 else 9)
         assert links == 1 or token_ms < 1000 or timeout + 200 < token_ms, "another link takes over in time"
     retransmits = int(totem.values.get("token_retransmits_before_loss_const", 4))
@@ -64,7 +69,8 @@ def test_corosync_accepts_the_written_file(tmp_path: Path, token_ms: int) -> Non
     key, conf = tmp_path / "authkey", tmp_path / "corosync.conf"
     key.write_bytes(bytes(corosync_conf.KEY_BYTES))
     text = corosync_conf.format_conf(parsed(token_ms), key_file=str(key))
-    conf.write_text(text.replace("10.0.0.", "127.0.0.").replace("10.1.0.", "127.0.1."))  # it looks for itself
+    # Corosync looks for its own address.
+    conf.write_text(text.replace("10.0.0.", "127.0.0.").replace("10.1.0.", "127.0.1."))
     done = subprocess.run([program, "-t", "-c", str(conf)], capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
 
@@ -113,14 +119,14 @@ def test_times_that_corosync_cannot_keep_are_named() -> None:
     refused = corosync_conf.format_conf(parsed(200, links=1)).replace(
         "    token_retransmits_before_loss_const: 2\n", ""
     )
-    assert [str(each) for each in corosync_conf.check_conf(refused, parsed(200, links=1), "c.conf")] == [
+    assert [str(problem) for problem in corosync_conf.check_conf(refused, parsed(200, links=1), "c.conf")] == [
         "c.conf: totem.token: Corosync does not start with a token of 90 ms: it would retransmit it after 21 ms, "
         "and requires 30 ms or more; "
         "write token_retransmits_before_loss_const: 2"
     ]
 
 
-def test_a_fault_is_told_with_its_place_and_remedy() -> None:
+def test_a_fault_is_reported_with_its_place_and_remedy() -> None:
     text = corosync_conf.format_conf(parsed())
     short = (
         "c.conf: totem.token: is shorter than the manager can tolerate: a peer is lost after 846 ms (token 300 and consensus 546), and "
@@ -171,8 +177,10 @@ def test_the_key_is_private_and_long_enough() -> None:
     assert corosync_conf.key_file_problem(20, 0o400, 0) == with_remedy(short, say("conf.make-key"))
 
 
-def test_what_an_editor_puts_before_the_first_line() -> None:
-    """Corosync takes a byte order mark for a part of the first word, and says nothing: it would run without its section totem."""
+def test_a_byte_order_mark_before_the_first_line() -> None:
+    """Corosync silently reads a byte order mark as part of the first word, and would run without its `totem`
+    section.
+    """
     text = corosync_conf.format_conf(parsed())
     assert found("\ufeff" + text.replace("\n", "\r\n")) == [], "a comment comes first"
     assert codes("\ufeff" + text.partition("\n")[2]) == ["conf.marked"]

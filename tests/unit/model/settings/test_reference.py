@@ -1,4 +1,4 @@
-"""docs/configuration.md is what the declared options say, and its example is a valid file."""
+"""Tests that docs/configuration.md matches the declared options, and that its example is a valid file."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ def test_the_page_is_current() -> None:
     assert PAGE.read_text() == format_page(), "write it anew: make docs"
 
 
-def test_every_option_is_on_it() -> None:
+def test_every_option_is_on_the_page() -> None:
     text = PAGE.read_text()
     assert all(f"| `{option.name}` |" in text for option in SETTINGS_KEYS)
 

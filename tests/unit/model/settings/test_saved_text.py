@@ -1,4 +1,4 @@
-"""What editors and web pages leave in files: byte order marks, and characters that nobody can see."""
+"""Tests for what editors and web pages leave in files: byte order marks and invisible characters."""
 
 from __future__ import annotations
 
@@ -47,32 +47,32 @@ def test_invisible_characters_have_names():
     )
 
 
-def test_a_configuration_keeps_what_stands_in_its_quotation_marks():
+def test_a_configuration_keeps_quoted_text_unchanged():
     written = 'a =\u00a01  # über\u00a0alles\nb = "x\u00a0y"\nc = \'x\u00a0y\'\u00a0\nd = """\n"x\u00a0y"\n"""\n'
     assert text_of(written.encode()) == written.replace("=\u00a01", "= 1").replace("'\u00a0\n", "' \n")
 
 
 def agent(path: str) -> ModuleType:
-    """An agent's program: it runs without quorate, too, so it has a reader of its own."""
+    """Import an agent's program. It also runs without quorate, so it has its own reader."""
     loader = SourceFileLoader(Path(path).name, str(REPO_ROOT / "agents" / path))
     spec = importlib.util.spec_from_loader(loader.name, loader)
     assert spec is not None
-    found = importlib.util.module_from_spec(spec)
-    loader.exec_module(found)
-    return found
+    module = importlib.util.module_from_spec(spec)
+    loader.exec_module(module)
+    return module
 
 
 def read_by_alerts(path: Path) -> str:
     with patch.dict(os.environ, smtp_password_file=str(path)):
-        found: str = agent("alert/alerting.py").secret("smtp_password_file")
-    return found
+        secret: str = agent("alert/alerting.py").secret("smtp_password_file")
+    return secret
 
 
 def read_by_the_lock(path: Path) -> str:
     given = SimpleNamespace(client="", parts=urlsplit("http://127.0.0.1:1"), interface="json", token_file=str(path))
     with patch.dict(os.environ, OCF_RESKEY_CRM_meta_on_node="n1"):
-        found: str = agent("resource/quorate/lock").Service(given).token
-    return found
+        token: str = agent("resource/quorate/lock").Service(given).token
+    return token
 
 
 READERS: dict[str, Callable[[Path], str]] = {
@@ -97,7 +97,7 @@ READERS: dict[str, Callable[[Path], str]] = {
         b"\ns3 cret\n\n",
     ],
 )
-def test_no_reader_takes_what_an_editor_leaves_for_a_part_of_the_secret(reader: str, saved: bytes, tmp_path: Path):
+def test_no_reader_takes_editor_residue_for_a_part_of_the_secret(reader: str, saved: bytes, tmp_path: Path):
     (tmp_path / "secret").write_bytes(saved)
     assert READERS[reader](tmp_path / "secret") == "s3 cret"
 
@@ -111,7 +111,7 @@ TOKEN_READERS: dict[str, Callable[[Path], str]] = {
 
 @pytest.mark.parametrize("reader", TOKEN_READERS)
 @pytest.mark.parametrize("saved", [b"t0ken", b"t0ken\n", b"\xef\xbb\xbft0ken\r\n", b"t0ken \n\xef\xbb\xbf"])
-def test_no_reader_takes_what_an_editor_leaves_for_a_part_of_the_token(reader: str, saved: bytes, tmp_path: Path):
+def test_no_reader_takes_editor_residue_for_a_part_of_the_token(reader: str, saved: bytes, tmp_path: Path):
     (tmp_path / "token").write_bytes(saved)
     (tmp_path / "token").chmod(0o600)
     assert TOKEN_READERS[reader](tmp_path / "token") == "t0ken"

@@ -1,4 +1,4 @@
-"""quorate.toml: what is accepted, and that every mistake is found at once with its place and remedy."""
+"""Tests for quorate.toml: what is accepted, and that all mistakes are found at once, each with its place and remedy."""
 
 from __future__ import annotations
 
@@ -89,7 +89,7 @@ def test_all_mistakes_are_found_at_once() -> None:
 
 
 def test_too_many_nodes_are_the_only_mistake() -> None:
-    """The others would only follow from it, such as addresses of nodes that were not read."""
+    """Any other mistake would only be a consequence, such as addresses for nodes that were not read."""
     nodes = "".join(f'[[nodes]]\nname = "n{n}"\nid = {n}\n' for n in range(1, 34))
     addresses = ", ".join(f'n{n} = "10.0.0.{n}"' for n in range(1, 34))
     text = (
@@ -200,7 +200,7 @@ def test_a_node_alone_needs_no_link() -> None:
         pytest.param("cluster = " + "[" * 5000, "is nested too deeply", id="deep"),
     ],
 )
-def test_what_is_no_configuration_at_all(text: str, words: str) -> None:
+def test_input_that_is_no_configuration_at_all(text: str, words: str) -> None:
     assert words in message(text)
 
 
@@ -308,8 +308,8 @@ def test_a_wrong_shared_link_is_named_once_with_its_remedy(link: str, key: str, 
     text = HEAD + NODES + link
     if "fe80" in link:
         text += 'group = "ff05::7:1"\n'
-    found = mistakes(text)
-    assert [name for name, _ in found] == [key] and said in message(text)
+    problems = mistakes(text)
+    assert [name for name, _ in problems] == [key] and said in message(text)
 
 
 def test_corosync_has_no_multicast_links() -> None:
@@ -326,7 +326,9 @@ def test_two_shared_links_do_not_listen_to_the_same(first: str) -> None:
 
 
 def test_an_address_is_the_same_however_it_is_written() -> None:
-    """Senders are known by the address as the kernel writes it, and the digest of two nodes must not differ by it."""
+    """Senders are identified by the address as the kernel formats it, and the spelling must not change a node's
+    digest.
+    """
     long = 'addresses = { n1 = "FD00:0::1", n2 = "fd00:0:0::0:2" }\n'
     plain = 'addresses = { n1 = "fd00::1", n2 = "fd00::2" }\n'
     for kind in ("udp", "multicast"):

@@ -1,4 +1,4 @@
-"""The next settings from the present ones, by each command."""
+"""Tests for how each command derives the next settings from the current ones."""
 
 import pytest
 
@@ -51,7 +51,7 @@ def test_a_third_node_ends_two_node_and_its_removal_brings_it_back():
     assert change.remove_node(three, "n3") == PAIR
 
 
-def test_a_cable_goes_with_its_node():
+def test_a_cable_is_removed_with_its_node():
     alone = change.remove_node(PAIR, "n2")
     assert [link.name for link in alone.links] == ["net0", "net1"]
     assert [link.number for link in alone.links] == [0, 2]
@@ -73,7 +73,7 @@ def test_an_arbiter_that_votes_takes_the_place_of_two_node_in_one_step():
     assert change.remove_arbiter(agreed, "office") == PAIR
 
 
-def test_what_somebody_has_chosen_stays():
+def test_explicit_choices_are_kept():
     chosen = change.set_options(PAIR, {"two_node": "false", "votes.n1": "2", "token_ms": "2000", "token_min_ms": "250"})
     assert (chosen.nodes[0].votes, chosen.token_ms, chosen.token_min_ms) == (2, 2000, 250)
     assert change.set_options(chosen, {"token_min_ms": "0"}).token_min_ms == 0
@@ -114,7 +114,7 @@ def test_what_somebody_has_chosen_stays():
         (lambda: change.add_arbiter(PAIR, "x", "oracle", {}), "'oracle' is not a valid value"),
     ],
 )
-def test_what_cannot_be_is_said_in_words_of_the_command(wrong, sentence):
+def test_an_impossible_change_is_refused_in_terms_of_the_command(wrong, sentence):
     with pytest.raises(SettingsChangeError, match=sentence) as raised:
         wrong()
     assert "line" not in str(raised.value) and "[[" not in str(raised.value)
@@ -124,7 +124,7 @@ def told(former: AgreedSettings, agreed: AgreedSettings) -> tuple[str, ...]:
     return tuple(map(in_words, effect.describe_change(former, agreed)))
 
 
-def test_the_effect_in_words():
+def test_the_effect_is_described_in_words():
     three = change.add_node(PAIR, "n3", ["10.0.0.3", "10.1.0.3"])
     assert told(PAIR, three) == (
         "node n3 is added (id 3): 10.0.0.3 on net0, 10.1.0.3 on net1",

@@ -1,4 +1,4 @@
-"""quorate.toml written from what was agreed."""
+"""Tests for writing quorate.toml from the agreed settings."""
 
 import pytest
 
@@ -77,9 +77,9 @@ def test_comments_go_with_what_they_are_about():
 def test_a_removed_link_leaves_the_others_their_numbers():
     both = change.add_link(agreed_by(FILE), "net1", {"n1": "10.1.0.1", "n2": "10.1.0.2"}, {"port": "5406"})
     text = update_settings_text(FILE, both)
-    one = change.remove_link(both, "net0")
-    assert agreed_by(update_settings_text(text, one)) == one
-    assert "number = 1" in update_settings_text(text, one)
+    single_link = change.remove_link(both, "net0")
+    assert agreed_by(update_settings_text(text, single_link)) == single_link
+    assert "number = 1" in update_settings_text(text, single_link)
 
 
 def test_ids_are_written_out_before_they_would_change():

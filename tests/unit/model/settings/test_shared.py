@@ -1,4 +1,6 @@
-"""The keys that all nodes share: each takes the whole way from the table of keys, and none changes what earlier releases stored."""
+"""Tests that each setting shared by all nodes works end to end from the table of keys, and that none changes what
+earlier releases stored.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +27,7 @@ id = 1
 
 
 def other_value(name: str) -> str:
-    """One that is allowed and is not the default, as people type it."""
+    """Return a valid value other than the default, as a user would type it."""
     option = next(each for each in SETTINGS_KEYS if each.shared and each.name == name)
     if option.kind is SettingType.BOOLEAN:
         return str(not option.default).lower()
@@ -41,13 +43,13 @@ def other_value(name: str) -> str:
 
 
 @pytest.mark.parametrize("kind", [Settings, AgreedSettings])
-def test_the_declared_ones_are_the_last_fields(kind: type[msgspec.Struct]) -> None:
+def test_the_declared_keys_are_the_last_fields(kind: type[msgspec.Struct]) -> None:
     """Messages and the stored text have the fields in this order."""
     assert kind.__struct_fields__[-len(SHARED_KEYS) :] == tuple(SHARED_KEYS)
 
 
-def test_each_has_a_number_of_rules_that_nothing_else_has() -> None:
-    """With the number of a rule that is released, a member would seem to know a setting that it does not know."""
+def test_each_key_has_a_unique_rules_number() -> None:
+    """If a setting had the number of a released rule, a member would seem to know a setting that it does not."""
     of_log = {
         value
         for name, value in vars(entries).items()
@@ -67,20 +69,20 @@ def test_reports_show_its_value(name: str) -> None:
 
 @pytest.mark.parametrize(("new", "former", "meanwhile"), [(250, 400, 400), (400, 250, 400), (250, 0, 0), (0, 250, 0)])
 def test_during_a_change_the_declaration_says_which_value_counts(new: int, former: int, meanwhile: int) -> None:
-    one, other = (
+    first, other = (
         AgreedSettings.from_settings(Settings.parse(f"token_min_ms = {value}\n{FILE}", "")) for value in (new, former)
     )
-    assert one.with_longer_timeouts(other).token_min_ms == meanwhile
+    assert first.with_longer_timeouts(other).token_min_ms == meanwhile
 
 
 @pytest.mark.parametrize("name", SETTABLE_KEY_NAMES)
-def test_what_is_set_is_told_written_and_compared(name: str) -> None:
+def test_a_value_that_is_set_is_described_written_and_compared(name: str) -> None:
     file, value = Settings.parse(FILE, ""), other_value(name)
     former = AgreedSettings.from_settings(file)
     agreed = set_options(former, {name: value})
     assert str(getattr(agreed, name)).lower() == value
-    for told in (effect.describe_change(former, agreed), describe_differences(former, agreed)):
-        assert [name in in_words(line) and value in in_words(line) for line in told] == [True]
+    for description in (effect.describe_change(former, agreed), describe_differences(former, agreed)):
+        assert [name in in_words(line) and value in in_words(line) for line in description] == [True]
     assert AgreedSettings.parse(agreed.text) == agreed
     assert Settings.parse(update_settings_text(FILE, agreed), "") == agreed.apply_to(file) != file
     assert agreed.apply_to(file).digest() != file.digest()

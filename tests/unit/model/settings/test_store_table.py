@@ -1,4 +1,6 @@
-"""The table [store] of quorate.toml: two names, and one that the cluster does not have is no reason not to start."""
+"""Tests for the table [store] of quorate.toml. It has two node names, and a name that is not in the cluster does not
+prevent a start.
+"""
 
 from __future__ import annotations
 
@@ -29,11 +31,11 @@ def parsed(nodes: str) -> Settings:
 
 def test_two_nodes_keep_the_store() -> None:
     assert parsed('["n1", "n2"]').store.nodes == ("n1", "n2")
-    assert "store-nodes" not in {each.code for each in parsed('["n1", "n2"]').advice()}
+    assert "store-nodes" not in {advice.code for advice in parsed('["n1", "n2"]').advice()}
 
 
-def test_a_node_that_was_renamed_is_advice() -> None:
-    assert "store-nodes" in {each.code for each in parsed('["n1", "db2"]').advice()}
+def test_a_renamed_node_gives_only_a_warning() -> None:
+    assert "store-nodes" in {advice.code for advice in parsed('["n1", "db2"]').advice()}
 
 
 @pytest.mark.parametrize("nodes", ['["n1"]', '["n1", "n1"]', '["n1", "n2", "n3"]'])

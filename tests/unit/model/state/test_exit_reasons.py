@@ -1,4 +1,6 @@
-"""Why an operation has failed stands in the status section in English, as Pacemaker has it, and beside it with its code."""
+"""Tests that the status section has the reason for a failure in English, as in Pacemaker, and its message code beside
+it.
+"""
 
 from __future__ import annotations
 
@@ -37,28 +39,28 @@ def recorded(later: int, said: entries.Sentence | None = LATE):
     return [record for record in state.cib.status.iter("lrm_rsc_op") if record.get("rc-code") == "1"]
 
 
-def test_the_code_stands_beside_the_text() -> None:
-    found = recorded(entries.LOCALIZED_REASONS)
-    assert found and all(exit_reason(each) == LATE for each in found)
+def test_the_code_is_stored_beside_the_text() -> None:
+    records = recorded(entries.LOCALIZED_REASONS)
+    assert records and all(exit_reason(record) == LATE for record in records)
     assert all(
-        each.get("exit-reason", "").startswith("Resource agent did not complete within 20s: waits for")
-        for each in found
+        record.get("exit-reason", "").startswith("Resource agent did not complete within 20s: waits for")
+        for record in records
     )
 
 
-def test_what_an_agent_has_written_is_its_text() -> None:
+def test_an_agents_own_reason_is_kept_as_text() -> None:
     (first, *_) = recorded(entries.LOCALIZED_REASONS, None)
     assert first.get(LOCALIZED_REASON_ATTRIBUTE) is None and exit_reason(first) == "no disk"
 
 
 def test_members_of_earlier_releases_have_the_text_only() -> None:
-    assert [each.get(LOCALIZED_REASON_ATTRIBUTE) for each in recorded(entries.LOCALIZED_REASONS - 1)] == [None] * len(
-        recorded(entries.LOCALIZED_REASONS)
-    )
+    assert [record.get(LOCALIZED_REASON_ATTRIBUTE) for record in recorded(entries.LOCALIZED_REASONS - 1)] == [
+        None
+    ] * len(recorded(entries.LOCALIZED_REASONS))
 
 
 @pytest.mark.parametrize("damaged", ["", "{", "[]", '{"code": 1}', "[" * 5_000])
-def test_what_cannot_be_read_is_told_as_text(damaged: str) -> None:
+def test_an_unreadable_code_falls_back_to_the_text(damaged: str) -> None:
     (record, *_) = recorded(entries.LOCALIZED_REASONS)
     record.set(LOCALIZED_REASON_ATTRIBUTE, damaged)
     assert exit_reason(record) == record.get("exit-reason")
@@ -73,14 +75,14 @@ def test_what_cannot_be_read_is_told_as_text(damaged: str) -> None:
         '{"code": "reasons.several", "fields": {"reasons": 3}}',
     ],
 )
-def test_what_this_release_cannot_say_is_told_as_text(unknown: str) -> None:
-    """A manager that is to say why it fences a node must not end at it."""
+def test_a_code_unknown_to_this_release_falls_back_to_the_text(unknown: str) -> None:
+    """A manager must not crash on such a code while it explains why it fences a node."""
     (record, *_) = recorded(entries.LOCALIZED_REASONS)
     record.set(LOCALIZED_REASON_ATTRIBUTE, unknown)
     assert exit_reason(record) == record.get("exit-reason")
 
 
-def test_so_are_causes_of_fencings() -> None:
+def test_unknown_causes_of_fencings_fall_back_to_the_text() -> None:
     later = say("reasons.of-a-later-release")
     request = entries.FenceRequest(
         id="f1",

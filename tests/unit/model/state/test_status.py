@@ -1,4 +1,4 @@
-"""The status section reads as Pacemaker would have written it."""
+"""Tests that the status section reads as if Pacemaker had written it."""
 
 from __future__ import annotations
 
@@ -82,8 +82,8 @@ def result(
 
 
 def records(cib: Cib, resource: str = "ip") -> dict[str, dict[str, str]]:
-    found = cib.status.findall(f"node_state/lrm/lrm_resources/lrm_resource[@id='{resource}']/lrm_rsc_op")
-    return {str(record.get("id")): {str(k): str(v) for k, v in record.items()} for record in found}
+    matches = cib.status.findall(f"node_state/lrm/lrm_resources/lrm_resource[@id='{resource}']/lrm_rsc_op")
+    return {str(record.get("id")): {str(k): str(v) for k, v in record.items()} for record in matches}
 
 
 def test_a_successful_start_is_recorded_once(cib: Cib) -> None:
@@ -117,7 +117,9 @@ def test_pending_of_a_monitor_has_the_timeout_in_its_digest(cib: Cib) -> None:
 
 
 def test_notify_is_never_recorded_and_all_else_always(cib: Cib) -> None:
-    """Also with record-pending=false: who did not know of a start under way would start the resource elsewhere, too."""
+    """This holds even with `record-pending=false`. A DC that did not know of a start in flight would also start the
+    resource elsewhere.
+    """
     assert not status.record_pending(cib, request("notify"))
     assert not status.record_result(cib, result("notify"))
     assert len(cib.status) == 0
@@ -247,7 +249,7 @@ def test_a_failure_sets_the_fail_count_and_the_time_if_it_counts(
 
 
 def test_a_failure_is_as_old_as_the_end_of_its_operation(cib: Cib) -> None:
-    """Else what hung for as long as the failure-timeout would be forgotten before anybody has seen it."""
+    """Otherwise an operation that hung for the whole `failure-timeout` would be forgotten before anybody saw it."""
     status.increment_fail_count(cib, result("monitor", 10_000, rc=1, status=status.TIMEOUT, execution_ms=60_000))
     assert status.get_attribute(cib, "a", "last-failure-ip#monitor_10000") == "1060"
 
@@ -279,7 +281,9 @@ def test_cleanup_of_failures_keeps_what_is_known(cib: Cib) -> None:
 
 
 def test_cleanup_of_failures_keeps_what_a_probe_has_found(cib: Cib) -> None:
-    """That it runs is no failure, though it was not expected. Forgotten, nobody would know any more with which parameters it runs."""
+    """An unexpectedly running resource is not a failure. Without the record, the parameters that it runs with would be
+    unknown.
+    """
     status.record_result(cib, result("monitor", rc=0, target=7))
     before = records(cib)
     assert not clear_history(cib, cleared(failures_only=True)) and records(cib) == before
@@ -325,7 +329,7 @@ def test_clearing_one_operation_leaves_the_others_failures(cib: Cib) -> None:
 
 
 def sought(cib: Cib, node: str) -> list[str]:
-    """Of what nothing is known there but that it may run."""
+    """Return the resources on the node of which it is only known that they may be running."""
     return [
         str(element.get("id")) for element in cib.status.iterfind(f"node_state[@uname='{node}']//lrm_resource[@sought]")
     ]
@@ -422,7 +426,7 @@ def test_recorded_status_is_written_alike() -> None:
 
 
 def canonical(top: etree._Element) -> str:
-    """Records in the order of their ids: the order of writing differs."""
+    """Return the XML with its records sorted by id, because the order of writing differs."""
     for resource in top.iter("lrm_resource"):
         resource[:] = sorted(resource, key=lambda element: str(element.get("id")))
     return etree.tostring(top, pretty_print=True).decode()

@@ -1,4 +1,4 @@
-"""Whatever the order of entries: replicas agree, records are unique, nothing is lost between nodes."""
+"""Tests that for any order of entries the replicas agree, records are unique, and nothing is lost between nodes."""
 
 from __future__ import annotations
 
@@ -123,6 +123,6 @@ def test_a_nodes_history_travels_whole(here: list[Step], there: list[Step]) -> N
         brought = status.node_state_bytes(other, name)
         assert brought is not None
         status.replace_node_state(mine, brought)
-        found, wanted = status.find_node_state(mine, name), status.find_node_state(other, name)
-        assert found is not None and wanted is not None
-        assert [etree.tostring(part) for part in found] == [etree.tostring(part) for part in wanted]
+        actual, wanted = status.find_node_state(mine, name), status.find_node_state(other, name)
+        assert actual is not None and wanted is not None
+        assert [etree.tostring(part) for part in actual] == [etree.tostring(part) for part in wanted]

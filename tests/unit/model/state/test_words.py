@@ -1,4 +1,4 @@
-"""What options and operations say of failures, however it is spelt and under whatever date."""
+"""Tests for how options and operations control the counting of failures, in every spelling and under date rules."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ RULE = b'<rule id="r" score="0"><date_expression id="e" operation="lt" end="1970
 
 
 def fails(text: bytes, interval_ms: int = 0, at: int = 1001) -> str | None:
-    """The fail count of `ip` after a failure of its start, or of its monitor, at wall second `at`."""
+    """Return the fail count of `ip` after its start or its monitor has failed at wall-clock second `at`."""
     cib = Cib.parse(text)
     operation = "monitor" if interval_ms else "start"
     failed = ActionResult(
@@ -58,5 +58,5 @@ def test_the_time_of_the_failure_decides_on_every_replica() -> None:
 
 
 @pytest.mark.parametrize(("value", "count"), [("Ignore", None), ("nothing", None), ("ignroe", "1"), ("restart", "1")])
-def test_what_is_ignored_does_not_count(value: str, count: str | None) -> None:
+def test_an_ignored_failure_does_not_count(value: str, count: str | None) -> None:
     assert fails(CONFIGURATION.replace(b'on-fail="ignore"', f'on-fail="{value}"'.encode()), 20_000) == count

@@ -1,4 +1,4 @@
-"""Each line of a node's log is a sentence."""
+"""Tests that each line of a node's log has a message text."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ import quorate
 from quorate.model.words.english.reports import SENTENCES
 
 SOURCE = Path(quorate.__path__[0])
-SEVERITIES = {"info", "notice", "warning", "error"}  # what is below is for developers
+SEVERITIES = {"info", "notice", "warning", "error"}  # lower severities are for developers
 TELLERS = {"report", "_report", "write", "tell", "_tell", "told"}
 
 
 def reported() -> Iterator[tuple[str, str]]:
-    """(where, code) of every report with a constant code."""
+    """Yield (location, code) for every report with a constant code."""
     for room in ("core", "host"):
         for path in sorted((SOURCE / room).rglob("*.py")):
             for call in ast.walk(ast.parse(path.read_text())):
@@ -28,12 +28,14 @@ def reported() -> Iterator[tuple[str, str]]:
                     if isinstance(call.func, ast.Name)
                     else ""
                 )
-                severity, code = (each.value if isinstance(each, ast.Constant) else None for each in call.args[:2])
+                severity, code = (
+                    argument.value if isinstance(argument, ast.Constant) else None for argument in call.args[:2]
+                )
                 if name in TELLERS and severity in SEVERITIES and isinstance(code, str):
                     yield f"{path.relative_to(SOURCE)}:{call.lineno}", code
 
 
 def test_every_report_has_a_sentence() -> None:
-    found = list(reported())
-    assert len(found) > 100
-    assert [(where, code) for where, code in found if code not in SENTENCES] == []
+    reports = list(reported())
+    assert len(reports) > 100
+    assert [(where, code) for where, code in reports if code not in SENTENCES] == []

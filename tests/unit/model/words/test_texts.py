@@ -1,4 +1,4 @@
-"""What people see is said by a code: nobody writes an English sentence where one belongs."""
+"""Tests that user-visible text comes from message codes: no English sentence is written where a code belongs."""
 
 from __future__ import annotations
 
@@ -33,11 +33,13 @@ def test_no_sentence_is_written_where_a_code_belongs() -> None:
 
 
 def said_places(paths: Iterable[Path]) -> dict[str, dict[str, int]]:
-    """What may be called -> its fields and parameters that are for sentences, each with its place (-1: by name only)."""
-    found: dict[str, dict[str, int]] = {}
+    """Map each callable to its fields and parameters that take messages, each with its position (-1 if
+    keyword-only).
+    """
+    places: dict[str, dict[str, int]] = {}
     for path in paths:
         if not SAID.search(path.read_text()):
-            continue  # to parse all files would take seconds
+            continue  # parsing all files would take seconds
         for node in ast.walk(ast.parse(path.read_text())):
             if isinstance(node, ast.ClassDef):
                 fields = [
@@ -45,7 +47,7 @@ def said_places(paths: Iterable[Path]) -> dict[str, dict[str, int]]:
                     for each in node.body
                     if isinstance(each, ast.AnnAssign) and isinstance(each.target, ast.Name)
                 ]
-                found.setdefault(node.name, {}).update({name: -1 for name, kind in fields if is_for_sentences(kind)})
+                places.setdefault(node.name, {}).update({name: -1 for name, kind in fields if is_for_sentences(kind)})
                 makers = [each for each in node.body if isinstance(each, ast.FunctionDef) and each.name == "__init__"]
             elif isinstance(node, ast.FunctionDef) and node.name != "__init__":
                 makers = [node]
@@ -54,10 +56,10 @@ def said_places(paths: Iterable[Path]) -> dict[str, dict[str, int]]:
             for maker in makers:
                 parameters = [each for each in (*maker.args.posonlyargs, *maker.args.args) if each.arg != "self"]
                 name = node.name
-                known = found.setdefault(name, {})
+                known = places.setdefault(name, {})
                 known |= {each.arg: at for at, each in enumerate(parameters) if is_for_sentences(each.annotation)}
                 known |= {each.arg: -1 for each in maker.args.kwonlyargs if is_for_sentences(each.annotation)}
-    return found
+    return places
 
 
 def is_for_sentences(kind: ast.expr | None) -> bool:
@@ -65,21 +67,21 @@ def is_for_sentences(kind: ast.expr | None) -> bool:
 
 
 def given_at(call: ast.Call, places: dict[str, int]) -> Iterator[ast.expr]:
-    yield from (each.value for each in call.keywords if each.arg in places)
-    yield from (each for at, each in enumerate(call.args) if at in places.values())
+    yield from (argument.value for argument in call.keywords if argument.arg in places)
+    yield from (argument for at, argument in enumerate(call.args) if at in places.values())
 
 
 def texts_in(given: ast.expr) -> Iterator[str]:
-    """Written there itself, not in a call within."""
+    """Yield the string literals in the expression itself, but not those in nested calls."""
     match given:
         case ast.Constant(value=str() as text):
             yield text
         case ast.JoinedStr(values=values):
-            yield "".join(str(each.value) if isinstance(each, ast.Constant) else "x" for each in values)
+            yield "".join(str(operand.value) if isinstance(operand, ast.Constant) else "x" for operand in values)
         case ast.IfExp(body=body, orelse=other):
             yield from (*texts_in(body), *texts_in(other))
         case ast.BoolOp(values=values) | ast.Tuple(elts=values):
-            yield from (text for each in values for text in texts_in(each))
+            yield from (text for operand in values for text in texts_in(operand))
         case ast.BinOp(left=left, right=right):
             yield from (*texts_in(left), *texts_in(right))
 

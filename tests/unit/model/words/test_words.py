@@ -1,4 +1,4 @@
-"""Codes and their words fit together, in every language."""
+"""Tests that message codes and their texts match, in every language."""
 
 from __future__ import annotations
 
@@ -72,7 +72,7 @@ PARTS = {
     "why": ("tools/explain",),
     "witness": ("core/witness.py",),
 }
-FROM_TABLES = ("drill",)  # many codes stand in a table, and are said with the same fields
+FROM_TABLES = ("drill",)  # many codes come from a table, and are used with the same fields
 SPEAKERS = ("say", "i18n")  # `i18n(code, ...)` is what pages call
 
 
@@ -82,13 +82,13 @@ def trees_of(part: str) -> list[ast.Module]:
 
 @functools.cache
 def trees_at(place: str) -> list[ast.Module]:
-    """Of a file or a folder."""
+    """Return the syntax trees of a source file or directory."""
     top = SOURCE / place
     return [ast.parse(path.read_text()) for path in ([top] if top.is_file() else sorted(top.rglob("*.py")))]
 
 
 def codes_of(part: str) -> set[str]:
-    """All that the source names."""
+    """Return all message codes of `part` that the source names."""
     trees = trees_of(part)
     texts = (
         node.value
@@ -100,14 +100,14 @@ def codes_of(part: str) -> set[str]:
 
 
 def said_in(part: str) -> Iterator[tuple[str, set[str]]]:
-    """Codes with the fields that are given with them."""
+    """Yield each message code of `part` that the source uses, with the fields that are passed to it."""
     for tree in trees_of(part):
         for node in ast.walk(tree):
             if isinstance(node, ast.Call) and _speaker(node.func) in SPEAKERS and node.args:
-                given = {each.arg for each in node.keywords if each.arg}
-                for each in ast.walk(node.args[0]):
-                    if isinstance(each, ast.Constant) and str(each.value).startswith(f"{part}."):
-                        yield str(each.value).removeprefix(f"{part}."), given
+                given = {child.arg for child in node.keywords if child.arg}
+                for child in ast.walk(node.args[0]):
+                    if isinstance(child, ast.Constant) and str(child.value).startswith(f"{part}."):
+                        yield str(child.value).removeprefix(f"{part}."), given
 
 
 def _speaker(called: ast.expr) -> str:
@@ -116,7 +116,7 @@ def _speaker(called: ast.expr) -> str:
 
 @pytest.mark.parametrize("language", LANGUAGES)
 @pytest.mark.parametrize("part", PARTS)
-def test_every_code_has_words_and_every_sentence_is_said(part: str, language: str) -> None:
+def test_every_code_has_a_text_and_every_text_is_used(part: str, language: str) -> None:
     assert codes_of(part) == set(table(language, part))
 
 
@@ -131,17 +131,19 @@ def test_a_sentence_gets_the_fields_that_it_names(part: str, language: str) -> N
     assert (3 if part in FROM_TABLES else 2) * checked > len(known)
 
 
-def test_what_the_manager_tells_stands_in_its_text() -> None:
-    """Whom access lists restrict is not told a sentence whose text names what he may not see: no field may say more than the text."""
+def test_every_field_of_a_manager_message_is_in_its_text() -> None:
+    """A user restricted by ACLs does not get a message whose text names something hidden, so no field may reveal more
+    than the text.
+    """
     known = table("english", "manager")
     for name, given in said_in("manager"):
         assert given == template_fields(known[name]), name
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
-def test_each_language_has_the_same_tables_andfields_of(language: str) -> None:
+def test_each_language_has_the_same_tables_and_fields(language: str) -> None:
     english, place = Path(words.__path__[0]) / "english", Path(words.__path__[0]) / language
-    parts = {path.stem for path in english.glob("*.py")} - {"__init__", "reports"}  # a log is English
+    parts = {path.stem for path in english.glob("*.py")} - {"__init__", "reports"}  # the log is always in English
     assert parts <= {path.stem for path in place.glob("*.py")}
     for part in parts:
         known, there = table("english", part), table(language, part)
@@ -156,7 +158,7 @@ def test_every_finding_of_the_doctor_has_a_meaning() -> None:
     )
 
 
-def test_fields_are_written_as_the_language_does() -> None:
+def test_fields_are_formatted_for_the_language() -> None:
     def absent(*nodes: str) -> str:
         return in_words(say("doctor.node-absent", nodes=nodes))
 
@@ -182,7 +184,7 @@ def test_a_report_may_hold_sentences() -> None:
     assert format_report("not-safe-yet", fields).startswith("Not safe yet: No fence device is configured. ")
 
 
-def test_a_sentence_of_another_release_may_have_no_words() -> None:
+def test_a_message_of_another_release_may_have_no_text() -> None:
     assert can_localize(say("manager.stranger", node="n1"), "chinese")
     assert not can_localize(say("manager.stranger", name="n1"), "chinese")
     assert not can_localize(say("manager.of-tomorrow"), "english") and not can_localize(say("tomorrow.new"), "english")
@@ -193,9 +195,9 @@ def test_a_sentence_of_another_release_may_have_no_words() -> None:
 
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_what_is_wrong_and_what_to_do_can_be_taken_apart(language: str) -> None:
-    said = say("manager.lapse", node="db. 2", seconds=7, command="halt")
-    problem, remedy = problem_and_remedy(said)
-    whole = in_words(said, language)
+    message = say("manager.lapse", node="db. 2", seconds=7, command="halt")
+    problem, remedy = problem_and_remedy(message)
+    whole = in_words(message, language)
     assert can_localize(problem, language) and can_localize(remedy, language) and "\n" not in whole
     assert (
         "db. 2" in in_words(problem, language)
@@ -207,7 +209,7 @@ def test_what_is_wrong_and_what_to_do_can_be_taken_apart(language: str) -> None:
     assert problem_and_remedy(say("manager.not-synced")) == (say("manager.not-synced"), "")
 
 
-def test_a_break_parts_each_template_in_all_languages_or_in_none() -> None:
+def test_a_break_splits_each_template_in_all_languages_or_in_none() -> None:
     parted = {name for name, template in table("english", "manager").items() if "\n" in template}
     assert len(parted) > 9
     assert parted == {name for name, template in table("chinese", "manager").items() if "\n" in template}
@@ -221,7 +223,7 @@ def test_texts_within_a_sentence_can_be_changed() -> None:
     )
 
 
-def test_why_a_text_is_no_value_of_an_option_is_told_in_every_language() -> None:
+def test_the_reason_for_an_invalid_option_value_exists_in_every_language() -> None:
     with pytest.raises(OptionError) as refused:
         CLUSTER_OPTIONS_BY_NAME["stonith-enabled"].parse("perhaps")
     assert str(refused.value) == "stonith-enabled='perhaps': must be true or false"

@@ -1,4 +1,4 @@
-"""The simulator's command: what is asked for is run, or refused in words."""
+"""Tests that the simulator's command runs what is requested, or refuses it with a message."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def test_a_campaign_that_would_show_nothing_is_refused(
 
 
 class Recorded:
-    """In place of a cluster: remembers what would be run; every one ends with a violation."""
+    """A fake cluster that records what would be run. Every run ends with a violation."""
 
     plans: list[SeedPlan]
 
@@ -45,7 +45,7 @@ class Recorded:
         return SeedOutcome(seed=self.seed, plan=self.plan, virtual_s=1, steps=1, violation="two-owners")
 
 
-def test_a_campaign_over_named_defences_has_these_and_tells_how_to_replay(
+def test_a_campaign_over_named_defences_uses_them_and_says_how_to_replay(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     Recorded.plans = []
@@ -56,13 +56,13 @@ def test_a_campaign_over_named_defences_has_these_and_tells_how_to_replay(
     plans, Recorded.plans = Recorded.plans, []
     assert [plan.recipe for plan in plans] == ["disk-lapse", "lock", "disk-lapse", "lock"]
     assert {plan.node_count for plan in plans} == {2}
-    said = capsys.readouterr().out
-    (line,) = {line for line in said.splitlines() if line.startswith("replay: ") and line.endswith("--replay 3")}
+    output = capsys.readouterr().out
+    (line,) = {line for line in output.splitlines() if line.startswith("replay: ") and line.endswith("--replay 3")}
     assert main(["--jobs", "1", *line.removeprefix("replay: quorate simulate ").split()]) == 1
     assert Recorded.plans == [plans[2]]
 
 
-def test_a_planted_bug_is_shown_again_by_the_seed_that_has_caught_it(
+def test_a_mutant_is_reproduced_by_the_seed_that_caught_it(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     Recorded.plans = []

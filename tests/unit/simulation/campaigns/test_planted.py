@@ -1,4 +1,4 @@
-"""Every bug that the simulators know can be put into the code: what it replaces is still there."""
+"""Tests that every mutant of the simulators can still be applied, because the code that it replaces still exists."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ BUGS = {
 
 
 @pytest.mark.parametrize("name", BUGS)
-def test_it_can_be_planted(name: str) -> None:
+def test_the_mutant_can_be_applied(name: str) -> None:
     with ExitStack() as planted:
         for patch in BUGS[name]():
             planted.enter_context(patch)

@@ -1,4 +1,6 @@
-"""What Patroni needs of etcd, asked of the store over HTTP: keys, transactions, leases, watches, and each refusal with its code."""
+"""Tests the parts of etcd that Patroni needs against the store over HTTP: keys, transactions, leases, watches, and the
+code of each refusal.
+"""
 
 from __future__ import annotations
 
@@ -18,15 +20,15 @@ LEADER = "/service/demo/leader"
 
 @pytest.fixture
 def store() -> Alone:
-    made = Alone()
-    made.open()
-    return made
+    rig = Alone()
+    rig.open()
+    return rig
 
 
 @pytest.fixture
 def client(store: Alone, tmp_path: Path) -> Iterator[Client]:
-    with served(store, tmp_path) as found:
-        yield found
+    with served(store, tmp_path) as stream:
+        yield stream
 
 
 def race(name: str, lease: str) -> dict[str, object]:
@@ -62,18 +64,18 @@ def test_a_watch_begins_with_the_revision_that_was_read_and_misses_nothing(clien
     revision = int(client.ask("/v3/kv/range", {"key": coded("/service/demo/config")})[1]["header"]["revision"])
     client.put("/other", "x")
     client.put("/service/demo/config", "2")
-    with client.watch("/service/demo/", "/service/demo0", revision) as told:
-        assert next(told)["created"]
-        assert [plain(each["kv"]["value"]) for each in next(told)["events"]] == ["1", "2"]
+    with client.watch("/service/demo/", "/service/demo0", revision) as stream:
+        assert next(stream)["created"]
+        assert [plain(change["kv"]["value"]) for change in next(stream)["events"]] == ["1", "2"]
         client.ask("/v3/kv/deleterange", {"key": coded("/service/demo/"), "range_end": coded("/service/demo0")})
-        (event,) = next(told)["events"]
+        (event,) = next(stream)["events"]
         assert event["type"] == "DELETE" and int(event["kv"]["mod_revision"]) == revision + 3
-    with client.watch("/service/demo/", "/service/demo0", 1) as told:
-        assert next(told)["created"] and next(told)["canceled"] and list(told) == []
+    with client.watch("/service/demo/", "/service/demo0", 1) as stream:
+        assert next(stream)["created"] and next(stream)["canceled"] and list(stream) == []
 
 
-def test_what_is_read_after_a_new_start_can_be_watched_at_once(store: Alone, tmp_path: Path) -> None:
-    """Patroni begins with the revision that it has read, this one included: else it would read again and again."""
+def test_a_revision_read_after_a_restart_can_be_watched_at_once(store: Alone, tmp_path: Path) -> None:
+    """Patroni watches from the revision that it has read, inclusive. If that failed, it would read again and again."""
     with served(store, tmp_path) as client:
         client.put("/service/demo/config", "1")
     again = Alone(store.node.log.image())
@@ -81,15 +83,15 @@ def test_what_is_read_after_a_new_start_can_be_watched_at_once(store: Alone, tmp
     (tmp_path / "again").mkdir()
     with served(again, tmp_path / "again") as client:
         revision = int(client.ask("/v3/kv/range", {"key": coded("/service/demo/config")})[1]["header"]["revision"])
-        with client.watch("/service/", "/service0", revision) as told:
-            assert next(told)["created"]
+        with client.watch("/service/", "/service0", revision) as stream:
+            assert next(stream)["created"]
             client.put("/service/demo/status", "2")
-            events = [event for event in next(told)["events"] if int(event["kv"]["mod_revision"]) > revision]
-            assert [plain(event["kv"]["value"]) for event in events or next(told)["events"]] == ["2"]
+            events = [event for event in next(stream)["events"] if int(event["kv"]["mod_revision"]) > revision]
+            assert [plain(event["kv"]["value"]) for event in events or next(stream)["events"]] == ["2"]
 
 
 def test_a_closed_store_refuses_everything_also_its_version(tmp_path: Path) -> None:
-    """Patroni then waits. If only the lease were refused, it would end at its start."""
+    """Patroni then waits. If only the lease were refused, it would exit at startup."""
     with served(Alone(), tmp_path) as client:
         for path in ("/v3/cluster/member/list", "/v3/kv/range", "/v3/lease/grant", "/v3/auth/authenticate"):
             status, answer = client.ask(path, {"key": coded("/service/")} if path == "/v3/kv/range" else {})
@@ -110,7 +112,7 @@ def test_a_store_that_waits_answers_reads_and_leases_and_refuses_changes_at_once
 
 
 def test_users_have_only_their_keys(store: Alone, tmp_path: Path) -> None:
-    """Nobody has the store's own. root has all others."""
+    """No user has access to the store's own keys. root has access to all others."""
     with served(store, tmp_path, {ME: "/service/"}) as client:
         others = [("/other/", ""), ("/service/", "/z")] if ME != "root" else []
         for key, end in [("quorate/claims/backup", ""), ("\0", "\0"), ("/", "\0"), *others]:
@@ -180,9 +182,9 @@ def _is_cut(connection: socket.socket) -> bool:
     return False
 
 
-def test_watches_end_when_the_store_of_this_node_may_not_tell_its_values(store: Alone, client: Client) -> None:
-    with client.watch("/k") as told:
-        assert next(told)["created"]
+def test_watches_end_when_the_store_of_this_node_may_not_serve_its_values(store: Alone, client: Client) -> None:
+    with client.watch("/k") as stream:
+        assert next(stream)["created"]
         store.node.has_withdrawn, store.node.unavailable_reason = True, "disk"
-        assert next(told)["canceled"]
+        assert next(stream)["canceled"]
     assert client.ask("/version", method="GET")[0] == 503

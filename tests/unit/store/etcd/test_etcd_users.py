@@ -1,4 +1,4 @@
-"""Who has the other end of a connection on loopback, and which changes a watch gets."""
+"""Tests for finding the user at the other end of a loopback connection, and for which changes a watch gets."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from quorate.store import watches
 
 @pytest.mark.parametrize("address", ["127.0.0.1", "::1"])
 def test_the_kernel_knows_the_user_until_the_socket_is_closed(address: str) -> None:
-    """Older kernels report root for a socket that nobody has any more."""
+    """Older kernels report root for a socket that no process owns any more."""
     family = socket.AF_INET6 if ":" in address else socket.AF_INET
     with socket.socket(family) as listening:
         try:
@@ -47,14 +47,14 @@ def test_a_range_that_reaches_beyond_its_prefix_is_not_under_it() -> None:
 
 def test_a_watch_is_ended_where_changes_are_forgotten_and_never_skips_one(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(watches, "HISTORY_EVENTS_MAX", 4)
-    table, told = KeyTable(StoreSnapshot()), list[object]()
+    table, sent = KeyTable(StoreSnapshot()), list[object]()
     changes = watches.ChangeFeed(table)
-    changes.watch("all", rq.WatchRequest(b"/", b"0"), told.append)
+    changes.watch("all", rq.WatchRequest(b"/", b"0"), sent.append)
     for number in range(6):
         _, events = table.apply(TransactionEntry(Transaction(then=(Put(b"/a", b"%d" % number), Put(b"/b", b"")))))
         changes.record(tuple(events))
         changes.deliver()
-    revisions = [event.revision for each in told if isinstance(each, rq.WatchEvents) for event in each.events]
+    revisions = [event.revision for message in sent if isinstance(message, rq.WatchEvents) for event in message.events]
     assert revisions == sorted(2 * [*range(2, 8)])
     late = list[object]()
     changes.watch("late", rq.WatchRequest(b"/a", start_revision=3), late.append)
@@ -64,4 +64,4 @@ def test_a_watch_is_ended_where_changes_are_forgotten_and_never_skips_one(monkey
     changes.deliver()
     assert [event.row.value for event in late[1].events if event.row] == [b"5"]  # type: ignore[attr-defined]
     changes.cancel_all(table)
-    assert told[-1] == rq.WatchEnded(7) and not changes.has_watches
+    assert sent[-1] == rq.WatchEnded(7) and not changes.has_watches
