@@ -190,7 +190,7 @@ def test_an_agent_without_metadata_hides_no_power_cut(
     assert follower.learns(fenced("1", "other"))  # what was unknown is queried again
 
 
-def test_what_cannot_be_known_is_asked_for_once_and_what_can_be_again() -> None:
+def test_unknowable_facts_are_queried_once_and_others_again() -> None:
     follower = Asked(power="fence_ipmilan")
     assert (
         not follower.learns(fenced("1", "deleted"))

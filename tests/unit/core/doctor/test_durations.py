@@ -31,8 +31,8 @@ DOCUMENT = (
 
 def lines(**took: ActionStats) -> list[str]:
     names = {"start": ("start", 0), "stop": ("stop", 0), "monitor": ("monitor", 10_000), "deep": ("monitor", 60_000)}
-    durations = {action_key("db:0", *names[name]): each for name, each in took.items()}
-    return [each.fix_command for each in timeout_mismatches(Cib.parse(DOCUMENT.encode()), durations)]
+    durations = {action_key("db:0", *names[name]): item for name, item in took.items()}
+    return [item.fix_command for item in timeout_mismatches(Cib.parse(DOCUMENT.encode()), durations)]
 
 
 @pytest.mark.parametrize(

@@ -477,7 +477,8 @@ def test_one_cause_is_reported_once_for_all_peers() -> None:
     down = tuple(LinkState(peer=peer, link="net1", kind="udp", address="", up=False) for peer in ("n2", "n3"))
     text = "Nobody answers on link net1; look at the switch"
     dead = tuple(
-        NetworkProblem(code="cause-network-dead", text=text, at=NOW, peer=each.peer, link="net1") for each in down
+        NetworkProblem(code="cause-network-dead", text=text, at=NOW, peer=link_state.peer, link="net1")
+        for link_state in down
     )
     assert codes(facts(running_cluster=RunningClusterFacts(status=status(links=down), network_problems=dead))) == [
         "cause-network-dead"
@@ -722,7 +723,7 @@ def test_a_missing_arbiter_file_is_not_reported_as_a_silent_service() -> None:
 
 
 def test_two_unprotected_nodes_are_told_which_services_are_not_started() -> None:
-    found = {
+    results = {
         word: next(
             in_words(finding.problem)
             for finding in examine_cluster(
@@ -732,8 +733,8 @@ def test_two_unprotected_nodes_are_told_which_services_are_not_started() -> None
         )
         for word in ("refused", "accepted")
     }
-    assert has_message(found["refused"], "doctor.fencing-disabled-refused")
-    assert "nothing that" not in found["accepted"]
+    assert has_message(results["refused"], "doctor.fencing-disabled-refused")
+    assert "nothing that" not in results["accepted"]
 
 
 @pytest.mark.parametrize(

@@ -15,12 +15,12 @@ RED = {2: {"#health-disk": "red", "#health-cpu": "green", "shift": "red"}}
 
 
 def told(state: State) -> list[tuple[Severity, str, tuple[str, ...]]]:
-    found = examine_cluster(
+    findings = examine_cluster(
         facts(configuration=state.cib, running_cluster=RunningClusterFacts(status=state.reply()), now=NOW)
     ).findings
     return [
         (candidate.severity, in_words(candidate.problem), candidate.remedy_lines)
-        for candidate in found
+        for candidate in findings
         if candidate.code == NODE_UNHEALTHY_CODE
     ]
 

@@ -205,7 +205,7 @@ def test_the_next_step_fits_the_reason(name: str, lines: tuple[str, ...]) -> Non
         ("the other nodes are in standby", "crm node online n2 n3"),
     ],
 )
-def test_one_command_brings_back_what_is_in_standby_or_stopped(name: str, line: str) -> None:
+def test_one_command_ends_unmanaged_mode_maintenance_or_standby(name: str, line: str) -> None:
     assert [
         candidate.remedy_lines
         for candidate in examine_cluster(of(name)).findings

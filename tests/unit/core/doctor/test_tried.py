@@ -82,6 +82,8 @@ def test_a_node_whose_own_cables_are_out_makes_no_claim_about_the_others() -> No
 
 
 def test_rebooting_the_last_remaining_node_is_never_advised() -> None:
-    found = lines(with_n2(away=True))
-    assert list(found).index("node-absent") < list(found).index("fencing-untested")
-    assert found["fencing-untested"] == () and not any("--reboot" in line for each in found.values() for line in each)
+    remedies = lines(with_n2(away=True))
+    assert list(remedies).index("node-absent") < list(remedies).index("fencing-untested")
+    assert remedies["fencing-untested"] == () and not any(
+        "--reboot" in line for remedy in remedies.values() for line in remedy
+    )

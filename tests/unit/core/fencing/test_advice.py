@@ -108,7 +108,7 @@ def test_a_device_needs_another_node_that_may_run_it() -> None:
     def said(*banned: str, **options: str) -> list[str]:
         bans = (f'<rsc_location id="b-{node}" rsc="f3" node="{node}" score="-INFINITY"/>' for node in banned)
         findings = fencing_findings(cib_with(options, resources=resources, constraints="".join(bans)), 0)
-        return [in_words(finding).partition(";")[0] for finding in findings]
+        return [in_words(text).partition(";")[0] for text in findings]
 
     assert said("n3", "n1") == []
     expected = ["node n3 cannot be fenced: location constraints keep f3 from every other node"]

@@ -120,7 +120,7 @@ def test_while_the_device_fails_the_sides_take_turns(
     ill: str, fails_after_ms: tuple[int, int], has_levels: bool
 ) -> None:
     """The device may recover at any moment, and both nodes would then be powered off. This also applies to retries and
-    to the next level.
+    to the next fencing level.
     """
     command_times = []
     for node, after_ms in zip(("n1", "n2"), fails_after_ms, strict=True):

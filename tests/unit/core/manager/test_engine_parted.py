@@ -60,7 +60,7 @@ def test_the_nodes_find_each_other_when_the_network_is_healed(stonith: str, part
     assert boots == {name: node.machine.boot_count for name, node in life.nodes.items()}
 
 
-def test_a_node_that_is_off_is_not_looked_for() -> None:
+def test_a_node_that_is_off_is_not_searched_for() -> None:
     """Each search leaves the node without a group for a moment."""
     life = Parted("n1", "n2")
     life.part()

@@ -117,7 +117,7 @@ def test_a_user_who_may_clean_up_deletes_failures_with_the_history(
 ) -> None:
     def left() -> set[str]:
         counts = node.manager.state.cib.status.iterfind("node_state/transient_attributes//nvpair")
-        return {each.get("name", "") for each in counts}
+        return {pair.get("name", "") for pair in counts}
 
     def clean(resource: str | None) -> int:
         return int(

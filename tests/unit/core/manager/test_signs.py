@@ -174,7 +174,7 @@ def status(nodes: Several) -> protocol.StatusReply:
 
 
 @pytest.mark.parametrize("kind", SIGN_KINDS)
-def test_the_status_names_the_cause_first_and_asks_nobody_to_declare_a_living_node_off(kind: str) -> None:
+def test_the_status_names_the_cause_first_and_asks_nobody_to_declare_a_live_node_off(kind: str) -> None:
     nodes = Several(3, wait_for_all=True)
     nodes.views((1, 2), (3,))
     assert "stonith_admin --confirm n3" in status(nodes).wait_reasons[0].text

@@ -44,7 +44,7 @@ def test_remote_nodes_guests_and_bundles_are_accepted(xml: bytes) -> None:
     assert node.ask(change(1, resources(xml), section="resources")).rc == 0
 
 
-def test_what_is_stored_already_can_be_changed_and_loaded_again() -> None:
+def test_a_stored_unsupported_configuration_can_be_changed_and_loaded_again() -> None:
     node = ManagerRig()
     node.form()
     assert node.ask(change(1, resources(INSIDE), section="resources", forced=True)).rc == 0

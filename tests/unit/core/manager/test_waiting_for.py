@@ -186,8 +186,8 @@ def with_database(*results: entries.ActionResult) -> tuple[Several, Manager]:
     nodes.views((1, 2))
     assert nodes.ask("n1", change(1, DEVICE, "resources")).rc == 0
     manager = nodes.managers["n1"]
-    for each in results:
-        status.record_result(manager.state.cib, each)
+    for outcome in results:
+        status.record_result(manager.state.cib, outcome)
     return nodes, manager
 
 

@@ -92,7 +92,7 @@ def test_one_link_that_is_heard_keeps_the_peer() -> None:
         assert subject.check_timeouts(now) == []
 
 
-def test_what_another_node_needs_counts_here_too() -> None:
+def test_the_timeout_that_another_node_needs_counts_here_too() -> None:
     subject = detector()
     last = steady(subject, nodes=(PEER, OTHER))
     subject.peers[OTHER].token_ms = 500

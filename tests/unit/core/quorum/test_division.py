@@ -40,5 +40,5 @@ def test_a_majority_takes_over_and_some_policies_let_the_others_go_on(size: int,
         (1, {}, "ignore", False),
     ],
 )
-def test_what_shares_or_decides_quorum(size: int, more: dict[str, Any], policy: str, expected: bool) -> None:
+def test_settings_that_share_or_decide_quorum(size: int, more: dict[str, Any], policy: str, expected: bool) -> None:
     assert partitions_may_overlap(electorate(size, **more), policy) is expected

@@ -154,7 +154,7 @@ def test_an_engines_own_quorum_may_veto_only():
     assert not compute_rights(voters, known(alone)).quorate  # its yes counts for nothing
 
 
-def test_of_a_pair_nobody_alone_is_a_majority_for_the_log() -> None:
+def test_neither_node_of_a_pair_is_a_majority_for_the_log_alone() -> None:
     """Otherwise a change made by one node while the other is off is lost if the other, with more votes, comes back
     alone first.
     """

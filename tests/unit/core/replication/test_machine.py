@@ -568,7 +568,7 @@ def test_a_fork_is_on_disk_before_the_change_that_makes_it_one_and_until_it_is_n
     assert replica._disk_saver.saved_marks == (False, "")
 
 
-def test_what_was_never_committed_is_marked_on_disk_when_the_view_ends():
+def test_uncommitted_changes_are_marked_on_disk_when_the_view_ends():
     bus = Bus(3)
     bus.views(bus.names)
     replica = bus.members["n1"].replica

@@ -8,7 +8,7 @@ from quorate.model.cib import Cib
 from quorate.model.entries import Position
 
 
-def test_what_a_newer_release_has_accepted_is_still_there() -> None:
+def test_a_change_that_a_newer_release_accepted_survives_the_replay() -> None:
     """Validating a large configuration again for every record would also take longer than a manager may take to
     start.
     """

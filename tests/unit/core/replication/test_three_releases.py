@@ -129,7 +129,7 @@ def test_the_middle_release_gets_the_name_that_it_knows() -> None:
     assert marks(bus, "n1", "n2", "n3") == [NEVER_SEEN_ATTRIBUTE]
 
 
-def test_who_keeps_its_state_is_left_nothing_that_the_others_change() -> None:
+def test_a_member_that_keeps_its_state_is_left_nothing_that_the_others_change() -> None:
     bus = Bus(4)
     bus.views(["n1", "n2"])
     fail(bus, "n2")

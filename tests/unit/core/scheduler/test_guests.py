@@ -175,7 +175,7 @@ def test_a_ticket_in_standby_stops_what_its_loss_policy_says(loss: str, stopped:
     assert len([key for key, node in done if key.endswith("_stop_0") and node is not None]) == stopped
 
 
-def test_what_stops_is_banned_from_every_node() -> None:
+def test_a_resource_that_must_stop_is_banned_from_every_node() -> None:
     inner = '<meta_attributes id="m"><nvpair id="p" name="target-role" value="Stopped"/></meta_attributes>'
     ws = schedule(live_cib(primitive("a", inner), options={"symmetric-cluster": "false"}), NOW).working_set
     assert ws is not None

@@ -226,13 +226,13 @@ def test_a_lease_that_expires_during_a_disk_problem_ends_after_it() -> None:
     )
     assert machine.reason_to_refuse_writes() == "disk"
     for second in range(1, 30):
-        found = [
+        matches = [
             effect for effect in machine.handle(ev.Tick(), second * SECOND) if isinstance(effect, fx.RewriteStoreFiles)
         ]
-        if second > 20 and found:
-            happens(machine, ev.WriteCompleted(found[0].write_number), second * SECOND)
+        if second > 20 and matches:
+            happens(machine, ev.WriteCompleted(matches[0].write_number), second * SECOND)
             break
-        for effect in found:
+        for effect in matches:
             machine.handle(ev.WriteFailed(effect.write_number), second * SECOND)
     assert machine.reason_to_refuse_writes() == ""
     happens(machine, ev.Tick(), 30 * SECOND)
@@ -309,6 +309,6 @@ def test_a_new_process_reports_nothing_until_it_knows_the_valid_state() -> None:
 
 
 def test_a_node_whose_store_has_withdrawn_has_won_nothing() -> None:
-    """The other one may be primary by then, and the address must follow."""
+    """The other node may be the primary by then, and the virtual IP must follow."""
     machine = Store("n1", "n2", "b1", "", StoreSnapshot(), None, seed=1, now=0, load_error_code="disk-full")
     assert local_holdings(machine) == (WonKeysReport(closed_reason="disk-full", other_node="n2"), [])

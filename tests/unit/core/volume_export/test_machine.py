@@ -256,7 +256,7 @@ def test_a_stop_is_given_several_attempts() -> None:
     assert list(front.answers.values()) == [1] and list(front.reasons.values()) == ["iscsiadm has not ended in 20 s"]
 
 
-def test_what_notifications_say() -> None:
+def test_notifications_are_parsed() -> None:
     given = {
         "type": "post",
         "operation": "promote",

@@ -133,7 +133,7 @@ def test_searches_that_every_node_does(xpath: str) -> None:
 
 
 @pytest.mark.parametrize("xpath", NOT_EVALUATED)
-def test_what_cannot_be_evaluated_grants_nothing_and_denies_everything(xpath: str) -> None:
+def test_an_unevaluable_rule_grants_nothing_and_denies_everything(xpath: str) -> None:
     search = xpath.replace("'", "&apos;").replace(">", "&gt;")
     assert not acl.is_supported_xpath(xpath)
     assert acl.readable_copy(document(f'read xpath="{search}"'), "eve") is None

@@ -30,7 +30,7 @@ def test_an_old_document_is_upgraded_once() -> None:
     assert pair is not None and pair.get("value") == "nothing"
     acls = cib.section("acls")
     assert acls is not None
-    assert [(each.tag, each.get("id")) for each in acls] == [
+    assert [(element.tag, element.get("id")) for element in acls] == [
         ("acl_role", "viewer"),
         ("acl_target", "ann"),
         ("acl_role", "auto-bob"),
@@ -42,7 +42,7 @@ def test_an_old_document_is_upgraded_once() -> None:
     assert not apply(cib, Operation(kind="upgrade", force=True)).changed
 
 
-def test_what_is_not_upgraded() -> None:
+def test_documents_that_are_not_upgraded() -> None:
     for schema in ("none", "pacemaker-next", "pacemaker-4.0", "pacemaker-3.10"):
         cib = Cib.empty("3.20.1")
         cib.root.set("validate-with", schema)

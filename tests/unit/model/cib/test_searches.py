@@ -69,7 +69,7 @@ steps = st.tuples(
 
 @settings(max_examples=150, deadline=None)
 @given(st.lists(steps.map("".join), min_size=1, max_size=4).map("".join), st.sampled_from(["", "/@id"]))
-def test_whatever_is_quick_finds_the_same(path: str, end: str) -> None:
+def test_every_quick_search_finds_the_same_as_xpath(path: str, end: str) -> None:
     cib = Cib.parse(CIB)
     assert paths.quick_search(cib.root, path + end) == found(cib, path + end)
 

@@ -66,7 +66,7 @@ def test_too_many_keys_and_the_same_epoch_twice() -> None:
         (stat.S_IFDIR | 0o700, 0, "is not a regular file"),
     ],
 )
-def test_who_may_have_it(mode: int, owner: int, words: str) -> None:
+def test_owner_and_permissions_are_checked(mode: int, owner: int, words: str) -> None:
     with pytest.raises(AuthKeyError, match=words):
         check_and_parse_key_file(TEXT.encode(), mode=mode, owner_uid=owner, reader_uid=1000, source="authkey")
 

@@ -106,7 +106,7 @@ def test_the_digest_covers_them_and_is_the_former_one_without_them() -> None:
     assert len(digests) == 6
 
 
-def test_who_breaks_a_tie() -> None:
+def test_the_tie_breaker_node() -> None:
     def order(choice: str) -> tuple[str, ...]:
         chosen = read(THREE + f'[quorum]\nauto_tie_breaker = true\nauto_tie_breaker_node = "{choice}"\n')
         return chosen.quorum.tie_breakers(chosen.nodes)

@@ -152,7 +152,7 @@ def test_corosyncs_own_defaults_are_slow_not_wrong() -> None:
     )
 
 
-def test_what_corosync_cannot_do_is_refused() -> None:
+def test_settings_that_corosync_does_not_support_are_refused() -> None:
     cable = TOML + '[[links]]\nname = "ser0"\nkind = "serial"\ndevices = {{ a = "/dev/ttyS0", b = "/dev/ttyS0" }}\n'
     with pytest.raises(SaidError) as refused:
         corosync_conf.format_conf(Settings.parse(cable.format(token_ms=1000), "quorate.toml"))

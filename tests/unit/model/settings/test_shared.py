@@ -28,17 +28,21 @@ id = 1
 
 def other_value(name: str) -> str:
     """Return a valid value other than the default, as a user would type it."""
-    option = next(each for each in SETTINGS_KEYS if each.shared and each.name == name)
+    option = next(candidate for candidate in SETTINGS_KEYS if candidate.shared and candidate.name == name)
     if option.kind is SettingType.BOOLEAN:
         return str(not option.default).lower()
     if option.allowed_values:
-        return str(next(each for each in option.allowed_values if each != option.default))
+        return str(next(candidate for candidate in option.allowed_values if candidate != option.default))
     if option.kind is SettingType.TEXT:
         return f"{option.default}-other"
     assert option.minimum is not None and option.maximum is not None, "a number has bounds"
     allowed = range(option.minimum, option.maximum + 1)
     return str(
-        next(each for each in (500, option.maximum, option.minimum) if each != option.default and each in allowed)
+        next(
+            candidate
+            for candidate in (500, option.maximum, option.minimum)
+            if candidate != option.default and candidate in allowed
+        )
     )
 
 

@@ -194,7 +194,7 @@ def test_a_message_of_another_release_may_have_no_text() -> None:
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
-def test_what_is_wrong_and_what_to_do_can_be_taken_apart(language: str) -> None:
+def test_problem_and_remedy_can_be_separated(language: str) -> None:
     message = say("manager.lapse", node="db. 2", seconds=7, command="halt")
     problem, remedy = problem_and_remedy(message)
     whole = in_words(message, language)
