@@ -156,7 +156,7 @@ def test_a_standby_whose_own_links_are_down_tries_once_a_minute() -> None:
 
 
 def test_a_node_that_waits_for_a_later_turn_notices_that_the_target_is_off() -> None:
-    """The serving node lost its power while the device was out of order, and a direct cable lost its carrier with it."""
+    """The serving node lost power while the device was out of order, and a direct cable lost its carrier with it."""
     rig = half("n2")
     status.set_attribute(rig.state.cib, "n2", "#health-smart", "red")
     first_shot_ms(rig)

@@ -128,12 +128,12 @@ def test_packets_from_a_node_with_other_settings_are_reported_when_they_persist(
     engine.handle(Started(incarnation=1, counter_floor=0), 0)
     engine.handle(ManagerRequest(request=group.JoinRequest(incarnation=5)), 0)
     trouble = PacketRefused(code="unknown-node", peer=None, link="link0")
-    reported = []
+    reported_at = []
     for tenth in range(1, 250):
         for effect in engine.handle(trouble, tenth * SECOND // 10):
             if isinstance(getattr(effect, "event", None), group.Diagnosis) and effect.event.code == "unknown-node":  # type: ignore[union-attr]
-                reported.append(tenth // 10)
-    assert reported == [10, 20]
+                reported_at.append(tenth // 10)
+    assert reported_at == [10, 20]
 
 
 def test_a_node_that_returns_with_older_settings_learns_of_the_nodes_it_does_not_know() -> None:

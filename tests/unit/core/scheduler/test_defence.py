@@ -24,10 +24,10 @@ LOCK = '<primitive id="lock" class="ocf" provider="quorate" type="lock"/>'
 
 def started(resources: str, constraints: str = "", **more: object) -> set[str]:
     root = live_cib(resources, constraints, nodes=2, **{"options": REFUSED, **more})  # type: ignore[arg-type]
-    matches = [
+    started_names = [
         key.removesuffix("_start_0") for key, node in actions(root) if key.endswith("_start_0") and node is not None
     ]
-    return {name.partition(":")[0] for name in matches}
+    return {name.partition(":")[0] for name in started_names}
 
 
 def test_nothing_exclusive_is_started_until_the_risk_is_accepted() -> None:
@@ -115,9 +115,9 @@ def test_the_refusal_is_explained_and_its_end_was_tried() -> None:
 
 
 def test_a_commit_says_what_will_not_be_started() -> None:
-    matches = {}
+    texts = {}
     for value in ("refused", "accepted"):
         cluster = document(WEB, stonith_enabled="false", two_nodes_without_defence=value)
-        matches[value] = [finding.text for finding in check_configuration(cluster, (), AgentRegistry({}), NOW)]
-    assert any("would both run web when" in text for text in matches["refused"]), matches
-    assert not any("would both run" in text for text in matches["accepted"])
+        texts[value] = [finding.text for finding in check_configuration(cluster, (), AgentRegistry({}), NOW)]
+    assert any("would both run web when" in text for text in texts["refused"]), texts
+    assert not any("would both run" in text for text in texts["accepted"])

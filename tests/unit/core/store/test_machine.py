@@ -226,13 +226,13 @@ def test_a_lease_that_expires_during_a_disk_problem_ends_after_it() -> None:
     )
     assert machine.reason_to_refuse_writes() == "disk"
     for second in range(1, 30):
-        matches = [
+        rewrites = [
             effect for effect in machine.handle(ev.Tick(), second * SECOND) if isinstance(effect, fx.RewriteStoreFiles)
         ]
-        if second > 20 and matches:
-            happens(machine, ev.WriteCompleted(matches[0].write_number), second * SECOND)
+        if second > 20 and rewrites:
+            happens(machine, ev.WriteCompleted(rewrites[0].write_number), second * SECOND)
             break
-        for effect in matches:
+        for effect in rewrites:
             machine.handle(ev.WriteFailed(effect.write_number), second * SECOND)
     assert machine.reason_to_refuse_writes() == ""
     happens(machine, ev.Tick(), 30 * SECOND)
