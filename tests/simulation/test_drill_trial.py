@@ -173,5 +173,5 @@ def test_a_drill_that_is_stopped_in_any_step_leaves_the_service_running(
 def test_a_start_that_fails_ends_the_drill_early(site: Site) -> None:
     site.cluster.agents.failing_actions.add((site.target, site.name, "start"))
     done = site.drilled()
-    assert "the cluster has started it again on" in done.outcome or "no other node" in done.outcome
+    assert "the cluster has started it again on" in done.outcome or "did not fail over" in done.outcome
     assert site.sleeps < 100 and site.cluster.owners(site.name) == [site.home]

@@ -35,7 +35,7 @@ complete -c quorate -n __fish_use_subcommand -f -a confinement -d 'Show what SEL
 complete -c quorate -n __fish_use_subcommand -f -a check -d 'Check quorate.toml and whether this machine fits it.'
 complete -c quorate -n __fish_use_subcommand -f -a doctor -d 'Show what this cluster needs to be safe, and what to do.'
 complete -c quorate -n __fish_use_subcommand -f -a prove -d 'Simulate every single fault on this clusters configuration.'
-complete -c quorate -n __fish_use_subcommand -f -a drill -d 'Find out whether another node could take over, or really try it.'
+complete -c quorate -n __fish_use_subcommand -f -a drill -d 'Check whether a service could fail over, or really fail it over.'
 complete -c quorate -n __fish_use_subcommand -f -a update -d 'Install updates and reboot, one node after the other.'
 complete -c quorate -n __fish_use_subcommand -f -a updater -d 'Do this nodes part of `quorate update` (systemd starts this).'
 complete -c quorate -n __fish_use_subcommand -f -a detect -d 'Check from outside whether a cluster is split into two parts.'

@@ -178,7 +178,7 @@ groups:
           severity: warning
         annotations:
           summary: Storage set {{ $labels.set }} of cluster {{ $labels.cluster }} is not whole
-          description: It lacks a disk or a copy of its write cache, or it copies a disk. `quorate storage status` shows which, and what the set cannot bear.
+          description: It lacks a disk or a copy of its write cache, or it copies a disk. `quorate storage status` shows which, and which failure the set cannot tolerate.
 
       - alert: QuorateStorageAway
         expr: max by (cluster, set) (quorate_storage_at_home) == 0

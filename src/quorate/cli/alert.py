@@ -49,7 +49,7 @@ def send_request(config: str | None, request: protocol.Request, success_template
         click.echo(str(error), err=True)
         return ExitCode.ERROR
     if not isinstance(reply, protocol.Reply):
-        click.echo("the manager exited before it answered; ask `crm_mon -1` what has become of it", err=True)
+        click.echo("the manager exited before it answered; `crm_mon -1` shows the current state", err=True)
         return ExitCode.ERROR
     if reply.rc != 0:
         click.echo(reply.message, err=True)

@@ -273,7 +273,7 @@ class _ApplyCommand:
         if self._completed_changes:
             report.summary = f"Changed before this error: {' and '.join(self._completed_changes)}."
         elif code in (Exit.INDETERMINATE, Exit.TIMEOUT) and report.differs:
-            report.summary = "It is not known whether the change was made: --check tells."
+            report.summary = "It is not known whether the change was made: --check shows it."
         else:
             report.summary = "Nothing was changed."
         for line in () if self._is_json else (*(f"error: {reason}" for reason in report.errors), report.summary):

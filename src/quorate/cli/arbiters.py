@@ -63,8 +63,8 @@ def format_table(electorate: Electorate, arbiters: Sequence[Arbiter], policy: st
         "keep",
         "fence",
         # whether the partition may take over resources once the lost nodes are fenced
-        "take over once settled",
-        "so this side",  # what this partition does as a result
+        "fail over after fencing",
+        "so this partition",  # what this partition does as a result
     ]
     table = [header]
     for row in rows[:ROWS_MAX]:
@@ -199,14 +199,17 @@ def format_status(data: dict[str, Any]) -> str:
     for name in data["postponed"]:
         # the operator's decision from `quorate takeover`: "now" or "no"
         decision = data["words"].get(name, "")
-        wait_reason = "a person has said no" if decision == "no" else "it waits for time or for a person's decision"
+        wait_reason = (
+            "an operator has forbidden it" if decision == "no" else "it waits for its delay or for an operator"
+        )
         lines.append(
-            f"Postponed:  {name} is not taken over yet, {wait_reason}; `quorate takeover now {name}` or `quorate takeover no {name}`"
+            f"Postponed:  the failover from {name} has not started, {wait_reason}; "
+            f"`quorate takeover now {name}` or `quorate takeover no {name}`"
         )
     # lost nodes, each with the time that is left until it must have stopped its services or self-fenced
     for name, ms in data["lapses"]:
-        expiry = f"ends by itself, in {ms / 1000:.0f} s at the latest" if ms else "has ended by itself"
-        lines.append(f"Lapse:      the right of {name} {expiry}")
+        expiry = f"expires in {ms / 1000:.0f} s at the latest" if ms else "has expired"
+        lines.append(f"Expiry:     the right of {name} to run services {expiry}")
     return "\n".join(map(escape_one_line, lines)) + "\n"
 
 

@@ -314,7 +314,7 @@ def _with_predictions(cluster: ClusterSnapshot, plan: DrillPlan) -> DrillPlan:
 def _format_plan(plan: DrillPlan) -> Iterator[str]:
     name, home, target = plan.service.id, plan.home, plan.target
     if plan.is_hard:
-        yield f"The power of {home} will be cut, and all that runs there is taken over. {name} goes back when {home} has booted."
+        yield f"The power of {home} will be cut, and all its services fail over. {name} moves back when {home} has booted."
         yield f"Until then {name} has one node less to run on."
     else:
         yield f"{name} will move from {home} to {target}, and back."

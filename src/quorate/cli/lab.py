@@ -234,7 +234,7 @@ def up(name: str, nodes: str | None, cib: Path | None, real_agents: bool, engine
 def _print_next_steps(name: str, plan: LabPlan) -> None:
     addresses = ", ".join(f"{node} is {plan.address(node)}" for node in plan.nodes)
     # FLOATING is the lab's virtual IP
-    click.echo(f"The laboratory {name} is up: {addresses}, and {VIRTUAL_IP} is free for a service. Look around with:")
+    click.echo(f"The lab {name} is up: {addresses}, and {VIRTUAL_IP} is free for a service. Look around with:")
     name_argument, first_node = "" if name == DEFAULT_LAB_NAME else f" --name {name}", plan.nodes[0]
     hints = (
         (f"enter{name_argument} {first_node}", "a shell on the node: crm status, crm configure edit, ..."),
@@ -244,7 +244,7 @@ def _print_next_steps(name: str, plan: LabPlan) -> None:
         ),
         (f"cut{name_argument} {first_node}", "its network cables; heal: plugged in again"),
         (f"off{name_argument} {first_node}", "its power is cut; on: it boots"),
-        (f"down{name_argument}", "ends the laboratory"),
+        (f"down{name_argument}", "stops the lab"),
     )
     width = max(len(arguments) for arguments, _ in hints)
     for arguments, explanation in hints:
@@ -265,7 +265,7 @@ def list_() -> None:
         )
         laboratory.disconnect()  # disconnect from the lab, and leave it running
     if not running_labs:
-        click.echo(f"No laboratory is up: start one with `{quorate_command()} lab up`", err=True)
+        click.echo(f"No lab is up: start one with `{quorate_command()} lab up`", err=True)
 
 
 def _format_state(state: dict[str, Any], plan: LabPlan) -> str:
@@ -337,7 +337,7 @@ _add_node_command(
 def down(name: str) -> None:
     """Stop a test cluster and delete everything that belongs to it."""
     _open_laboratory(name).close()
-    click.echo(f"The laboratory {name} is down.", err=True)
+    click.echo(f"The lab {name} is down.", err=True)
 
 
 def _open_laboratory(name: str, *nodes: str) -> Laboratory:
@@ -348,7 +348,7 @@ def _open_laboratory(name: str, *nodes: str) -> Laboratory:
     laboratory = _call_or_fail(lambda: Laboratory.named(name))
     if unknown_node := next((node for node in nodes if node not in laboratory.plan.nodes), None):
         raise click.UsageError(
-            f"there is no node {unknown_node} in the laboratory {name}, but {', '.join(laboratory.plan.nodes)}"
+            f"there is no node {unknown_node} in the lab {name}; its nodes are {', '.join(laboratory.plan.nodes)}"
         )
     return laboratory
 

@@ -57,7 +57,7 @@ def leave(cluster: SettingsClient, options: ChangeOptions, forget: bool) -> int:
     _check_impact(cluster, local_node, options.force)
     if options.dry_run or not ask_confirmation(options, f"Does {local_node} leave the cluster for good?"):
         return Exit.OK
-    click.echo(f"{other_nodes[0]} empties and stops {local_node}, and takes it out of the list ...")
+    click.echo(f"{other_nodes[0]} moves the services off {local_node}, stops it and removes it from the node list ...")
     _request_removal(cluster, RemoveNodeRequest(node=local_node, force=options.force), other_nodes[0])
     for path in (cluster.path, Path(cluster.settings.key_file)):
         if path.exists():

@@ -124,7 +124,7 @@ SUBCOMMANDS: dict[str, tuple[str, str, str]] = {
     "drill": (
         "quorate.cli.drill",
         "drill",
-        "Find out whether another node could take over, or really try it.",
+        "Check whether a service could fail over, or really fail it over.",
     ),
     "update": ("quorate.cli.update", "update", "Install updates and reboot, one node after the other."),
     "updater": (

@@ -158,7 +158,7 @@ def remove(cluster: SettingsClient, options: ChangeOptions, name: str, stop: boo
         raise CommandFailed(Exit.USAGE, f"{name} is this very node; {remedy}")
     is_up = name in cluster.online_nodes
     if is_up and not stop:
-        raise CommandFailed(Exit.TEMPFAIL, f"{name} is up; --stop empties and stops it first")
+        raise CommandFailed(Exit.TEMPFAIL, f"{name} is online; --stop first moves its services away and stops it")
     if is_up:
         check_removable(cluster, name)
     references = node_references(_fetch_cib(cluster), name)

@@ -24,7 +24,7 @@ def remote_key_command(name: str, config: str | None) -> int:
     NAME is the id of its resource `ocf:pacemaker:remote`, or the `remote-node` of its virtual machine. The file belongs on that machine
     only, as /etc/quorate/remotekey with mode 0600."""
     if not name.isprintable() or len(name.split()) != 1 or len(name) > remote_key.NAME_MAX:
-        click.echo(f"error: {name!r} cannot be the name of a node; take letters, digits, - and .", err=True)
+        click.echo(f"error: {name!r} cannot be the name of a node; use letters, digits, - and .", err=True)
         return ExitCode.USAGE
     try:
         node_settings = places.load_settings(places.config_path(config))

@@ -57,9 +57,7 @@ def status(as_json: bool, for_patroni: bool) -> int:
         key_summary = f"{format_count(state.keys, 'key')}, {state.claims} of them by quorate claim"
         click.echo(f"{key_summary}; {format_count(state.leases, 'lease')}; revision {state.revision}")
         for path in state.kept:  # files with values that the store has set aside
-            click.echo(
-                f"Values that do not count any more are in {path}. Look whether something is missing, then delete it"
-            )
+            click.echo(f"Discarded values are in {path}. Check whether one is still needed, then delete the file")
         return Exit.TEMPFAIL if problem else 0
 
 

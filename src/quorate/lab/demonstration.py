@@ -99,7 +99,7 @@ def switch_steps(events: Iterable[Mapping[str, Any]], since: int) -> list[Timeli
             continue
         if event["event"] == "switch-order":
             steps.append(
-                TimelineStep(event["t"], event["by"], f"orders the power switch: {event['action']} {event['plug']}")
+                TimelineStep(event["t"], event["by"], f"calls the fence device: {event['action']} {event['plug']}")
             )
         elif event["event"] == "switch-confirmed":
             steps.append(TimelineStep(event["t"], "switch", f"confirms: {event['action']} {event['plug']}"))

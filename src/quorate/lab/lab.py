@@ -73,12 +73,12 @@ def quorate_command() -> str:
 def missing_prerequisite() -> str | None:
     """Return a sentence that says what this machine lacks to run a lab, or None."""
     if sys.platform != "linux":
-        return "The laboratory needs Linux (namespaces)."
+        return "The lab needs Linux (namespaces)."
     if os.geteuid() != 0:
-        return "The laboratory needs root (it makes network, process and mount namespaces): run it with sudo."
+        return "The lab needs root (it makes network, process and mount namespaces): run it with sudo."
     missing_programs = [name for name in ("ip", "nft", "nsenter") if shutil.which(name, path=PATH) is None]
     if missing_programs:
-        return f"The laboratory needs {', '.join(missing_programs)}: apt-get install iproute2 nftables util-linux."
+        return f"The lab needs {', '.join(missing_programs)}: apt-get install iproute2 nftables util-linux."
     return None
 
 
@@ -100,7 +100,7 @@ def running_lab_names() -> list[str]:
 def create_named_lab_directory(name: str) -> str:
     """Create the directory of a new named lab, which reserves the name, and return its path."""
     if not name.replace("-", "").replace("_", "").isalnum() or len(name) > 32:
-        raise LaboratoryError(f"A laboratory cannot be called {name!r}: use at most 32 letters, digits, - and _")
+        raise LaboratoryError(f"A lab cannot be called {name!r}: use at most 32 letters, digits, - and _")
     running_labs = running_lab_names()  # Also removes what a crashed lab has left behind.
     directory = f"{LABS_DIRECTORY}/{NAMED_LAB_PREFIX}{name}"
     try:
@@ -108,10 +108,10 @@ def create_named_lab_directory(name: str) -> str:
     except FileExistsError:
         if name not in running_labs:
             raise LaboratoryError(
-                f"A laboratory {name} is just being started; if not, delete {directory}, or choose another --name"
+                f"A lab named {name} is just being started; if not, delete {directory}, or choose another --name"
             ) from None
         raise LaboratoryError(
-            f"A laboratory {name} is already running: stop it with `{quorate_command()} lab down --name {name}`, or choose another --name"
+            f"A lab named {name} is already running: stop it with `{quorate_command()} lab down --name {name}`, or choose another --name"
         ) from None
     return directory
 
@@ -172,7 +172,7 @@ class Laboratory:
                 if running_labs
                 else f"start it with `{quorate_command()} lab up --name {name}`"
             )
-            raise LaboratoryError(f"No laboratory {name} is up; {hint}")
+            raise LaboratoryError(f"No lab named {name} is up; {hint}")
         return cls.connect_to_directory(f"{LABS_DIRECTORY}/{NAMED_LAB_PREFIX}{name}")
 
     @staticmethod

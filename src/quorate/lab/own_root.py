@@ -72,7 +72,7 @@ def _namespace_problem() -> str | None:
     """Return why this user cannot create the user namespace, or None if they can."""
     if shutil.which("unshare") is None or shutil.which("newuidmap") is None:
         return (
-            "Without root, the laboratory needs the commands unshare and newuidmap: "
+            "Without root, the lab needs the commands unshare and newuidmap: "
             f"apt-get install util-linux uidmap. {RUN_AS_ROOT_ADVICE}"
         )
     with tempfile.TemporaryFile(
@@ -90,7 +90,7 @@ def _namespace_problem() -> str | None:
         return range_message
     if code:
         return (
-            "The laboratory needs root, or a system that lets users have namespaces. "
+            "The lab needs root, or a system that lets users have namespaces. "
             f"This one does not ({last_line[0]}). {RUN_AS_ROOT_ADVICE}"
         )
     return None
@@ -113,7 +113,7 @@ def _missing_range_message() -> str | None:
     first_id = max((_FIRST_ID, *(int(begin) + int(count) for entries in rows.values() for _, begin, count in entries)))
     options = " ".join(f"{SUBID_FILES[file]} {first_id}-{first_id + _RANGE_SIZE - 1}" for file in files_without_range)
     return (
-        f"Without root, the laboratory needs subordinate ids, and {name} has none in {' and '.join(files_without_range)}: "
+        f"Without root, the lab needs subordinate ids, and {name} has none in {' and '.join(files_without_range)}: "
         f"sudo usermod {options} {shlex.quote(name)}. Or: {RUN_AS_ROOT_ADVICE[0].lower()}{RUN_AS_ROOT_ADVICE[1:]}"
     )
 

@@ -31,6 +31,6 @@ def test_the_switch_and_the_telling() -> None:
         {"t": 3_000_000_000, "event": "switch-confirmed", "by": "n2", "action": "off", "plug": "n1"},
     ]
     assert format_timeline(switch_steps(events, since=2), origin_ns=1_000_000_000).splitlines() == [
-        "    +1.000 s  n2      orders the power switch: off n1",
+        "    +1.000 s  n2      calls the fence device: off n1",
         "    +2.000 s  switch  confirms: off n1",
     ]

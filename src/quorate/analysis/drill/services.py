@@ -183,7 +183,7 @@ def drill_objections(service: DrilledService, status: StatusReply, cib: Cib, now
         yield "the cluster is in maintenance mode and moves nothing: crm configure property maintenance-mode=false"
     offline_nodes = [node.name for node in status.nodes if not (node.has_manager and node.synced)]
     if offline_nodes:
-        yield f"{' and '.join(offline_nodes)} is not in the cluster; begin when all nodes are there"
+        yield f"{' and '.join(offline_nodes)} is offline; start the drill when all nodes are online"
     if any(fence.state == "pending" for fence in status.fences):
         yield "a node is being fenced; wait until that is over"
     if service.is_clone and not service.is_promotable:

@@ -131,7 +131,7 @@ def report_fields(drill: Drill, cluster: str, result: ReadinessCheckResult) -> I
     yield "By", drill.user
     yield "Kind", "the fence device cut the power of the active node" if drill.cuts_power else "planned move"
     yield "Configuration", f"version {drill.cib_version}"
-    yield "Result", "the service was taken over and went back" if drill.is_done else drill.outcome
+    yield "Result", "the service failed over and moved back" if drill.is_done else drill.outcome
     yield "Client", drill.probe_target or "no client could ask the service, so no outage was measured"
     yield "Check before", format_summary(result)
 
@@ -149,7 +149,7 @@ def format_text_report(drill: Drill, cluster: str, result: ReadinessCheckResult)
     table: Sequence[tuple[str, ...]] = (_COLUMN_TITLES, *map(format_row, drill.steps))
     widths = [max(len(line[column]) for line in table) for column in range(len(_COLUMN_TITLES))]
     lines = [
-        "Drill of a takeover",
+        "Failover drill",
         "",
         *(f"{name + ':':<15}{value}" for name, value in report_fields(drill, cluster, result)),
         "",
@@ -170,7 +170,7 @@ def format_html_report(drill: Drill, cluster: str, result: ReadinessCheckResult)
     deviation_items = "".join(f"<li>{html.escape(difference)}</li>" for difference in format_deviations(drill, result))
     return (
         f'<!DOCTYPE html><html lang="en"><meta charset="utf-8"><title>Drill of {html.escape(drill.service)}</title><style>{_STYLE}</style>'
-        f"<h1>Drill of a takeover</h1>"
+        f"<h1>Failover drill</h1>"
         f"<table>{''.join(format_cells('td', field) for field in report_fields(drill, cluster, result))}</table>"
         f"<h2>Steps</h2><table>{format_cells('th', _COLUMN_TITLES)}"
         f"{''.join(format_cells('td', format_row(step)) for step in drill.steps)}</table>"

@@ -297,7 +297,7 @@ class DrillRunner:
             self._report(f"{plan.service.id} moves from {plan.home} to {plan.target}")
         node = self._wait_for_node(
             lambda node: node is not None and node != plan.home,
-            f"no other node has taken over {plan.service.id}",
+            f"{plan.service.id} did not fail over to another node",
             earlier_cib,
         )
         self._failover_node = node

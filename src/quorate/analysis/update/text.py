@@ -58,7 +58,7 @@ def format_plan(plan: UpdatePlan, prediction: UpdatePrediction | None, *, is_ver
     if prediction.problem:
         yield f"Not all outages are known, because in the simulation {prediction.problem}"
     if options.window is not None:
-        yield f"A node is begun only within {format_window(options.window)}"
+        yield f"A node's update starts only within {format_window(options.window)}"
     yield from _format_redundancy_advice(plan)
 
 
@@ -152,7 +152,7 @@ def _format_redundancy_advice(plan: UpdatePlan) -> Iterator[str]:
 
 def format_run(run: UpdateRun) -> Iterator[str]:
     yield in_words(format_status(run))
-    yield f"Begun {format_time(run.began_at)} by {run.requested_by}; at this step since {format_time(run.step_began_at)}"
+    yield f"Started {format_time(run.began_at)} by {run.requested_by}; at this step since {format_time(run.step_began_at)}"
     yield from format_turns(run)
 
 

@@ -185,7 +185,7 @@ def _validate_clients(clients: tuple[TokenClient, ...]) -> Iterator[toml_file.Fi
             if not NAME_PATTERN.fullmatch(name):
                 yield (*key_path, "name"), f"{name!r} is not a valid name", "use up to 64 letters, digits, and . _ -"
         if client.name in seen_names:
-            yield (*key_path, "name"), f"{client.name} is there twice", "give each client one entry"
+            yield (*key_path, "name"), f"{client.name} is listed twice", "give each client one entry"
         if not SHA256_PATTERN.fullmatch(client.token_sha256):
             yield (
                 (*key_path, "token_sha256"),
@@ -213,7 +213,7 @@ def _validate_plain(interface: PlainConfig) -> Iterator[toml_file.Finding]:
         if not NAME_PATTERN.fullmatch(client.name):
             yield (*key_path, "name"), f"{client.name!r} is not a valid name", "use up to 64 letters, digits, and . _ -"
         if client.name in seen_names:
-            yield (*key_path, "name"), f"{client.name} is there twice", "give each client one entry"
+            yield (*key_path, "name"), f"{client.name} is listed twice", "give each client one entry"
         seen_names.add(client.name)
         try:
             _ = client.network

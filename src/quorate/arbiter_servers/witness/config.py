@@ -117,7 +117,7 @@ def _validate(configuration: WitnessConfig) -> Iterator[toml_file.Finding]:
                 "use the name in the cluster's quorate.toml",
             )
         if cluster.name in seen_names:
-            yield (*cluster_path, "name"), f"{cluster.name} is there twice", "give each cluster its own name"
+            yield (*cluster_path, "name"), f"{cluster.name} is listed twice", "give each cluster its own name"
         seen_names.add(cluster.name)
         yield from _validate_nodes(cluster, cluster_path, seen_hashes)
 
@@ -137,7 +137,7 @@ def _validate_nodes(
                 "use the name in the cluster's quorate.toml",
             )
         if node.name in seen_names:
-            yield (*node_path, "name"), f"{node.name} is there twice", "list each node once"
+            yield (*node_path, "name"), f"{node.name} is listed twice", "list each node once"
         seen_names.add(node.name)
         if not SHA256_PATTERN.fullmatch(node.token_sha256):
             yield (
@@ -169,7 +169,7 @@ def _validate_fence_device(device: FenceDeviceConfig, key_path: problems.KeyPath
 
 
 EXAMPLE_CONFIG = f"""\
-# The third-party witness. `quorate-witness check` explains what is wrong with this file. Mode 0600: it names power switches.
+# The third-party witness. `quorate-witness check` explains what is wrong with this file. Mode 0600: it names fence devices.
 state_dir = "{STATE_DIR_DEFAULT}"
 
 [listen]

@@ -264,7 +264,7 @@ ENDPOINTS: Collection[Endpoint] = (
     Endpoint(
         method="POST",
         path="/changes/{change}/commit",
-        summary="Carry out a staged change",
+        summary="Commit a staged change",
         response_type=Done,
         scope="configure",
         handler=_on_commit,

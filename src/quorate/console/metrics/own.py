@@ -55,7 +55,9 @@ STORE_KEYS = _family(
     "node",
 )
 LINK_UP = _family("link_up", "Whether heartbeats of the peer arrive over the link", "peer", "link", "kind")
-ARBITER_GRANTED = _family("arbiter_granted", "Whether the arbiter decides for this side at present", "arbiter", "kind")
+ARBITER_GRANTED = _family(
+    "arbiter_granted", "Whether the arbiter currently grants its votes to this partition", "arbiter", "kind"
+)
 ARBITER_SILENT = _family("arbiter_silent", "Whether the arbiter does not answer", "arbiter", "kind")
 QUESTION_OPEN = _family(
     "question_open", "1 while a question waits for a person's decision. Otherwise there is no row", "question", "node"
@@ -191,7 +193,7 @@ SET_NOT_DEGRADED = _storage_family(
 )
 SET_PROBLEM = _storage_family(
     "problem",
-    "1 while the storage set is not whole. `text` says what it lacks, until when, and what it cannot bear",
+    "1 while the storage set is not whole. `text` says what it lacks, until when, and which failure it cannot tolerate",
     "text",
 )
 VOLUME_UP = _storage_family("volume_up", "Whether clients reach the volume, by iSCSI or NFS", "volume")

@@ -350,9 +350,7 @@ class RemoteNodeDaemon:
         """Forward a request from the local socket to the cluster, on behalf of the user that the kernel has identified."""
         match event:
             case events.Asked(request=request) if self._session is None:
-                reason = (
-                    "no node of the cluster is connected to this remote node; `crm_mon` on a cluster node tells more"
-                )
+                reason = "no node of the cluster is connected to this remote node; run `crm_mon` on a cluster node for details"
                 self._ipc.send_answer(
                     event.client, protocol.Reply(serial=request.serial, rc=_RC_DISCONNECTED, message=reason)
                 )

@@ -73,7 +73,7 @@ MANAGER = Listener(
         "FenceHistoryRequest": Rule("read or clear the history of fencing", _MEMBERS),
         "NodeRemovalRequest": Rule("remove a node", _MEMBERS),
         "ShutdownRequest": Rule("stop a node", _MEMBERS),
-        "FailoverDecisionRequest": Rule("allow or forbid the takeover of a lost node", _MEMBERS),
+        "FailoverDecisionRequest": Rule("allow or forbid the failover from a lost node", _MEMBERS),
         "ArbitersQuery": Rule("see what the arbiters have said", _MEMBERS),
         "NetworkProblemsQuery": Rule("see the network problems that the node has noticed", _MEMBERS),
         "RaiseAlertRequest": Rule("send an alert", _MEMBERS),
@@ -238,7 +238,7 @@ CONSOLE_BACKEND = Listener(
         "ClearHistory": Rule("clean up resources", _AUTHENTICATED),
         "FenceNodeRequest": Rule("fence a node", _AUTHENTICATED),
         "ConfirmFencingRequest": Rule("confirm that a node is off", _AUTHENTICATED),
-        "FailoverDecisionRequest": Rule("allow or forbid the takeover of a lost node", _AUTHENTICATED),
+        "FailoverDecisionRequest": Rule("allow or forbid the failover from a lost node", _AUTHENTICATED),
     },
 )
 
@@ -354,7 +354,7 @@ CONSOLE = Listener(
         "/api/v1/changes": Rule("stage a new configuration, given as XML", _AUTHENTICATED),
         "/api/v1/changes/{change}": Rule("read or delete a staged change", _AUTHENTICATED),
         "/api/v1/changes/{change}/effects": Rule("what a staged change would do now", _AUTHENTICATED),
-        "/api/v1/changes/{change}/commit": Rule("carry out a staged change", _AUTHENTICATED),
+        "/api/v1/changes/{change}/commit": Rule("commit a staged change", _AUTHENTICATED),
         "/api/v1/changes/{change}/proof": Rule(
             "simulate every single fault with a staged change, and compare", _AUTHENTICATED
         ),

@@ -227,7 +227,7 @@ KIND_OPTIONS: dict[str, tuple[KindOption, ...]] = {
             default="300000",
             minimum=1_000,
             maximum=86_400_000,
-            description="Time between the loss of a node and the takeover of its services, in milliseconds.",
+            description="Time between the loss of a node and the failover of its services, in milliseconds.",
         ),
     ),
     "manual": (

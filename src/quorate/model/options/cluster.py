@@ -247,9 +247,9 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         default=None,
         values=("refused", "accepted"),
         summary="Whether a cluster without protection against split brain starts resources that must not run twice",
-        description="The cluster itself sets refused if only fencing can keep both sides of a split cluster from "
+        description="The cluster itself sets refused if only fencing can keep both partitions of a split cluster from "
         "running the same resources. It "
-        "then starts no such resource while fencing is disabled. Set accepted if both sides may run everything. The option applies to "
+        "then starts no such resource while fencing is disabled. Set accepted if both partitions may run everything. The option applies to "
         "clusters of any size.",
     ),
     Option(
@@ -313,9 +313,9 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         name="priority-fencing-delay",
         kind=_TIME,
         default=None,
-        summary="How long the side with less important resources waits before it fences, if both sides may fence each other",
-        description="The sum of the priorities of the resources on each side decides. If no resource has a priority, "
-        "the side that runs services "
+        summary="How long the partition with the less important resources waits before it fences, if both may fence",
+        description="The sum of the priorities of the resources in each partition decides. If no resource has a priority, "
+        "the partition that runs services "
         "fences first. If the option is not set, the cluster computes the time from earlier fencings. 0 means no wait. The time should be "
         "at least twice the largest pcmk_delay_base or pcmk_delay_max.",
     ),
@@ -352,7 +352,7 @@ NO_EFFECT_REASONS: dict[str, str] = {
     "join-integration-timeout": "joining has no time limit of its own; manager_stall_ms in quorate.toml limits a manager that hangs",
     "join-finalization-timeout": "joining has no time limit of its own; manager_stall_ms in quorate.toml limits a manager that hangs",
     "fence-reaction": "a node that learns of its own fencing always goes down at once, because other nodes start its resources",
-    "fence-remote-without-quorum": "a side without quorum fences no remote node: the other side may have taken it over",
+    "fence-remote-without-quorum": "a partition without quorum fences no remote node: the other one may have taken it over",
     "last-lrm-refresh": "every change of the configuration starts the scheduler",
     "load-threshold": "load is not measured; node-action-limit limits how many actions run at once on a node",
     "no-quorum-panic": "set no-quorum-policy",

@@ -260,7 +260,7 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         required=True,
         allowed_values=tuple(POWER_BY_KIND),
         description=f"{format_kinds(Nature.VOTE, '`')} have votes. {format_kinds(Nature.VETO, '`')} can object. "
-        f"{format_kinds(Nature.POSTPONE, '`')} postpone a takeover.",
+        f"{format_kinds(Nature.POSTPONE, '`')} postpone a failover.",
     ),
     SettingsKey(
         table="arbiters",
@@ -269,7 +269,7 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         default=1,
         minimum=1,
         maximum=VOTES_MAX,
-        description="Only for kinds that vote: how many votes the arbiter gives to the side that holds its grant.",
+        description="Only for kinds that vote: how many votes the arbiter gives to the partition that holds its grant.",
     ),
     SettingsKey(
         table="arbiters",

@@ -69,7 +69,7 @@ def no_nodes(constraints: str = "", options: str = "") -> Cib:
     ("service", "told", "configuration", "words"),
     [
         (WEB, status(node("n1"), node("n2"), quorate=False), no_nodes(), "no quorum"),
-        (WEB, status(node("n1"), node("n2", is_there=False)), no_nodes(), "n2 is not in the cluster"),
+        (WEB, status(node("n1"), node("n2", is_there=False)), no_nodes(), "n2 is offline"),
         (
             DrilledService(id="web", primitive_ids=(), allowed_nodes=("n1",), active_nodes=("n1",)),
             status(node("n1")),

@@ -42,7 +42,7 @@ def test_the_example_can_be_used() -> None:
             "is not a fence agent",
         ),
         ('action = "reboot"', 'action = "on"', "clusters[1].nodes[1].power[1].action", "does not cut the power"),
-        ('name = "n2"', 'name = "n1"', "clusters[1].nodes[2].name", "is there twice"),
+        ('name = "n2"', 'name = "n1"', "clusters[1].nodes[2].name", "is listed twice"),
         ("0" * 63 + "2", "0" * 63 + "1", "clusters[1].nodes[2].token_sha256", "another node has the same token"),
         ("0" * 63 + "2", "xyz", "clusters[1].nodes[2].token_sha256", "is not a SHA-256"),
         ('username = "admin"', 'action = "off"', "parameters.action", "is not a parameter"),

@@ -223,7 +223,7 @@ def test_the_engine_changes_where_all_nodes_can(cluster):
 
 
 def test_a_node_leaves_before_it_is_removed(cluster):
-    assert "n2 is up; --stop empties and stops it first" in refused("node remove n2 --yes")
+    assert "n2 is online; --stop first moves its services away and stops it" in refused("node remove n2 --yes")
     assert "n1 is this very node" in refused("node remove n1 --stop --yes")
     done = quorate("node remove n2 --stop --yes")
     assert done.return_value == 0 and cluster.did == ["stop n2", "change"]

@@ -452,7 +452,7 @@ LEVEL = Level(
             summary="Not available; explains what to do instead",
             example="cluster stop",
             run=_unsupported_command(
-                "stop the node with `crm cluster stop`, then start it again: a node that left cannot be told anything"
+                "stop the node with `crm cluster stop`, then start it again: a node that has left accepts no requests"
             ),
         ),
     ),

@@ -197,7 +197,7 @@ def _assist(session: Session, args: list[str]) -> int:
     if not args:
         session.print_text("assist template PRIMITIVE ...: one template for what the primitives have in common")
         session.print_text(
-            "assist weak-bond RESOURCE RESOURCE ...: on one node as long as one is there, each by itself"
+            "assist weak-bond RESOURCE RESOURCE ...: keep them on the same node, without making one depend on another"
         )
         return 0
     subcommand, *names = args

@@ -131,7 +131,7 @@ def _show_failovers(session: Session, args: list[str]) -> int:
         and (not args or fence_record.target == args[0])
     ]
     if not fencings:
-        session.info("nothing was taken over" + (f" from {args[0]}" if args else ""))
+        session.info("no failover" + (f" from {args[0]}" if args else ""))
     starts = list(_successful_starts(session.cib()))
     for record in fencings:
         for line in format_failover(record, starts):
