@@ -173,5 +173,5 @@ def test_a_drill_that_is_stopped_in_any_step_leaves_the_service_running(
 def test_a_start_that_fails_ends_the_drill_early(site: Site) -> None:
     site.cluster.agents.failing_actions.add((site.target, site.name, "start"))
     result = site.drilled()
-    assert "the cluster has started it again on" in result.outcome or "no other node" in result.outcome
+    assert "the cluster has started it again on" in result.outcome or "did not fail over" in result.outcome
     assert site.sleeps < 100 and site.cluster.owners(site.name) == [site.home]
