@@ -126,20 +126,21 @@ def test_garbage_gets_a_reply_that_says_so(tmp_path: Path, garbage: bytes) -> No
 def test_a_client_with_many_open_requests_is_not_read_until_some_are_answered(tmp_path: Path) -> None:
     async def test(house: House) -> None:
         client = house.client()
-        for serial in range(200):
+        for serial in range(64):
             client.ask(protocol.Fate(serial=serial, request="r"))
-            await asyncio.sleep(0)
-        await house.until(lambda: len(asked(house)) >= 64)
-        seen = len(asked(house))
+        await house.until(lambda: len(asked(house)) == 64)
+        client.ask(protocol.Fate(serial=64, request="r"))
+        house.client().ask(protocol.Fate(serial=1000, request="r"))  # sent later, so the server had time for both
+        await house.until(lambda: len(asked(house)) > 64)
+        assert [event.request.serial for event in asked(house)[64:]] == [1000]
         for event in asked(house):
             house.server.send_answer(event.client, protocol.Reply(serial=event.request.serial))
-        await house.until(lambda: len(asked(house)) == 200)
-        assert seen <= 200
+        await house.until(lambda: len(asked(house)) == 66)
 
     inside(test, tmp_path)
 
 
-def test_a_stalled_reader_is_disconnected_after_a_timeout_or_at_the_size_limit(tmp_path: Path) -> None:
+def test_a_stalled_reader_is_disconnected_after_a_timeout(tmp_path: Path) -> None:
     async def test(house: House) -> None:
         client = house.client()
         client.ask(protocol.StatusQuery(serial=1))

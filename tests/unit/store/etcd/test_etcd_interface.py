@@ -112,12 +112,13 @@ def test_a_store_that_waits_answers_reads_and_leases_and_refuses_changes_at_once
 
 
 def test_users_have_only_their_keys(store: Alone, tmp_path: Path) -> None:
-    """No user has access to the store's own keys. root has access to all others."""
+    """A user with a prefix has access to no other key, and not to the store's own keys."""
     with served(store, tmp_path, {ME: "/service/"}) as client:
-        others = [("/other/", ""), ("/service/", "/z")] if ME != "root" else []
+        others = [("/other/", ""), ("/service/", "/z")]
         for key, end in [("quorate/claims/backup", ""), ("\0", "\0"), ("/", "\0"), *others]:
             status, answer = client.ask("/v3/kv/range", {"key": coded(key), "range_end": coded(end)})
             assert (status, answer["code"]) == (403, 7), (key, end)
+        assert client.ask("/v3/kv/range", {"key": coded("/service/leader")})[0] == 200
 
 
 @pytest.mark.parametrize(

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import os
+import re
 import socket
 import stat
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -41,9 +44,11 @@ def init(home: Path, *more: str, n1: str = "127.0.0.1", n2: str = "127.0.0.2") -
     )
 
 
-def test_help_imports_no_subcommand(capsys: pytest.CaptureFixture[str]) -> None:
-    assert quorate("--help") == 0
-    assert "keygen" in capsys.readouterr().out
+def test_help_imports_no_subcommand() -> None:
+    argv = [sys.executable, "-v", "-Pm", "quorate.command", "--help"]
+    result = subprocess.run(argv, capture_output=True, text=True, check=True)
+    assert "keygen" in result.stdout and "import 'quorate.cli.wrapper'" in result.stderr
+    assert not re.search(r"import 'quorate\.(core|cli\.(keygen|setup|stop))\b", result.stderr)
 
 
 def test_init_warns_of_an_address_that_this_machine_does_not_have(
