@@ -177,7 +177,10 @@ def _make_copy(package_dir: Path, copy: Path) -> None:
 
 
 def _copy_tree(source: str, target: str) -> None:
-    """Copy a directory with its owners and times, which keep the bytecode valid. Nobody but the owner may write to the copy."""
+    """Copy a directory tree, so that only the owner may write to the copy.
+
+    Owners and modification times are preserved. Python would otherwise discard the cached bytecode.
+    """
     status = os.stat(source)
     if stat.S_ISDIR(status.st_mode):
         os.mkdir(target, 0o700)
@@ -192,8 +195,9 @@ def _copy_tree(source: str, target: str) -> None:
 
 
 def _copy_owner(original: os.stat_result, path: str | Path) -> None:
-    """Give `path` the owner of the original, if root runs from another user's installation. That user can then still
-    delete the installation.
+    """Give `path` the owner of `original`, if this process is root and `original` belongs to another user.
+
+    That user could otherwise not delete their installation after root has run from it.
     """
     if os.geteuid() == 0 != original.st_uid:
         os.chown(path, original.st_uid, original.st_gid, follow_symlinks=False)

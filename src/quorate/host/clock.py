@@ -20,7 +20,7 @@ _INITIAL_PID_NAMESPACE = 0xEFFFFFFC  # include/linux/proc_ns.h: PROC_PID_INIT_IN
 
 
 def now() -> int:
-    """Return CLOCK_BOOTTIME in nanoseconds. It is the only clock that the core uses."""
+    """Return CLOCK_BOOTTIME in nanoseconds. The cluster logic measures all its timeouts with this clock."""
     return time.clock_gettime_ns(time.CLOCK_BOOTTIME)
 
 

@@ -8,8 +8,8 @@ A policy that does not fit the node's settings must never keep the node from run
 child, which enters the confinement as a trial and tests every path that the process needs. If anything is denied, the
 process continues unconfined (docs/decisions/0430-processes-confine-themselves.md).
 
-A `role` is the kind of process (such as "engine"). A `Need` is a path that the process must be able to use, and
-`Unconfined` is a reason to stay unconfined.
+A `role` is the kind of process, such as "engine" (the membership daemon). A `Need` is a path that the process must be
+able to use, and `Unconfined` is a reason to stay unconfined.
 """
 
 from __future__ import annotations
@@ -67,7 +67,8 @@ def enter(role: str, needs: Iterable[Need]) -> str:
     if obstacle is None:
         return ""
     _record_reason(obstacle)
-    if obstacle.why not in ("need", "failed"):  # "need": the policy denies a required path.
+    # Only two reasons deserve a warning: the policy denies a required path ("need"), or an error occurred ("failed").
+    if obstacle.why not in ("need", "failed"):
         return ""
     reason = f"the policy would deny it {obstacle.need.path}" if obstacle.need else obstacle.error
     return f"{security_module} does not confine this process: {reason}; `quorate confinement` shows what to do"
@@ -167,7 +168,7 @@ def _run_trial(security_module: str, role: str, needs: tuple[Need, ...]) -> Unco
 
 
 def _trial_in_child(security_module: str, role: str, needs: tuple[Need, ...]) -> Unconfined | None:
-    """Enter the confinement in the forked child, and return the reason against it, or None.
+    """Enter the confinement in the forked child and test it. Return the reason to stay unconfined, or None.
 
     Needs that are denied even without confinement are ignored, because the policy is not their cause.
     """
@@ -228,7 +229,7 @@ def _try_writing(directory: Path, owns_all_files: bool) -> None:
 
 
 def _try_threads_and_sockets(role: str) -> None:
-    """Test what depends on the distribution's policy and not on the settings. Raises PermissionError, RuntimeError."""
+    """Test threads and sockets, which a distribution's base policy may deny. Raises PermissionError, RuntimeError."""
     thread = threading.Thread(target=int)
     thread.start()
     thread.join()

@@ -142,7 +142,7 @@ class ProbeRound(msgspec.Struct, frozen=True, kw_only=True):
     """The result of one round of probes."""
 
     observation: ClusterObservation
-    # differences between the nodes' keepalived.conf files; these need no confirmation by further rounds
+    # Differences between the nodes' keepalived.conf files. They are reported at once, without waiting for more rounds.
     mismatches: tuple[DetectorFinding, ...]
 
 

@@ -118,8 +118,8 @@ class QuorumDisk:
         self.header = header
         self.keys = keys
         self._consecutive_failures = 0
-        # The keys with which the header on disk is assumed to be authenticated. If there are several keys, the first
-        # record write rewrites the header.
+        # The keys that the header on disk is assumed to be signed with. During a key rotation `keys` differs from this,
+        # so the next `write_record` rewrites the header.
         self._header_keys = keys[:1]
 
     def write_record(self, slot: int, copy: int, record: Record) -> None:
@@ -136,7 +136,8 @@ class QuorumDisk:
     def read_records(self) -> tuple[Record | Fault, ...]:
         """Read all slots in use, in one operation.
 
-        The header is read too, because a node whose slot was added in the meantime may hold the lease.
+        The header is read again too. A node may have been added since the last read, and it may now hold the disk's
+        lease (the right to use the disk's vote).
         """
         block_bytes, nodes = self.header.block_bytes, self.header.nodes
         with self._device() as file:

@@ -28,11 +28,11 @@ def pending_disks_path(run_dir: Path) -> Path:
 
 
 def noted(run_dir: Path) -> tuple[Arbiter, ...]:
-    """Return the quorum disks that are being added. They have temporary names, with the suffix `COMING`."""
+    """Return the quorum disks that are being added. Until the change is complete, their names end in `COMING`."""
     try:
         return decoded(_DECODER, pending_disks_path(run_dir).read_bytes())
     except (OSError, msgspec.MsgspecError):
-        return ()  # there are none, or the next query to the disk records them again
+        return ()  # If the file is damaged, the manager's next query to a new disk records that disk again.
 
 
 def note(run_dir: Path, arbiter: Arbiter) -> None:
