@@ -1,7 +1,7 @@
-"""Queries on the scheduler's result for code that reports to users: whether a resource will run, and whether it is
-unmanaged.
+"""Answers two questions for status reports: whether a resource will run, and whether it is unmanaged.
 
-A running resource is unmanaged because of `is-managed`, or because its node or the cluster is in maintenance mode.
+A resource is unmanaged because of `is-managed`, or because its node or the cluster is in maintenance mode. A "history
+ID" is a resource's ID in the CIB's status section, where anonymous clone instances have no `:N` suffix.
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
 """Runs the scheduler's stages in order, from an unpacked CIB (the working set) to a transition graph.
 
-Start reading at `run_scheduler_stages`. The module also fills `VARIANT_METHODS`, the dispatch table for the resource variants.
+Start reading at `run_scheduler_stages`. The module also fills `VARIANT_METHODS`, the dispatch table for the resource
+variants.
 """
 
 from __future__ import annotations
@@ -105,15 +106,17 @@ def run_scheduler_stages(ws: WorkingSet) -> Schedule:
     apply_node_health(ws)
     unpack_constraints(ws)
     apply_node_criteria(ws)
-    # "unseen": the resource's agent has only failed on a node since that node booted
+    # A resource is "unseen" on a node if every call of its agent there has failed since boot, so its state is unknown.
     fence_for_unseen_resources(ws)
-    # keep a service from starting while an unseen instance may be running on another node
+    # An unseen resource may in fact be running, so do not start a second instance on another node.
     apply_holds_and_fence(ws)
     for rsc in ws.resources:
         add_internal_constraints(ws, rsc)
     mark_refused_resources(ws)  # resources that must not start in a cluster without split-brain protection
     schedule_definition_changes(ws)
     assign_resources(ws)
+    # Operations of an earlier transition may still be running. Schedule as if they had not begun; `adopt_in_flight`
+    # then matches them with the new actions, so that they are not executed twice.
     in_flight.revert_in_flight(ws)
     schedule_actions(ws)
     order_connection_actions(ws)

@@ -1,7 +1,8 @@
 """Handles "unseen" resources, whose agent has only ever failed on a node since that node booted.
 
-Such a resource was never seen running on the node, but is not known to be stopped either. `model/cib/status_marks`
-defines the marks in the status section.
+For example, the probe of a database fails after a reboot because its volume is not mounted yet. Such a resource was
+never seen running on the node, but is not known to be stopped either. `model/cib/status_marks` defines the marks in the
+status section.
 
 If the resource is active on another node, it is banned from the failing node and stopped there (`actions/unseen`). The
 running instance is left alone, but no new one is started until the state on the failing node is known
@@ -50,7 +51,7 @@ class UnseenResource(msgspec.Struct, frozen=True, eq=False):
     node: Node
     operations: list[Operation]  # The failed operations on the node, oldest first, and any that are in flight.
     is_active_elsewhere: bool = msgspec.field(name="is_served")
-    was_managed: bool = msgspec.field(name="managed")  # Before this history was unpacked.
+    was_managed: bool = msgspec.field(name="managed")  # Whether it was managed before these failures counted.
 
     @property
     def has_failed_stop(self) -> bool:
@@ -71,7 +72,7 @@ class UnseenResource(msgspec.Struct, frozen=True, eq=False):
     def is_suspended(self) -> bool:
         """Whether stops and probes are suspended because a cluster member runs an older quorate version.
 
-        That member would take the agent's result as a sign that the resource is running.
+        An older version does not know the "never seen" marks, and would read a failed stop or probe as "running".
         """
         return any(NEVER_SEEN_SUSPENDED_ATTRIBUTE in op.xml.attrib for op in self.operations)
 
@@ -118,7 +119,10 @@ def record_unseen(
 
 
 def active_nodes_of(rsc: Resource) -> Iterator[Node]:
-    """Yield the nodes on which the resource runs. For an anonymous clone, yield the nodes on which any instance runs."""
+    """Yield the nodes on which the resource runs.
+
+    For an anonymous clone, yield the nodes on which any instance runs.
+    """
     clone = rsc.enclosing_clone
     if clone is None or clone.unique or rsc.top.kind is not ResourceVariant.CLONE:
         yield from rsc.running_on

@@ -133,8 +133,8 @@ class _GraphBuilder:
     def disable_invalid_orderings(self) -> None:
         """Disable the two kinds of ordering that could never be satisfied.
 
-        One puts a resource inside a guest before the guest's own container. The other makes migrations wait for each
-        other to free capacity.
+        The first kind orders a resource on a guest node before the container that runs this guest node. The second kind
+        is a cycle of live migrations, each waiting for another to free capacity.
         """
         for action in reversed(self.ws.actions):
             for relation in action.before:

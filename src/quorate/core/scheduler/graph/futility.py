@@ -1,4 +1,4 @@
-"""Detects clone instances that can never start on their assigned node and would disturb other resources forever.
+"""Detects futile placements: clone instances that can never start on their node and so disturb other resources.
 
 An instance waits forever if it is ordered after something that may not run, such as another clone that is banned from
 the node. Pacemaker then restarts, in every transition, the resources that are ordered after the clone. It also places
@@ -24,7 +24,7 @@ CloneBans = tuple[tuple[str, str], ...]  # (clone ID, node name) pairs
 def futile_placements(ws: WorkingSet, graph: Graph) -> CloneBans:
     """Return the (clone, node) pairs to ban in a second pass, or none if the stuck instances harm no other resource.
 
-    An instance that waits for quorum, for fencing or for its own recovery is not stuck, because these may still happen.
+    An instance that waits for quorum, for fencing or for its own recovery is not stuck, because that wait can end.
     """
     if not ws.has_quorum or ws.fence_actions:
         return ()

@@ -1,8 +1,8 @@
 """Assigns resources to nodes.
 
-`assign_resource` dispatches on the resource's variant. This module implements it for primitives, which go to the node with the
-best score; `collectives` implements it for groups, clones and bundles. As in Pacemaker, a resource is "provisional"
-until it has been assigned.
+`assign_resource` dispatches on the resource's variant. This module implements it for primitives, which go to the node
+with the best score; `collectives` implements it for groups, clones and bundles. As in Pacemaker, a resource is
+"provisional" until it has been assigned.
 """
 
 from __future__ import annotations
@@ -218,8 +218,8 @@ def _ban_from_dependent_node(rsc: Resource, constraint: Colocation) -> None:
     """Enforce a mandatory anti-colocation by banning the primary from the node to which its dependent is already
     assigned.
 
-    The dependent is assigned before the primary only if the constraints form a cycle. The ban applies to both resources
-    (docs/decisions/0112).
+    The dependent is assigned before the primary only if the constraints form a cycle. Without this ban, both could end
+    up on one node (docs/decisions/0112).
     """
     dependent = constraint.dependent
     if (

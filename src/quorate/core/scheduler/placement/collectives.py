@@ -1,6 +1,6 @@
 """Assigns groups, clones and bundles to nodes, member by member, and applies the colocations that involve them.
 
-These functions are entries of the `METHODS` dispatch table.
+The scheduler calls these functions through `VARIANT_METHODS`, its dispatch table by resource variant.
 """
 
 from __future__ import annotations
@@ -32,7 +32,10 @@ from .promotable import (
 
 
 def assign_group(ws: WorkingSet, group: Resource, preferred_node: Node | None, stop_if_fail: bool) -> Node | None:
-    """Assign the members in order. Return the first assigned member's node if the group is colocated, otherwise None."""
+    """Assign the members in order.
+
+    Return the first assigned member's node if the group is colocated, otherwise None.
+    """
     if not group.provisional:
         return group.assigned_node
     if group.is_being_assigned:

@@ -18,7 +18,8 @@ from ..working_set.reasons import Cause, Reason
 SELECT_ACTIVE = 1  # Ignore a resource whose scores would leave no node available.
 SELECT_NONNEGATIVE = 2  # Do not let a merge make a score negative.
 SELECT_THIS_WITH = 4  # Follow colocations to primaries instead of to dependents.
-FILTERED_SCORE = -100 * INFINITY  # Marks a node whose positive score a non-negative merge would have made negative.
+# With SELECT_NONNEGATIVE, marks a score that would have turned negative. It becomes 1 at the end.
+FILTERED_SCORE = -100 * INFINITY
 
 
 def is_node_available(node: Node, score: int | None = None) -> bool:
@@ -38,7 +39,10 @@ def has_available_node(ws: WorkingSet, allowed: dict[int, int]) -> bool:
 
 
 def node_attribute_for(node: Node, name: str, rsc: Resource | None = None) -> str | None:
-    """Return a node attribute. On a guest node, read it from the host if `rsc` has `container-attribute-target=host`."""
+    """Return a node attribute.
+
+    On a guest node, read it from the host if `rsc` has `container-attribute-target=host`.
+    """
     if name == "#uname":
         return node.name
     if rsc is not None and node.is_guest and rsc.meta.get("container-attribute-target") == "host":
@@ -185,8 +189,8 @@ def _best_matching_score(
 def node_scores_for_colocation(ws: WorkingSet, rsc: Resource, constraint: Colocation | None) -> dict[int, int]:
     """Return the resource's node scores as they count for the constraint.
 
-    A group's location constraints are applied only to its first member, which the others follow. So if the dependent is
-    a later member, they are added here.
+    A group's location constraints are applied only to its first member, which the others follow. If the dependent is a
+    later member, this function adds the group's location scores to that member's own.
     """
     group = rsc.parent
     if (
@@ -210,9 +214,11 @@ def node_scores_for_colocation(ws: WorkingSet, rsc: Resource, constraint: Coloca
 
 
 def _can_displace_primary(constraint: Colocation, score: int) -> bool:
-    """Return whether a negative score of an anti-colocated dependent may attract the primary to that node.
+    """Return whether the primary of an anti-colocation should prefer a node on which its dependent has a negative
+    score.
 
-    It may only if the dependent has a single allowed node left and the score outweighs the primary's stickiness.
+    Moving the primary there makes room for the dependent. That is done only if the dependent has a single allowed node
+    left and the score outweighs the primary's stickiness.
     """
     if constraint.primary.stickiness >= -score or not has_influence(constraint):
         return False
@@ -347,6 +353,6 @@ def add_dependent_scores(ws: WorkingSet, constraint: Colocation, target: Resourc
     if merged_scores is not None:
         previous_scores = target.allowed_node_scores
         target.allowed_node_scores = merged_scores
-        # the ledger records the cause of each score change, if that was requested
+        # `ws.score_ledger` records the cause of each score change, if that was requested
         if ws.score_ledger is not None:
             ws.score_ledger.record_changes(target, Cause.COLOCATION, constraint, previous_scores)

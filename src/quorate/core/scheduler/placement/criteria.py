@@ -89,7 +89,7 @@ def apply_stickiness(ws: WorkingSet, rsc: Resource) -> None:
 
 
 def apply_exclusive_discovery(ws: WorkingSet, rsc: Resource) -> None:
-    """Apply resource-discovery=exclusive: only the nodes of such constraints are left."""
+    """Apply resource-discovery=exclusive: ban every node that no exclusive location constraint names."""
     if not (rsc.exclusive_discovery or rsc.top.exclusive_discovery):
         return
     for child in rsc.children:
@@ -170,7 +170,7 @@ def _apply_shutdown_lock(ws: WorkingSet, rsc: Resource) -> None:
     if rsc.lock_node is None:
         return
     if ws.shutdown_lock_ms > 0:
-        # `apply_shutdown_lock` will find the lock expired by then.
+        # Run the scheduler again just after the lock expires.
         ws.request_recheck(rsc.lock_time + ws.shutdown_lock_ms // 1000 + 1)
     for index in rsc.allowed_node_scores:
         if index != rsc.lock_node.index:
@@ -185,11 +185,8 @@ def _apply_shutdown_lock(ws: WorkingSet, rsc: Resource) -> None:
 # retried after `START_RETRY_DELAY_MS`, unless they have a `failure-timeout`.
 
 START_RETRY_DELAY_MS = 30_000
-SHIPPED_PROVIDER, OTHER_SHIPPED_AGENTS = (
-    "quorate",
-    (("heartbeat", "makeRAID"),),
-    # quorate's own OCF provider, and the agents that it ships under a provider and name that users already know.
-)
+# quorate's own OCF provider, and the (provider, type) of each agent that quorate ships under another provider.
+SHIPPED_PROVIDER, OTHER_SHIPPED_AGENTS = ("quorate", (("heartbeat", "makeRAID"),))
 
 
 def _has_shipped_agent(rsc: Resource) -> bool:
@@ -203,7 +200,7 @@ def _start_retry_time(ws: WorkingSet, rsc: Resource, node: Node) -> int:
     The retry also clears the resource's other failures on that node. There is no retry if a stop has failed too.
     """
     if not _has_shipped_agent(rsc) and not (rsc.is_fencing_device and is_quorate_cib(ws)):
-        return 0  # A CIB from another cluster manager keeps that manager's rules.
+        return 0  # As in Pacemaker. This includes fence devices in a CIB that Pacemaker wrote.
     if "failure-timeout" in rsc.meta or any(op.xml.get("on-fail") == "block" for op in rsc.configured_operations):
         return 0
     name = fail_count_name(rsc)
@@ -303,7 +300,7 @@ def fence_for_unseen_resources(ws: WorkingSet) -> None:
 def _has_alternative_node(ws: WorkingSet, unseen: UnseenResource) -> bool:
     """Return whether another allowed node has reported the resource as stopped.
 
-    On a node without such a report, the resource would count as running too.
+    A node without such a report is no alternative, because the resource's state is unknown there too.
     """
     rsc = unseen.rsc
     other_nodes = [node for node in ws.nodes if node is not unseen.node and node.index in rsc.known_on]

@@ -4,13 +4,14 @@ A resource is in doubt on a node if every call of its agent there has failed sin
 started an instance on that node, and the cluster cannot see it. Each "doubt" below is one such case, an
 `UnseenResource` from `facts/unseen`.
 
-If a transition would start or promote the service elsewhere, it is recomputed with a hold on that operation. The first
-hold level keeps the service on its current node. If the transition would still start it there, for example after a
-failure, the second level keeps it stopped. Meanwhile the cluster resolves the doubt: it stops the resource on the node
-in doubt, or fences that node if the stop has failed. Holds do not carry over to the next transition.
+If a transition would start or promote the service elsewhere, it is recomputed with a "hold", a temporary ban on that
+operation. At first the hold allows only the service's current node. If the new transition still contains a start, for
+example to recover from a failure, the hold is extended to all nodes. Meanwhile the cluster resolves the doubt: it stops
+the resource on the node in doubt, or fences that node if the stop has failed. Holds do not carry over to the next
+transition.
 
-That node is also fenced if the agent keeps failing, or if the node wants to leave the cluster, because leaving would
-erase the record of the doubt. An instance that runs elsewhere is never stopped because of a doubt. Source:
+The node in doubt is also fenced if the agent keeps failing, or if the node wants to leave the cluster, because leaving
+would erase the record of the doubt. An instance that runs elsewhere is never stopped because of a doubt. Source:
 docs/decisions/0260-what-a-node-left-holds.md.
 """
 
@@ -55,7 +56,10 @@ def tightened_holds(ws: WorkingSet, graph: Graph) -> HoldsByOperation:
 
 
 def apply_holds_and_fence(ws: WorkingSet) -> None:
-    """Apply the holds, and fence the nodes whose doubt must be resolved now. Call this before resources are assigned."""
+    """Apply the holds, and fence the nodes whose doubt must be resolved now.
+
+    Call this before resources are assigned.
+    """
     doubts = list(_doubts(ws))
     for doubt in doubts:
         _hold_starts(ws, doubt.rsc)
@@ -162,9 +166,8 @@ def _may_fence(ws: WorkingSet, doubt: UnseenResource) -> bool:
 def _must_fence(ws: WorkingSet, doubt: UnseenResource, doubts: list[UnseenResource]) -> bool:
     """Return whether the doubt must be resolved by fencing now.
 
-    If fencing would cost the cluster its quorum, all services would stop until the node has rebooted. Such fencing is
-    the last resort. It is used only for a service that is on hold, and only if fencing a single node releases that
-    service.
+    If fencing would cost the cluster its quorum, all services would stop until the node has rebooted. In that case the
+    node is fenced only if the service is on hold, the agent keeps failing, and no other node is in doubt.
     """
     if doubt.node.shutdown:
         return True

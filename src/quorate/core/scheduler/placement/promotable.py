@@ -1,9 +1,9 @@
 """Chooses which instances of a promotable clone are promoted.
 
 An instance's promotion priority starts as the promotion score that its agent set on the node (summed over the members
-of a group). Location and colocation constraints for the promoted role then adjust it. Its rank (`promotion_rank`) adds the
-node preferences of the resources that are colocated with the promoted role. Instances are promoted in order of rank, up
-to `promoted-max` for the clone and `promoted-node-max` for each node.
+of a group). Location and colocation constraints for the promoted role then adjust it. Its rank (`promotion_rank`) adds
+the node preferences of the resources that are colocated with the promoted role. Instances are promoted in order of
+rank, up to `promoted-max` for the clone and `promoted-node-max` for each node.
 """
 
 from __future__ import annotations
@@ -78,8 +78,9 @@ def promotion_score_on(ws: WorkingSet, rsc: Resource, node: Node) -> int | None:
 
 
 def _is_score_trusted(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
-    """Return whether the promotion score on `node` counts: the resource's state must be known there, or not be known
-    anywhere.
+    """Return whether the promotion score on `node` counts.
+
+    It counts if the resource's state on that node is known. It also counts while no node has reported a state yet.
     """
     if not rsc.unique:
         active_by_node, known_node_indexes = _anonymous_siblings(ws, rsc)
@@ -91,8 +92,9 @@ def _is_score_trusted(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
 
 
 def _anonymous_siblings(ws: WorkingSet, rsc: Resource) -> tuple[dict[int, Resource], set[int]]:
-    """Return two facts about the anonymous instances that are equivalent to `rsc`: the active instance on each node, by
-    node index, and the indexes of the nodes where their state is known.
+    """Return where the instances of the anonymous clone member `rsc` are active, and where their state is known.
+
+    The result is (the active instance by node index, the indexes of the nodes with a known state).
     """
     clone, name = rsc.top, strip_instance_number(rsc.id)
     cache: dict[tuple[int, str], tuple[dict[int, Resource], set[int]]] = ws.stage_cache.setdefault("anonymous", {})
@@ -267,7 +269,7 @@ def _can_promote(rsc: Resource, clone: Resource, slots: _PromotionSlots) -> bool
 
 
 def _can_host(node: Node) -> bool:
-    """Return whether the node is available. A guest node is not if its container is going to stop."""
+    """Return whether the node is available. A guest node is unavailable if its container is going to stop."""
     if not is_node_available(node):
         return False
     container = node.remote_resource.container if node.is_guest and node.remote_resource is not None else None
@@ -280,7 +282,10 @@ def _is_frozen(ws: WorkingSet, instance: Resource) -> bool:
 
 
 def _set_instance_role(rsc: Resource, role: Role, reason: str) -> None:
-    """Set the next role of an instance and its members. A promotion does not override a next role that was set earlier."""
+    """Set the next role of an instance and its members.
+
+    A promotion does not override a next role that was set earlier.
+    """
     if role is not Role.PROMOTED:
         if sole_node(rsc, False) is None:
             set_next_role(rsc, Role.STOPPED, "has no node")

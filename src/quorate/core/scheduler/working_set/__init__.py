@@ -8,8 +8,8 @@ Nodes are referred to by `Node.index`, their position in `WorkingSet.nodes`. Pla
 `dict[node index, score]`. A node that is missing from such a table was never allowed, as happens in asymmetric
 clusters.
 
-A `LocalizedText` is a message for the user: either a message code with its fields, which is translated when it is shown, or
-plain text. `msgspec.field(name=...)` gives a field's serialized name; the code uses only the attribute name.
+A `LocalizedText` is a message for the user: either a message code with its fields, which is translated when it is
+shown, or plain text. `msgspec.field(name=...)` gives a field's serialized name; the code uses only the attribute name.
 """
 
 from __future__ import annotations
@@ -494,7 +494,7 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
     can_create_actions: bool = msgspec.field(
         default=False, name="acting"
     )  # Unpacking has finished, so requested actions are created immediately.
-    # Parameter comparisons that must wait until the containers are assigned to nodes.
+    # Checks for changed resource parameters that must wait until the containers are assigned to nodes.
     deferred_checks: list[tuple[Resource, Node, Operation]] = msgspec.field(default_factory=list)
     fence_actions: dict[str, Action] = msgspec.field(default_factory=dict)
     # Caches and intermediate results of individual stages, by name.
@@ -561,7 +561,7 @@ class Action(msgspec.Struct, eq=False):
     after: list[Relation] = msgspec.field(default_factory=list)
     relations_by_successor_id: dict[int, tuple[Relation, ...]] = msgspec.field(
         name="related", default_factory=dict
-    )  # Maps the ID of a later action to its `before` entries for this action.
+    )  # By the ID of a later action: the relations that order it after this one.
     reason: LocalizedText | None = None
     # For a cancellation, the task of the recurring operation that it cancels.
     cancel_task: str | None = None
