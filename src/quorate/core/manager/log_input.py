@@ -63,7 +63,7 @@ class LogInput(ManagerPart):
         """Pass an engine event to the replica.
 
         If the node's state turns out to belong to another cluster (it becomes an "outcast"), the node stops its
-        services and then joins again without them.
+        services. If any were running, it then leaves the membership and joins again.
         """
         replica = self._cluster.log
         was_outcast = replica.is_outcast
@@ -109,7 +109,7 @@ class NodeLoadRecorder(ManagerPart):
         return ()
 
     def _record_loads(self) -> None:
-        """Record what each node runs now. This is needed only where two partitions may both fence."""
+        """Record what each node runs now, if two partitions could fence each other (with `two_node`, for example)."""
         cluster, replica = self._cluster, self._cluster.replica
         if (
             replica is not None
@@ -117,10 +117,10 @@ class NodeLoadRecorder(ManagerPart):
             and (cluster.electorate.allows_dual_quorum or cluster.options.effective_no_quorum_policy == "ignore")
         ):
             self._last_owners.record_loads(
-                # the two-node key-value store counts only if the quorate versions of all members count it
+                # The two-node key-value store counts as load only if every member's release supports that (`WON_KEYS`).
                 replica.applied_index,
                 cluster.state,
                 include_store_load=not replica.members_older_than(entries.WON_KEYS),
             )
-            if len(replica.hellos) > 1:  # `hellos` has the members of the view
+            if len(replica.hellos) > 1:  # `hellos` has one item for each current member
                 self._last_owners.has_older_version = bool(replica.members_older_than(entries.PROMISES))

@@ -1,8 +1,8 @@
 """Keeps a history of recent node losses and of the operators' decisions about them, for the cluster status.
 
-No decision depends on this history. Each member records what it sees itself. Fencings are kept in the replicated state,
-but a loss that ended without one, because an operator allowed the failover or the node came back, is remembered only
-here.
+No decision depends on this history. Each member records what it sees itself. Fencings are also kept in the replicated
+state. A loss can end without fencing, if an operator allows the failover or the node comes back, and is then remembered
+only here.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ LOSSES_KEPT_MAX = 32
 
 
 class NodeLossHistory(ManagerPart):
-    """The part of the manager that records node losses as this member sees them."""
+    """The part of the manager (the node's main cluster process) that records the node losses that it sees."""
 
     EVENTS = (ev.EntryApplied, ev.SituationChanged)
 

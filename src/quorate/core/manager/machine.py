@@ -1,4 +1,4 @@
-"""The manager: connects the state machines ("parts") of one node.
+"""The manager, a node's main cluster process. This module connects the state machines ("parts") that it consists of.
 
 The manager does no I/O. A driver (the daemon or the simulator) calls `Manager.handle` with each event and executes the
 effects that it returns. `handle` routes the event to the parts. The outputs of the parts and of the replicated log go
@@ -114,14 +114,14 @@ class Manager:
         self.arbitration_inputs = ArbitrationInputs(cluster, self.executor, self.fencer.load_tracker)
         arbitration, engine_restarts = self.arbitration_inputs.arbitration, self.arbitration_inputs.engine_restarts
         signs = SignsOfLife(cluster, arbitration)  # evidence that an absent node is still running
-        # all nodes' promises, and who has recorded them
+        # every node's self-fencing promise, and which members have stored it on disk
         self.promise_records = PromiseRecords(cluster, arbitration, self.executor)
         self.settings = SettingsTracker(
             cluster, arbitration, engine_restarts, self.executor, signs, self.promise_records
         )
         self.own_promise = OwnPromise(cluster, self.promise_records, arbitration, self.settings)
         self.feeder_link = FeederLink(cluster, self.own_promise, arbitration, self.executor, self.settings)
-        # when lost nodes have certainly self-fenced
+        # computes the time by which a lost node must have self-fenced
         self.watchdog_waits = WatchdogWaits(cluster, self.promise_records, arbitration)
         # what the cluster is waiting for, for the status
         self.waiting_for = WaitReporter(cluster, arbitration, engine_restarts, self.fencer, signs)
@@ -240,12 +240,12 @@ class Manager:
         return truncate_at_stop_node([*alerts, *effects, *parts.take_reports()])
 
     def _with_feeder_terms(self, effects: list[fx.Effect], now: int) -> list[fx.Effect]:
-        """Prepend the effects that inform the feeder (the process that feeds the watchdog) and the next manager of this
-        boot.
+        """Prepend the effects that update the feeder's instructions ("terms") and save the restart facts.
 
-        Both must know of a start before the agent runs.
+        If `effects` start a service, the feeder must learn of it before the agent runs. So must the restart facts,
+        which the next manager reads if this one crashes.
         """
-        # when services were found that the cluster did not start under the current promise
+        # `services_found_at` is when this node found services that were not started under its current promise
         previous_found_at = self.feeder_link.services_found_at
         terms = self.feeder_link.terms_effects(effects, now)
         if any(isinstance(effect, fx.StopNode) for effect in effects):
@@ -358,7 +358,7 @@ class Manager:
         return stop_timeout_ms(self._cluster.state.cib, resource)
 
     def _only_reports_slowness(self, resource: str) -> bool:
-        """Return whether the resource has `on-slow=tell`."""
+        """Return whether a slow response of the resource is only reported (`on-slow=tell`)."""
         return is_report_only(self._cluster.state.cib, resource)
 
     def _predict_recovery(self, monitor: entries.ActionRequest) -> RecoveryKind:
@@ -457,7 +457,7 @@ class Manager:
         # all nodes are changing their engine, and this node's old one has not exited yet
         awaits_engine = self.settings.is_engine_switch_pending
         if self._situation_inputs(awaits_engine) != self._last_situation_inputs:
-            # the other nodes may be running on the other engine, so this node must check there first
+            # true while this node checks whether its peers use the other engine (Corosync or quorate's own)
             seeks_engine = self.settings.is_searching_engines
             enqueue(self.arbitration_inputs.update_facts(now))
             self._last_situation_inputs = self._situation_inputs(awaits_engine)
@@ -503,7 +503,7 @@ class Manager:
     def _write_situation_to_cib(self, situation: ev.ClusterSituation) -> None:
         """Write the quorum state and the DC into the CIB, where Pacemaker's tools expect them."""
         root = self._cluster.state.cib.root
-        # an arbiter's answer, for example, is still awaited
+        # Quorum may be undecided, for example while an arbiter has not answered. `have-quorum` is then 1.
         is_undecided = situation.rights.is_decision_pending and not situation.rights.are_voters_disputed
         root.set("have-quorum", "1" if situation.rights.quorate or is_undecided else "0")
         if situation.dc is not None:

@@ -1,5 +1,5 @@
 """Stops this node's services if it has had no view (agreed membership) for too long, because the other nodes may be
-about to take them over.
+about to start those services.
 """
 
 from __future__ import annotations
@@ -56,8 +56,8 @@ class NoViewTimeout(ManagerPart):
             case group.ViewChanged():
                 self._no_view_since = None
             case group.EngineDied() if self._no_view_since is None:
-                # An engine that exits repeatedly does not restart the clock, because the other nodes do not wait longer
-                # either.
+                # The engine (the membership process) has exited. Only its first exit starts the clock, because the
+                # other nodes do not extend their wait for later exits.
                 self._no_view_since = moment.now
             case ev.TimerFired():
                 return self._stop_services(moment.now)

@@ -1,8 +1,10 @@
-"""The `nodes` section of the CIB.
+"""Maintains the `nodes` section of the CIB.
 
-Every member has an element there, and a node that is removed is neither fenced nor waited for. The DC adds an element
-for each member that lacks one, as Pacemaker's controller does, because nothing runs on a node without one. This module
-also decides which nodes `crm_node --remove` may remove. What is known about the machine itself is not changed.
+No resource runs on a node that has no element in this section. So the DC adds an element for each member that lacks
+one, as Pacemaker's controller does.
+
+This module also decides whether `crm_node --remove` may remove a node. The cluster neither fences a removed node nor
+waits for it, so the removal is refused if the node may still be running.
 """
 
 from __future__ import annotations

@@ -1,5 +1,4 @@
-"""Changes this node's promise to self-fence in such a way that the other nodes never rely on more than the node
-enforces.
+"""Changes this node's self-fencing promise safely: other nodes must never rely on more than this node enforces.
 
 A node promises that it runs no services once it has had no answer from a majority of the votes for `off_ms` (0 promises
 nothing). The other nodes wait that long before they fail over. The *feeder*, a separate process, enforces the promise
@@ -11,8 +10,8 @@ the others know, they start its services after 10 s while it still runs them. So
 docs/decisions/0500-self-fencing-promises.md):
 - A stronger promise, such as a shorter `off_ms`, is enforced and written to disk before it is stated.
 - A weaker promise is stated first, and takes effect only when a majority of the votes has *recorded* it. A node records
-  it on disk. An arbiter (an external tie-breaker with votes) does so by confirming a new version of the cluster's
-  state, called a lineage (see `promise_records`).
+  it on disk. An arbiter (an external tie-breaker with votes) cannot store promises. It confirms a new *lineage*
+  instead, which is a version number of the cluster's state (see `promise_records`).
 
 The code therefore distinguishes three promises:
 - The *desired* promise is the one that the options ask for.
@@ -141,10 +140,10 @@ class OwnPromise(ManagerPart):
         return False
 
     def _is_last_before_quorum_loss(self, node: str) -> bool:
-        """Return whether the shutdowns of other nodes leave `node` as the last one on which quorum depends.
+        """Return whether other nodes' shutdowns are about to cost `node` its quorum.
 
-        That is so if `node` has no quorum alone, and so many other nodes are shut down, or about to be, that the
-        remaining ones have no quorum without `node`.
+        Three conditions must hold. `node` has no quorum alone. Some other nodes have shut down or are about to. The
+        rest of the cluster, without those nodes and without `node`, has no quorum.
         """
         electorate = self._cluster.electorate
         if electorate.count_votes((node,)) + electorate.arbiter_votes >= electorate.needed_votes:
@@ -179,7 +178,7 @@ class OwnPromise(ManagerPart):
         ):
             return outputs
         previous_promise = table.owed
-        # If the other nodes know a stated promise that this node does not, this node has lost its disk.
+        # The members may remember a promise that this node stated and then lost with its disk. It is still binding.
         if not record.is_assumed and not (table.is_stated and table.owed.covers(record.promise)):
             table.owed, table.is_stated = strongest(table.owed, record.promise), True
         elif not table.is_stated:
@@ -265,7 +264,8 @@ class OwnPromise(ManagerPart):
     def _choose_promises(self, now: int) -> tuple[Promise, Promise]:
         """Return the promise that the options ask for, and the assumed one.
 
-        The first is extended while all nodes change their engine, because no renewals arrive then.
+        While all nodes switch to another engine (the membership process), no peer can answer. The desired `off_ms` is
+        then extended, so that the node does not self-fence during the switch.
         """
         cluster = self._cluster
         key = (cluster.configuration_cache_key(), self._records.version, self._is_last_before_quorum_loss(cluster.node))

@@ -9,7 +9,7 @@ This module implements three rules of docs/decisions/0500-self-fencing-promises.
 - It decides when a promise is *recorded*: when so many voters have it that every later partition with quorum will know
   it (rule 6).
 - It decides which lineage (see below) is presented to the arbiters (rule 7).
-- It makes this node self-fence on learning that the others presumed it off while it still ran services (rule 9).
+- It makes this node self-fence if it still runs services although the others have presumed it off (rule 9).
 
 An *arbiter*, a tie-breaker that is not a node, has votes but cannot store promises. It stores a number instead. Each
 view has a number, its *epoch*, and the *lineage* is the epoch of the last view that could change the configuration
@@ -67,8 +67,8 @@ class PromiseRecords(ManagerPart):
         self._executor = executor
         # Grows with each change of the table, or of a node attribute on which a promise depends.
         self.version = 0
-        # The term (period of quorum) since which this node has run services without a break, or the current term if it
-        # runs none.
+        # A term is one period of quorum. This is the term in which this node began to run services without a break. If
+        # the node runs no services, it is the current term.
         self.serving_since_term: QuorumTerm | None = None
         self._saved_table = b""  # the encoded table as it was last saved
         # The keys of the latest write of the table, and of the latest write that has reached the disk. They count
@@ -209,8 +209,9 @@ class PromiseRecords(ManagerPart):
         return []
 
     def restore_unpromised(self, node: str) -> None:
-        """Record that an absent node promises nothing, because it was in maintenance mode when the previous manager
-        process of this boot lost it. A record in that manager's saved table takes precedence.
+        """Record that an absent node promises nothing, unless the saved table already has a record for it.
+
+        This is called after a restart of the manager, for a node that was in maintenance mode when it was lost.
         """
         record = PromiseRecord(promise=Promise(reason="maintenance"), is_assumed=True, is_older_release=True)
         self._cluster.promises.records.setdefault(node, record)
@@ -258,11 +259,11 @@ class PromiseRecords(ManagerPart):
                 self._record_assumed_promise(entry.node, Promise(reason="left-serving"))
 
     def _current_term(self) -> QuorumTerm:
-        """Return the current term: the number of the last majority's epoch, and the fencing token of the arbiter's
-        grant.
+        """Return the current term, a pair of numbers that identifies this period of quorum.
 
-        The epochs of views with a majority are multiples of `MAJORITY_STEP`. A node whose disk has missed the last
-        majority's epoch learns that epoch from the arbiter.
+        The first number counts the views that had a majority, whose epochs are multiples of `MAJORITY_STEP`. If this
+        node missed the last such view, it learns the epoch from the arbiter. The second number is the fencing token
+        that came with the arbiter's vote.
         """
         return max(
             self._cluster.log.epoch, self._arbitration.recorded_epoch
@@ -333,8 +334,8 @@ class PromiseRecords(ManagerPart):
                 )
                 continue
             table.merge(other_table)
-            # In a two-node cluster, the node that gives up its configuration knows everything that both nodes have
-            # done.
+            # `plan.source` is the member whose state all members adopt. With only two nodes, no third node can know
+            # more, so a node that adopts its peer's configuration also trusts the peer's lineage.
             if name == plan.source != cluster.node:
                 adopts_peer_configuration = cluster.node in plan.needs_snapshot and len(cluster.electorate.names) == 2
                 table.trusted_lineage = max(
@@ -411,8 +412,9 @@ class PromiseRecords(ManagerPart):
             records[node] = record
 
     def _trust_lineage(self, now: int) -> None:
-        """Trust the current lineage once a majority of the nodes has it, or the arbiters that this partition needs have
-        confirmed it.
+        """Mark the current lineage as trusted, which allows this node to present it to the arbiters.
+
+        Either a majority of the nodes must have the lineage, or enough arbiters for quorum must have confirmed it.
         """
         cluster, table = self._cluster, self._cluster.promises
         lineage = cluster.state.position.lineage

@@ -61,7 +61,7 @@ class _AbsentNode(msgspec.Struct, frozen=True, array_like=True):
     lost_at: int | None  # BOOTTIME ns; None once the loss has been dealt with
     is_unpromised: bool = msgspec.field(
         name="unmoved"
-    )  # it made no promise to self-fence; only managers of earlier releases rely on this
+    )  # the node made no promise to self-fence (saved for managers of earlier releases)
 
 
 class _Facts(msgspec.Struct, frozen=True, kw_only=True):
@@ -80,13 +80,13 @@ class _Facts(msgspec.Struct, frozen=True, kw_only=True):
     is_outcast: bool = False  # this node's state belongs to another cluster
     token_ms: int = 0  # the effective (longest) token timeout
     losses: tuple[NodeLoss, ...] = ()  # the history of node losses, as in `NodeLossHistory.history`
-    # The nodes that change to another engine, and until when they may be offline (BOOTTIME ns).
+    # The nodes that are switching to another engine, each with the time by which it must be back (BOOTTIME ns).
     engine_change_deadlines: tuple[tuple[str, int], ...] = msgspec.field(default=(), name="changing")
     # When this node found running services that the cluster had not started under the current promise. This field and
     # the next are restored into `FeederLink`.
     services_found_at: int | None = msgspec.field(default=None, name="found_at")
     had_quorum: bool = False  # this node has had quorum at least once
-    # the period of quorum since which this node has run services without a break (see `PromiseRecords`)
+    # the period of quorum in which this node began to run services without a break (see `PromiseRecords`)
     serving_since_term: QuorumTerm | None = msgspec.field(default=None, name="served_in")
     # The time up to which no other partition can have had quorum (BOOTTIME ns, see `QuorumContinuity`). It is -1 if an
     # earlier release saved the facts.
@@ -99,8 +99,8 @@ class _Facts(msgspec.Struct, frozen=True, kw_only=True):
 def restore_configuration(state: ReplicatedState, stored: ev.StoredState, outputs: OutputCollector) -> None:
     """Load the stored configuration and its journal into `state`.
 
-    The log position reflects what was really loaded: the node claims a lineage (an epoch of the configuration's
-    history) only if it has all of its changes.
+    If the journal is damaged, the log position is that of the last record that could be replayed. The node thus never
+    claims to have changes that it has lost.
     """
     if stored.damage_report:
         outputs.report("error", "stored-state", text=stored.damage_report)
@@ -244,8 +244,7 @@ class RestartFacts(ManagerPart):
     def save_before_start(self) -> list[fx.Effect]:
         """Return the effect that saves the facts immediately, before a service starts.
 
-        The next manager must be able to tell the feeder (the process that feeds the watchdog) about a service that this
-        one starts.
+        If this manager crashes just after the start, its successor must still tell the feeder that the service runs.
         """
         self._activities = self._executor.activating_requests()
         return self._changed_facts()
@@ -262,8 +261,9 @@ class RestartFacts(ManagerPart):
         The node will not hear what happens to the other nodes, so after its next start it has to find out again which
         are off and which may be running services.
 
-        `is_expected` is true if the other nodes no longer rely on this one to self-fence. `spared_services` names the
-        services that keep running while all others are stopped. If it is None, all keep running.
+        `is_expected` is true for an agreed departure, after which the other nodes no longer rely on this node to
+        self-fence. `spared_services` names the services that keep running while all others are stopped. If it is None,
+        all keep running.
         """
         remaining_activities = tuple(
             activity

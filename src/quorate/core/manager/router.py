@@ -3,8 +3,8 @@
 The manager consists of parts, each a state machine. This module lists which parts receive an event, and in which order.
 Each part declares its own events and timers (`core/parts`), so only the order is decided here.
 
-The order is the same for all events, and the parts' effects follow it. A recording of the manager's events therefore
-replays exactly only as long as the order is unchanged.
+The order is the same for all events, and it determines the order of the parts' outputs. If it is changed, event
+recordings made earlier no longer replay exactly.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ PARTS: Mapping[str, type[ManagerPart]] = {  # the keys are attribute names of `M
     "arbitration_inputs": ArbitrationInputs,
     "watchdog_waits": WatchdogWaits,
     "promise_records": PromiseRecords,
-    "own_promise": OwnPromise,  # after the records, on which it depends
+    "own_promise": OwnPromise,  # after `promise_records`, on which it depends
     "feeder_link": FeederLink,
     "safety": SplitBrainGuard,
     "members": NodeElementUpkeep,
@@ -56,7 +56,7 @@ PARTS: Mapping[str, type[ManagerPart]] = {  # the keys are attribute names of `M
     "departure": NodeDeparture,
     "attributes": AttributeDampener,
     "executor": Executor,
-    "hosts": RemoteConnections,  # after the executor, which reports at the start what was connected
+    "hosts": RemoteConnections,  # after the executor, which at startup reports the earlier remote connections
     "absent": OfflineRemotePoller,
     "owner_notes": NodeLoadRecorder,
     "fencer": Fencer,  # before the controller, which asks it for fencings while handling the same event
@@ -67,7 +67,7 @@ PARTS: Mapping[str, type[ManagerPart]] = {  # the keys are attribute names of `M
     "restart_facts": RestartFacts,  # after all parts whose facts it saves
     "option_dates": OptionChangeTimer,
     "no_view": NoViewTimeout,
-    "log_input": LogInput,  # last, because the other parts still need the view that is ending
+    "log_input": LogInput,  # last, because on a membership change the other parts still need the old membership
 }
 
 _PARTS_BY_EVENT = {

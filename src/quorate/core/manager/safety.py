@@ -7,10 +7,10 @@ when they lose contact. The cluster option `two-nodes-without-defence` guards ag
   one node (`scheduler/constraints/defence`).
 - `accepted`: the operator has accepted the risk. The cluster never alters that decision.
 
-The configuration has this option whenever only fencing keeps two partitions apart (`relies_on_fencing`), and a new
-cluster starts with `refused`. The only configuration change that removes this value is to set it to `accepted`
-(`replication/guard`). The DC adds the option when a protection is removed from the settings, and deletes `refused` when
-there is a protection again.
+The option is present whenever fencing is the only protection against split brain (`relies_on_fencing`). A new cluster
+starts with `refused`, and a user cannot delete that value but only change it to `accepted` (`replication/guard`). If
+the cluster loses its other protection, such as a tie-breaker, the DC adds `refused`. It deletes that value when the
+protection is back.
 """
 
 from __future__ import annotations
@@ -35,8 +35,8 @@ MAX_SERVICES_SHOWN = 5  # the most service names that the banner lists
 def relies_on_fencing(configuration: ManagerConfiguration, policy: str) -> bool:
     """Return whether only fencing prevents two partitions that lose contact from running the same services.
 
-    That is so if one partition may take over while the other continues, or, with two nodes, if the losing node need not
-    have stopped by the time the other takes over.
+    There are two such cases. In the first, one partition may fail services over while the other keeps running them. In
+    the second, the cluster has two nodes, and the one that loses quorum is not certain to stop in time.
     """
     electorate = configuration.electorate
     if partitions_may_overlap(electorate, policy):

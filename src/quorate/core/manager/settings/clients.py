@@ -83,7 +83,7 @@ class SettingsRequests:
             if len(self._pending_changes) >= MAX_PENDING_CHANGES:
                 return [self._reply(event.client, request.serial, agreed, RC_UNSAFE, say("refusals.too-many-changes"))]
             rc, message = self._refusal(request, agreed, now)
-            # RC_DISCONNECTED may be temporary: a view change takes a moment
+            # RC_DISCONNECTED means a temporary obstacle, such as a membership change, so the request waits.
             if rc not in (RC_OK, RC_DISCONNECTED):
                 return [self._reply(event.client, request.serial, agreed, rc, message)]
             if not rc and agreed is not None and request.next.is_equivalent(agreed):
@@ -183,8 +183,10 @@ class SettingsRequests:
         return "" if has_stopped_writing(presence) else say("refusals.node-may-act", node=node)
 
     def _compatibility_refusal(self, proposed: AgreedSettings) -> LocalizedText:
-        """Return why some members cannot use these settings, or "": a remote node has a node's name, or a member's
-        release is too old.
+        """Return why these settings cannot be used, or "" if they can.
+
+        They are refused if a cluster node would have the same name as a remote node, or if a member's release is too
+        old.
         """
         state, replica = self._cluster.state, self._cluster.replica
         if duplicate := next((node.name for node in proposed.nodes if node.name in remote_names(state.cib)), ""):

@@ -1,7 +1,7 @@
 """Tracks where the nodes' settings files (quorate.toml) differ from the settings that the cluster has agreed on.
 
 This module decides whether a file that differs was edited, and so is a proposal for a change, or merely lags behind.
-Once there are agreed settings, nothing else may depend on a file.
+Once the cluster has agreed on settings, the rest of the code must use those settings and not the file.
 
 In every method, `agreed` is the settings currently in effect.
 """
@@ -29,7 +29,7 @@ class SettingsFiles:
         self._last_agreed_settings: AgreedSettings | None = None  # the settings that were agreed last
         self._announced_files: dict[
             str, AgreedSettings | None
-        ] = {}  # the files that members have announced in this view, by node
+        ] = {}  # by node: the file that it has announced since the last membership change
         self._announcement_count = 0  # counts this node's announcements, to make their request ids unique
         # The content of this node's edited file if other settings have been agreed since the edit. The edit is then
         # superseded, and is not adopted automatically.
@@ -62,9 +62,7 @@ class SettingsFiles:
         self._edited_file = file if is_edited else None
 
     def on_file_changed(self, file: AgreedSettings, agreed: AgreedSettings | None) -> list[ManagerOutput]:
-        """Handle a change of this node's file while the manager runs. Announce it to the members if the file's proposal
-        has changed.
-        """
+        """Handle an edit of this node's file while the cluster runs, and announce a changed proposal to the members."""
         cluster, previous_proposal = self._cluster, self.proposal(agreed)
         self._check_for_edit(file, agreed)
         proposal = self.proposal(agreed)

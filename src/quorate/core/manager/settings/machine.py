@@ -217,9 +217,9 @@ class SettingsTracker(ManagerPart):
         The engine may need the settings to know which nodes to contact. The manager itself gets them only with the
         replicated state.
 
-        Settings with this node's own epoch are passed on too. Both steps of a change have the same epoch, so this node
-        may have only the first step. Or it may have the second step, but have lost the other nodes before it passed the
-        settings to its engine.
+        The peers' settings are passed on even if their epoch equals this node's, because the engine may still lack
+        them. Both steps of a change have the same epoch, so this node may have received only the first. It may also
+        have been cut off after the second step, before it could update its engine.
         """
         current_settings, rights = self.agreed, self._cluster.situation.rights
         is_same_cluster = agreed.cluster == self._cluster.configuration.cluster and (

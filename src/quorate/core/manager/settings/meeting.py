@@ -4,8 +4,8 @@ During the change, each node is alone on the new engine for a moment. Alone it m
 services. So the driver (the program that runs the manager) passes engine events through an `EngineChangeBarrier`. The
 barrier gives the new views (memberships) to the manager only when all nodes have joined or the deadline has passed.
 
-No event is dropped or reordered: it is as if the manager had read its socket late. Until the deadline this applies
-after every exit of an engine, because all nodes may go back to the former one.
+The events of a running engine are only delayed, as if the manager had read its socket late. Until the deadline, the
+barrier closes again whenever an engine exits, because the nodes may all fall back to the former engine.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ class EngineChangeBarrier:
         """Take one engine event, and return the events that the manager should receive now."""
         if isinstance(event, group.EngineDied):
             self._has_engine_exited = now < self.deadline
-            self._held_events.clear()  # its views have ended, and nothing was submitted in them
+            self._held_events.clear()  # the manager never saw the dead engine's views, so it need not learn of them
             return [event]
         if now >= self.deadline:
             return [*self.finish(), event]

@@ -7,8 +7,8 @@ This module decides:
 - when files that were all edited in the same way become the cluster's settings.
 
 A change takes two steps. Each step is a complete settings object (`AgreedSettings`) that is written to the replicated log. The
-first step keeps the previous settings in its field `former`, and quorum then needs a majority under both. The second
-step finishes or undoes the change. `core/quorum/agreement` builds the steps.
+first step keeps the previous settings in its field `previous_settings`, and quorum then needs a majority under both.
+The second step finishes or undoes the change. `core/quorum/agreement` builds the steps.
 
 An arbiter is a tie-breaker that is not a node. It records the newest lineage of the log (comparable to a Raft term),
 and refuses its vote to partitions with an older one. The engine is the membership and messaging layer (quorate's own,
@@ -49,7 +49,7 @@ from .switching import EngineSwitcher
 def ring_obstacle(view: group.View | None, current: AgreedSettings | None, step: AgreedSettings) -> LocalizedText:
     """Return a refusal that names the removed nodes whose Corosync is still in the ring, or "".
 
-    If the remaining nodes remove such a node from their files, the ring breaks for all nodes for minutes.
+    Dropping a node from corosync.conf while it is still in the ring breaks the ring for all nodes for minutes.
     """
     if view is None or current is None:
         return ""
@@ -193,7 +193,7 @@ class SettingsSteps:
         # all nodes have switched to a new engine and met there, so the settings must follow
         if engine := self._engine_switcher.engine_joined_by_all:
             return agreement.begin_change(agreed, msgspec.structs.replace(agreed, engine=engine))
-        # this node has searched for the others and found them on an engine other than the agreed one
+        # this node has found its peers running on an engine other than the agreed one
         if (engine := self._engine_switcher.engine_found_by_search(agreed)) and self._files.proposal(agreed) is None:
             step = agreement.begin_change(agreed, msgspec.structs.replace(agreed, engine=engine))
             return None if membership.settings_step_refusal(cluster.state, step) else step
