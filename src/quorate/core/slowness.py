@@ -45,7 +45,10 @@ class WaitCause(msgspec.Struct, frozen=True):
         return cls(code, (code, subject or str(process.pid)), message)
 
     def as_cause_of(self, dependent_wait: WaitCause | None) -> WaitCause:
-        """Return this cause, worded as the reason for another wait that depends on it."""
+        """Combine two waits into one message: `dependent_wait` happens because of `self`.
+
+        For example, a client waits for a server (`dependent_wait`), and that server waits for a disk (`self`).
+        """
         return (
             self
             if dependent_wait is None
@@ -79,7 +82,7 @@ def diagnose_wait(sample: WaitSample) -> WaitCause | None:
 
 
 def _without_idle_wait(process: ProcessSample) -> ProcessSample:
-    """Return the sample of a process, minus any wait that may belong to an idle thread.
+    """Return the sample of a process without the waits that may only mean that a thread is idle.
 
     It is not known which thread of a server handles the request. The main thread may sleep forever, or wait for a
     child, a terminal or a control connection, while a worker hangs. The explanation must not blame such a wait. A wait
@@ -148,7 +151,7 @@ class _WaitAnalyzer:
         if any(candidate.code == "sleeps" for candidate in causes) and any(
             self._is_unexplained(candidate, depth) for candidate in awaited_processes
         ):
-            return None  # The sleeping process may only be a timeout for the other one.
+            return None  # The sleeper may be just a timeout that guards the unexplained process.
         return (
             _common_cause(causes)
             if causes or len(awaited_processes) != 1
@@ -170,7 +173,7 @@ class _WaitAnalyzer:
         if states == {"t"} and process.tracer is not None:
             return WaitCause.of("traced", process, tracer=_format_named_process(process.tracer))
         if process.is_frozen and states <= {"S", "D"}:
-            return WaitCause.of("frozen", process, "group")
+            return WaitCause.of("frozen", process, "group")  # Its cgroup is frozen.
         if process.call in _SPAWN_CALLS:
             return None
         if process.states.count("D") >= len(process.states) - 1:
@@ -218,8 +221,8 @@ class _WaitAnalyzer:
         )
 
     def _short_lived_cause(self) -> WaitCause | None:
-        """Return the cause for an agent that runs one short program after another, none of which lasts for the whole
-        window.
+        """Return the cause for an agent that runs many short programs in turn, such as a shell loop that polls and
+        sleeps.
         """
         main_process = self._by_pid[self._sample.main_pid]
         sample_count = len(main_process.states)  # A process that was first found as a socket's peer has fewer samples.
@@ -400,7 +403,7 @@ def _device_cause(process: ProcessSample, sample: WaitSample) -> WaitCause | Non
     device = sample.devices.get(process.file_system.device)
     if device is None or _is_in_kernel_function(
         process, "fuse_", "nfs", "rpc_"
-    ):  # The path led to another file system.
+    ):  # With FUSE or NFS on the stack, the wait is not for this block device.
         return None
     fields = {"device": device.name, "file": process.file}
     if device.is_suspended:
@@ -434,7 +437,10 @@ def remote_peer_cause(process: ProcessSample) -> WaitCause | None:
 
 
 def _network_cause(process: ProcessSample, servers: Sequence[ProcessSample]) -> WaitCause | None:
-    """Return the peer that a process waits for as a cause, or None. `servers` are the local processes at the other end."""
+    """Return the peer that a process waits for as a cause, or None.
+
+    `servers` are the local processes at the other end.
+    """
     sockets = _peer_sockets(process)
     if any(socket.state == "listening" for socket in process.sockets):
         return None  # It is waiting for its clients.
@@ -487,12 +493,12 @@ def _format_peers(sockets: Sequence[Socket]) -> str:
     return ", ".join(dict.fromkeys(socket.peer for socket in sockets))
 
 
-# A service is merely slow if it still answers its clients, and its monitor waited for something that is not a service
-# failure. Stalled storage is a failure even if the service keeps answering from memory, because another node could
-# serve and this one cannot.
+# The rest tells a slow service from a failed one. A service is merely slow if it still answers its clients and its
+# monitor only waited for something harmless, such as CPU time. Stalled storage always counts as a failure, even if the
+# service still answers from memory, because a failover to another node would help.
 
 LAST_ANSWER_AGE_MAX_MS = 5_000  # The service must have answered a client within this time.
-# With `on-slow=tell`, a monitor of a merely slow service is only reported.
+# With the meta-attribute `on-slow=tell`, a merely slow service is reported instead of being recovered.
 ON_SLOW_OPTION, REPORT_ONLY = "on-slow", "tell"
 _SLOW_CODES = frozenset(
     {

@@ -115,8 +115,8 @@ def run_scheduler_stages(ws: WorkingSet) -> Schedule:
     mark_refused_resources(ws)  # resources that must not start in a cluster without split-brain protection
     schedule_definition_changes(ws)
     assign_resources(ws)
-    # Operations of an earlier transition may still be running. Schedule as if they had not begun; `adopt_in_flight`
-    # then matches them with the new actions, so that they are not executed twice.
+    # Operations of an earlier transition may still be running. They are scheduled again, so that later actions wait for
+    # them. `adopt_in_flight` then links them to the new actions, so that they are not executed twice.
     in_flight.revert_in_flight(ws)
     schedule_actions(ws)
     order_connection_actions(ws)

@@ -1,5 +1,4 @@
-"""Claims: named locks that at most one node holds. This module defines their keys, values and transactions in the
-store.
+"""Implements claims, cluster-wide named locks, on top of the cluster's etcd-like key-value store.
 
 A claim is a key with a lease (as in etcd), so it ends when its node reboots. It belongs to one boot of a node, not to a
 process. Acquiring it is a single create-if-absent transaction, which is safe to repeat.

@@ -106,7 +106,7 @@ class StoreClients:
     def __init__(self, node: str, boot: str, log: StoreLog, leases: LeaseTracker, seed: int) -> None:
         self._node, self._boot, self._log, self._leases = node, boot, log, leases
         self._seed, self._grant_count = seed, 0
-        self._no_ttl_lease_id = 0  # The lease shared by all claims without a TTL.
+        self._no_ttl_lease_id = 0  # The lease that this node's claims without a TTL share.
         self.queued_changes: deque[PendingChange] = deque()  # Not proposed yet.
         self.proposed_changes: dict[int, PendingChange] = {}  # Proposed but not delivered yet, by proposal number.
         self.logged_changes: dict[int, PendingChange] = {}  # In the log but not committed yet, by log position.
@@ -212,8 +212,10 @@ class StoreClients:
         return claims.encode_holder(claims.ClaimHolder(self._node, self._boot, request.holder or ""))
 
     def _holds_without_ttl(self, request: ClaimRequest) -> bool:
-        """Return whether the requester already holds this claim without a TTL. Only this node could take such a claim
-        away.
+        """Return whether the requester already holds this claim without a TTL.
+
+        Such a claim cannot expire, and only this node can release it. The request can therefore be answered without a
+        write.
         """
         name, row = request.name, self._log.table.rows.get(claims.claim_key(request.name))
         lease = (
@@ -359,8 +361,9 @@ class StoreClients:
                 yield AnswerClient(change.request_number, UnavailableReply(reason or "slow", may_take_effect=True))
 
     def abandon_proposal(self, number: int, now: int) -> Iterator[AnswerClient]:
-        """Give up on a proposal whose outcome is unknown. If it ends a lease, queue it again, because no other node
-        will end that lease.
+        """Give up on a proposed change whose outcome is unknown.
+
+        A change that ends a lease is queued again, because the other node will not end that lease.
         """
         change = self.proposed_changes.pop(number, None)
         if change is None:
@@ -375,12 +378,12 @@ class StoreClients:
     def drop_internal_changes(self) -> None:
         """Drop the queued lease expiries that no client requested.
 
-        They may be wrong in the new view. Those that are still right are queued again.
+        This is called when the membership changes. The state machine then decides again which leases must end.
         """
         self.queued_changes = deque(change for change in self.queued_changes if change.request_number)
 
     def abandon_logged_changes(self) -> Iterator[AnswerClient]:
-        """Fail the logged changes with an unknown outcome, because the other node's log has replaced this one."""
+        """Fail the logged changes with an unknown outcome, because the other node's log has replaced the local log."""
         logged_changes, self.logged_changes = self.logged_changes, {}
         for change in logged_changes.values():
             if change.request_number and not change.is_answered:

@@ -1,9 +1,9 @@
 """The stand-in for a node's replica of the two-node key-value store, after an internal error has disabled that replica.
 
 The failed replica may have applied half an entry, so it must not continue. The stand-in has no values and applies no
-entries, so it cannot diverge from the other node's replica. It stays in the store's process group, and asks the other
-node to continue alone. It does so in its *hello*, the message that each node sends when a *view* (a membership of that
-group) starts.
+entries, so it cannot diverge from the other node's replica. It stays in the store's process group (as in Corosync's
+CPG). Whenever the group's membership (the *view*) changes, it sends a *hello* message that asks the other node to
+continue alone.
 
 This node may still hold *claims*: named locks that at most one node holds. A job that runs under a claim is supervised
 by a *guardian* process. The stand-in makes the guardians stop their jobs. A guardian releases its claim only after the
@@ -34,7 +34,7 @@ from .machine import Store
 
 
 class DisabledStore(Store):
-    """A closed store that shares no event handling with the failed one.
+    """A store that refuses all requests, except that it forwards the release of a claim to the other node.
 
     `disk` and `replica_set` (the in-sync disks) are the last values that the failed store knew.
     """

@@ -1,5 +1,7 @@
-"""The effects that the key-value store's state machine (`machine`) returns. The host process must execute them in
-order.
+"""The effects of the two-node key-value store: instructions to send a message, write to disk or answer a client.
+
+The store's state machine (`machine`) does no I/O. It returns these effects, and the process that runs it (the host)
+executes them in order. The "process group" is the messaging group of the two nodes' stores, as in Corosync's CPG.
 """
 
 from __future__ import annotations
@@ -21,7 +23,10 @@ class SendStoreMessage(msgspec.Struct, frozen=True):
 
 
 class AppendToJournal(msgspec.Struct, frozen=True):
-    """Append these records to the journal durably. The host replies with `WriteCompleted` or `WriteFailed` and the same number."""
+    """Append these records to the journal durably.
+
+    The host replies with `WriteCompleted` or `WriteFailed` and the same number.
+    """
 
     write_number: int = msgspec.field(name="number")
     records: tuple[entries.JournalRecord, ...]
@@ -37,10 +42,10 @@ class RewriteStoreFiles(msgspec.Struct, frozen=True):
 
 
 class SetUnbrokenMark(msgspec.Struct, frozen=True):
-    """Write the `ContinuityMarker` to the run directory before executing the next effect. None deletes the mark.
+    """Write a marker file to the run directory before executing the next effect. None deletes the file.
 
-    The mark records that this node has had the store's complete state during its current boot, and so knows that the
-    other node has not continued without it (see `replica_set`).
+    The marker survives a restart of the process, but not a reboot. It says that this node has been in sync since some
+    point in its current boot ("unbroken"), so the other node cannot have newer data. See `replica_set`.
     """
 
     mark: entries.ContinuityMarker | None
@@ -63,7 +68,8 @@ class StateReplaced(msgspec.Struct, frozen=True):
 class BackUpValues(msgspec.Struct, frozen=True):
     """Save a copy of values that are about to be discarded, in case someone needs them.
 
-    Values are discarded after an operator has accepted data loss, or after a fence device has made a false report.
+    Values are discarded after an operator has accepted data loss, or after a split brain in which a fence device
+    wrongly reported a node as off.
     """
 
     image: entries.StoreSnapshot

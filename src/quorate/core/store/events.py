@@ -1,4 +1,9 @@
-"""The input events of the state machine (`machine`) of the two-node key-value store."""
+"""The input events of the two-node key-value store's state machine (`machine`).
+
+The machine does no I/O. The process that runs it (the host) feeds it these events, and executes the instructions that
+it returns, such as `AppendToJournal` (see `effects`). The two nodes' stores exchange messages through a process group,
+as in Corosync's CPG.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +30,7 @@ class MessageDelivered(msgspec.Struct, frozen=True):
 
 
 class ProposalDeliveryUnknown(msgspec.Struct, frozen=True):
-    """It is unknown whether the other node has received this node's proposal with this number."""
+    """This node has sent a write (a proposal), and cannot tell whether the other node has received it."""
 
     proposal_number: int = msgspec.field(name="number")
 
@@ -45,7 +50,7 @@ class WriteFailed(msgspec.Struct, frozen=True):
 
 
 class ManagerReport(msgspec.Struct, frozen=True, kw_only=True):
-    """The cluster manager's current knowledge about the other node."""
+    """What the cluster manager, the daemon that handles fencing and resources, knows about the other node."""
 
     boot: str = ""  # The other node's latest boot ID.
     # True if a fence device or an operator has confirmed that the other node was powered off or reset.

@@ -1,8 +1,9 @@
-"""Tracks the TTLs of the store leases that this node granted during its current boot.
+"""Tracks the TTLs of the leases that this node granted in the replicated key-value store during its current boot.
 
-No other node renews or ends these leases while this node is up. Time during which this process was stalled does not
-count towards a TTL, and a new process restarts every TTL. Both rules can only lengthen a lease. That is safe, because
-no other node may take the lease meanwhile.
+As in etcd, a key can be attached to a lease and is deleted when the lease ends. A lease ends by an entry in the store's
+replicated log. No other node renews or ends these leases while this node is up. Time during which this process was
+stalled does not count towards a TTL, and a new process restarts every TTL. Both rules can only lengthen a lease. That
+is safe, because no other node may take the lease meanwhile.
 """
 
 from __future__ import annotations
@@ -27,8 +28,8 @@ class TrackedLease(msgspec.Struct):
 
 
 class LeaseTracker:
-    """Tracks the leases by ID. Their TTLs run on `clock_ns`: the nanoseconds since this object was created, not counting
-    stalls.
+    """Tracks the leases by ID. Their TTLs run on `clock_ns`: the nanoseconds since this object was created, not
+    counting stalls.
     """
 
     def __init__(self, now: int) -> None:
@@ -75,7 +76,9 @@ class LeaseTracker:
             self.tracked_by_id[lease_id].is_ending = self.tracked_by_id[lease_id].has_ended = True
 
     def cancel_unlogged_endings(self, exempt_lease_ids: Container[int] = ()) -> None:
-        """Cancel all requests to end a lease that have not reached the log, except for the leases in `exempt_lease_ids`."""
+        """Cancel all requests to end a lease that have not reached the log, except for the leases in
+        `exempt_lease_ids`.
+        """
         for number, tracked_lease in self.tracked_by_id.items():
             tracked_lease.is_ending = tracked_lease.has_ended or number in exempt_lease_ids
 

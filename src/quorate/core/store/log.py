@@ -1,7 +1,10 @@
 """The key-value store's log on this node: the entries on disk, the writes in flight, and the committed state (the
 table).
 
-An entry is saved when it is delivered, and applied when it is committed. An image is a snapshot of the whole state.
+The store is replicated between two nodes. An entry is written to disk when it arrives (is delivered), and applied to
+the table when it is committed. An image is a snapshot of the whole state. The replica set names the disks that must
+have every committed entry. This module does no I/O: its methods return write instructions, which the caller executes.
+
 After a disk error, the whole state is written from memory to new files, because a second `fsync` of the same file may
 succeed although the data was lost.
 """
@@ -80,9 +83,7 @@ class StoreLog:
 
     @property
     def is_saving_replica_set(self) -> bool:
-        """Whether a replica set is being saved. If so, `replica_set` is about to change, and the next set cannot be
-        derived from it.
-        """
+        """Whether a new replica set is being saved, which means that `replica_set` is about to change."""
         return any(write.replica_set is not None for write in self.pending_writes.values())
 
     def image(self) -> StoreSnapshot:

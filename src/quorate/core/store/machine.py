@@ -141,8 +141,8 @@ class Store:
         # The other node has withdrawn or is off.
         self._is_peer_withdrawn_or_off = mark is not None and is_mark_valid and mark.is_peer_gone
         self._is_peer_off = mark is not None and is_mark_valid and mark.is_peer_off
-        self._boot_reported_off = ""  # A boot of the other node that the manager reported as off.
-        # The manager has reported `_peer_boot`, so any other boot that it reports later is newer.
+        self._boot_reported_off = ""  # The other node's boot ID at the time it was reported as off.
+        # True once the manager has reported the boot ID `_peer_boot`. A different ID after that means a reboot.
         self._manager_saw_peer_boot = False
         # False until the store opens, because the commit position is not stored on disk.
         self._knows_commit_position = False
@@ -216,7 +216,7 @@ class Store:
 
     @property
     def is_renewable(self) -> bool:
-        """Whether this node knows all leases of its current boot."""
+        """Whether leases can be granted and renewed. For that, this node must know all leases of its current boot."""
         return not self.has_withdrawn and (self.is_open or self.is_unbroken)
 
     @property
@@ -431,8 +431,10 @@ class Store:
             self._commit(min(self._peer_saved_count, self.log.saved_count))
 
     def _adopt_source_state(self, image: StoreSnapshot, now: int) -> None:
-        """Start adopting the source's state. First back up the local values for the operator, if they differ from the
-        source's after a split brain or an accepted data loss.
+        """Start replacing this node's state with the source's.
+
+        After a split brain or an accepted data loss, local values may be lost. They are backed up first for the
+        operator.
         """
         local_values = persistent_values(self.log.table.rows)
         if (
@@ -513,8 +515,8 @@ class Store:
     def _on_manager_report(self, report: ManagerReport) -> None:
         """Record the manager's report about the other node.
 
-        Once a boot of that node is reported as off, that boot counts as off forever. The report therefore cannot race
-        with a view change.
+        A report that the node is off applies to one boot ID, and is final. It therefore does not matter whether the
+        report arrives before or after the view change.
         """
         if report.has_left and not self.manager_report.has_left:
             self._peer_left_at = self.leases.clock_ns
@@ -563,14 +565,14 @@ class Store:
                 )
 
     def _may_withdraw(self) -> bool:
-        """Return whether the other node would receive a `Withdrawal`, and can have everything that this disk has."""
+        """Return whether it is safe to withdraw: the other node is present, and no change exists only on this disk."""
         return self.mode is StoreMode.REPLICATING or (
             self.mode is StoreMode.SYNCING and self.log.replica_set.disks != (self.disk,)
         )
 
     def _withdraw(self, reason: str, now: int) -> None:
-        """Withdraw from the store. The `ContinuityMarker` is deleted first, because the other node may continue as soon as
-        it gets the message.
+        """Withdraw from the store. The `ContinuityMarker` is deleted first, because the other node may continue as soon
+        as it gets the message.
         """
         self.mode, self.has_withdrawn, self.unavailable_reason = StoreMode.CLOSED, True, reason
         self._set_unbroken(False)
@@ -597,7 +599,7 @@ class Store:
             return "is-open"
         if self.has_withdrawn:
             return self.unavailable_reason
-        if self.mode in (StoreMode.SYNCING, StoreMode.GOING_ALONE):  # A healthy node's values would be discarded.
+        if self.mode in (StoreMode.SYNCING, StoreMode.GOING_ALONE):  # Too early: good values could be discarded.
             # "meeting": the nodes are resynchronizing.
             return "meeting" if self.mode is StoreMode.SYNCING else "starting"
         # The other node has values and this disk has none.
@@ -733,9 +735,10 @@ class Store:
             self.clients.queued_changes.append(PendingChange(0, LeasesEnded((*expired_ids, *orphaned_ids)), now))
 
     def _is_orphaned(self, lease: Lease) -> bool:
-        """Return whether the lease belongs to another boot, of this node or the other, and this node must now end it.
+        """Return whether this node must end a lease because the node that granted it can no longer do so.
 
-        The answer depends on the other node's clock rate only if that node has withdrawn and keeps running.
+        That is the case if the granting node has rebooted or is off. If it has only withdrawn and keeps running, this
+        node first waits for the TTL, with a margin for clock drift.
         """
         if lease.node == self.node:
             return lease.boot_id != self.boot
@@ -743,7 +746,7 @@ class Store:
             return False  # The other node ends the leases of its earlier boots itself.
         if self._is_peer_off or self._peer_boot not in ("", lease.boot_id):
             return True
-        # A node whose disk has failed keeps its claims. Its commands stop only when it leaves.
+        # A lease without a TTL belongs to claims. Commands keep running under them until their node leaves the cluster.
         if not lease.ttl_ms:
             has_left = self.manager_report.has_left and self.manager_report.boot == lease.boot_id
             return has_left and self.leases.clock_ns - max(self._peer_withdrew_at, self._peer_left_at) > LEAVE_GRACE_NS

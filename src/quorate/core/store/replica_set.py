@@ -17,6 +17,8 @@ The rules are:
   log. The winner (the *source*) must be unbroken, or every disk of its replica set must be present. A new, empty disk
   is not a member. The other node (the *joiner*) copies the source's state.
 
+A *hello* (`StoreHello`) is the message in which each node describes its disk when they reconnect.
+
 `quorate simulate --store` searches for a sequence of faults that loses an acknowledged change.
 """
 
@@ -34,9 +36,7 @@ def can_continue_alone(disk: str, replica_set: ReplicaSet, *, is_unbroken: bool)
 
 
 def solo_replica_set(disk: str, replica_set: ReplicaSet) -> ReplicaSet:
-    """Return the next replica set, with only this disk. It must be saved before the first change that the other node
-    does not have.
-    """
+    """Return the next replica set, with only this disk. The node must save it before it accepts a change alone."""
     return ReplicaSet(replica_set.generation + 1, (disk,))
 
 

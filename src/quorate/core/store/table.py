@@ -6,9 +6,9 @@ semantics of the etcd v3 API (revisions, transactions, leases). Unlike in etcd, 
 uses it. Otherwise a client that keeps asking for a claim (lock) that another node holds would fill the store with
 leases. The node that granted a lease tracks it until it ends (`LeaseTracker`).
 
-The cost of an entry is proportional to its operations plus the rows that it deletes: no operation visits a row that it
-leaves unchanged. The number of operations is limited before the entry is logged (`clients`), never here, because an
-entry that an earlier release logged must have the same result on every node.
+The cost of an entry is proportional to its operations plus the rows that it deletes. The number of operations is
+limited before the entry is logged (in `clients`). This module must not enforce that limit: nodes may run different
+releases, and a logged entry must have the same result on all of them.
 """
 
 from __future__ import annotations
@@ -78,7 +78,10 @@ class KeyTable:
         tail: tuple[bytes, ...],
         loss_accepted_generation: int = 0,
     ) -> StoreSnapshot:
-        """Return a snapshot of the whole store. The arguments are the fields of `StoreSnapshot` that the log keeps (see `log`)."""
+        """Return a snapshot of the whole store.
+
+        The arguments are the fields of `StoreSnapshot` that the log keeps (see `log`).
+        """
         return StoreSnapshot(
             store_id=cluster,
             replica_set=replica_set,
@@ -116,8 +119,9 @@ class KeyTable:
         return first_key.decode(errors="replace")
 
     def contested_key_counts(self, node: str) -> WonKeysReport:
-        """Return two numbers for a node: how many contested keys other than claims it holds, and 1 if it holds any
-        claim, otherwise 0.
+        """Count the contested keys (leader keys and claims) that a node holds.
+
+        The result is (the number of keys that are not claims, 1 if the node holds any claim and otherwise 0).
         """
         claim_count = sum(
             is_key_in_range(key, claims.CLAIM_KEY_PREFIX, claims.CLAIM_KEY_RANGE_END)

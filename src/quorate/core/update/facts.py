@@ -1,5 +1,7 @@
-"""Collects from the replicated state the facts that the next step of a rolling update depends on. `steps` makes the
-decisions.
+"""Collects the facts that the next step of a rolling update depends on. `steps` makes the decisions.
+
+The facts come from the replicated state: the CIB and the node records that all members share. An "updater" is the
+process that installs the packages on one node.
 """
 
 from __future__ import annotations
@@ -74,9 +76,9 @@ def collect_facts(
 ) -> UpdateFacts:
     """Return the facts that the next step of an update depends on.
 
-    `synced_members` lists the members that have the replicated state of the current membership. A member can be present without
-    having that state: briefly after each membership change, and while its manager restarts. `now` is in wall-clock
-    seconds and carries its time zone.
+    `synced_members` lists the members whose copy of the replicated state is up to date. A member is out of sync briefly
+    after each membership change, and while its cluster daemon restarts. `now` is in wall-clock seconds and carries its
+    time zone.
     """
     cib, boots = state.cib, state.boot_ids
     remotes = remote_nodes(cib)

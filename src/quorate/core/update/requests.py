@@ -18,15 +18,16 @@ from quorate.model.update import PAUSED_STEPS, NodeUpdateTurn, UpdateRun, Update
 from .facts import UpdateFacts
 from .steps import cluster_problem, enter_step, with_run
 
-_OUT_OF_SERVICE_STEPS = (  # In these steps the node must return before the run can be abandoned.
+_OUT_OF_SERVICE_STEPS = (  # The node is out of service, so abandoning the run waits until it is back.
     UpdateStep.INSTALLING,
     UpdateStep.CHECKING,
 )
 
 
 def apply_request(updates: Updates, request: UpdateChange, facts: UpdateFacts, user: str) -> Updates | LocalizedText:
-    """Return the update state after the request, with its serial unchanged, or a message that says why the request is
-    refused.
+    """Return the update state after the request, or a message that says why the request is refused.
+
+    This function does not increment the state's serial number.
     """
     run = updates.run
     if request.verb == "plan":
@@ -82,10 +83,10 @@ def _begin_run(run: UpdateRun, request: UpdateChange, facts: UpdateFacts) -> Upd
 
 
 def _resume_run(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | LocalizedText:
-    """Resume a stopped or held run, normally with the package versions that the first node received.
+    """Resume a stopped or held run. Normally the remaining nodes get the same package versions as the first one.
 
-    After a problem with a node the versions are looked up again, because a package may have been fixed or withdrawn.
-    That node is then the first to receive them.
+    If the run stopped because of a problem on the node being updated, the survey is repeated, because a package may
+    have been fixed or withdrawn since. That node is then updated first.
     """
     if not run.is_approved:
         return say("update.only-planned")

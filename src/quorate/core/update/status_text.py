@@ -1,6 +1,7 @@
 """Describes the status of a rolling update in one localized message, for `crm_mon`, the console, the log and alerts.
 
-A run is one rolling update of the cluster, and a turn is one node's part in it.
+A run is one rolling update of the cluster, and a turn is one node's part in it. `say(code, **fields)` builds a
+translatable message; the English texts are in `model/words/english/update`.
 """
 
 from __future__ import annotations
@@ -11,9 +12,7 @@ from quorate.model.words import message_or_fallback
 
 
 def last_stop_cause(run: UpdateRun) -> LocalizedText:
-    """Return the cause of the run's last stop. If a later release wrote a message that this one does not know, return
-    its code.
-    """
+    """Return why the run last stopped. If a newer release stored a message that is unknown here, return its code."""
     last_cause = run.stop_reasons[-1] if run.stop_reasons else ""
     return message_or_fallback(last_cause, last_cause if isinstance(last_cause, str) else last_cause.code)
 
@@ -24,6 +23,7 @@ def format_status(run: UpdateRun) -> Sentence:
     if run.step is UpdateStep.STOPPED:
         return say("update.is-stopped", cause=last_stop_cause(run), left=_format_unfinished(run))
     if run.step is UpdateStep.HELD:
+        # The run has paused after the number of nodes that the operator asked for.
         return say("update.is-held", done=done_count, count=node_count)
     if run.step is UpdateStep.DONE:
         return say("update.is-done", count=node_count)

@@ -6,8 +6,8 @@ A run is one update of the cluster; until it is approved, it is only a plan. A t
 process on a node executes and answers with an `OrderResult`.
 
 This module decides when a step is complete, which problems stop the run, and which node may reboot next. A step is
-written to the log before any node acts on it, and every step can be repeated, so a new DC continues from the replicated
-state alone.
+written to the replicated log before any node acts on it, and every step can be repeated, so a new DC continues from the
+replicated state alone.
 
 A problem with the node being updated stops the run at once, and that node stays drained: it may run no services. After
 any other problem (`run.pending_stop_reason`), no further node is drained. A node that is already drained is brought
@@ -54,7 +54,7 @@ NOTES_MAX = 10
 
 
 def next_state(updates: Updates, facts: UpdateFacts) -> Updates | None:
-    """Return the update state after the next step, with its serial unchanged, or None while the DC waits."""
+    """Return the update state after the next step, or None while the DC waits. The serial number is not incremented."""
     if updates.reboot_permit is not None:
         return _finish_reboot(updates, updates.reboot_permit, facts)
     if (updates_with_reboot_grant := _grant_reboot(updates, facts)) is not None:
@@ -167,7 +167,10 @@ def _node_problem(run: UpdateRun, facts: UpdateFacts) -> LocalizedText:
 
 
 def _with_first_problem(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
-    """Return the run with its first problem on another node recorded, or None if there is nothing new to record."""
+    """Record a problem on a node other than the one being updated, so that the run stops after this turn.
+
+    Return the changed run, or None if there is no problem or one is already recorded.
+    """
     problem = "" if run.pending_stop_reason else cluster_problem(facts, run.boot_ids, except_node=run.node)
     return replace(run, pending_stop_reason=problem) if problem else None
 
@@ -238,8 +241,9 @@ def minutes_left(window: tuple[int, int], minute: int) -> int:
 
 
 def _minutes_needed(run: UpdateRun) -> int:
-    """Return the minutes that a turn needs. That is the duration of the slowest turn so far, capped so that a turn fits
-    in a window that has just opened.
+    """Return the minutes that must be left in the maintenance window for another turn to begin.
+
+    The estimate is the slowest turn so far. It is capped below the window's length, or no turn could ever begin.
     """
     assert run.options.window is not None
     longest_turn_s = max(
@@ -333,7 +337,7 @@ def _on_draining(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
 
 
 def has_node_returned(run: UpdateRun, result: OrderResult) -> bool:
-    """Return whether the node is back. If it has rebooted, the result must come from a newer boot than the order."""
+    """Return whether the node is back. After a reboot, it must also report a new boot ID."""
     return not result.has_rebooted or result.boot_id != run.boot_ids.get(run.node)
 
 
@@ -373,8 +377,9 @@ def stop_for_timeout(run: UpdateRun, facts: UpdateFacts) -> UpdateRun:
 
 
 def _retry_install(run: UpdateRun, facts: UpdateFacts, result: OrderResult) -> UpdateRun | None:
-    """Repeat an interrupted installation once, so that the package manager completes it. The new order names the node's
-    current boot.
+    """Repeat an interrupted installation once, so that the package manager completes it.
+
+    An order to install is valid for one boot ID only, so the new order carries the node's current boot ID.
     """
     assert run.current_turn is not None
     if run.current_turn.interruptions or run.pending_stop_reason or run.is_abandon_pending:

@@ -2,8 +2,8 @@
 
 An *order* is what the DC's current update step asks of the nodes. `next_task` returns the next task, `on_task_done`
 takes its result, and `order_result` returns what to report to the cluster. The host process saves `job` to disk before
-each task, so that no task runs twice for one order, whatever crashes in between. An order to install is valid only for
-the boot that it names.
+each task, so that no task runs twice for one order, whatever crashes in between. An order to install carries the node's
+boot ID, and is skipped if the node has rebooted since. A *run* is one rolling update of the whole cluster.
 
 The node leaves the cluster before its packages change. Otherwise a package that restarts the network would get it
 fenced in the middle of the installation.
@@ -36,7 +36,7 @@ class UpdaterTask(enum.Enum):
     CLEAR = "clear"  # Check that the cluster can do without this node.
     LEAVE = "leave"
     INSTALL = "install"
-    REBOOT = "reboot"  # This has a result only if the reboot does not happen.
+    REBOOT = "reboot"  # `on_task_done` is called for this task only if the reboot fails.
     CONFIRM = "confirm"  # Check that the node has booted the expected kernel.
     JOIN = "join"
     CHECK = "check"  # Check that this node could start the services.

@@ -5,11 +5,11 @@ over its other path, and go on to write newer data. If the queued requests were 
 data. So the export's state machine must know whether any client was lost. If so, it closes the sessions and fails the
 queued requests.
 
-A storage target cannot tell which requests are stuck, so a connection counts as lost until I/O has flowed for
-`FORGET_LOST_CLIENT_NS` without it.
+The storage target cannot tell which client's requests are stuck. A lost connection is therefore forgotten only after
+I/O has flowed normally for `FORGET_LOST_CLIENT_NS`.
 
-A client that disconnects cleanly counts as lost too. The only cost is that, if a hold begins within those seconds, the
-clients must log in again at its end.
+A client that disconnects cleanly counts as lost too. That is harmless: at worst a hold begins within those seconds, and
+all clients must log in again when it ends.
 """
 
 from __future__ import annotations

@@ -1,14 +1,12 @@
 """The interface of a volume export's state machine (`machine`): the kernel state, the input events and the effects.
 
-Terms:
-- volume export: the device-mapper device between a volume and its clients.
-- controller: one of the two storage nodes. The owner of a volume is the promoted one.
-- to lend: the owner exports the volume to the peer controller (the borrower), which forwards its own clients' requests
-  there.
-- to hold: to queue client requests in the kernel.
-- step: an effect that changes the export or contacts the peer.
-- supervisor: the process on each node that feeds the events to the machine and executes its effects.
-  `host/volume_export` calls it the keeper.
+A volume export is the device-mapper device between a storage volume and its multipath clients. Each of the two storage
+nodes (controllers) has one, and the promoted node owns the volume. The owner *lends* the volume: it exports it to its
+peer (the borrower), which forwards its own clients' requests there. During a switchover both nodes *hold* requests,
+that is, queue them in the kernel.
+
+The machine does no I/O. A supervisor process (`host/volume_export`) feeds it events and executes the instructions that
+it returns (effects). An effect that changes the export or contacts the peer is called a step.
 """
 
 from __future__ import annotations

@@ -19,8 +19,10 @@ other path. If a client was lost while its requests were queued, or this node wa
 forwarded.
 * The RAID set's journal is in write-back mode only while it has two good copies.
 
-No clone notification reports that a switchover was cancelled. An export that was remote before a hold therefore polls
-its owner once per second, starting after `OWNER_RECHECK_DELAY_NS`. If the owner still lends, the switchover was cancelled.
+If a switchover is cancelled, the agent gets no clone notification. So a remote export that has been holding for
+`OWNER_RECHECK_DELAY_NS` polls the old owner once per second. If that node still lends the volume, forwarding resumes.
+An export that was remote before a hold therefore polls its owner once per second, starting after
+`OWNER_RECHECK_DELAY_NS`. If the owner still lends, the switchover was cancelled.
 
 A failed step is retried, after one second at first and ten seconds at most. An action that waits for the failed step is
 answered at once, except that a stop or demote fails only after several attempts.
@@ -94,13 +96,13 @@ class VolumeExport:
         self.kernel_state = kernel_state
         self.goal = _recover_goal(own_node, kernel_state)
         self.observations = Observations(must_close=kernel_state.may_have_queued_requests)
-        self.fault = ""  # Why a promoted export does not serve.
+        self.fault = ""  # The error that keeps a promoted export from serving, or "".
         self.step_in_flight: ExportStep | None = None
         self._hold_limit_ns = hold_limit_ns
         self._last_event_at = now
         self._held_since: int | None = None
         self._post_stall_window_ends_at = now
-        self._previous_goal: Goal | None = None  # The goal that a hold may return to.
+        self._previous_goal: Goal | None = None  # The goal to restore if the switchover is cancelled.
         self._pending_action: PendingAction | None = None
         self._retry_at = 0
         self._retry_delay_ns = RETRY_NS
@@ -198,8 +200,9 @@ class VolumeExport:
     def _on_stall(self, stalled_ns: int, now: int) -> None:
         """Recover after this node was stalled.
 
-        Meanwhile another node may have taken the disks. Clients may have retried the requests that are queued here.
-        They may also have retried those that this node's kernel is forwarding right now, which the owner will refuse.
+        Meanwhile another node may have taken the disks, and clients may have retried their requests over the other
+        path. Requests that are queued here are therefore stale. So are requests that the kernel is still forwarding,
+        which the owner will refuse.
         """
         self._post_stall_window_ends_at = now + POST_STALL_WINDOW_NS
         self._previous_goal = None
@@ -259,7 +262,7 @@ class VolumeExport:
         elif event.kernel_state == previous_kernel_state and not isinstance(step, FindLender):
             self._on_step_failed(
                 step, f"the step {step} has changed nothing", now
-            )  # Otherwise the step would be repeated without a pause.
+            )  # Count it as a failure, or it would be repeated in a busy loop.
         elif isinstance(step, FindLender):
             if self._previous_goal is not None and self._previous_goal.owner == step.owner:
                 self._effects.append(

@@ -13,7 +13,7 @@ exports never forward to each other.
 reply, and no request that a client may have retried over its other path is forwarded.
 * A session with a dead peer is ended last, so that nothing waits for it.
 * While the RAID set moves from one controller to the other, both hold, and the next owner already lends. The previous
-owner is therefore logged in by the time that I/O may resume.
+  owner can therefore log in to the next one before I/O resumes.
 """
 
 from __future__ import annotations
@@ -71,8 +71,8 @@ class Observations(msgspec.Struct, kw_only=True):
     must_close: bool = False  # The queued requests must not be forwarded, or have waited too long.
     is_lender_found: bool = False  # The owner was found to lend its volume.
     borrower_silent: bool = False  # As of the last poll.
-    # Good journal copies at the last poll. None if the export cannot tell, and leaves the journal to the RAID set's
-    # agent.
+    # The number of good copies of the RAID set's write-back journal at the last poll. If it is unknown (None), the
+    # export does not change the journal's mode.
     journal_copies: int | None = None
 
 

@@ -12,9 +12,9 @@ from quorate.model.values import INFINITY
 
 
 class Cause(enum.IntEnum):
-    """The kind of constraint, option or state that led to a decision. A "subject" below is `Reason.subject`."""
+    """The kind of constraint, option or state that led to a decision. It is stored in `Reason.cause`."""
 
-    LOCATION = 1  # subject: the constraint's id
+    LOCATION = 1  # `Reason.subject` is the constraint's ID.
     COLOCATION = 2
     ORDERING = 3
     TICKET = 4
@@ -45,7 +45,7 @@ class Cause(enum.IntEnum):
     BEST = 29  # the highest score
     NO_NODE = 30
     ASYMMETRIC = 31
-    UNDEFENDED = 32  # A two-node cluster in which nothing prevents an exclusive resource from running twice.
+    UNDEFENDED = 32  # The resource could run twice, because this two-node cluster has no split-brain protection.
 
 
 class _ScoredResource(Protocol):
@@ -56,7 +56,10 @@ class _ScoredResource(Protocol):
 
 
 class ScoreLedger:
-    """Records every change of a resource's node scores with its cause. It exists only if explanations were requested."""
+    """Records every change of a resource's node scores with its cause.
+
+    It exists only if explanations were requested.
+    """
 
     def __init__(self) -> None:
         self._entries: dict[int, dict[tuple[Cause, Any, int], Reason]] = {}

@@ -132,8 +132,8 @@ UNMIGRATABLE_THEN_BLOCKS: Final = 0x8000
 MIN_RUNNABLE_FIRST: Final = 0x10000
 THEN_CANCELS_FIRST: Final = 0x20000  # If `then` is required, `first` becomes optional.
 SERIALIZE: Final = 0x40000  # The ordering comes from a constraint with `kind="Serialize"`.
-# `first` is a live migration step. If it is unrunnable, the migration cannot replace `then`, so `then` must really be
-# executed.
+# `first` is a step of a live migration, and `then` is the ordinary stop or start that the migration replaces. If the
+# migration is unrunnable, `then` is executed after all.
 IF_FIRST_UNMIGRATABLE: Final = 0x80000
 # The ordering is ignored if the first action is part of a live migration.
 UNLESS_FIRST_MIGRATES: Final = 0x100000
@@ -142,8 +142,8 @@ UNLESS_FIRST_MIGRATES: Final = 0x100000
 class HoldLevel(enum.IntEnum):
     """How strictly a service's start or promotion is blocked while another node may be running it unnoticed.
 
-    A node is suspected of that if every call of the service's agent there has failed since boot. See
-    `placement/doubts`.
+    If every call of the service's agent on a node has failed since boot, nobody knows whether the service runs there.
+    See `placement/doubts`.
     """
 
     NONE = 0
