@@ -17,12 +17,11 @@ Disk I/O runs in a separate thread. The main loop polls that thread, the sockets
 to the state machine. A hung disk therefore does not block the main loop, and does not by itself stop the liveness
 updates.
 
-A new disk process waits until the previous process for the same disk has exited. The lock for this is named after the
-disk's ID, because the two processes may know the disk under different device paths and different arbiter names. (A disk
-that a settings change adds has a temporary name, with the suffix `COMING`, until the change is complete.)
+A new disk process waits on a lock until the previous process for the same disk has exited. The lock is named after the
+disk's ID, because a settings change may give the same disk another device path or another name.
 
-After a settings change, the manager may ask about the new device while this process still uses the old one. Such a
-request is answered with SILENT (no decision).
+A settings change may also replace the device. If the manager asks about the new device while this process still uses
+the old one, the answer is SILENT (no decision).
 
 When the key file changes, the keys are reloaded and the disk's header is rewritten with them, so a key rotation needs
 no extra step for the disk.
@@ -233,7 +232,7 @@ class DiskService:
                 interval_ms=timing.interval_ms,
                 # leave time for the answer to reach the manager
                 timeout_ms=max(50, timing.timeout_ms * 9 // 10),
-                # how long the node stays healthy after it has checked for a poison pill
+                # after a successful check for a poison pill, the node counts as healthy for this long
                 watch_ms=timing.watch_ms,
                 drift_ppm=timing.drift_ppm,
                 watchdog_ms=timing.watchdog_ms,
@@ -265,7 +264,7 @@ class DiskService:
         self._dispatch(disk.DiskDone(key=key, error=error, slots=slots, letter=poison_pill))
 
     def _dispatch(self, event: disk.Event) -> None:
-        """Pass an event to the state machine, and execute the resulting effects."""
+        """Pass an event to the state machine, and execute the actions (effects) that it returns."""
         if self._machine is None:
             return
         for effect in self._machine.handle(event, clock.now()):
@@ -290,8 +289,10 @@ class DiskService:
                 self._self_fence(effect)
 
     def _self_fence(self, effect: disk.EndNode) -> None:
-        """Self-fence this node, in a thread. The command may be slow, and meanwhile the heartbeat must show the others
-        that the node is still up.
+        """Self-fence this node from a separate thread.
+
+        The self-fence command may be slow. The disk heartbeat must continue meanwhile, so that the other nodes see that
+        this node is still up.
         """
         # `at_once` waits only briefly for the log write, because the log's disk may hang
         at_once(lambda: self._log.write("critical", "self-fencing", {"how": effect.how, "cause": effect.cause}))
@@ -321,7 +322,7 @@ class DiskService:
             self._liveness_writer.stamp(now)
 
     def _manager_status(self, now: int) -> disk.ManagerStatus:
-        """Return the manager's membership view and the watchdog's state, as both are published in shared memory."""
+        """Read from shared memory which nodes the manager sees as members, and whether the watchdog is armed."""
         manager_state = self._manager_liveness.read_all()
         if manager_state is None:
             return disk.ManagerStatus()
@@ -332,7 +333,7 @@ class DiskService:
         watchdog = self._watchdog_liveness.read_all()
         is_armed = watchdog is not None and watchdog[2] == ARMED
         return disk.ManagerStatus(
-            # the nodes in the manager's view, one bit per slot
+            # the current members, one bit per slot
             sees=sum(1 << slot for slot in slots if slot is not None),
             majority=2 * sum(node.votes for node in members) > sum(node.votes for node in nodes),
             at=updated_at,

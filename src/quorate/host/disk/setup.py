@@ -28,7 +28,9 @@ from .access import BUFFER_BYTES, DiskError, DiskFile, QuorumDisk, open_disk, wr
 # live node writes in between.
 _SAMPLE_SECONDS = 1.5
 _SAMPLE_HEARTBEATS = 3
-_FOREIGN_SAMPLE_SECONDS = 6.0  # longer than the slowest heartbeat that the settings allow
+# The time between the two samples of a device that something else may be writing to. It exceeds the longest heartbeat
+# interval that the settings allow.
+_FOREIGN_SAMPLE_SECONDS = 6.0
 # The partition that holds the disk's lease may run resources. Each election of a lease holder has a number, its term. A
 # new disk's base term is the creation time shifted by this many bits, so that its terms exceed those of any earlier
 # disk.
@@ -108,8 +110,10 @@ def add_slots(path: Path, cluster: str, nodes: tuple[int, ...], keys: tuple[byte
 def reset_slot(
     path: Path, cluster: str, node: int, keys: tuple[bytes, ...], sleep: Callable[[float], None] = time.sleep
 ) -> None:
-    """Reinitialize a damaged slot. The slot's node must be off, because this erases the promises that the node recorded
-    there while electing the lease holder (by Paxos).
+    """Reinitialize a damaged slot.
+
+    The slot's node must be off. The nodes elect the lease holder by Paxos, and the slot holds this node's Paxos
+    promises, which a reset erases.
     """
     disk = open_disk(path, cluster, keys)
     with _closing(disk):

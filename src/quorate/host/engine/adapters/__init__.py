@@ -14,8 +14,8 @@ _MISSING_ERRNOS = frozenset({errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT, errno.ENOD
 class LinkError(Exception):
     """A link cannot be opened. The message is one sentence with the location and the remedy.
 
-    `is_missing` is true if the link's address, interface or device does not exist, which may change without any
-    intervention.
+    `is_missing` is true if the link's address, interface or device does not exist. Such an error may clear by itself,
+    for example when the network comes up.
     """
 
     def __init__(self, text: str, cause: OSError | None = None) -> None:
@@ -54,14 +54,13 @@ class Link(Protocol):
         """
 
     def adopt(self, following: Link) -> bool:
-        """Take on the settings of `following`, an unopened link that was built from the new settings.
+        """Switch this open link to new settings. `new_link` is an unopened link that was built from them.
 
-        Return False if the new link needs its own socket. What was valid under the old settings stays valid until
-        `settle` is called.
+        Return False if the settings need a new socket. The peers' old addresses stay valid until `settle` is called.
         """
 
     def settle(self) -> None:
-        """Stop accepting what only the old settings allowed."""
+        """Finish a settings change: forget the peers' old addresses."""
 
     def receive(self, limit: int) -> list[tuple[bytes, str]]:
         """Read at most `limit` packets with their sender's address. Raises OSError when the device is gone."""

@@ -191,8 +191,10 @@ class GroupHandle(_Handle):
         self._mark_open()
 
     def join(self) -> None:
-        """Join the process group. Raises CorosyncError. The codes TRY_AGAIN and EXIST are transient: the previous
-        process is still leaving.
+        """Join the process group. Raises CorosyncError.
+
+        The codes TRY_AGAIN and EXIST are transient. They mean that this node's previous engine is still leaving the
+        group.
         """
         _check_return_code("cpg_join", self._library.cpg_join(self._handle, byref(self._name)))
 

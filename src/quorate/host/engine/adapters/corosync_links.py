@@ -1,8 +1,7 @@
 """Reads the state of Corosync's links from its statistics, both as change reports for the manager daemon and as a full
 status. The engine (quorate's membership and messaging process) uses this when it runs on top of Corosync.
 
-Corosync cannot tell which end of a silent link is at fault. This node's own NICs are therefore checked too, as with
-quorate's own heartbeat protocol.
+Corosync cannot tell which end of a silent link is at fault, so this module also checks the local NICs.
 """
 
 from __future__ import annotations
@@ -58,7 +57,7 @@ class LinkMonitor:
             ):
                 self._fault_reported_at[link] = now
                 diagnoses.append(group.Diagnosis(code="send-error", peer=None, link=link, fields={"cause": cause}))
-        self._carrier_monitor.turns()  # discard the carrier changes: only quorate's own engine uses them
+        self._carrier_monitor.turns()  # drain the queue of carrier changes, which is not needed with Corosync
         return diagnoses
 
     def poll(self) -> list[group.LinkChanged]:

@@ -179,9 +179,7 @@ class SerialLink:
         return peer == self._peer
 
     def adopt(self, following: Link) -> bool:
-        """Take on the name of `following`, an unopened link with the new settings. Return False if anything else
-        differs.
-        """
+        """Switch to the settings of the unopened `new_link`. Return False if anything but the link's name differs."""
         if not isinstance(following, SerialLink):
             return False
         if (following._device, following._peer, following._baud) != (self._device, self._peer, self._baud):
@@ -220,7 +218,7 @@ class SerialLink:
         return self.flush()
 
     def flush(self) -> str | None:
-        """Write as much as the kernel will send in the next moment. If the device has disappeared, return the cause."""
+        """Write queued frames until the kernel's backlog limit is reached. If the device is gone, return the cause."""
         try:
             while self._descriptor >= 0 and (self._unsent_bytes or self._queued_bytes):
                 if self._queued_in_kernel() > self._kernel_bytes_max:

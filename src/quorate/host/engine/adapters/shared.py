@@ -6,8 +6,9 @@ so that the source address identifies the node, and it receives unicast. The sec
 address and receives what is sent to all nodes. A packet for all peers is sent once; a packet for some peers is sent to
 each of them.
 
-Several nodes may run on one machine, so sent packets are looped back and each node ignores its own. As with plain UDP,
-if the address or interface disappears, each failed send reports the cause. The interface is then looked up again,
+Several nodes may run on one machine, so sent packets are looped back and each node ignores its own.
+
+If the address or interface disappears, each failed send reports the cause. The next send looks the interface up again,
 because the kernel treats a replugged interface as a new one.
 """
 

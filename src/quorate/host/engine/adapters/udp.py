@@ -4,9 +4,9 @@ this node's address and port.
 If the address disappears later, the socket stays valid: sends fail until it returns, and nothing is received. The
 socket is therefore kept, and each failed send is reported as a fault of the link.
 
-Nodes send from the link's port. Their engines hold that port, so no other user on a node can send from it. Datagrams
-from other ports may have passed a router that rewrites ports. They are accepted, but rate-limited so that they cannot
-crowd out the nodes' packets.
+All nodes send from the link's port. The engine keeps that port bound, so no other program on a node can send from it. A
+datagram from another port may still be genuine, because a router may rewrite ports. Such datagrams are accepted, but
+rate-limited so that they cannot crowd out the normal traffic.
 """
 
 from __future__ import annotations
@@ -101,7 +101,8 @@ class UdpLink:
         self._own = addresses[node]
         self._peers = {peer: (address, port) for peer, address in addresses.items() if peer != node}
         self._senders = {address: peer for peer, (address, _) in self._peers.items()}
-        # by peer: the current (address, port), then previous ones
+        # The destinations (address, port) of each peer. The current one comes first; during a settings change, the old
+        # ones follow.
         self._ways: dict[int, tuple[tuple[str, int], ...]] = {}
         self.settle()
         self._socket: socket.socket | None = None
@@ -163,9 +164,7 @@ class UdpLink:
         return any(address == peer_address for peer_address, _ in self._ways.get(peer, ()))
 
     def adopt(self, following: Link) -> bool:
-        """Take on the settings of `following`, an unopened link with the new settings. Return False if it needs its own
-        socket.
-        """
+        """Switch to the settings of the unopened `new_link`. Return False if they need a new socket."""
         if not isinstance(following, UdpLink) or self._socket_of() != following._socket_of():
             return False
         self.name = following.name
