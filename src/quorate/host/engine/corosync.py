@@ -2,15 +2,15 @@
 (membership lists) and ordered messages. This module connects the state machine `CorosyncGroup` (`core/corosync`) to the
 library handles, the timers and the manager's socket.
 
-The manager uses the same socket and the same messages as with quorate's own engine. This process is lightweight and
-always reads what Corosync has queued for it, because Corosync's memory use would otherwise grow without bound. Whatever
-the manager does not read is buffered here up to a limit, beyond which the manager counts as gone.
+The manager uses the same socket and the same messages as with quorate's built-in alternative to Corosync. This process
+always reads what Corosync has queued for it, because Corosync's memory use would otherwise grow without bound. Messages
+that the manager has not read yet are buffered here. If that buffer overflows, the manager is disconnected.
 
 Corosync itself is a separate program (see `corosync_process`). While it is not running, this process waits for it. When
 it dies, the manager is notified at once that it has no engine, and all handles are recreated.
 
-When the cluster has agreed on new settings, the manager passes them to the engine with `ReconfigureRequest`. Their
-`epoch` is their version number.
+The manager passes new cluster settings to the engine with `ReconfigureRequest`. Each version of the settings has a
+number, its `epoch`.
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ _ABSENT_PEER_WARNING_NS = 30 * SECOND  # after this time, a node that has not jo
 _COROSYNC_MISSING_ERROR_NS = 15 * SECOND  # after this time, an unresponsive Corosync is logged
 # a small stack for the thread that reconfigures Corosync, because all memory of this process is locked
 RECONFIGURATION_STACK_BYTES = 256 * 1024
-# codes of reports that a connected manager logs too, so they are logged here only at debug level
+# The manager logs the reports with these codes itself. While it is connected, they are logged here at debug level.
 _LOGGED_BY_MANAGER = frozenset({"view", "paused"})
 
 
@@ -92,7 +92,7 @@ class CorosyncEngine:
         self._timers = Timers()
         self._events: list[interface.Event] = []
         self._poll = select.epoll()
-        # serves the process groups of applications
+        # lets local applications use process groups, as with Corosync's CPG
         group_layer = GroupLayer(
             NodeId(node_settings.node_id), {NodeId(node.id): node.name for node in node_settings.nodes}
         )
@@ -299,8 +299,10 @@ class CorosyncEngine:
         self._check_missing_peers(now)
 
     def _check_missing_peers(self, now: int) -> None:
-        """Log peers that have been absent from the ring for a long time. Such a peer may be running quorate's own
-        engine, which Corosync cannot see, so its absence is the only sign of that mistake.
+        """Log peers that have been absent from the ring for a long time.
+
+        Such a peer may have been configured with the wrong engine (`engine = "heartbeat"`). Corosync cannot see that
+        engine's packets, so the peer's absence is the only symptom.
         """
         ring_nodes = self._state_machine.ring_nodes
         if ring_nodes is None:
@@ -436,7 +438,7 @@ class CorosyncEngine:
         self._process_events()
 
     def _process_events(self) -> None:
-        """Pass the queued events to the state machine and execute its effects, until no event is left."""
+        """Pass the queued events to the state machine and execute the actions that it returns, until none is left."""
         for _ in range(_EVENT_ROUNDS_MAX):
             if not self._events:
                 return
@@ -461,7 +463,7 @@ class CorosyncEngine:
                 self._join_group(clock.now())
             case interface.LeaveGroup():
                 self._wants_group = False
-                # closing blocks on Corosync, so the manager first gets the outcome of its submissions
+                # Closing the group may block on Corosync, so first send the manager the results that are queued for it.
                 self._local_socket.flush_output(clock.now())
                 self._close_group(leave=True)
             case interface.EngineReport(code=code, fields=fields):

@@ -66,8 +66,9 @@ def _activate_pending_conf(path: Path) -> None:
 
 
 def _correct_ping_settings(path: Path, text: str, node_settings: settings.Settings) -> str:
-    """Correct the links' ping settings in corosync.conf if Corosync is not running, and return the text now in the
-    file.
+    """Make the knet ping settings in corosync.conf match the node's settings, and return the file's text.
+
+    The file is changed only if Corosync is not running.
 
     A running Corosync gets the corrections with the next settings change.
     """

@@ -13,9 +13,10 @@ One iteration of the loop drains the links, reads from the manager, passes all o
 timestamp, fires the timers, and writes the results. Each step has a budget per iteration, so that none can starve the
 heartbeat.
 
-An incarnation is the random ID of one run of a node's engine. A peer's incarnation is admitted once it has proved to be
-live by answering a challenge. The epoch of a cluster key is its generation number, whereas the epoch of the cluster
-settings is their version number.
+An incarnation is the random ID of one run of a node's engine. To prevent replay attacks, packets of a new incarnation
+are accepted only after the peer has answered a challenge. The incarnation is then called admitted.
+
+Cluster keys and cluster settings are each numbered by their own counter, and both counters are called `epoch`.
 
 On an error at startup the process exits with a one-sentence message (exit code 78). One working link is enough to
 start; the others are retried.
@@ -70,14 +71,14 @@ _PACKETS_PER_ITERATION = 128  # per link
 _SERIAL_TICK_NS = 5 * MILLISECOND
 # an unexpected gap of this length between two iterations counts as a stall of this process
 _STALL_THRESHOLD_NS = SECOND
-# time between updates of the renewals (the peers' confirmations of this node), which the watchdog feeder reads
+# How often the lease renewals are published (see `_publish_renewals`).
 _RENEWALS_INTERVAL_NS = 150 * MILLISECOND
 _EVENT_ROUNDS_MAX = 100  # events that remain after this many rounds wait for the next loop iteration
 _NONCE_BITS = 63
 _PROBLEM_KINDS_MAX = 256
 # a small stack for the thread that writes the view counter, because all memory of this process is locked
 _STACK_BYTES = 256 * 1024
-# codes of reports that a connected manager logs too
+# The manager logs the reports with these codes itself. While it is connected, they are logged here at debug level.
 _LOGGED_BY_MANAGER = frozenset({"link-up", "link-down", "view", "proposing", "diagnosis", "paused"})
 
 
@@ -413,7 +414,9 @@ class EngineProcess:
         self._local_socket.update_names(names)
 
     def _on_configuration_changed(self, now: int) -> None:
-        """Update the links after the state machine has adopted new settings or has finished with the previous ones."""
+        """Update the links during a settings change: when the new settings take effect, and when the old ones
+        retire.
+        """
         config = self._state_machine.configuration
         if self._pending_settings is not None and config.epoch == self._pending_settings.epoch:
             self._links.reconfigure(make_links(self._pending_settings, config.node), now)
@@ -430,8 +433,9 @@ class EngineProcess:
         self._local_socket.send_to_manager(msgspec.structs.replace(answer, problem=self._reported_problem), now)
 
     def _resend_changed_problem(self, now: int) -> None:
-        """Send the manager the answer to the latest settings again if the problem that it reports has changed, for
-        example because a link has opened.
+        """Send the manager an updated `ReconfigureReply` if the problem in the last one is out of date.
+
+        For example, a link that could not be opened with the new settings may have opened since.
         """
         if (
             self._last_reconfigured is not None
@@ -480,7 +484,7 @@ class EngineProcess:
                 key.epoch for key in file_keys if running_secrets.get(key.epoch, key.secret) != key.secret
             ]
             epochs = tuple(key.epoch for key in file_keys)
-            # no peer is in contact, so none can be lost
+            # Replacing a key in place is safe only while no peer is in contact.
             if altered_epochs and not self._state_machine.detector.heard_peers:
                 self._cipher.set_accepted_epochs((), ())
                 self._key_rotation.reset(epochs)
@@ -586,9 +590,9 @@ class EngineProcess:
         self._events.append(event)
 
     def _process_events(self, now: int) -> None:
-        """Pass the queued events to the state machine and execute its effects, until no event is left.
+        """Pass the queued events to the state machine and execute the actions that it returns, until no event is left.
 
-        Executing an effect may queue further events, for example when a link fails.
+        An action (`effect`) may queue further events, for example when a link fails.
         """
         for _ in range(_EVENT_ROUNDS_MAX):
             if not self._events:
@@ -602,9 +606,10 @@ class EngineProcess:
                 self._perform(effect, now)
 
     def _publish_renewals(self, now: int) -> None:
-        """Publish the renewals (the peers' confirmations of this node) for the process that feeds the watchdog.
+        """Publish the lease renewals, which record when each peer last confirmed that it hears this node.
 
-        A new view is published before the manager learns of it.
+        The process that feeds the watchdog reads them. After a change of view they are published at once, before the
+        manager learns of the change.
         """
         renewals = self._state_machine.renewals
         if self._renewals_writer is not None and (
@@ -655,8 +660,8 @@ class EngineProcess:
     def _store_view_counter(self, effect: interface.StoreViewCounter) -> None:
         """Store the view counter in a thread.
 
-        A disk write may take longer than the token timeout, and when one engine starts, all engines store at the same
-        moment.
+        The write must not block the loop. It may take longer than the token timeout, and a node's start makes all nodes
+        write at the same moment.
         """
         if effect.value > self._highest_counter_to_store:
             self._highest_counter_to_store = effect.value
