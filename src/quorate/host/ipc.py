@@ -4,9 +4,9 @@ and limits on request sizes and slow readers. The framing is that of `model/mess
 Root, the user who runs the manager, and members of the group haclient may connect. If the socket file's permissions
 were changed to let other users in, they get one reply that refuses them.
 
-The `user` field of a request names the user on whose behalf it is sent, and is trusted only from root. Two services set
-it: the tool server, which runs command-line tools for their callers, and the peer RPC service, for users of the web
-console.
+Root may send a request on behalf of another user, by naming that user in the request's `user` field. The field is
+ignored for all other clients. The services that run command-line tools and web console requests for other users rely on
+this.
 
 Limits:
 
@@ -53,14 +53,15 @@ from quorate.model.access.table import CONNECTIONS, MANAGER
 from quorate.model.ids import SECOND
 from quorate.model.messages import RequestFields, protocol
 
-# The names of a caller's user and groups, because ACLs grant permissions to both. For a caller that acts for itself,
-# they come from the kernel's credentials of the process, including supplementary groups. If root names another user,
-# root also supplies the groups. Groups that have no name on this machine are left out. Names may come from a directory
-# service, which is slow or unresponsive when the network is. A thread therefore looks them up, so that only the caller
-# waits.
-
 
 class _Caller(msgspec.Struct, frozen=True, kw_only=True):
+    """The names of a caller's user and groups. ACLs grant permissions to both.
+
+    The names normally follow from the kernel's credentials of the client process, including its supplementary groups.
+    If root acts for another user, the request supplies the names. Groups that have no name on this machine are left
+    out.
+    """
+
     user: str
     groups: tuple[str, ...] = ()
 
@@ -78,6 +79,9 @@ CACHE_ENTRIES_MAX = 1_000
 
 class CallerCache:
     """A cache of the user and group names of callers. Only the event loop's thread uses it.
+
+    Names may come from a directory service, which is slow when the network is. Lookups therefore run in threads, so
+    that only the caller waits.
 
     Names are looked up again after `CACHE_TTL_NS`, because a uid may have been reassigned. A caller with a stale entry
     waits for the refresh for at most `REFRESH_WAIT_SECONDS`.
@@ -127,8 +131,8 @@ class CallerCache:
     def _on_lookup_done(self, key: CallerKey, caller: _Caller | None) -> None:
         """Handle the result of a lookup.
 
-        None means that the directory service did not answer. A cached caller then keeps its names, and any other gets
-        its uid as its name.
+        `caller` is None if the directory service did not answer. The cached names are then used if there are any.
+        Otherwise the numeric uid serves as the user name.
         """
         self._lookups_running.discard(key)
         if caller is None:
@@ -381,7 +385,8 @@ class IpcServer:
     def _on_request(self, client: IpcClient, request: protocol.Request, size: int) -> None:
         assert client.caller is not None
         client.record_request(request.serial, size)
-        if not MANAGER.allows(Role.ROOT if client.is_trusted else Role.MEMBER, request):  # ACLs are applied by the core
+        # This checks only the type of the request. The manager applies the ACLs later.
+        if not MANAGER.allows(Role.ROOT if client.is_trusted else Role.MEMBER, request):
             self.send_answer(
                 client.number,
                 protocol.Reply(serial=request.serial, rc=_RC_NO_PERMISSION, message="this request is not allowed"),

@@ -1,7 +1,7 @@
 """Stores the cluster's agreed settings on this node, and computes the settings with which the node's processes start.
 
-The agreed settings are those that the cluster has committed. They determine nodes, votes, timeouts and arbiters
-(external tie-breakers), whatever quorate.toml says. There are two exceptions:
+The agreed settings are the version of the settings that the cluster has committed for all nodes. They override the
+local quorate.toml for nodes, votes, timeouts and arbiters (external tie-breakers). There are two exceptions:
 
 - Heartbeat links come from quorate.toml if it has an address for every agreed node. This is safe because links grant no
   permissions, and it lets a cluster form again after a move to another network.
@@ -23,15 +23,13 @@ from quorate.model.settings.agreed import AgreedSettings, NewerFormatError, pack
 from quorate.model.settings.options import ENGINES
 from quorate.model.settings.text import update_settings_text
 
-# Updating quorate.toml to match the agreed settings. The file is replaced atomically and keeps its permissions, and the
-# previous text is saved beside it. `model/settings/text` produces the new text. Nothing is written if nothing changes.
-
-
-BACKUP_SUFFIX = ".old"
+BACKUP_SUFFIX = ".old"  # for the previous text of quorate.toml
 
 
 def update_config_file(path: Path, agreed_settings: AgreedSettings) -> bool:
     """Update quorate.toml to match the agreed settings, and return whether it changed.
+
+    The file is replaced atomically and keeps its permissions. Its previous text is saved beside it.
 
     Raises OSError, and SettingsError if the file is not a valid configuration.
     """
@@ -168,7 +166,8 @@ def matches_agreed_settings(file_settings: Settings) -> bool:
 def apply_agreed_settings(config_path: Path, state_dir: Path, agreed_settings: AgreedSettings) -> bool:
     """Store the agreed settings, and update quorate.toml unless it was edited locally in the meantime.
 
-    Return whether it was edited and therefore left alone. Raises the same exceptions as `update_config_file`.
+    Return True if quorate.toml has local edits and was therefore left alone. Raises the same exceptions as
+    `update_config_file`.
     """
     previous_settings, file_settings = (
         load_agreed_settings(state_dir),
@@ -181,7 +180,6 @@ def apply_agreed_settings(config_path: Path, state_dir: Path, agreed_settings: A
     )
     if not is_edited:
         update_config_file(config_path, agreed_settings)
-    store_agreed_settings(
-        state_dir, agreed_settings
-    )  # store last: other processes start from both files as soon as they see this one
+    # Store this file last. Once it has changed, other processes expect quorate.toml to be up to date too.
+    store_agreed_settings(state_dir, agreed_settings)
     return is_edited

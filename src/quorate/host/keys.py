@@ -26,8 +26,9 @@ def load_keys(path: Path) -> tuple[authkey.AuthKey, ...]:
 
 
 def cluster_keys(settings: Settings) -> tuple[authkey.AuthKey, ...]:
-    """Return the keys from which the keys of remote nodes are derived: the cluster's own, or Corosync's. Raises
-    authkey.AuthKeyError.
+    """Return the cluster's keys, from which the keys of remote nodes are derived.
+
+    On Corosync, the result is one key that is derived from Corosync's authkey. Raises authkey.AuthKeyError.
     """
     if settings.engine != "corosync":
         return load_keys(Path(settings.key_file))

@@ -179,7 +179,7 @@ class LocalSocket:
                 self._drop(connection)
         elif not connection.is_reading_paused:
             self._receive(connection, now)
-        # a paused connection is not read, so its hang-up would be reported again and again
+        # A paused connection is never read. Handle its hang-up here, or epoll would report it forever.
         elif _has_peer_hung_up(descriptor):
             self._on_disconnect(connection, "its connection ended", now)
 
@@ -277,8 +277,10 @@ class LocalSocket:
             self._make_room(connection, now)
 
     def _make_room(self, connection: _Connection, now: int) -> None:
-        """Enforce the connection limit for programs by closing the oldest connection of the user who has the most. If
-        that is the new connection's user, close the new connection instead.
+        """Enforce the connection limit for programs after `connection` was accepted.
+
+        The user who has the most connections loses the oldest one. If that user opened `connection`, it is closed
+        instead.
         """
         programs = [
             open_connection

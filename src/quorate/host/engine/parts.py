@@ -29,9 +29,10 @@ FRAGMENT_MAGIC = b"P"
 _PACKET_ID_BYTES = 8
 _INCARNATION_SUFFIX_BYTES = 2
 _FRAGMENT_HEADER = struct.Struct(f">cBB{_PACKET_ID_BYTES}s")
-# enough for the largest packet in the smallest fragments; releases that do not measure the MTU accept 16
+# Enough for the largest packet in the smallest fragments. Older releases, which do not measure the MTU, accept only 16.
 _FRAGMENTS_MAX = 40
-INCOMPLETE_PACKETS_MAX = 64  # per sender; more than in a burst, because datagrams may be reordered
+# The limit per sender. It exceeds the number of packets in one burst, because datagrams may be reordered.
+INCOMPLETE_PACKETS_MAX = 64
 BUFFERED_BYTES_MAX = 4 * 1024 * 1024  # across all senders
 REASSEMBLY_TIMEOUT_NS = 2 * SECOND
 

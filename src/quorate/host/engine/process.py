@@ -53,7 +53,7 @@ def run_until_stopped(
     """Run the engine's loop until SIGTERM or SIGINT arrives, and return the signal's name.
 
     `on_ready` is called once everything is set up. On SIGHUP, the log is reopened and `on_sighup` is called between two
-    iterations. `warm_up` exercises everything that the process needs from large libraries (see `host/realtime`).
+    iterations. `warm_up` runs the library code that the loop will need, so that those pages can be locked in memory.
     """
     realtime.name_process("quorate-engine")
     stop_signals: list[str] = []

@@ -178,7 +178,7 @@ class KeyRotation:
         refused, as text that follows the file's path in a message.
         """
         if not set(epochs) & set(self.accepted_epochs):
-            if not live_peers:  # no peer is in contact, so none can be lost
+            if not live_peers:  # no peer is in contact, so changing all keys at once is safe
                 self.reset(epochs)
                 return ""
             return (

@@ -3,8 +3,10 @@ AES-256-GCM, using a separate key for each run of an engine.
 
 The key is derived with HKDF from the cluster's secret, the cluster's name, the sender, its incarnation (128 random bits
 that identify the run) and the key epoch (the secret's generation number). The nonce consists of the link number and the
-sequence number. The cleartext header is the associated data. `core/messaging/replay` decides whether an authentic
-packet is also fresh, and admits an incarnation once it has proved to be live.
+sequence number. The cleartext header is the associated data.
+
+Replay protection is in `core/messaging/replay`. It challenges each new incarnation of a peer, and an incarnation that
+has answered is called admitted.
 
 During a key rotation, several epochs are accepted and one is used for sending (`host/engine/rotation` decides which).
 Sequence numbers continue across epochs.
@@ -168,7 +170,7 @@ class PacketCipher:
 
 
 def warm_up_crypto() -> None:
-    """Exercise once everything that a running engine needs from the cryptographic libraries."""
+    """Run the cryptographic code paths once, so that their pages are loaded before the memory is locked."""
     key = AuthKey(epoch=1, secret=bytes(32))
     authkey.parse_key_file(authkey.format_key_file((key,)), "")
     cipher = PacketCipher((key,), "", 1, 1)
