@@ -1,12 +1,11 @@
 """Signs of life: evidence that a node outside the cluster is alive, and hints at what keeps it from joining.
 
 Each member probes the absent nodes (`host/manager/absent_nodes`) and publishes what it sees in a private node
-attribute. So an operator's claim that a node is off is checked in the same way on every node. An arbiter (a tie-breaker
-that is not a node) that has granted its vote to an absent node is a sign too; every member knows such grants from the
-log.
+attribute. So an operator's claim that a node is off is checked in the same way on every node. It is also a sign of life
+if the absent node holds the vote of an arbiter (a tie-breaker that is not a node).
 
-This module decides what counts as a sign, and which sign best explains the cause. A member with an earlier release
-publishes nothing, so only the other members' signs count then.
+This module decides what counts as a sign, and which sign best explains why the node cannot join. A member with an
+earlier release publishes nothing, so only the other members' signs count then.
 """
 
 from __future__ import annotations
@@ -106,7 +105,7 @@ class SignsOfLife:
         cluster software count, because its machine may well be on.
         """
         presence = self._cluster.state.presence(name)
-        # `IN_GRACE_PERIOD`: the node is up, but its manager is gone
+        # `IN_GRACE_PERIOD`: the node is up, but its main cluster process has exited
         if name not in self._cluster.state.nodes or (is_present(presence) and presence is not Presence.IN_GRACE_PERIOD):
             return None
         # `stop_evidence` is None unless the node is known to be stopped

@@ -75,7 +75,7 @@ def current_situation(
             arbiter_answers=arbitration_inputs.arbiter_verdicts(now),
             do_voting_settings_differ=bool(replica.differing_voting_settings),
             is_searching_engines=is_searching_engines and not accounted_for,
-            # With self-fencing the node cannot wait for the engine change, because the others rely on its promise.
+            # A node that has promised to self-fence must not postpone its quorum decision for an engine change.
             is_engine_switch_pending=is_engine_switch_pending and not cluster.configuration.can_self_fence,
         ),
     )

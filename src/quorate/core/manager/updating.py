@@ -53,7 +53,7 @@ class RollingUpdateCoordinator(ManagerPart):
 
     EVENTS = (ev.EntryApplied, ev.EntryCommitted, ev.QueueDrained)
     TIMERS = (UPDATE_CHECK_TIMER,)
-    OPTIONAL = "updates"  # this part of the manager is optional, and can be disabled under this name
+    OPTIONAL = "updates"  # an exception here disables only this part, which is then reported under this name
 
     def __init__(self, cluster: ClusterKnowledge, controller: Controller) -> None:
         self._cluster = cluster
@@ -257,8 +257,8 @@ class RollingUpdateCoordinator(ManagerPart):
         )
 
     def _report_step(self, updates: Updates, *, is_dc: bool) -> list[ManagerOutput]:
-        """Report each step once. A new DC reports a stopped update again, because the previous DC may have failed
-        before it did.
+        """Report each step once. A new DC reports a stopped update again, in case the previous DC failed before it
+        could send its report.
         """
         run: UpdateRun | None = updates.run or next(reversed(updates.finished_runs), None)
         if run is None or not run.is_approved:

@@ -19,9 +19,10 @@ from .cluster import ClusterKnowledge
 
 
 class ConfigurationUpkeep(ManagerPart):
-    """The base class of manager parts that keep something in the configuration correct.
+    """The base class of the components that keep one aspect of the configuration correct.
 
-    On the DC, `_corrections` is called when the manager has nothing else to do and something has changed.
+    On the DC, `_corrections` is called after a change, once the manager (the node's main cluster process) has handled
+    all queued events.
     """
 
     EVENTS = (ev.QueueDrained,)
@@ -43,11 +44,11 @@ class ConfigurationUpkeep(ManagerPart):
         return self._corrections()
 
     def _corrections(self) -> list[ManagerOutput]:
-        """Return the effects that log the changes that are needed now."""
+        """Return the requests that write the needed CIB changes to the replicated log."""
         return []
 
     def _change(self, kind: str, section: str, xml: bytes) -> fx.SubmitEntry:
-        """Return the effect that logs a CIB change in the name of the cluster itself."""
+        """Return a request that writes a CIB change to the replicated log, with the cluster itself as its author."""
         cluster, node = self._cluster, self._cluster.node
         self._change_count += 1
         return fx.SubmitEntry(

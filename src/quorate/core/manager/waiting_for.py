@@ -87,10 +87,8 @@ def _format_list(code: str, names: Sequence[LocalizedText], limit: int) -> Sente
     return say(code, names=tuple(names[:limit]), more=more)
 
 
-# Messages about a fencing that does not succeed: which resources wait for it, why it fails, what to check, and how to
-# confirm it by hand.
-# They cover lost nodes, and members that must be fenced because a resource could not be stopped there, for as long as
-# the resource's history shows that failure.
+# The functions below describe a fencing that does not succeed: which resources wait for it, why it fails, what to
+# # check, and how to confirm it by hand. The target is either a lost node or a member on which a stop has failed.
 
 
 CONFIRM_COMMAND = "stonith_admin --confirm"
@@ -125,7 +123,8 @@ def lost_node_wait(
             "manager.alive-lost", node=node, sign=sign.description, services=services, look=hint, remedy=sign.remedy
         )
         return ClusterWait(code="fencing", said=message)
-    # What the lost node held in the key-value store: leader keys (such as Patroni's), and claims from `quorate claim`.
+    # The lost node may hold keys in quorate's key-value store: leader keys (such as Patroni's), or claims made with
+    # `quorate claim`. The hint then mentions them.
     store_holdings = won.parse_attribute(get_any_attribute(state.cib, node, won.ATTRIBUTE))
     if store_holdings.won_keys:
         hint = say("manager.primary-by-store", node=node, look=hint)
@@ -195,8 +194,8 @@ def are_all_voters_accounted_for(electorate: Electorate, presences: Mapping[str,
 
 
 def lacks_votes(situation: ev.ClusterSituation) -> bool:
-    """Return whether this partition has too few votes to fence. It then takes nothing over, whatever an operator
-    confirms about absent nodes.
+    """Return whether this partition has too few votes to fence. It then starts no services of absent nodes, even if an
+    operator confirms that those nodes are off.
     """
     return dict(situation.rights.denial_reasons).get("fence") == "votes"
 
@@ -285,7 +284,8 @@ class WaitReporter(ManagerPart):
             if key not in self._reported_waits and now >= self._began_at.get(key, now) + REPORT_AFTER_NS:
                 self._reported_waits[key] = wait
                 fields = {"what": wait.code, "text": in_words(wait.said), "command": wait.command}
-                code = "waiting" if wait.blocks_all_starts else "waiting-for-one"  # a lost node has alerts of its own
+                # only "waiting" blocks the whole partition
+                code = "waiting" if wait.blocks_all_starts else "waiting-for-one"
                 effects.append(fx.Report(severity="warning", code=code, fields=fields))
         return [*effects, *self._track_waits(now)]
 
@@ -358,7 +358,7 @@ class WaitReporter(ManagerPart):
         cluster = self._cluster
         electorate, presences = cluster.electorate, cluster.state.presences
         arbiter_verdicts = self._arbitration.status(now)
-        # The votes of leaving arbiters count only under the former settings.
+        # A settings change may be removing an arbiter. Its votes do not count under the new settings.
         leaving_votes = arbiter_verdicts.leaving_votes if electorate.former is not None else 0
         votes = self._arbitration.facts.votes + arbiter_verdicts.granted_votes - leaving_votes
         votes_message = say("manager.votes-here", votes=votes, needed=electorate.needed_votes)

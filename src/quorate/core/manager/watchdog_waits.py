@@ -100,8 +100,8 @@ class WatchdogWaits(ManagerPart):
     def unproven_nodes(self, expiries: Sequence[PromiseExpiry]) -> tuple[str, ...]:
         """Return the lost nodes that must not be presumed off although fencing is disabled.
 
-        There are none in a cluster whose partitions could run the same services anyway. There, `stonith-enabled=false`
-        is the operator's statement that a lost node is off.
+        Some clusters have no protection against split brain anyway. In those, `stonith-enabled=false` is taken as the
+        operator's statement that a lost node is off, and the result is empty.
         """
         cluster, options = self._cluster, self._cluster.options
         # `allows_dual_quorum`: two partitions can be quorate at the same time
@@ -125,8 +125,8 @@ class WatchdogWaits(ManagerPart):
         """Return the lost nodes that are presumed off without proof, or None if the nodes of this cluster do not
         self-fence.
 
-        The controller sees a log entry before it sees the `ClusterSituation` that follows from the entry, so its list of
-        unproven nodes may be out of date. It therefore presumes a node off only if the node is listed here.
+        The controller presumes a node off only if the node is listed here. It cannot rely on `unproven_nodes` alone,
+        because it may learn of a loss before that list has been updated.
         """
         cluster = self._cluster
         if not cluster.configuration.can_self_fence:
@@ -138,7 +138,10 @@ class WatchdogWaits(ManagerPart):
         )
 
     def watchdog_fenceable_nodes(self) -> tuple[str, ...]:
-        """Return the nodes whose watchdog may count as a fence device, because it resets them whether or not they run services."""
+        """Return the nodes whose watchdog counts as a fence device.
+
+        It must reset the node even if no service runs there.
+        """
         if not self._cluster.options.watchdog_wait_ms or not self._promise_records.is_in_use:
             return ()
         promises = ((name, self._promise_records.promise_of(name)) for name in self._cluster.electorate.names)

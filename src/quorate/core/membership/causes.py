@@ -45,7 +45,8 @@ class LinkEvidence(msgspec.Struct, frozen=True, kw_only=True):
     macs_claiming_own_address: frozenset[str] = frozenset()  # MAC addresses of other machines that claim our address
     # MAC addresses that claim the peer's address; None if the network cannot be queried directly
     peer_macs: frozenset[str] | None = None
-    nic_count: int = 1  # our NICs on that network (two links may share a switch); the peer may answer from as many
+    # The number of our NICs on that network (two links may share a switch). The peer may have as many MAC addresses.
+    nic_count: int = 1
     answers_ping: bool | None = None  # whether the peer's address answers a ping
     # whether any other peer on the link is heard or answers; None if there is none
     others_answer: bool | None = None

@@ -62,8 +62,9 @@ def common_version(states: Mapping[int, StatePacket]) -> int:
 def is_in_largest_section(install: InstallView, views: Collection[ViewKey]) -> bool:
     """Return whether the members that come from one of `views` form the core of the new view, which the others join.
 
-    `views` are a node's own view and those that it agreed to but never saw installed. The core is the largest section
-    or, in a tie, the one from the older view. Only its members keep their seniority (`seniority` in a `Heartbeat`).
+    `views` are a node's own view and any proposed views that it answered but never saw installed. The core is the
+    largest section or, in a tie, the one from the older view. Members of the core keep their seniority (how long they
+    have been members), which breaks ties when later views are chosen.
     """
     largest = max(
         install.cuts, key=lambda section: (len(section.sources), (-section.view[0], -section.view[1])), default=None
@@ -111,7 +112,7 @@ def _raise_mark(marks: SubmissionMarks, node: int, run: int, mark: int, changed_
 
 def _build_section(view: ViewKey, cut: int, group: Mapping[int, StatePacket]) -> ViewCut:
     """Return the section for one old view: its cut, the blocks that each member can supply, and the members whose
-    manager process stays the same through the change.
+    manager (the node's main cluster process) was not restarted during the change.
     """
     sources = tuple(
         (node, state.received_up_to, tuple(entry[0] for entry in state.out_of_order_blocks if entry[0] <= cut))

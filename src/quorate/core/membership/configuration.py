@@ -51,8 +51,8 @@ class LinkConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     number: int  # 0..255; identifies the link in packet headers and is the same on all its nodes
     kind: LinkKind
     peers: tuple[tuple[NodeId, str], ...]  # the nodes reachable on the link, each with the address to display
-    # The size limit of an ordinary datagram after encryption. The code that sends on the link must still carry single
-    # packets up to wire.PACKET_BYTES_MAX.
+    # The size limit of an ordinary datagram after encryption. An occasional packet may be larger, up to
+    # wire.PACKET_BYTES_MAX, and the link must still carry it.
     mtu_bytes: int = 1400
     bytes_per_second: int = 0  # the rate limit for sending; 0 means none
     # this node's end of the link (address or device, and parameters) as text; if it changes, the link counts as a
@@ -95,8 +95,8 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     `window_blocks` and `submit_window_blocks` are flow control windows. Both are enforced in bytes, as the number of
     blocks times `fragment_bytes`.
 
-    `fragment_large_bytes` is 0 if any nodes are connected by a slow line, because that line would be silent for too
-    long while it carries a large block.
+    `fragment_large_bytes` is 0 if the cluster has a serial link, because a large block would hold up the heartbeats on
+    that link for too long.
 
     The engine tells the manager in `FlowControl` events how much of `queue_bytes` is free. The manager may have sent
     more messages before it reads the latest event, and those must not be lost. So the engine accepts twice

@@ -8,14 +8,13 @@ packet, the token is the failure detection timeout, and a run is one incarnation
 peer restarts. A peer is heard while any link to it is up.
 * After a link was lost, it is on probation: beats must arrive without interruption for `probation_ns` before it is up
 again. That time doubles (up to 32 s) with each loss of a link that was up for less than sixty token timeouts.
-* A loss is blamed on the link only if the same run is heard again. A new run shows that the peer caused the silence, so
-it is accepted after three beats on every link, however often the peer restarts. All other nodes see the same new run,
-and readmit the peer at the same time.
+* A loss counts against the link only if the peer comes back with the same run. A new run means that the peer restarted
+  and the link was not at fault. So a restarted peer needs no probation, and all nodes readmit it after three beats.
 * When the settings change, links and peers are added and removed in place. Those that remain keep their state.
 * After this node has stalled, no timeouts are checked until the queued packets have been processed.
-* If `token_min_ms` is set, the timeout adapts: a peer is also lost when all its links are silent for the longest
-timeout that any link in the cluster needs (steadiness.py). The peers announce their timeouts in their beats, so all
-nodes lose a peer at the same moment, as they do with the token. Silence from before the end of a local stall does not
+* If `token_min_ms` is set, the timeout adapts: each link learns how long a timeout it needs (steadiness.py), and the
+  nodes announce these timeouts in their beats. A peer is lost when all its links have been silent for the longest
+  announced timeout, so all nodes lose it at the same moment. Silence from before the end of a local stall does not
 count.
 * In a two-node cluster, a link may be a direct cable, which loses its carrier when the peer loses power. Such a link
 counts as silent once it has had no carrier for `NO_CARRIER_BEATS`. Half of the adaptive timeout is then enough on the
@@ -79,9 +78,9 @@ class PeerLink(msgspec.Struct):
     packets_received: int = msgspec.field(default=0, name="received")  # packets received
     beats_lost: int = msgspec.field(default=0, name="lost")  # heartbeats that were lost
     beat_number: int = 0  # the sequence number of the peer's last beat on this link
-    # consecutive large beats (padded to a full packet) that were lost while all others arrived
+    # Some beats are padded to a full packet. This counts how many of those were lost in a row while small ones arrived.
     large_beats_lost: int = msgspec.field(default=0, name="large_lost")
-    # the peer reports that it misses large beats on this link; they may be ours or another node's
+    # the peer reports that large beats get lost on this link (it does not say whose)
     peer_loses_large_beats: bool = msgspec.field(default=False, name="loses_large_there")
     mtu: PathMtu = msgspec.field(default_factory=PathMtu)  # of the path from here to the peer
     peer_timestamp: int = msgspec.field(
@@ -123,8 +122,8 @@ class FailureDetector:
     def apply_configuration(self, configuration: EngineConfiguration) -> list[LinkChange]:
         """Switch to a new configuration, and return the resulting link changes.
 
-        A link is identified by its number, regardless of its name, address or kind. A peer that is heard must lose its
-        links before a configuration may omit it.
+        A link is identified by its number, regardless of its name, address or kind. To remove a peer that is still
+        heard, first apply a configuration that gives it no links, and then one without the peer.
         """
         self._configuration = configuration
         changes: list[LinkChange] = []

@@ -113,15 +113,15 @@ class Neighbourhood:
         self.version += 1
 
     def shun_resumed_peer(self, peer: int, until: int) -> None:
-        """Shun a node that has resumed from a pause and is waiting for other members of its former view."""
+        """Shun a node that was paused (a suspended VM, for example) and now waits for members of its former view."""
         self.shun(peer, until)
         self._shunned_after_pause.add(peer)
 
     def readmit(self, peers: Iterable[int]) -> bool:
         """Stop shunning those of `peers` that were shunned after a pause, and return whether there were any.
 
-        `peers` are the nodes that another resumed node is waiting for, so two nodes that wait for each other return
-        together.
+        Suppose that A and B have both resumed from a pause, and each waits for the other. When A names B in `peers`, B
+        is readmitted, so that the two return together.
         """
         readmitted_peers = [peer for peer in peers if peer in self._shunned_after_pause]
         for peer in readmitted_peers:
@@ -281,7 +281,7 @@ class Connectivity(msgspec.Struct, frozen=True):
     heard_nodes: frozenset[int]  # the nodes that it hears, excluding itself
     view: ViewKey
     is_rejoining: bool = False  # it is resuming from a pause
-    # the counter of the view in which it joined the other current members; 0 if it has no view
+    # the number of the view in which the node joined its current fellow members; 0 if it has no view
     member_since: int = 0
 
 

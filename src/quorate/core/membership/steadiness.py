@@ -4,7 +4,7 @@ On a steady link a dead peer can be detected quickly, but the same short timeout
 jitter. The timeout starts at the *token*, the configured failure detection timeout, and then changes as follows:
 - If a gap between two packets is longer than the timeout divided by `GAP_FACTOR`, the timeout is doubled at once,
   repeatedly, until it is at least `GAP_FACTOR` times that gap or has reached its upper limit.
-- The timeout is halved after a *calm* period: one in which no gap would have made the halved timeout grow again.
+- The timeout is halved after a *calm* period, in which every gap was short enough even for half the timeout.
 
 links.py decides when a peer is lost, using the longest timeout in the whole cluster.
 """
@@ -28,8 +28,8 @@ class AdaptiveTimeout(msgspec.Struct):
     calm_ns: int = CALM_NS  # how long the link must stay calm before the timeout is halved
 
     def on_packet(self, gap_ns: int, shortest_ns: int, longest_ns: int, now: int) -> None:
-        """Adapt the timeout to a packet that arrived `gap_ns` ns after the previous one, keeping it between `shortest_ns` and
-        `longest_ns`.
+        """Adapt the timeout to a packet that arrived `gap_ns` after the previous one, keeping it between `shortest_ns`
+        and `longest_ns`.
         """
         required_ns = GAP_FACTOR * gap_ns
         if required_ns > self.timeout_ns:

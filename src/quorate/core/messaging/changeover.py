@@ -8,8 +8,8 @@ token. During this *changeover*:
 * nodes and links that the new settings lack are heard and used as before (`is_leaving`), and new ones are used at once;
 * the heartbeat interval is derived from the shorter token, and timeouts from the longer one; the timeout adapts to the
   links only if both settings allow that;
-* no view (member list) is formed without a member that is still heard (rounds.py), so a node that does not know the new
-  nodes yet is not dropped in their favour.
+* every new view (member list) keeps the members that are still heard (rounds.py). Otherwise a member that does not know
+  the added nodes yet could be dropped to make room for those nodes.
 
 A node goes through three stages: the old settings, both, and the new settings. Any two nodes are at most one stage
 apart, and adjacent stages are compatible. A node that does not accept the change delays it and is named in the log, but

@@ -85,7 +85,7 @@ class HeartbeatEngine:
             configuration, self.detector, self._neighbourhood, self._delivery, self._outbox
         )
         self._probes = mtu_probes.MtuProber(configuration, self.detector, self._outbox)
-        # the evidence that peers still hear this node, which renews its promise to self-fence
+        # Records when each peer last heard this node. A node may be set to self-fence if those confirmations stop.
         self.renewals = HeartbeatRenewals(self._delivery)
         self._started = False
         self._stopped = False
@@ -355,8 +355,9 @@ class HeartbeatEngine:
     def _echoes(self, link: LinkConfiguration, now: int) -> tuple[tuple[int, int, int], ...]:
         """Return the echoes for a beat: for a few peers in rotation, their last timestamp and how long ago it arrived.
 
-        Peers use echoes to measure round-trip times and to renew their self-fencing promises. A peer that is heard only
-        on other links gets the echo from one of those, because each link may work in one direction only.
+        A peer uses its echo to measure the round-trip time, and as proof that it is still heard and need not
+        self-fence. A link may work in one direction only. So if a peer is silent on this link, its timestamp is taken
+        from another link.
         """
         fresh_since = now - self.configuration.token_ns // 5
         nodes = tuple(self.detector.peers)
@@ -583,8 +584,9 @@ class HeartbeatEngine:
         self._outbox.to_manager(group.ReconfigureReply(epoch=self._changeover.target.epoch, problem=problem))
 
     def _send_settings(self, peer: NodeId, now: int) -> None:
-        """Send the current settings to a peer that has returned with older ones. Members of the view get them from
-        their managers.
+        """Send the current settings to a peer that has returned with older ones.
+
+        Nothing is sent to a member of the view, because its own manager supplies the new settings.
         """
         view = self._delivery.view
         if (

@@ -1,6 +1,7 @@
-"""The events that the embedded engine accepts, and the effects that it returns.
+"""The inputs and outputs of the engine, quorate's own replacement for Corosync's membership and messaging.
 
-The driver is the program that runs the engine: the host or the simulator. It executes the effects in list order.
+The engine does no I/O. A *driver* (the real daemon or the simulator) passes it *events*, such as a received packet. The
+engine returns *effects*, such as "send this packet", which the driver executes in list order.
 """
 
 from __future__ import annotations
@@ -52,8 +53,8 @@ class PacketReceived(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class LinkSendFailed(msgspec.Struct, frozen=True, kw_only=True):
-    """Sending on a link failed (no route, cable unplugged, device gone). This is only reported; only silence causes a
-    peer to be lost.
+    """Sending on a link failed (no route, cable unplugged, device gone). The engine merely reports the error. It
+    declares a peer lost only when the peer is silent.
     """
 
     link: str
@@ -68,7 +69,7 @@ class CarrierChanged(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PacketRefused(msgspec.Struct, frozen=True, kw_only=True):
-    """A packet was refused below the engine (bad seal, replay, foreign cluster, ...). The engine reports it as a
+    """The driver has refused a packet (bad seal, replay, foreign cluster, ...). The engine reports it as a
     rate-limited `Diagnosis`.
     """
 
@@ -126,12 +127,13 @@ class SendPacket(msgspec.Struct, frozen=True):
 
 
 class StoreViewCounter(msgspec.Struct, frozen=True):
-    """Store this number durably. The view counters (which number the memberships) of all later runs must be higher.
+    """Write `value` to disk as an upper limit for the view counter, which numbers the memberships (views).
 
-    `must_wait_for_write` is true if a view depends on the stored value. The effects after this one must then wait for the write.
+    After a restart, the engine counts on from the stored value, so that no view number is used twice. The effect occurs
+    after each start, and then about once in a thousand views.
 
-    This effect occurs about once in a thousand views. It also occurs after each start of a node, because the counter
-    then begins above all earlier ones.
+    If `must_wait_for_write` is true, a view already depends on the new value. The driver must then finish the write
+    before it executes the next effect.
     """
 
     value: int
@@ -162,7 +164,7 @@ def batch_effects(effects: Iterable[Effect]) -> Iterator[list[SendPacket] | Loca
 
 def _can_batch(first: SendPacket, second: SendPacket) -> bool:
     if isinstance(first.packet, wire.MtuProbe):
-        # virtual interfaces pass a batch of datagrams whatever their size, which would mislead a probe
+        # A virtual interface does not enforce its MTU on a batch, so an oversized probe would wrongly get through.
         return False
     is_same_route = (first.link, first.peers, first.priority, first.datagram_bytes) == (
         second.link,
@@ -170,5 +172,5 @@ def _can_batch(first: SendPacket, second: SendPacket) -> bool:
         second.priority,
         second.datagram_bytes,
     )
-    # a shared link sends some packet types to all its nodes
+    # The types must match too, because a multicast or broadcast link sends some types to all its nodes.
     return is_same_route and type(first.packet) is type(second.packet)

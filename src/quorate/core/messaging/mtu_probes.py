@@ -3,7 +3,7 @@
 This module decides when a search begins and what its probes look like. membership/path_mtu.py interprets the replies.
 
 A healthy cluster sends no probes. A search begins when a large packet has to be resent repeatedly, or when large
-heartbeats are missing in either direction. A path with a limit is searched again every few seconds, so that it gets
+heartbeats are missing in either direction. A path with a reduced MTU is probed again every few seconds, so that it gets
 full packets once it has recovered.
 
 A probe is a `Challenge` packet with padding. Every release answers challenges, so this works with peers that know
@@ -38,13 +38,14 @@ class MtuProber:
         self._configuration = configuration
 
     def on_large_packet_lost(self, peer: NodeId, now: int) -> None:
-        """Search all paths to a peer to which the same large packet was sent several times."""
+        """Begin an MTU search on every path to `peer`, because a large packet for it had to be resent several times."""
         for path in self._detector.peers[peer].links.values() if peer in self._detector.peers else ():
             self._begin_search(path, now)
 
     def check_path(self, path: PeerLink, now: int) -> None:
-        """Search a path that has a limit or loses large heartbeats, unless it was searched recently. This is called
-        with each heartbeat.
+        """Begin an MTU search if the path has a reduced MTU or loses large heartbeats.
+
+        This is called with each heartbeat, and does nothing if the last search was recent.
         """
         is_doubtful = (
             path.mtu.limit_bytes or path.peer_loses_large_beats or path.large_beats_lost >= LARGE_BEATS_TO_SUSPECT

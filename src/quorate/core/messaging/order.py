@@ -12,8 +12,8 @@ One member, the *coordinator*, numbers everything that is sent. A message takes 
 `OrderedDelivery` drives these structures and does the delivering. `core/membership` decides when a view begins and
 ends.
 
-Bounds: no number is assigned beyond stable + `window`, or while `window_bytes` are not yet stable. A sender has at most
-`submit_window` blocks in flight, so the coordinator's queues hold at most members x `submit_window` blocks.
+Limits: at most `window` numbered blocks, or about `window_bytes` bytes, may be waiting to become stable. A sender has
+at most `submit_window` blocks in flight, so the coordinator's queues hold at most members x `submit_window` blocks.
 """
 
 from __future__ import annotations
@@ -221,8 +221,9 @@ class SubmissionQueue:
         self.queued_bytes += len(payload)
 
     def add_join_or_leave(self, kind: int, incarnation: int) -> None:
-        """Queue the manager's join or leave. It goes ahead of waiting submissions, and cuts off one that is partly
-        sent.
+        """Queue a notice that the manager joins or leaves.
+
+        The notice goes ahead of waiting submissions. Receivers then discard a submission that was only partly sent.
         """
         self._joins_and_leaves.append((kind, incarnation))
 

@@ -51,8 +51,8 @@ SMALL_BLOCKS_AFTER_LOSS_TOKENS = (
 )
 UNRESPONSIVE_TOKENS = 2  # a member that acknowledges nothing for this long, despite retransmissions, is unreachable
 UNRESPONSIVE_SLOW_TOKENS = 10  # the same if a slow line carries the messages
-# A coordinator that may be waiting for another member gets a longer timeout, so that it times out that member before it
-# is timed out itself.
+# The coordinator may seem unresponsive only because it is waiting for a third member. It then gets a longer timeout,
+# # so that the third member is dropped first.
 BUSY_COORDINATOR_FACTOR = 2
 
 
@@ -94,8 +94,9 @@ class OrderedDelivery:
         self.manager_incarnation = 0  # the incarnation of the local manager, or 0 if there is none
         self._answered_rounds: list[wire.ViewKey] = []  # rounds answered since the view began
         self.member_since = 0  # the counter of the view in which this node joined its current fellow members
-        # The peers whose heartbeats may renew this node's self-fencing promise (renewals.py): those that have shared
-        # every view with this node since it last had a manager. The set is never iterated over.
+        # The peers whose heartbeats count as proof that this node is still a member and need not self-fence
+        # (renewals.py). Such a peer has been in every view of this node since the local manager was last a member. The
+        # set is never iterated over.
         self.renewing_peers: set[int] = set()
         self.is_frozen = True
         self.uses_slow_link = False
@@ -111,7 +112,7 @@ class OrderedDelivery:
         # the free queue space in bytes that was last reported to the manager
         self._reported_free_bytes: int | None = None
         self._accepted_since_report = 0
-        # by member: ((its progress, whether a slow line is in use), the time since which that pair is unchanged)
+        # by member: ((its last block number, whether a slow line is in use), when either value last changed)
         self._stalled_members: dict[int, tuple[tuple[int, bool], int]] = {}
         self.counters = {"delivered": 0, "views": 0, "lost": 0, "resent": 0, "repaired": 0}
 
@@ -318,7 +319,7 @@ class OrderedDelivery:
         if section is not None:
             self._deliver(section.last_block)
         self.pending_install = None
-        # the members whose manager moves from the old view to the new one together with this node's
+        # the members whose manager was in the old view with the local manager, and is in the new view too
         transitional: tuple[int, ...] = ()
         if section is not None and self._own_id in section.transitional:
             transitional = section.transitional

@@ -1,11 +1,13 @@
-"""Collects the effects (packets, timers, events) that the components of the engine, the node's messaging layer,
-produce.
+"""Collects the output of the engine, the node's messaging layer.
 
-It chooses links for packets, paces slow links, and tracks timers. Control packets are sent on every link to a peer,
-except that large ones avoid slow links if there is a fast one. Other packets use the best link.
+The engine does no I/O itself. It returns *effects*: packets to send, timers to set, and events for its client, the
+manager (the node's main cluster process).
+
+The outbox chooses links for packets, paces slow links, and tracks timers. Control packets are sent on every link to a
+peer, except that large ones avoid slow links if there is a fast one. Other packets use the best link.
 
 A link with `bytes_per_second` is paced here. Packets wait in order of priority, and only the newest heartbeat is kept.
-Packets beyond the limit are dropped, which is safe because receivers request missing blocks again.
+Packets beyond the limit are dropped, which is safe because receivers request missing data again.
 
 A peer behind a path with a small MTU gets its packets in smaller parts. A large packet that is resent repeatedly
 indicates such a path, and `take_lossy_peers` returns its receiver.
@@ -120,8 +122,8 @@ class Outbox:
     ) -> None:
         """Send a packet on one link in protocol `version`.
 
-        Without a version, as for packets that belong to no view, use the oldest one that this node and each peer
-        support.
+        Each membership agrees on a version. A packet outside any membership has none, and is sent to each peer in the
+        oldest version that both nodes support.
         """
         if version is not None:
             self._send(SendPacket(link, peers, packet, priority, version))

@@ -31,9 +31,9 @@ class HeartbeatRenewals:
     def on_echo(self, peer: int, beat: wire.Heartbeat, sent_at: int, now: int) -> None:
         """Count an echo, unless the peer is in another view or has agreed to leave this one.
 
-        While this node's manager (its main cluster process) is absent, an echo counts only if the peer has shared every
-        view with this node since the manager was last there. Any other peer may have declared this node stopped, and
-        only a manager would find that out.
+        One more rule applies while this node's manager (its main cluster process) is absent. A peer that was in a
+        different view meanwhile may have declared this node stopped. Only a running manager would learn of that and
+        react. So an echo counts only if the peer has been in every view of this node since the manager left.
         """
         delivery = self._delivery
         if delivery.view is None or beat.view != delivery.view_key or beat.flags & wire.FLAG_FROZEN or sent_at > now:

@@ -1,8 +1,9 @@
 """Replay protection: checks that authentic packets are also fresh, and admits new incarnations of peers.
 
-An incarnation is one run of a peer's engine, and the seal is a packet's authenticated encryption. This module decides
-whether an opened (authenticated and decoded) packet is passed to the engine, and what is answered without involving the
-engine. Sealing and random nonces come from the host; timeouts and membership are in core/membership.
+The engine is a node's membership and messaging process. An incarnation is one run of a peer's engine, and the seal is a
+packet's authenticated encryption. This module decides whether an opened (authenticated and decoded) packet is passed to
+the engine, and what is answered without involving the engine. The driver (the I/O loop around the engine) does the
+sealing and supplies random nonces; timeouts and membership are in core/membership.
 
 * Each (peer, incarnation, link) has a window of 1,024 sequence numbers. A number that was already seen, or is older
   than the window, is a replay.
@@ -16,8 +17,8 @@ engine. Sealing and random nonces come from the host; timeouts and membership ar
 Bounds, for each peer: one admitted incarnation, 4 that are being challenged (the oldest is evicted), 8 retired ones,
 and one window for each link number.
 
-For each datagram, the driver reads the header, checks the cluster tag and the configured source and address, calls
-`is_replay`, opens the seal, decodes the packet, and calls `check_packet`.
+For each datagram, the driver reads the header, checks that the cluster, the sender and its address are the configured
+ones, calls `is_replay`, opens the seal, decodes the packet, and calls `check_packet`.
 """
 
 from __future__ import annotations

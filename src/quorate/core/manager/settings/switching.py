@@ -4,9 +4,9 @@ Nodes on different engines cannot hear each other, so nothing can be agreed duri
 switch at the same moment, and keep the new engine if they all meet on it:
 - The change is announced through the replicated log while all nodes are online. Each node switches `CHANGE_LEAD_NS`
   later, by asking its supervisor process to run the new engine.
-- A node that then misses another node for `REJOIN_TIMEOUT_NS` goes back to the former engine. The others now miss this node, and
-  go back too.
-- Once all have met, the DC has the cluster agree on the engine, as on any other setting (`steps`).
+- If a node has not met all others after `REJOIN_TIMEOUT_NS`, it goes back to the former engine. It is then missing from
+  the new engine, so the others go back too.
+- Once all have met, the DC logs the new engine like any other change of the settings (`steps`).
 - A node that fails during the change may come back with the wrong engine. It then searches for the others
   (`EngineSearch`).
 
@@ -51,24 +51,24 @@ from ..engine_restarts import EngineRestarts
 # switches to the other engine briefly from time to time. It spends most of its time on the former engine, as all
 # searching nodes do, so they meet there.
 #
-# An engine grants no permissions: whatever a node finds, its permissions follow from its views, as after any other exit
-# of an engine. But a node that has just started, and would have quorum alone, waits until it has tried both engines.
-# Otherwise it would fence a healthy node that runs services.
+# The search does not change the quorum rules: the node's quorum follows from its views as usual. But a node that has
+# just started, and would have quorum alone, waits until it has tried both engines. Otherwise it would fence a healthy
+# node that runs services.
 #
 # Two nodes may lose each other at the moment when they agree. If neither can fence, each continues alone on its own
 # engine. As soon as there is a sign that the other node is alive, the node on the next engine also tries the former
 # one, and keeps its services meanwhile.
 
 
-# how long a searching node first stays on an engine before it visits the other; by then the nodes that go back have
-# arrived
+# How long a searching node stays on its engine before it first visits the other one. Nodes that abort the change are
+# back on the former engine within this time.
 INITIAL_STAY_NS = 10 * SECOND
 STAY_MAX_NS = 60 * SECOND  # the longest stay; it doubles after each unsuccessful visit
 STAY_DOUBLINGS_MAX = 3  # how often the stay is doubled at most
 VISIT_NS = 8 * SECOND  # the length of a visit to the other engine
 ENGINE_START_TIMEOUT_NS = 30 * SECOND  # after this long without a view, the next engine has failed to start
-# The interval at which the request for an engine that is not the agreed one is repeated. The supervisor reverts such an
-# engine if it hears nothing more about it.
+# The interval at which the request for an engine that is not the agreed one is repeated. Without these repeats, the
+# supervisor would go back to the agreed engine.
 REPEAT_REQUEST_NS = 20 * SECOND
 
 
@@ -162,7 +162,7 @@ class EngineSearch:
         if not situation.synced:
             return None
         if situation.rights.may_fence and self.is_alone and engine != agreed.engine and not is_file_edited:
-            # The node continues alone, and the others search for it on the agreed engine.
+            # This node has quorum alone, so it returns to the agreed engine, where the others will look for it.
             return self._view_began_at + VISIT_NS if self._is_visiting else now
         if situation.rights.is_decision_pending:  # the partition waits for a decision, such as an arbiter's
             return None
@@ -202,7 +202,8 @@ ENGINE_CHANGE_PREFIX = "settings-engine:"  # the prefix of the request id of the
 # slightly earlier.
 EARLY_SWITCH_NS = 500 * MILLISECOND
 REJOIN_TIMEOUT_NS = 8 * SECOND  # how long after the switch all nodes have to meet on the new engine
-# After this time the manager gets the new view even if nodes are missing. That is before it would stop its services.
+# The new engine's views are held back until all nodes have joined, but at most this long. The limit ends a second
+# before the manager would stop its services for lack of a view.
 HOLD_VIEWS_NS = CHANGE_GRACE_NS - SECOND
 # The minimum time that the nodes get to meet again on the former engine. It matters if all nodes had met on the new
 # engine, and one is lost before they have agreed on it.
@@ -306,7 +307,7 @@ class EngineSwitcher:
                 effects += self._begin(announced_engine, engine, now)
         change = self._change
         if change is None:
-            # This happens if the node stopped after all had agreed, and before its file was written.
+            # The node may run an outdated engine, if it stopped after the agreement but before its file was updated.
             is_behind = engine != self.engine and not is_file_edited
             if is_behind and (self._search.is_before_first_view or not self._search.engine_change):
                 self.engine = engine
@@ -391,8 +392,6 @@ class EngineSwitcher:
         ]
 
     def _other_nodes(self) -> list[str]:
-        """Return the names of the other nodes. Their engines exit just as this one does, which counts as a sign that
-        their machines are alive.
-        """
+        """Return the names of the other configured nodes."""
         configuration = self._cluster.configuration
         return [name for name, _, _ in configuration.nodes if name != configuration.node]
