@@ -33,7 +33,7 @@ class Text(msgspec.Struct, frozen=True, kw_only=True):
     level: Level = "notice"
     code: str = ""
     said: LocalizedText | None = None
-    command: str = ""  # The command that helps, if there is one.
+    command: str = ""  # A command that fixes the problem, if there is one.
 
 
 class Node(msgspec.Struct, frozen=True, kw_only=True):
@@ -58,12 +58,12 @@ class Node(msgspec.Struct, frozen=True, kw_only=True):
     kind: Literal["cluster", "remote", "guest"] = "cluster"
     memory_mib: int = 0  # 0 if it has not been measured.
     memory_needed_mib: int = 0  # Memory that cannot be freed without swapping.
-    services_memory_mib: dict[str, int] = {}  # Each service's share of that.
+    services_memory_mib: dict[str, int] = {}  # Each service's share of `memory_needed_mib`.
     # How many keys its programs hold in the two-node store, such as a primary's leader key.
     store_keys: int = 0
     has_claims: bool = False  # It holds claims made with `quorate claim`.
-    promise: Text | None = None  # Its promise to self-fence. None in a cluster without watchdog and arbiter.
-    self_fence_ms: int = 0  # It resets itself after being cut off for this long. 0 if it makes no such promise.
+    promise: Text | None = None  # Describes how it self-fences. None in a cluster without watchdog and arbiter.
+    self_fence_ms: int = 0  # It resets itself after being cut off for this long. 0 if it does not self-fence.
 
 
 class Link(msgspec.Struct, frozen=True, kw_only=True):
@@ -237,7 +237,7 @@ class Status(msgspec.Struct, frozen=True, kw_only=True):
     links: tuple[Link, ...] = ()
     arbiters: tuple[Arbiter, ...] = ()
     resources: tuple[Resource, ...] = ()
-    incidents: tuple[Incident, ...] = ()  # Those of the last few days, newest first.
+    incidents: tuple[Incident, ...] = ()  # The incidents of the last few days, newest first.
 
 
 class Reason(msgspec.Struct, frozen=True, kw_only=True):

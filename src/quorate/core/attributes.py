@@ -4,7 +4,8 @@ This module decides when an attribute that was set on this node is submitted to 
 value in the replicated state. There is one delay for each name and node. The first update starts it, later updates
 replace the value but not the timer, and the value is submitted when the timer fires.
 
-The client that set the value got its reply long before, so an update that is lost in flight is submitted again. A query
+The client gets its reply without waiting for the delay, so it cannot retry. This module therefore resubmits an update
+that is lost on its way to the log. A query
 on this node returns the value that was set (`pending_update`), as with Pacemaker's attribute daemon.
 
 Source: attrd_updater(8), --delay.
@@ -25,7 +26,7 @@ from quorate.model.ids import MILLISECOND
 
 NAMES_MAX = 1_000
 TIMER_PREFIX = "attribute:"
-RETRY_MS = 50  # delay before resubmitting an update for which the messaging engine's queue had no space
+RETRY_MS = 50  # delay before resubmitting an update that did not fit into the send queue
 
 
 class AttributeDampener(ManagerPart):
@@ -96,8 +97,8 @@ class AttributeDampener(ManagerPart):
     def on_lost(self, update: entries.AttributeUpdate, now: int, *, is_queue_full: bool) -> Sequence[fx.Effect]:
         """Resubmit an update that was lost in flight.
 
-        If `is_queue_full` is true, the engine has no space for it now, so it is retried later. A newer value may
-        replace it by then.
+        If `is_queue_full` is true, the send queue has no space for the update now, so it is retried later. A newer
+        value may replace it by then.
         """
         if not is_queue_full:
             return [fx.SubmitEntry(entry=update)]

@@ -9,6 +9,8 @@ alert can refer to it. If two nodes were lost together, the console therefore sh
 
 A *question* is a decision about a lost node that only an operator can make. The answers are "now" (fail over at once),
 "no" (do not fail over) and "off" (the node is off).
+
+`cluster_text(level, code, ...)` builds a translatable text from a message code, such as "incident-lost".
 """
 
 from __future__ import annotations
@@ -97,7 +99,7 @@ def _node_incidents(snapshot: ClusterSnapshot, source_incident: grouping.Inciden
     """Yield an incident for each node that was lost or fenced."""
     fences_by_id = {fence.id: fence for fence in snapshot.reply.fences}
     node_boots = dict.fromkeys(
-        # the key of a LOST fact is the node's boot id, and that of a FENCING fact is the id of the request
+        # `fact.key` is the node's boot id for NODE_LOST, and the id of the request for FENCING_REQUESTED
         (fact.node, fact.key if fact.kind is FactKind.NODE_LOST else fences_by_id[fact.key].boot_id)
         for fact in source_incident.facts
         if fact.kind is FactKind.NODE_LOST or fact.kind is FactKind.FENCING_REQUESTED

@@ -64,10 +64,10 @@ def _failure(failed_operation: ShownFailure) -> Failure:
         interval_ms=failed_operation.interval_ms,
         code=failed_operation.rc,
         reason=rc_text(failed_operation.rc) if failed_operation.status == 0 else status_text(failed_operation.status),
-        # The agent's exit reason, as plain text. `told` below is its localized form.
+        # `said` is the agent's exit reason as plain text, and `told` is the same as a localized message.
         said=mask_secrets(failed_operation.reason),
         at=failed_operation.last_change,
-        # The localized form of `reason`.
+        # `said_reason` is `reason` as a localized message.
         said_reason=result_message(failed_operation.rc, failed_operation.status),
         told=mask_message(failed_operation.localized_reason)
         if isinstance(failed_operation.localized_reason, Sentence)
@@ -76,7 +76,7 @@ def _failure(failed_operation: ShownFailure) -> Failure:
 
 
 def _resource(rsc: ScheduledResource, recorded_failures: list[Failure], failed_names: Collection[str]) -> Resource:
-    """Convert a resource of the scheduler (`Known`) to the console's value."""
+    """Convert a resource of the scheduler to the console's value."""
     parts = list(bundle_parts(rsc)) if rsc.kind is ResourceVariant.BUNDLE else rsc.children
     children = tuple(
         _resource(part, recorded_failures, failed_names) for part in parts if not is_bundle_connection(part)
@@ -124,7 +124,7 @@ def _places(rsc: ScheduledResource) -> Iterator[Place]:
 def _problem_text(
     rsc: ScheduledResource, state: OverallState, own_failures: tuple[Failure, ...], children: tuple[Resource, ...]
 ) -> Text | None:
-    """Return why the resource is not in its desired state, or None if there is nothing to say."""
+    """Return why the resource is not in its desired state, or None if no explanation is needed."""
     if state == "disabled":
         return cluster_text("notice", "disabled")
     if child_texts := [child.text for child in children if child.state == state and child.text is not None]:
@@ -167,7 +167,7 @@ def explain_placement(snapshot: ClusterSnapshot, name: str) -> Why | None:
         return None
     if (
         scheduler_failure := next((reason for reason in wait_reasons if reason.code == "scheduler"), None)
-    ) is not None:  # The scheduler would fail here too.
+    ) is not None:  # The cluster's last scheduler run failed, so a run here would fail too.
         return Why(resource=name, text=manager_text(scheduler_failure.text, scheduler_failure.said, "error"))
     schedule_result = schedule(parse_cib(snapshot.reply).root, snapshot.now, record_causes=True)
     ws = schedule_result.working_set

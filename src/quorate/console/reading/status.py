@@ -1,15 +1,10 @@
-"""Builds the web console's `Status` value from one snapshot, including the verdict, nodes, links and arbiters.
+"""Builds the cluster status that the web console shows: a health summary, nodes, links, arbiters and resources.
 
-Terms:
-- manager: the node's main daemon. The snapshot holds its status reply.
-- verdict: the ranked summary of the cluster's state. Each `VerdictPoint` is one statement of it, and `VerdictPoint.next_step` is the
-  action that the operator should take next.
-- arbiter: a third party that helps to decide quorum. Its *grant* is a lease on its votes.
-- promise: a node's guarantee to self-fence within a known time after it is cut off.
-- `Sentence`: a localized message, made of a code and fields. `LocalizedText` is a `Sentence` or a plain string, and fields named
-  `said...` hold such messages.
+The input is a snapshot that holds a status reply of the *manager*, the node's main daemon. The health summary is called
+the *verdict*. It is a ranked list of statements (`VerdictPoint`), such as that a node is lost, each with a reason and a
+next step for the operator. An *arbiter* is a tie-breaker for quorum, which lends its votes as a lease (a *grant*).
 
-`ws` is the scheduler's working set.
+A `Sentence` is a localized message, made of a code and fields. Fields named `said...` hold such messages.
 """
 
 from __future__ import annotations
@@ -123,15 +118,16 @@ def fencing_history(reply: StatusReply) -> tuple[Fencing, ...]:
 # The verdict on the cluster's state (`quorate.core.doctor.summary`), converted to the console's texts.
 
 
-# Verdicts whose reason is already given by the manager's own messages, which are shown too.
+# For verdict points with these codes, the reason is not shown separately: the manager's own messages already give it.
 _CODES_EXPLAINED_BY_MANAGER = ("no-quorum", "stands-still", "warned")
 # A point's next step is shown as a separate text only if its message code has this prefix. Other next steps come from
 # the manager, whose messages are shown anyway.
 _OWN_CODE_PREFIX = "cluster."
-# The command with which an operator answers whether to fail over. It is not shown, because the command for only one of
-# the two possible answers does not help.
+# The command with which an operator answers whether to fail over. It is not shown, because it would suggest only one of
+# the two possible answers.
 _ANSWER_COMMAND = "quorate takeover"
-_EQUIVALENT_CODES = {  # For a message of the manager: the code of the verdict point that says the same.
+# Maps the code of a manager's message to the code of the verdict point that says the same.
+_EQUIVALENT_CODES = {
     "manager.thin-quorum": "cluster.next-quorum",
     "manager.being-fenced": "cluster.down-fencing",
     "manager.quorum-ignored": "cluster.quorum-ignored",
@@ -141,10 +137,11 @@ _EQUIVALENT_CODES = {  # For a message of the manager: the code of the verdict p
 def verdict_texts(snapshot: ClusterSnapshot) -> list[Text]:
     """Return the texts of the verdict, the most important first.
 
-    The first text is complete, with the reason and the next step. Those two also follow as separate texts.
+    The first text includes its reason and its next step. The reason and the next step then follow as texts of their
+    own.
     """
     first_point, *other_points = summarize_health(Cib(snapshot.status.cib), snapshot.now, snapshot.reply)
-    # Without its age, which would change the text every minute.
+    # Leave out how long the state has lasted (`since`), because that would change the text every minute.
     full_text = mask_secrets(in_words(format_point(replace(first_point, since=None), snapshot.now)))
     texts = [replace(_text_with_command(first_point), text=full_text)]
     if first_point.reason and first_point.code not in _CODES_EXPLAINED_BY_MANAGER:
@@ -240,8 +237,8 @@ def _has_pending_operation(ws: WorkingSet) -> bool:
 
 Health = Literal["green", "yellow", "red"]
 _BAD_HEALTH_COLOURS: tuple[Health, ...] = ("red", "yellow")
-# The answers with which an arbiter refuses: another node holds its grant, it has recorded a newer configuration, or it
-# vetoes this partition.
+# The answers with which an arbiter refuses. "held": another node holds its grant. "stale": it has recorded a newer
+# configuration. "objects": it vetoes this partition.
 _REFUSING_ANSWERS = ("held", "stale", "objects")
 POSTPONING_KINDS = ("manual", "delay")  # Kinds of arbiter that only delay a failover.
 
@@ -253,8 +250,9 @@ def nodes(snapshot: ClusterSnapshot, console_urls: Mapping[str, str]) -> Iterato
     reply = snapshot.reply
     fencings_in_progress = pending_fencings(reply)
     usage = {node_usage.node: node_usage for node_usage in reply.usage}
-    # By node: the keys and claims that its programs hold in the two-node key-value store.
+    # For each node, what its programs hold in quorate's key-value store: leader keys and claims (reserved names).
     store_holdings = dict(reply.leader_keys_by_node)
+    # A promise is a node's guarantee to self-fence within a known time after it is cut off.
     promises = {promise_entry.node: promise_entry for promise_entry in reply.promises}
     for member in sorted(reply.nodes, key=lambda node: node.id):
         state = state_of_node(member, fencings_in_progress)
@@ -296,7 +294,7 @@ def _memory_fields(usage: NodeUsage | None) -> dict[str, Any]:
 
 
 def _remote_node(node: ScheduledNode, state: NodeState) -> Node:
-    """Convert a remote or guest node of the scheduler (`Known`) to the console's value."""
+    """Convert a remote or guest node of the scheduler to the console's value."""
     return Node(
         name=node.name,
         id=0,
@@ -350,7 +348,10 @@ def arbiters(reply: protocol.StatusReply) -> Iterator[Arbiter]:
 
 
 def _arbiter_state(arbiter: protocol.ArbiterState) -> Literal["granted", "free", "refused", "silent", "unknown"]:
-    """Return the state of an arbiter. "silent" takes precedence, because a grant that is not renewed will expire."""
+    """Return the state of an arbiter.
+
+    An arbiter that does not answer is "silent" even if its grant is still valid, because the grant will expire.
+    """
     if arbiter.kind in POSTPONING_KINDS:
         return "free" if arbiter.granted else "refused"
     if arbiter.last_verdict == "silent":

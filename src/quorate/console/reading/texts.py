@@ -32,8 +32,9 @@ def plain_text(text: str, level: Level = "notice", command: str = "") -> Text:
 
 
 def manager_text(text: str, message: Sentence | None, level: Level) -> Text:
-    """Return the text for a message from the manager. `message` is None if the text has no code, or the manager sends
-    none.
+    """Return the text for a message from the manager, the node's main daemon.
+
+    `text` is the English text. `message` is its localized form, or None if the manager sent only plain text.
     """
     if message is None:
         return plain_text(mask_secrets(text), level)

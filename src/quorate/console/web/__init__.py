@@ -4,6 +4,6 @@ A form that changes something has a hidden field `FORM_TOKEN` with the CSRF toke
 sends it in the header `X-Form-Token`. The guard refuses a browser's POST without it, so no page has to check.
 `read_form(request)` returns the fields.
 
-Paths under `/static/` are public. For every other path, `request.state.visitor` is the authenticated user. A `Refused`
-that a route raises is turned into a response by `refusal_response`.
+Paths under `/static/` are public. For every other path, `request.state.visitor` is the authenticated user. If a route
+raises `RequestRefused`, `refusal_response` turns the exception into a response.
 """

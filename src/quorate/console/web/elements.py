@@ -47,7 +47,7 @@ def with_commands(text: str) -> Child:
 
 
 def render_remedy(text: str) -> Child:
-    """Render the remedy of a refusal. It is a sentence if it starts with a capital letter, and otherwise a command."""
+    """Render the suggested fix for an error: as prose if it starts with a capital letter, otherwise as a command."""
     return with_commands(text) if text[:1].isupper() else element("code", text)
 
 

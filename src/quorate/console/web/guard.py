@@ -1,10 +1,10 @@
 """The middleware in front of all routes of the web console. It checks the Host header, authenticates, limits rates and
 sizes, and prevents CSRF.
 
-Each client gets 10 requests per second, with bursts, and 16 event streams. A client is a session, a token, a link that
-the cluster has signed, or the address of an anonymous sender. So even if all traffic comes through one proxy address,
-anonymous senders compete only with each other. The number of connections is limited by the listener (`host/web`). A
-stream is closed when its session ends.
+Each client gets 10 requests per second, with bursts, and 16 event streams. A client is identified by its
+session, its token or a URL that the cluster has signed. Only anonymous senders are identified by their address. So even
+if all traffic comes through one proxy, anonymous senders cannot use up the quota of authenticated users. The number of
+connections is limited by the listener (`host/web`). A stream is closed when its session ends.
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ STREAMS_MAX = 16
 BODY_BYTES_MAX = 8 * 1024 * 1024
 ANONYMOUS_BODY_BYTES_MAX = 4096
 TOTAL_BODY_BYTES_MAX = 4 * BODY_BYTES_MAX  # The total for all requests in flight. One user may use a quarter of it.
-SMALL_BODY_BYTES = 64 * 1024  # A body up to this size, such as an action, is always accepted.
+SMALL_BODY_BYTES = 64 * 1024  # A body up to this size is accepted even if that total is exceeded.
 SAFE_METHODS = ("GET", "HEAD", "OPTIONS")
 STATIC_PREFIX = "/static/"  # Not rate-limited, because serving a static file costs no more than refusing it.
 SESSION_CHECK_SECONDS = 5.0  # How soon a stream notices that its session has ended.

@@ -8,7 +8,7 @@ An XPath is then resolved here, and the log entry names the matches by id (`mode
 search when it applies the entry. Searches that may be slow are not run in this process, because the node's services
 depend on it. The client runs them, as `cibadmin` does.
 
-An entry that an older version of quorate has logged is applied as it is, whatever it searches for.
+Log entries written by an older version of quorate may still contain any XPath. They are applied without these checks.
 """
 
 from __future__ import annotations
@@ -88,8 +88,8 @@ def _read_only_refusal(cib: Cib, user: str, groups: tuple[str, ...]) -> ChangeRe
 
 
 def _size_refusal(cib: Cib, request: protocol.CibChange) -> ChangeRefusal | None:
-    """Refuse a change with too many elements. Every node checks each element, and its manager does nothing else in the
-    meantime.
+    """Refuse a change with too many elements. Every node must check the permissions for each element, which blocks
+    that node's manager.
     """
     count, limit = _count_elements(request.xml or b""), ELEMENTS_MAX
     if count <= limit:
@@ -102,8 +102,8 @@ def _size_refusal(cib: Cib, request: protocol.CibChange) -> ChangeRefusal | None
 def _count_elements(xml: bytes) -> int:
     """Return the number of elements in the XML.
 
-    UTF-8 is counted without parsing, because it has only one way to write an angle bracket. Other encodings are parsed:
-    UTF-7, for example, has a second way.
+    In UTF-8, counting the "<" bytes is enough. XML in other encodings is parsed, because UTF-7, for example, can encode
+    "<" as other bytes.
     """
     if _UNDECLARED_XML_START.match(xml) is not None:
         return xml.count(b"<") - xml.count(b"</")
@@ -134,8 +134,9 @@ def request_refusal(
 def _first_rejected_path(xml: bytes | None, searches_max: int | None) -> str:
     """Return the first path in a patch set that is rejected, or "" if there is none.
 
-    A path is rejected if it is not a plain path, or if `searches_max` earlier paths already need a search. A path needs
-    a search (a scan of all siblings) if it tests something other than ids and the like.
+    A path that selects by id or a similar key is found in an index, and is always accepted. Any other path needs a
+    search, which scans all siblings. It is rejected if it is not a plain absolute path, or if `searches_max` earlier
+    paths already need a search.
     """
     try:
         root = parse_fragment(xml or b"")
@@ -242,7 +243,8 @@ def _dry_run_refusal(cib: Cib, entry: entries.Change) -> ChangeRefusal | None:
 def _exceeds_size_limit(after: Element, before: Element) -> bool:
     """Return whether a section has grown and is larger than `BYTES_MAX`.
 
-    Each section is checked on its own, because a user is not to blame for the status of a large cluster.
+    The configuration and the status are checked separately, so that a large status does not block configuration
+    changes.
     """
     size = len(etree.tostring(after))
     return size > BYTES_MAX and size > len(etree.tostring(before))
@@ -263,7 +265,10 @@ def _resolve_to_ids(entry: entries.Change, matches: list[Element]) -> entries.Ch
 
 
 def _readable_matches(cib: Cib, entry: entries.Change, matches: list[Element]) -> list[Element]:
-    """Return the matches that a restricted user may read, and that were not selected by a value hidden from that user."""
+    """Return the matches that a restricted user may read.
+
+    A match is dropped if the XPath tested an attribute that is hidden from the user, because it would reveal the value.
+    """
     permissions = acl.Permissions(cib, acl.permissions_of(cib, entry.user, entry.groups))
     names = paths.tested_attributes(entry.xpath or "")
     return [
@@ -383,8 +388,8 @@ def _permanent_control_attributes(cib: Cib) -> set[tuple[str, str, str]]:
 def _failure_like_pairs(cib: Cib) -> set[tuple[str | None, ...]]:
     """Return the options and parameters in the configuration whose names look like a fail count.
 
-    A permission meant for the fail counts of `web` may match `-web#` anywhere in the CIB, and would then allow writing
-    these too.
+    An ACL for the fail counts of the resource `web` may match every name that contains `-web#`, anywhere in the CIB.
+    It must not let the user add such a name to the configuration.
     """
     pairs = cib.configuration.iter("nvpair")
     return {
@@ -447,10 +452,10 @@ def _transient_nvpairs(state: Element) -> set[frozenset[tuple[str, str]]]:
 def _wildcard_permission_objection(
     cib: Cib, rules: list[acl.AclRule], changed_attributes: list[tuple[Element, str]]
 ) -> Sentence | None:
-    """Refuse the changed attributes if the user's permissions would also allow an arbitrary attribute on those nodes.
+    """Refuse changes to node attributes that are allowed only by a wildcard permission.
 
-    Such a wildcard permission is meant only for cleaning up failures. To detect it, a dummy attribute is added to
-    `cib`, and the user's permission to write it is tested.
+    A permission that covers every attribute of a node is meant only for cleaning up failures. To detect one, this adds
+    a dummy attribute to `cib` and tests whether the user may write it.
     """
     dummy_attributes = []
     for state in {state: None for state, _ in changed_attributes}:

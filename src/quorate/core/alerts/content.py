@@ -4,9 +4,9 @@ Alerts about resource operations and fencing give the alert agent the same value
 variables, named here without the prefix).
 
 quorate has further kinds of alert. They are made from *reports*: log messages, each with a code and fields, of the
-manager (the node's main daemon). `RULES_BY_CODE` says which. For example, the report "link-down" becomes an alert of
-the kind "link" with the task "down". Its *subject* is that link. The last state of each subject is remembered, so that
-`machine` can tell whether an event is new.
+manager (the node's main daemon). `RULES_BY_CODE` lists the reports that become alerts. For example, the report
+"link-down" becomes an alert of the kind "link" with the task "down". The thing that an alert is about, here the link,
+is its *subject*. `alerts/machine.py` remembers the last state of each subject, and alerts only when it changes.
 
 `PlannedOutages` suppresses the alerts for the short outage when the *engine*, the membership and messaging process, is
 reloaded.
@@ -95,9 +95,9 @@ def _is_probe(result: entries.ActionResult) -> bool:
 
 
 def observed_state(result: entries.ActionResult) -> tuple[str, str] | None:
-    """Return (subject, state) for a result that may only repeat a known state: that of a recurring monitor or a probe.
+    """Return (subject, state) for the result of a recurring monitor or a probe, and None for any other result.
 
-    Return None for a result that is an event in its own right.
+    Monitors and probes often only confirm a known state, so the caller alerts only if the state has changed.
     """
     if result.status == OP_STATUS_CANCELLED:
         return None
@@ -139,8 +139,8 @@ class AlertRule(msgspec.Struct, frozen=True, kw_only=True):
 
     kind: str  # the kind of the alert (`CRM_alert_kind`)
     task: str  # what happened, such as "down" (`CRM_alert_task`)
-    subject: str = ""  # format string over the report's fields; each state of a subject is reported once
-    clears_subject: bool = False  # the report clears the subject, and is sent only if there is something to clear
+    subject: str = ""  # a template such as "link:{peer}:{link}"; each state of a subject is reported once
+    clears_subject: bool = False  # the report ends a problem (link-up); sent only if the problem was reported
     repeat_after_s: int = 0  # a subject that is never cleared is reported again after this many seconds
     # True if the report concerns the whole cluster, so that only the DC sends the alert. False if it concerns what this
     # node sees.
@@ -260,7 +260,8 @@ class PlannedOutages:
     def is_expected_back(self, name: str, state: ReplicatedState, now: int) -> bool:
         """Return whether a node that is not in the membership is expected back, and start its wait if necessary.
 
-        A node whose own engine is being replaced loses all other nodes for a moment.
+        It is expected back if its engine is being replaced. The same holds if the local engine is being replaced,
+        because the local node then loses sight of all other nodes for a moment.
         """
         if name not in self._node_deadlines and (is_reloading(state.cib, name) or is_reloading(state.cib, self._node)):
             self._node_deadlines[name] = now + RETURN_WAIT_NS

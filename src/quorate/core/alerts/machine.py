@@ -11,19 +11,13 @@ whose state can be derived again like this (members, links, quorum, fencing) is 
 `node:NAME`, or `owed:NAME` for a node that still has to be fenced. The last reported state of each subject is stored in
 a journal, and an alert is sent only when the state differs from it.
 
-An operation's result is stored before it is submitted to the replicated log. The *driver*, the I/O layer that executes
-the effects, writes records in the order of the effects, so each is written before anything that follows it. Alerts that
-were queued in an earlier boot of the machine are still sent within their `quorate-max-age`, but say nothing about the
-current state.
+This module does no I/O. Its methods return *effects*, such as "write this record" or "start this alert agent", which
+the caller executes in order. So the alert for an operation's result is on disk before the result is submitted to the
+replicated log. Alerts that were queued before a reboot are still sent within their `quorate-max-age`, but they do not
+count as the last reported state.
 
-Other terms:
-- part: a component of the manager, such as `Alerts`.
-- engine: the node's membership and messaging process. A *view* is a membership that it reports.
-- report: a log message with a code and fields.
-- `ClusterSituation`: an event with the current membership, DC and quorum.
-- lane: the queue of one recipient of one alert, identified by (alert id, recipient id).
-- question: an alert that asks an operator whether a postponed failover should go ahead. Names and codes call a failover
-  a "takeover", and the operator's answer a "word".
+Each recipient of each alert has its own queue, called a *lane* and identified by (alert id, recipient id). A *question*
+is an alert that asks an operator whether a postponed failover ("takeover" in names and codes) should go ahead.
 
 Bounds: `SUBJECTS_MAX` subjects, and the bounds of the queue. Nothing is stored while no alert is configured.
 """
@@ -78,15 +72,16 @@ _PER_BOOT_SUBJECTS = ("node:", "link:", "rsc:", "quorum", "takeover:", "owed:", 
 
 
 class Alerts(ManagerPart):
-    """The manager part that detects new events on one node and sends alerts for them.
+    """The component of the manager that detects new events on one node and sends alerts for them.
 
-    Besides routing events to it, the manager calls `on_result` for each operation result and `on_report` for each
-    report. The effects of `on_result` must come before the effect that submits the result to the log.
+    The manager passes it the `EVENTS` below. It also calls `on_result` for each operation result, and `on_report` for
+    each *report* (a log message with a code and fields). The effects of `on_result` must come before the effect that
+    submits the result to the log.
     """
 
     EVENTS = (ev.ManagerStarted, ev.ClusterSituation, ev.EntryApplied, ev.AlertExited, group.ViewChanged)
     TIMERS = ("alerts-",)
-    OPTIONAL = "alerts"  # the name under which this part can be disabled
+    OPTIONAL = "alerts"  # the name under which this component can be disabled
 
     def __init__(self, node: str, nodes: Sequence[tuple[str, int]]) -> None:
         self._node = node
@@ -96,10 +91,10 @@ class Alerts(ManagerPart):
         self._last_reported: OrderedDict[str, str] = OrderedDict()  # the last reported state, by subject
         self._reported_at: dict[str, int] = {}
         # recent operation results, so that none is reported twice
-        # kept so that no result is reported twice
         self._recent_results: OrderedDict[tuple[str, str, int, int, int], None] = OrderedDict()
-        self._planned_outages = PlannedOutages(node)  # outages of an engine reload, whose alerts are held back
-        self._view: group.View | None = None
+        # holds back alerts while a node's engine (its membership and messaging process) is reloaded
+        self._planned_outages = PlannedOutages(node)
+        self._view: group.View | None = None  # the current membership
         # by (node, attribute name); tracked only while an alert selects the attribute
         self._last_attribute_values: dict[tuple[str, str], str] = {}
         self._sequence = 0  # the sequence number of the last alert event
@@ -108,7 +103,7 @@ class Alerts(ManagerPart):
         # the wall-clock time of the newest record that an earlier manager stored in this boot
         self._last_journal_wall_time = 0
         self._is_first_sync = True
-        self._situation: ev.ClusterSituation | None = None
+        self._situation: ev.ClusterSituation | None = None  # the current online nodes, DC and quorum
         self._alerts: tuple[model.Alert, ...] = ()
         # (configuration change count, wall-clock second) at which `_alerts` was read
         self._alerts_read_at: tuple[int, int] = (-1, -1)
@@ -248,7 +243,7 @@ class Alerts(ManagerPart):
         if not self._alerts and not self._has_journal:
             return
         if not self._has_journal:
-            self._compact_journal()  # the journal begins with the boot that it belongs to
+            self._compact_journal()  # the first record must be a snapshot, because it holds the boot id
         self._records_since_compaction += 1
         self._effects.append(fx.JournalAlert(record=record))
 
@@ -422,7 +417,7 @@ class Alerts(ManagerPart):
         self._enqueue("fencing-owed", {"node": target, "task": "owed", "desc": desc})
 
     def _review_fence_history(self, state: ReplicatedState) -> None:
-        """Go through the fencing history after the first synchronization.
+        """Go through the fencing history once this manager has caught up with the replicated log.
 
         Fencing that happened in this boot while no manager was running is reported. Older entries are only marked as
         reported.
@@ -445,10 +440,10 @@ class Alerts(ManagerPart):
             self._report_attribute(update.node, update.name, update.set_type, is_from_this_node, state)
 
     def _report_disabled_parts(self, node: str, disabled_parts: Sequence[str]) -> None:
-        """Send the alerts about another node's disabled parts if that node cannot send them itself.
+        """Send alerts about the disabled manager components (parts) of `node`, on behalf of that node.
 
-        It cannot if it is a remote node, or if its own alerts part is disabled. Only the first of the other online
-        nodes sends them.
+        This is needed if `node` is a remote node, or if its own alerts component is disabled. To avoid duplicates, only
+        the first of the other online nodes sends the alerts.
         """
         online_nodes = self._situation.online if self._situation is not None else ()
         if next((name for name in online_nodes if name != node), None) == self._node and (
@@ -520,7 +515,7 @@ class Alerts(ManagerPart):
         state = "gained" if situation.rights.quorate else "lost"
         last_state = self._last_reported.get("quorum")
         if last_state == state or (last_state is None and state == "lost"):
-            return  # a partition that never had quorum is a cluster that is starting
+            return  # no change, or the cluster is starting and has not had quorum yet
         self._set_reported("quorum", state)
         if last_state is None or situation.dc != self._node:
             return
@@ -583,8 +578,9 @@ class Alerts(ManagerPart):
             self._enqueue("takeover", values, report=report, lanes=[*lanes, *questioned_lanes])
 
     def _on_failover_decision(self, decision: entries.TakeoverWord, state: ReplicatedState) -> None:
-        """Handle an operator's decision on a postponed failover: notify the recipients who were asked, and ask no
-        others.
+        """Handle an operator's answer (`decision.word`) about a postponed failover.
+
+        The recipients who were asked are notified, and the question is not escalated any further.
         """
         situation, presence = self._situation, state.presence(decision.node)
         if situation is None or situation.dc != self._node or presence is not Presence.LOST:

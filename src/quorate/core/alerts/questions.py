@@ -21,7 +21,8 @@ from quorate.model.ids import MILLISECOND, SECOND
 ESCALATION_TIMER = "alerts-ask"
 QUESTIONS_MAX = 100
 
-SendQuestion = Callable[[model.TakeoverQuestion, tuple[str, str], int], None]  # question, lane, number asked before
+# Called with the question, the lane, and how many recipients were asked before. "Takeover" means failover.
+SendQuestion = Callable[[model.TakeoverQuestion, tuple[str, str], int], None]
 
 
 class AskedQuestion(msgspec.Struct):
@@ -29,9 +30,8 @@ class AskedQuestion(msgspec.Struct):
 
     question: model.TakeoverQuestion
     alert: str
-    recipient_index: int = msgspec.field(
-        name="number"
-    )  # of the recipient who was asked last; keeps counting across rounds
+    # The index of the recipient who was asked last. It keeps growing when the escalation returns to the first one.
+    recipient_index: int = msgspec.field(name="number")
     last_asked_wall_time: int = msgspec.field(name="wall")  # wall-clock second at which the last recipient was asked
     escalate_at: int = msgspec.field(name="next_at")  # when the next recipient is asked, in ns
 

@@ -1,8 +1,9 @@
 """The queue of alerts, with one *lane* for each recipient of each alert. `alerts/machine` puts events into the queue,
-and the queue starts the alert agents.
+and the queue starts the alert agents. It does no I/O itself, but returns *effects*: commands that the caller executes.
 
-Within a lane, events are sent one at a time in the order in which they happened, except that a question to an operator
-goes ahead of the other waiting events. Lanes run in parallel, with at most `RUNNING_AGENTS_MAX` agents at once.
+Within a lane, events are sent one at a time in the order in which they happened, except that a *question* (an
+alert that asks an operator for a decision) goes ahead of the other waiting events. Lanes run in parallel, with at most
+`RUNNING_AGENTS_MAX` agents at once.
 
 An agent that exits with code 75 (EX_TEMPFAIL in sysexits.h) is called again after 1 s. The delay doubles each time, up
 to a minute, and the lane waits meanwhile. As in Pacemaker, any other exit code or a timeout ends the call: an agent
@@ -80,8 +81,9 @@ class AlertQueue:
         )
 
     def put(self, event: model.AlertEvent, lanes: Sequence[tuple[str, str]], *, persist: bool = True) -> None:
-        """Add an event to each of the lanes. Store it on disk if `persist` is true, which it is not for an event read
-        from disk.
+        """Add an event to each of the lanes, and store it on disk.
+
+        Pass `persist=False` for an event that was itself read from disk.
         """
         if not lanes:
             return
@@ -160,7 +162,7 @@ class AlertQueue:
         effects: list[fx.Effect] = []
         while lane.waiting_sequences:
             event = self._events[lane.waiting_sequences[0]]
-            if alert is None or recipient is None:  # it is no longer configured or enabled
+            if alert is None or recipient is None:  # the alert or the recipient was removed or disabled
                 self._mark_done(lane, lane.waiting_sequences.popleft())
             elif event.kind != "alerts" and (wall - event.wall) * 1000 > recipient.max_age_ms:
                 self._drop(lane, 0)
@@ -183,7 +185,7 @@ class AlertQueue:
         event = self._events[lane.waiting_sequences[0]]
         lane.running_call_key = f"alert:{event.sequence}:{lane.alert}:{lane.recipient}"
         self._lanes_by_call_key[lane.running_call_key] = lane
-        # move it behind the lanes that wait for their turn
+        # move this lane to the end, so that the lanes take turns
         self._lanes[lane.key] = self._lanes.pop(lane.key)
         effects.append(
             fx.RunAlert(key=lane.running_call_key, path=alert.path, alert=alert.id, recipient=recipient, event=event)

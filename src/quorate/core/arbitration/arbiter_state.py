@@ -1,16 +1,13 @@
-"""This node's state for each arbiter: its verdicts, the request in flight, and which members may still count its grant.
+"""What this node remembers about each *arbiter*: a third party that votes for one partition, or may veto one.
 
-`core/arbitration/machine` updates this state.
+For example, after a two-node cluster splits, both nodes ask the arbiter for its vote. Its answer is a *verdict*. One
+node gets a *grant*, a lease on the vote, and becomes the *holder*. The verdict is written to the replicated log, and
+every member of the holder's partition then *counts* the grant towards quorum. `core/arbitration/machine` runs this
+protocol, and keeps its state here.
 
-Terms:
-- arbiter: a third party that either votes for one partition or may veto. Its answer to a request is a *verdict*.
-- grant: a lease on a voting arbiter's votes. The node that has it is the *holder*. A member *counts* a grant when it
-  adds those votes to its partition's.
-- fencing token: the number of a grant, which grows with each new holder. It is unrelated to the *token timeout*, after
-  which a silent node is lost, as in Corosync.
-- view: an agreed membership. Its number is the *epoch*.
-- lineage: the epoch of the last view that could change the configuration. An arbiter records the lineage and the epoch
-  of a request, and rejects requests with older ones.
+Each request carries two version numbers, and an arbiter rejects requests with older ones than it has recorded. The
+*epoch* is the number of the current *view* (agreed membership). The *lineage* is the epoch of the last view that could
+change the configuration.
 """
 
 from __future__ import annotations
@@ -30,7 +27,7 @@ class LoggedVerdict(msgspec.Struct, frozen=True, kw_only=True):
 
     verdict: Verdict
     expires_at: int = msgspec.field(default=0, name="until")  # When a positive verdict expires, in BOOTTIME ns.
-    token: int = 0  # The fencing token of a grant.
+    token: int = 0  # The fencing token of a grant: a number that grows with each new holder.
     holder: str = ""
     detail: str = ""
     lineage: int = 0  # The lineage that the arbiter recorded with a grant.
@@ -60,24 +57,19 @@ class ArbiterState(msgspec.Struct):
     pending_request: PendingArbiterRequest | None = msgspec.field(default=None, name="open")  # The request in flight.
     token: int = 0  # The fencing token of this node's grant.
     is_holder: bool = False  # The arbiter may have this node recorded as the holder.
-    counting_members: tuple[str, ...] = msgspec.field(
-        default=(), name="told"
-    )  # The other members of this view that count this node's grant.
-    counted_until: int = msgspec.field(
-        default=0, name="told_until"
-    )  # From this time on, by the local clock, none of them counts it.
+    # The other members of this view that count this node's grant.
+    counting_members: tuple[str, ...] = msgspec.field(default=(), name="told")
+    # The local time at which the grant has expired on all `counting_members`.
+    counted_until: int = msgspec.field(default=0, name="told_until")
     # Until this time, a member that has been lost may still count this node's grant. Such a member notices the loss at
-    # most one token timeout later than this node.
+    # most one token timeout (as in Corosync) later than this node.
     lost_member_counts_until: int = msgspec.field(default=0, name="lost_until")
-    withdrawal_index: int = msgspec.field(
-        default=0, name="taken_back_at"
-    )  # The index in this view's log of the entry that withdrew the grant; 0 if none.
-    unreleased_epoch: int = msgspec.field(
-        default=-1, name="unreleased"
-    )  # The epoch of a release request that was not answered; -1 if none.
-    min_epoch: int = msgspec.field(
-        default=0, name="floor"
-    )  # An epoch of this lineage that the arbiter has recorded. Requests use at least this epoch.
+    # The index of the log entry that told the members to stop counting the grant; 0 if there is none in this view.
+    withdrawal_index: int = msgspec.field(default=0, name="taken_back_at")
+    # The epoch of a release request that was not answered; -1 if none.
+    unreleased_epoch: int = msgspec.field(default=-1, name="unreleased")
+    # The lowest epoch to use in requests. It is raised when the arbiter rejects a request because of its epoch.
+    min_epoch: int = msgspec.field(default=0, name="floor")
     last_answer: ArbiterAnswer | None = msgspec.field(default=None, name="last")
     last_answer_at: int = msgspec.field(default=0, name="last_at")
     # When each grant expires, by the key of its request. An entry is kept until the log delivers that grant.
@@ -95,8 +87,8 @@ class ArbiterState(msgspec.Struct):
 def carry_over_states(arbiters: Collection[Arbiter], states: Mapping[str, ArbiterState]) -> dict[str, ArbiterState]:
     """Return the state for each arbiter by name, reusing the existing `states` after a change of the settings.
 
-    An arbiter's existing state may be under another name: the temporary one from while it was being added, or the one
-    before a rename.
+    An arbiter keeps its state even if its name has changed. That happens when it is renamed, and when a newly added
+    arbiter drops its temporary name.
     """
     unclaimed = dict(states)
     by_name = {

@@ -1,5 +1,5 @@
-"""Tracks whether another partition can have had quorum since this one last had it, and so whether a node that was
-stopped can still be assumed to be stopped.
+"""Tracks whether another partition may have had quorum while this partition had none. If so, a fenced node can no
+longer be assumed to be stopped.
 
 An *arbiter* is an external tie-breaker. It leases its votes to one partition at a time, and that lease is a *grant*.
 Suppose that node A has fenced node B, and then cannot reach the arbiter for a while. B may boot, get the grant and
@@ -37,7 +37,7 @@ class QuorumContinuity:
             self.exclusive_until = min(self.exclusive_until, now)
 
     def remaining_ns(self, lease_ns: int, now: int) -> int:
-        """Return how long `is_unbroken` stays true without a new quorum, at most one lease."""
+        """Return how much longer `is_unbroken` stays true if quorum is not regained. The limit is `lease_ns`."""
         if self._has_node_quorum:
             return lease_ns
         return 0 if self.exclusive_until is None else max(0, min(lease_ns, self.exclusive_until + lease_ns - now))
@@ -52,9 +52,8 @@ class QuorumContinuity:
             self.exclusive_until = until
 
     def is_unbroken(self, lease_ns: int, now: int) -> bool:
-        """Return whether no other partition can have had quorum in the meantime, provided that this one gets the grant
-        now.
+        """Return whether a grant received now would prove that no other partition has had quorum since this one.
 
-        That is so if too little time has passed for another partition to acquire a lease and for that lease to expire.
+        It would if too little time has passed for another partition to acquire a lease and for that lease to expire.
         """
         return self._has_node_quorum or (self.exclusive_until is not None and now < self.exclusive_until + lease_ns)

@@ -7,8 +7,8 @@ main cluster process, and a *view* is an agreed membership. In message codes, "l
 to self-fence.
 
 This module decides when the node writes its slot and reads all slots, how it reacts to a poison pill, whether it counts
-as healthy, and what it logs about its peers. The lease is in `disk_lease` and the on-disk format in `disk_format`. The
-driver (the disk process) does the I/O.
+as healthy, and what it logs about its peers. The lease is in `disk_lease` and the on-disk format in `disk_format`. This
+module only returns *effects*, such as `Write` and `Read`. The *driver*, a separate process, executes them.
 
 Every `interval_ms` there is a heartbeat: the node writes its slot and then, even if the write failed, reads all slots
 and its mailbox. Only one I/O operation is in flight at a time, and the next waits however long that takes. An arbiter
@@ -16,9 +16,9 @@ request still gets its reply by its deadline. The lease advances only after a he
 exactly as it was written.
 
 The watchdog is fed only while the node is *healthy*. A node is healthy if it has read its mailbox within `watch_ms`. It
-is also healthy while its view has a majority of the nodes' votes, because then no node may send it a poison pill
-without its knowledge. If neither holds, feeding stops. So a node that cannot read a poison pill is still reset in time,
-by its watchdog.
+is also healthy while its view has a majority of the nodes' votes, because the nodes outside that view then have no
+quorum and may not fence it. If neither holds, feeding stops. So a node that cannot read a poison pill is still reset in
+time, by its watchdog.
 
 If another machine writes to this node's slot, whatever its boot id, this node stops writing permanently. Two machines
 with the same node id must not take turns in one slot.
@@ -64,7 +64,7 @@ class Setup(msgspec.Struct, frozen=True, kw_only=True):
     # The longest time from a poison pill until this node is off (see `disk_timing`). Also published only while the
     # watchdog is armed.
     death_ms: int = 0
-    end_ms: int = 0  # How long this node may take to self-fence.
+    end_ms: int = 0  # How long this node may take to self-fence after it has read a poison pill.
 
 
 class DiskOpened(msgspec.Struct, frozen=True, kw_only=True):
@@ -195,7 +195,7 @@ class DiskNode:
         self._unverified_record: Record | None = None
         # Which of the slot's two copies was last verified. The next write goes to the other.
         self._good_copy = 0
-        # The slot is read before it is written, so that no Paxos promise in it is lost.
+        # The slot is read before its first write, so that the lease state from an earlier run is not overwritten.
         self._has_read_own_slot = False
         self._issued_at = 0  # When the latest I/O operation was issued.
         self._heartbeat_base_time = 0  # The time from which the interval to the next heartbeat is counted.
@@ -341,8 +341,10 @@ class DiskNode:
         return [self._log("error", "disk-fails", error=error)]
 
     def _load_own_slot(self, own_record: Record | Fault) -> list[Effect]:
-        """Continue from the record that is already in this node's slot, so that the Paxos ballots recorded there are
-        not lost.
+        """Continue from the record that is already in this node's slot.
+
+        The lease holder is elected with Disk Paxos, which requires that a node never forgets the ballots it has
+        written.
         """
         if isinstance(own_record, Fault):
             return self._on_disk_error(say("disk.own-slot", fault=own_record.what))
@@ -428,14 +430,15 @@ class DiskNode:
         self._lease.forget()
         if client is None or request is None:
             return []
-        # A status request only asks who holds the lease.
+        # Explain refusals and status requests (`LOOK`) with what the disk shows about the absent nodes.
         if answer.verdict is not Verdict.GRANTED or request.operation is Operation.LOOK:
             answer = _with_details(answer, self._describe_absent_peers(now, request.members))
         return [DiskReply(client=client, answer=answer)]
 
     def _add_slots(self, slots: Sequence[Record | Fault]) -> None:
-        """Add the slots of nodes that were added to the disk after this process started. Its settings may not list
-        them.
+        """Start tracking the slots that were added to the disk after this process started.
+
+        The local settings may not list their nodes, so they get placeholder names.
         """
         for slot in range(len(self._names), len(slots)):
             record = slots[slot]

@@ -1,15 +1,10 @@
 """The on-disk format of a quorum disk: the layout, the encoding of each block, and the errors for unusable blocks.
 
-The meaning of the values is in `disk` and `disk_lease`, and the I/O is in `host/disk/access`.
-
-Terms:
-- slot: the block that one node writes, as in SBD.
-- poison pill: an order to self-fence, written into a node's mailbox.
-- boot: the digest of a node's boot id.
-- lease: the right to count the disk's votes. It has numbered *terms*, and Disk Paxos chooses one holder for each term.
-- lineage, epoch: two numbers that together give the version of a node's cluster configuration. The lineage is compared
-  first.
-- manager: a node's main cluster process.
+As in SBD, each node has a *slot* that only it writes, and a mailbox for a poison pill (an order to self-fence). The
+disk also acts as a tie-breaker: one node at a time holds a *lease* on its votes. Each period with one holder is a
+numbered
+*term*, and the holder is elected with Disk Paxos. `disk` and `disk_lease` implement these protocols, and
+`host/disk/access` does the I/O.
 
 The layout, in blocks of 512 or 4096 bytes, is: two copies of the header, two copies of each node's slot, and one
 poison-pill mailbox per slot. A node writes the two copies of its slot alternately, so an interrupted write leaves the
@@ -61,11 +56,10 @@ KIND_HEADER, KIND_RECORD, KIND_PILL = 1, 2, 3
 class Fault(msgspec.Struct, frozen=True, kw_only=True):
     """The reason why a block that was read from the disk cannot be used."""
 
-    what: Sentence  # The problem and its remedy, worded to follow the name of the block.
+    what: Sentence  # A localized message with the problem and its remedy. Callers put the block's name before it.
     blank: bool = False  # The block is all zeros.
-    is_damaged: bool = msgspec.field(
-        default=False, name="damaged"
-    )  # The block may have been valid once (a torn write, a bad sector).
+    # The checksum is wrong, for example after a torn write or because of a bad sector.
+    is_damaged: bool = msgspec.field(default=False, name="damaged")
 
     @property
     def text(self) -> str:
@@ -81,7 +75,7 @@ class Header(msgspec.Struct, frozen=True, kw_only=True):
     block_bytes: int
     cluster: str
     created_at: int  # Wall-clock seconds, for display only.
-    base_term: int  # Lease terms are numbered from here, so a reinitialized disk never repeats a fencing token.
+    base_term: int  # Lease terms are numbered from here, so a reinitialized disk never repeats a term number.
     nodes: tuple[int, ...]  # The id of the node that owns each slot; 0 for a free slot.
 
     def __repr__(self) -> str:
@@ -92,8 +86,10 @@ class Header(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class LeaseHolder(msgspec.Struct, frozen=True, kw_only=True):
-    """The value that a Paxos ballot decides: the lease holder for a term (slot and boot), and the version of its
-    configuration (epoch and lineage).
+    """The lease holder for one term. This is the value that a Paxos ballot decides.
+
+    `slot` and `boot` (the digest of a boot id) identify the node. `(lineage, epoch)`, compared in that order, is the
+    version of its cluster configuration.
     """
 
     slot: int = NO_SLOT
@@ -113,7 +109,7 @@ class Record(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     node_id: int
-    boot: bytes
+    boot: bytes  # The digest of the node's boot id.
     sequence: int = 0  # Incremented with each write.
     wall_ms: int = 0  # The wall clock, for display only.
     interval_ms: int = 0
@@ -121,7 +117,7 @@ class Record(msgspec.Struct, frozen=True, kw_only=True):
     death_ms: int = 0  # The node's own bound on the time from a poison pill until it is certainly off.
     sees: int = 0  # One bit for each slot whose node is in this node's view (membership).
     complete: bool = False  # Those nodes have a majority of the votes.
-    manager: bool = False  # The node's manager has reported recently.
+    manager: bool = False  # The node's main cluster process has recently reported that it is alive.
     ending: bool = False  # The node has read a poison pill and is self-fencing.
     end_failed: bool = False  # That self-fencing has failed, so only the watchdog will reset the node.
     answered: int = 0  # The number of the last poison pill that it obeyed.
@@ -136,9 +132,8 @@ class Record(msgspec.Struct, frozen=True, kw_only=True):
     margin_ms: int = 0
     ballot_term: int = msgspec.field(default=0, name="term")  # The term whose holder the ballot decides.
     ballot: int = msgspec.field(default=0, name="tried")  # The highest ballot number that this node has begun.
-    accepted_ballot: int = msgspec.field(
-        default=0, name="accepted"
-    )  # The ballot number under which `value` was accepted; 0 if none.
+    # The ballot number under which `value` was accepted; 0 if none.
+    accepted_ballot: int = msgspec.field(default=0, name="accepted")
     value: LeaseHolder = NO_HOLDER
     is_ballot_abandoned: bool = msgspec.field(default=True, name="given_up")
 
@@ -178,7 +173,7 @@ def record_at(block_bytes: int, slot: int, copy: int) -> int:
 
 
 def letter_at(block_bytes: int, slot: int) -> int:
-    """Return the offset of a slot's mailbox. For `SLOTS_MAX`, this is the size of the used area."""
+    """Return the offset of a slot's mailbox, which holds its poison pill (`Letter`)."""
     return (2 + 2 * SLOTS_MAX + slot) * block_bytes
 
 
@@ -301,8 +296,9 @@ def read_header(data: bytes, cluster: str, keys: Sequence[bytes], size: int) -> 
 
 
 def read_again(data: bytes, previous: Header) -> Header | None:
-    """Decode the header of a disk whose header was `previous` when it was last open, including slots added since.
-    Return None if this is no longer that disk.
+    """Decode the header of a disk that is being reopened. `previous` is the header from the last time it was open.
+
+    The result includes any slots that were added since. Return None if the disk was replaced or reinitialized.
     """
     offsets = [header_at(previous.block_bytes, copy) for copy in (0, 1)]
     copies = [
@@ -349,8 +345,9 @@ def _decode_header_copy(
 
 
 def read_record(copies: Sequence[bytes], slot: int, node_id: int, header: Header) -> Record | Fault:
-    """Return the newer valid copy of a slot. If neither is valid, return the first fault, preferring that of a copy
-    that is not blank.
+    """Decode both copies of a slot, and return the newer valid one.
+
+    If neither is valid, return a `Fault`. A copy that is not blank explains more, so its fault is preferred.
     """
     results = [_decode_record_copy(data, slot, node_id, header) for data in copies]
     valid_records = [record for record in results if isinstance(record, Record)]

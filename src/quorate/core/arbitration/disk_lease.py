@@ -4,27 +4,22 @@ Unlike a lock server, a disk cannot decide anything: the nodes can only read and
 who holds the lease, when another node may take it, and how a request for it is answered. `disk` decides when blocks are
 written and read, and `core/arbitration` decides what the lease means for quorum.
 
-Terms:
-- arbiter: a third party, here the disk, that gives its votes to one node at a time. A successful request to it gets the
-  *grant*.
-- slot: the block that one node writes.
-- term: a numbered period with one holder.
-- ballot: a node's numbered attempt to have the holder of the next term chosen, as in Paxos. It is written into the
-  node's slot.
-- lineage, epoch: together, the version of the requester's cluster configuration. A request with an older version than
-  the holder's is rejected as `STALE`.
+Each node has a *slot*, a block that only it writes. Each period with one holder is a numbered *term*. To become the
+holder of the next term, a node writes a *ballot* (a numbered Paxos proposal) into its slot. Each request also carries
+the version of the node's cluster configuration, as `(lineage, epoch)`. A request with an older version than the
+holder's is rejected as `STALE`.
 
 A disk has no compare-and-swap, so each term's holder is chosen by Disk Paxos (Gafni and Lamport, 2003) on one disk. A
 node writes only its own slot and then reads all slots; safety comes from writing before reading. A late write, or a
 node that pauses between two steps, costs time but never produces a second holder.
 
-The holder of term k keeps it with a *claim*: it writes `renewal + 1`, reads all slots, and gets the grant only if no
+The holder of term k keeps it with a *claim*: it writes `renewal + 1`, reads all slots, and keeps the lease only if no
 node has begun term k+1. A node that begins term k+1 writes its ballot first and then checks for a newer claim. If the
 two race, at least one sees the other, so either the claim is not granted or the ballot is abandoned.
 
-A holder that finds another node's ballot for term k+1 waits once for that node to abandon it. Waiting does not help if
-that node has died, or if its ballot may already have succeeded. In those cases the holder starts its own ballot for
-term k+1.
+If the holder finds another node's ballot for term k+1, it first waits briefly for that node to abandon the ballot.
+Waiting does not help if that node has died, or if its ballot may already have succeeded. In those cases the holder
+starts its own ballot for term k+1.
 
 Time matters in one place only: a ballot for term k+1 may begin when the holder of term k has made no new claim for the
 length of its lease. That wait is extended by the drift of both clocks, and by the holder's `margin_ms`, which only
@@ -60,7 +55,7 @@ def drift_adjusted_ms(duration_ms: int, drift_ppm: int) -> int:
 
 
 class LeaseStage(enum.Enum):
-    """The purpose of the last write."""
+    """What this node's last write to its slot was for."""
 
     IDLE = "idle"
     PREPARE = "prepare"  # It wrote a ballot number (Paxos phase 1).
@@ -101,7 +96,7 @@ class Lease:
         self._drift_ppm = drift_ppm
         self._stage = LeaseStage.IDLE
         self._request: Question | None = None
-        self._is_ballot_as_holder = False  # The current ballot is for the term after one that this node holds itself.
+        self._is_ballot_as_holder = False  # This node already held the lease when it began the current ballot.
         self._backoff_until = 0  # The end of the back-off after this node was outbid, in BOOTTIME ns.
         self._ballot_wait_count = 0  # How often the open request has had to wait for another node's ballot.
         self._last_claim: tuple[int, int] = (-1, -1)  # The holder's last observed (term, renewal).
@@ -110,6 +105,7 @@ class Lease:
 
     @property
     def question(self) -> Question | None:
+        """The open request, if there is one."""
         return self._request
 
     @property
@@ -168,7 +164,7 @@ class Lease:
                 return self._on_claim_written(own_record, scan, request)
         self._stage = LeaseStage.IDLE
         if scan.done < self._backoff_until:
-            # The message says that another node has begun a ballot.
+            # "disk.another-stands": another node has begun a ballot.
             return LeaseStep(me=own_record, waits=say("disk.another-stands"), look_at=self._backoff_until)
         if self._is_holder(own_record):
             return self._claim(own_record, request)
@@ -190,7 +186,7 @@ class Lease:
         return LeaseStep(me=claim, again=True)
 
     def _on_claim_written(self, own_record: Record, scan: Look, request: Question) -> LeaseStep:
-        """Grant the request unless a node has begun the next term. The claim is on disk, and no newer term is decided."""
+        """Finish a claim that is now on disk: grant the request unless a node has begun a ballot for the next term."""
         self._stage = LeaseStage.IDLE
         for slot, record in enumerate(self._records(scan)):
             if record.ballot_term == own_record.decided_term + 1 and (
@@ -204,8 +200,8 @@ class Lease:
                 ):
                     self._ballot_wait_count = 1  # If that node is alive, it will see the claim and abandon its ballot.
                     return LeaseStep(
-                        # "disk.asks" in `waits` says that the named node has begun a ballot.
                         me=own_record,
+                        # "disk.asks": the named node has begun a ballot.
                         waits=say("disk.asks", node=self._names[slot]),
                         look_at=scan.done + _REREAD_NS,
                     )
@@ -368,9 +364,9 @@ class Lease:
         self._ballot_wait_count += 1
         self._backoff_until = scan.done + self._slot * self._ballot_wait_count * _BACKOFF_NS
         return LeaseStep(
-            # "disk.another-stands": another node has begun a ballot.
             me=msgspec.structs.replace(own_record, is_ballot_abandoned=True),
             again=True,
+            # "disk.another-stands": another node has begun a ballot.
             waits=say("disk.another-stands"),
         )
 

@@ -84,8 +84,9 @@ def feed_interval_ms(watchdog_ms: int) -> int:
 
 
 def death_ms(times: DiskTimeouts) -> int:
-    """Return the longest time from a poison pill on the disk until its target is off, by the target's clock; 0 if no
-    watchdog enforces it.
+    """Return the longest time from writing a poison pill until its target is off, measured by the target's clock.
+
+    Return 0 if there is no watchdog, because nothing then guarantees that the target goes off.
     """
     if not times.watchdog_ms:
         return 0
@@ -171,13 +172,15 @@ def timing_problems(times: DiskTimeouts) -> tuple[TimingProblem, ...]:
     return tuple(problems)
 
 
-# Eviction is fencing by poison pill. A pill is aimed at one boot of the target node. The cluster normally names that
-# boot. If it does not, the pill is aimed at the boot that last wrote the target's slot.
+# Eviction is fencing by poison pill. A pill carries a boot id, so that it cannot hit the target again after a
+# reboot. The fencing request normally names that boot. If it does not, the pill is aimed at the boot that last wrote
+# the target's slot.
 #
 # The sender concludes that the target is off in three cases:
 # - The target acknowledges the pill, and its slot then stays unchanged for longer than self-fencing may take.
-# - Another boot writes the slot, so the targeted boot is over. If the cluster did not name the boot, this is valid
-#   only if the targeted boot has written the slot since the eviction began.
+# - Another boot writes the slot, so the targeted boot is over. If the request named no boot, the sender must also have
+#   seen the targeted boot write the slot during this eviction. Otherwise it may have aimed at a boot that ended long
+# ago.
 # - The target stays silent, with the pill in its mailbox, for as long as its watchdog needs to reset it. The target
 #   publishes that time in its slot, and the sender adds the clock drift. Silence proves nothing about a node whose
 #   watchdog is not armed.
@@ -205,9 +208,9 @@ class PoisonPillEviction:
     The caller writes `pill`, and then calls `check` about every half second with what it has read. `needs_rewrite` is
     true when the pill must be written again.
 
-    `pill_timeout_ms` is how long to wait for an acknowledgement, if that is longer than the target's watchdog needs; 0
-    means automatic. `is_boot_named` is true if the cluster itself named the boot to fence. That boot is then the
-    target, whatever the slot shows.
+    `pill_timeout_ms` can extend the wait for an acknowledgement beyond the time that the target's watchdog needs; 0
+    does not extend it. `is_boot_named` is true if the boot id in `pill` came from the fencing request, and false if it
+    was taken from the target's slot.
     """
 
     def __init__(
@@ -255,8 +258,8 @@ class PoisonPillEviction:
     ) -> EvictionResult | None:
         """Evaluate one read of the target's slot and mailbox. Return None while there is no conclusion.
 
-        A change that is seen for the first time may be as recent as `read_done`. A value that is seen again is only
-        known to have lasted until `read_began`.
+        `read_began` and `read_done` are the start and end of the read. To never overestimate a silence, it is measured
+        from the end of the read that saw the last change to the start of this read.
         """
         self._check_mailbox(mailbox, read_done)
         if isinstance(record, Fault):

@@ -1,4 +1,4 @@
-"""All waits for a lost node: until when the cluster takes no action against it, and what may end a wait early.
+"""Defines how long the cluster waits before it acts against a lost node, and what may end each wait early.
 
 The cluster either fences an absent node or, with `stonith-enabled=false`, assumes that it is off. Neither happens while
 one of these waits runs. The exception is the promise expiry, which does not delay a fence device. If several waits run
@@ -11,15 +11,21 @@ for an earlier boot of the node and is still being executed, so it may power off
 | Wait                  | Begins when                                          | Lasts                                             |
 |-----------------------|------------------------------------------------------|---------------------------------------------------|
 | manager grace         | the node is up, but its manager is gone              | `manager_grace_ms`                                |
-| engine restart        | the node is lost, but its machine still responds     | at most 5 s; without fencing, plus its stop time  |
-| engine change         | all nodes begin to switch to another engine          | 18 s and a token; without fencing, plus stop time |
-| failover delay        | the node is lost, and an arbiter postpones           | `takeover_ms`, or until an operator decides       |
+| engine restart        | the node is lost, but its machine still responds     | at most 5 s (*)
+          |
+| engine change         | all nodes begin to switch to another engine          | 18 s plus one token timeout (*)
+          |
+| failover delay        | the node is lost, and a failover delay is configured | `takeover_ms`, or until an operator
+decides       |
 | never seen            | the DC's manager starts, and the node is missing     | `dc-deadtime`                                     |
 | quorum regained       | this partition regains permission to fence           | two token timeouts                                |
 | rejoin                | a node that left with services is to be fenced       | `dc-deadtime`                                     |
 | late order            | a request to fence its earlier boot is still open    | until it ends, or counts as hung (15 s or more)   |
 | boot after late order | such a request has powered off the new boot          | as long as the request took, plus 5 s             |
-| promise expiry        | the node is lost, and has promised to self-fence     | until its promise has expired                     |
+| promise expiry        | the node is lost, and has promised to self-fence     | until it has certainly self-fenced
+          |
+
+(*) If fencing is disabled, the time that the node needs to stop its services is added.
 
 | What ends a wait early                      | Which waits                                                                 |
 |---------------------------------------------|-----------------------------------------------------------------------------|
@@ -79,8 +85,8 @@ LOSSES_MAX = 5
 def engine_grace_ms(manager_grace_ms: int, stop_services_ms: int) -> int:
     """Return the length of the wait for an engine that has exited.
 
-    `stop_services_ms` is 0 with fencing. Without fencing it is the time that the node needs to stop all its services: nothing
-    powers the node off, so they must certainly have stopped.
+    `stop_services_ms` is 0 with fencing. Without fencing, nothing powers the node off, so the wait must also cover the
+    time that the node needs to stop all its services.
     """
     return min(manager_grace_ms, ENGINE_GRACE_MS) + stop_services_ms
 
@@ -94,14 +100,15 @@ def engine_restart_deadline(lost_at: int, grace_ns: int, spent_ns: int) -> int:
 
 
 def engine_restart_until(lost_at: int, grace_ns: int, spent_ns: int, last_sign_of_life_at: int) -> int:
-    """Return when the wait for an engine ends, given the machine's last sign of life. A machine without power gives
-    none.
+    """Return when the wait for an engine ends, given the machine's last sign of life.
+
+    A machine without power shows no signs of life, so the wait for it ends early.
     """
     return min(engine_restart_deadline(lost_at, grace_ns, spent_ns), last_sign_of_life_at + SIGN_OF_LIFE_NS)
 
 
 # The time from the announcement of an engine change to the change itself. All nodes have received the announcement by
-# then; the supervisors poll twice a second.
+# then; the process that supervises each node's daemons checks for it twice a second.
 CHANGE_LEAD_NS = 1500 * MILLISECOND
 # How long after the change a node may keep its services without a membership: enough to switch and to switch back.
 CHANGE_GRACE_NS = 15 * SECOND
@@ -146,8 +153,9 @@ REGAINED_TOKEN_TIMEOUTS = 2
 
 
 def quorum_regained_until(regained_at: int, token_ms: int) -> int:
-    """Return when the wait for other separated nodes ends, so that no node is fenced because its link recovers a moment
-    later than the others.
+    """Return when the wait ends that follows the return of quorum.
+
+    When a network split heals, some links recover a moment later than others. Their nodes must not be fenced for that.
     """
     return regained_at + REGAINED_TOKEN_TIMEOUTS * token_ms * MILLISECOND
 
@@ -198,10 +206,10 @@ def late_order_boot_until(begun_at: int, ended_at: int) -> int:
 def promise_expiry_until(renewed_until: int, granted_at: int, wait_ms: int) -> int:
     """Return when a lost node's promise to self-fence expires.
 
-    A node that has promised to self-fence postpones that for as long as it gets renewals, either from other nodes or
-    from an arbiter (a third party that grants its votes to one partition). The wait therefore counts from the last
-    instant at which a renewal was possible. `renewed_until` is that instant for the members of this partition.
-    `granted_at` is when an arbiter gave its grant to this partition.
+    Such a node self-fences unless it keeps getting renewals. They come from other nodes, or from an arbiter (a third
+    party that grants its votes to one partition). The wait therefore starts at the last instant at which the lost node
+    could have got one. Members of this partition may have sent renewals until `renewed_until`. The arbiter may have
+    sent them until `granted_at`, when it gave its votes to this partition.
 
     Without fencing, the DC assumes at the end of the wait that the node is off. With fencing, this wait delays no
     device: it is the last fencing method, after all devices.
@@ -210,8 +218,7 @@ def promise_expiry_until(renewed_until: int, granted_at: int, wait_ms: int) -> i
 
 
 def postponed_nodes(failover_delayed: Iterable[str], engine_awaited: Iterable[str]) -> tuple[str, ...]:
-    """Return the nodes for `ClusterSituation.postponed_nodes`, sorted: those in a failover delay, an engine restart or an engine
-    change.
+    """Return the nodes that are in a failover delay, an engine restart or an engine change, sorted.
 
     Every member knows this list, not only the DC. So a member that is about to fence one of these nodes on the DC's
     behalf gives up too, unless it has already started the fence agent.
@@ -234,7 +241,7 @@ def is_fencing_held_back(
 
 
 def is_request_held_back(target: str, postponed: Collection[str], *, by_operator: bool) -> bool:
-    """Return whether a needed fencing must not be put into the log yet.
+    """Return whether a needed fencing must not be submitted to the replicated log yet.
 
     An operator's request is never held back. The cluster's own requests also wait for a late order and for the boot
     after it, which the caller checks.

@@ -11,16 +11,14 @@ This module decides when arbiters are asked, what their answers count for and ho
 It runs in the *manager*, the node's main cluster process. `host/arbiters` talks to the arbiters, and `core/quorum`
 derives the partition's permissions to run resources and to fence.
 
-Terms:
-- grant: a lease on a voting arbiter's votes. The node that has it is the *holder*. A member *counts* a grant when it
-  adds those votes to its partition's.
-- verdict: an arbiter's answer. `CLEAR` means no objection, `HELD` that another node has the grant, `FREE` that none
-  has, `STALE` that the request is too old, and `SILENT` that no answer came.
-- fencing token: the number of a grant, which grows with each new holder. It is unrelated to Corosync's *token timeout*.
-- view: an agreed membership. Its number is the *epoch*.
-- lineage: the epoch of the last view that could change the configuration. An arbiter records it and rejects older ones.
-- electorate: the voters and the number of votes that quorum needs. During a settings change, the old one
-  (`electorate.former`) must give quorum too.
+An arbiter's answer is a *verdict*. A voting arbiter answers with a *grant*, a lease on its votes, and the node that
+gets it is the *holder*. The members of the holder's partition *count* the grant: they add those votes to their own. The
+other verdicts are `CLEAR` (no objection), `HELD` (another node has the grant), `FREE` (no node has it), `STALE` (the
+request is outdated) and `SILENT` (no answer came).
+
+Each request carries two version numbers, and an arbiter rejects requests with older ones than it has recorded. The
+*epoch* is the number of the current *view* (agreed membership). The *lineage* is the epoch of the last view that could
+change the configuration.
 
 Who asks: the DC asks a voting arbiter for its partition, and becomes the holder. Every member asks a vetoing arbiter
 for itself, every `interval_ms`. A partition counts as cut off or unfit when none of its members has a `CLEAR` verdict.
@@ -32,11 +30,11 @@ member. With the arbiter option `hold`, it is kept permanently. A partition that
 the grant does not request it. A grant is renewed every `interval_ms`, and released when it is no longer needed or its
 holder leaves.
 
-For how long: a grant is valid for the lease minus the declared drift, counted by the holder's clock from the moment of
-the *request*. The other members count from the moment they apply the log entry, and subtract one token timeout to allow
-for the entry's delay. The delay cannot be longer, because a member that receives nothing for a token timeout has lost
-the view. To make up for that subtraction, a longer lease is requested if the token timeout is long. A `CLEAR` verdict
-is valid for as long as a grant. When a grant expires, its votes stop counting, without any log entry.
+For how long: the holder counts a grant from the moment of its *request*, for the length of the lease minus the allowed
+clock drift. The other members count from the moment they apply the log entry, and subtract one token timeout (as in
+Corosync) to allow for the entry's delay. The delay cannot be longer, because a member that receives nothing for a token
+timeout has lost the view. To make up for that subtraction, a longer lease is requested if the token timeout is long. A
+`CLEAR` verdict is valid for as long as a grant. When a grant expires, its votes stop counting, without any log entry.
 
 An unanswered request may still be executed later, so a late release could cancel a grant that was acquired after it.
 After an unanswered release, nothing is therefore acquired under the same epoch. Under a newer epoch that is safe,
@@ -67,7 +65,7 @@ IDLE_POLL_INTERVALS = 5  # An arbiter whose verdict is not needed now is polled 
 # partition wins. The delay covers how far apart two healthy nodes notice a split.
 PASSIVE_DELAY_NS = 500 * MILLISECOND
 RETRY_NS = 200 * MILLISECOND  # The delay before a retry, for example of an entry that the log lost.
-ANSWER_MARGIN_NS = SECOND  # An arbiter counts as silent when its driver has not answered this long after its timeout.
+ANSWER_MARGIN_NS = SECOND  # An arbiter counts as silent when its answer is this much later than its timeout.
 
 
 class LostNode(msgspec.Struct, frozen=True, kw_only=True):
@@ -84,28 +82,25 @@ class LostNode(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ArbitrationFacts(msgspec.Struct, frozen=True, kw_only=True):
-    """The inputs to arbitration, as the manager knows them when it computes its situation."""
+    """What the manager currently knows about the members and the absent nodes. This is the input to arbitration."""
 
     synced: bool  # The members of this view have synchronized their state.
     is_dc: bool
-    votes: int  # The votes of the members that count.
+    votes: int  # The members' own votes, without those of arbiters.
     max_member_votes: int = msgspec.field(name="largest")  # The most votes that any one member has.
     # Every voting node is present with its manager. A node whose manager is restarting does not count as present: it
     # may be lost next, with no grace period.
     has_all_voters: bool = msgspec.field(name="complete")
     members: tuple[str, ...]
     lost_nodes: tuple[LostNode, ...] = msgspec.field(name="lost")
-    has_most_services: bool = msgspec.field(
-        default=True, name="leads"
-    )  # The services of the members outweigh those that the other nodes ran.
+    # The services of the members outweigh those that the absent nodes ran.
+    has_most_services: bool = msgspec.field(default=True, name="leads")
     # Nodes that have announced themselves in this view but do not have the state yet.
     joining: tuple[str, ...] = ()
-    known_stopped: tuple[str, ...] = msgspec.field(
-        default=(), name="settled"
-    )  # Absent nodes that are known to run nothing.
-    left_with_services: tuple[str, ...] = msgspec.field(
-        default=(), name="holding"
-    )  # Absent nodes that left with services running.
+    # Absent nodes that are known to run nothing.
+    known_stopped: tuple[str, ...] = msgspec.field(default=(), name="settled")
+    # Absent nodes that left with services running.
+    left_with_services: tuple[str, ...] = msgspec.field(default=(), name="holding")
 
 
 NO_FACTS = ArbitrationFacts(
@@ -116,7 +111,8 @@ NO_FACTS = ArbitrationFacts(
 class Arbitration:
     """The arbitration state machine.
 
-    Each input method returns effects and log entries, in order. `version` is incremented whenever the partition's
+    It does no I/O. Each input method returns *effects* for the caller to execute in order, such as "ask this arbiter"
+    or "submit this log entry". `version` is incremented whenever the partition's
     permissions may have changed.
     """
 
@@ -144,11 +140,13 @@ class Arbitration:
         self.node = node
         self.cluster = cluster
         self.arbiters = arbiters
+        # The voters, and the votes that quorum needs. During a settings change, the old electorate
+        # (`electorate.former`) must give quorum too.
         self.electorate = electorate
         # During a settings change: the arbiters that only the old settings count.
         self.leaving_arbiters: frozenset[str] = frozenset()
         self.incoming_votes: dict[str, int] = {}  # During a settings change: name -> votes under the new settings.
-        # Name -> a second name under which older members count the new settings' votes (see `_log_answer`).
+        # Arbiter name -> its second name for members that run an older version of quorate (see `_log_answer`).
         self._aliases: dict[str, str] = {}
         self.version = 0
         self.facts = NO_FACTS
@@ -157,8 +155,8 @@ class Arbitration:
         # Since when this view has had a grant, in BOOTTIME ns. Another partition may have had it before.
         self.granted_at = 0
         self.continuity = QuorumContinuity()
-        # The longest allowed interval between renewals of a grant, if this node needs the renewals in order not to
-        # self-fence; otherwise 0.
+        # A node may be set up to self-fence unless its grant is renewed. This is then the longest allowed interval
+        # between renewals; otherwise it is 0.
         self.renewal_interval_ns = 0
         self._trusted_lineage: int | None = None  # The newest lineage with which a grant may be acquired.
         self._durable_lineage = 0  # The newest lineage that may be sent with a renewal.
@@ -169,7 +167,8 @@ class Arbitration:
         self._all_members_have_entry = all_members_have_entry
         self._wall_clock = wall_clock
         self._initial_arbiters = {arbiter.name: arbiter for arbiter in arbiters}
-        # Names that refer, or referred, to another arbiter than in the settings with which this manager started.
+        # The names of arbiters that were added or replaced since this manager started. Requests to them include the
+        # arbiter's settings.
         self._reassigned_names: set[str] = set()
         self._states = {a.name: ArbiterState(arbiter=a) for a in arbiters if a.nature is not Nature.POSTPONE}
         self._postponing = tuple(a for a in arbiters if a.nature is Nature.POSTPONE)
@@ -299,7 +298,10 @@ class Arbitration:
 
     @property
     def needed_fencing_token(self) -> int:
-        """The fencing token of the grant that this partition's quorum depends on, or 0 if it needs none."""
+        """The fencing token of the grant that this partition's quorum depends on, or 0 if it needs none.
+
+        A fencing token is the number of a grant. It grows with each new holder.
+        """
         tokens = (
             state.effective_verdict.token
             for state in self._states.values()
@@ -309,9 +311,7 @@ class Arbitration:
 
     @property
     def recorded_epoch(self) -> int:
-        """The highest epoch that this node has adopted from an arbiter, because another partition had used it in a
-        request.
-        """
+        """The highest epoch that this node has learned from an arbiter's `STALE` answer, or 0."""
         return max((state.min_epoch for state in self._states.values()), default=0)
 
     def grant_times(self) -> tuple[list[tuple[int, int, str]], list[tuple[int, int, str]]]:
@@ -337,14 +337,16 @@ class Arbitration:
         return self._shortest_lease_ns > 0 and not self.continuity.is_unbroken(self._shortest_lease_ns, now)
 
     def continuity_ms(self, now: int) -> int:
-        """Return for how long a new grant to this partition would still prove that no other partition has had quorum
-        since this one last had it (see `continuity`).
+        """Return the time within which this partition must get a grant again to rule out a rival quorum.
+
+        After that time, another partition may have acquired the grant and let it expire unnoticed (see `continuity`).
         """
         return self.continuity.remaining_ns(self._shortest_lease_ns, now) // MILLISECOND
 
     def adopt_continuity(self, continuity_ms: int) -> None:
-        """Adopt the `continuity_ms` of the member whose state this view uses. That member may have seen the view begin
-        one token timeout earlier.
+        """Adopt the `continuity_ms` of the member from which this node has copied the cluster state.
+
+        One token timeout is subtracted, because that member may have seen the view begin that much earlier.
         """
         self.continuity.adopt_remaining_time(continuity_ms * MILLISECOND - self._token_ns, self._shortest_lease_ns)
 
@@ -440,8 +442,9 @@ class Arbitration:
             self.continuity.note_quorum(now, has_node_quorum=self._is_quorate and self.facts.synced)
 
     def set_lineages(self, trusted_lineage: int, durable_lineage: int, now: int) -> list[fx.Effect]:
-        """Set the lineages that are sent to arbiters: `trusted_lineage` to acquire a grant, and `durable_lineage` (0: unchanged) to
-        renew it.
+        """Set the lineages that are sent to arbiters.
+
+        `trusted_lineage` is used to acquire a grant, and `durable_lineage` to renew it (0 leaves it unchanged).
 
         This node's grant is renewed at once if there is a newer lineage to record.
         """
@@ -586,8 +589,9 @@ class Arbitration:
     def _reachable_votes(self, state: ArbiterState, votes_of: Callable[[ArbiterState], int], now: int) -> int:
         """Return the most votes that this partition can reach with this arbiter's.
 
-        Silent arbiters are left out, and so are arbiters that come earlier in the configuration and are held by another
-        partition. So if two halves hold one of two arbiters each, one half yields.
+        Silent arbiters are left out. So are arbiters that come earlier in the configuration and are held by another
+        partition. Example: quorum needs both of two arbiters, and each half of the cluster holds one. The half that
+        holds the second arbiter then gives it up, which breaks the deadlock.
         """
         votes, is_earlier_arbiter = self.facts.votes, True
         for other_state in self._states.values():
@@ -694,8 +698,9 @@ class Arbitration:
             state.next_request_at = now + (interval if state.arbiter.always_holds_grant else idle_interval)
 
     def _awaits_old_arbiters(self, state: ArbiterState, now: int) -> bool:
-        """Return whether this arbiter is new, and an old one that the partition still needs has not accepted the
-        lineage yet.
+        """Return whether the request to a newly added arbiter must wait.
+
+        If the partition needs the old arbiters for quorum, they must record the current lineage first.
         """
         former = self.electorate.former
         if former is None or self._votes_under_old_settings(state) or self.facts.votes >= former.needed_votes:
@@ -745,8 +750,8 @@ class Arbitration:
         """Return the lineage to send in a request.
 
         A grant is acquired only with a lineage that the arbiter or a majority has confirmed. A newer one is sent with a
-        renewal. So only the holder raises the lineage that the arbiter has recorded, and a configuration change that
-        the arbiter never saw does not win there.
+        renewal. So only the current holder can raise the lineage that the arbiter has recorded. A partition cannot take
+        the grant by presenting a configuration change that the arbiter never saw.
 
         A new lineage is sent to the arbiters in configuration order, and to each only after the earlier ones have
         recorded it. So two partitions can never each raise the lineage at a different arbiter.
@@ -778,7 +783,7 @@ class Arbitration:
         It may still be counted by a member that has not received the withdrawal yet, or by a lost member that has not
         noticed the loss.
         """
-        # All members have the withdrawal, and no other grant is on its way through the log.
+        # All members have the entry that tells them to stop counting the grant, and no other grant is on its way.
         is_withdrawn = (
             bool(state.withdrawal_index)
             and not state.grant_expiry_by_request
@@ -867,7 +872,7 @@ class Arbitration:
             self._log_answer(state, pending, answer, now)
 
     def _is_own_lineage(self, request: Question, answer: ArbiterAnswer) -> bool:
-        """Return whether the lineage that made the arbiter reject this request is this partition's own.
+        """Return whether the newer lineage in a `STALE` answer came from this partition itself.
 
         That happens if a member sent the lineage in a renewal, and the arbiter's answer was lost.
         """
@@ -888,8 +893,8 @@ class Arbitration:
     def _may_log(self, state: ArbiterState, answer: ArbiterAnswer, now: int) -> bool:
         """Return whether this node may put the answer into the log.
 
-        A grant is logged by the node that should hold it. A refusal is also logged by the node whose grant the members
-        still count. No refusal is logged while they count another member's grant.
+        Only the node that should hold the grant logs it. That node also logs a refusal, and so does a holder whose
+        grant is still being counted. While another member holds a valid grant, no refusal is logged.
         """
         if not self.facts.synced:
             return False
@@ -912,7 +917,7 @@ class Arbitration:
         )
         if answer.verdict in POSITIVE_VERDICTS:
             if lease_ms < self.lease_ms(state.arbiter):
-                # The token timeout has grown since the request, so the members' previous grant outlasts this one.
+                # The token timeout has grown since the request, so this lease is too short. Ask for a longer one.
                 state.next_request_at = now
                 return
             if until <= now:
@@ -940,12 +945,13 @@ class Arbitration:
         self._effects.append(fx.SubmitEntry(entry=entry))
 
     def _possible_interim_holders(self, state: ArbiterState, token: int, now: int) -> tuple[str, ...]:
-        """Return the absent nodes that may have held this grant since they were known to be stopped.
+        """Return the absent nodes that may have come back and held this grant while this partition did not.
 
-        If the fencing token is this node's previous one, or the next one, no other node has held the grant. A node that
-        left with services running is suspected only if a previous token is known and the new one has jumped further.
-        After a restart of the whole cluster no previous token is known, and without this rule such a node would be
-        fenced every time.
+        `token` is the grant's fencing token, which grows with each new holder. If it is at most one higher than this
+        node's previous token, no other node has held the grant.
+
+        Nodes that left with services running are included only if a previous token is known. After a restart of the
+        whole cluster none is known, and such nodes would otherwise be fenced every time.
         """
         is_only_voter = sum(other_state.is_voter for other_state in self._states.values()) == 1
         if not self.may_have_had_rival_quorum(now) or (

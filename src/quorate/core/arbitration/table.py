@@ -1,9 +1,9 @@
 """Generates the decision table that shows what a partition does after it has lost a node.
 
 This module makes no decisions itself. An *arbiter* is a third party that votes or may veto, and its answer is a
-*verdict*. `decision_table` enumerates every combination of members and verdicts, and asks `core/quorum` which permissions
-(`PartitionRights`) follow. The *electorate* is the set of voters with their votes. `quorate arbiters --table` prints the table
-(`cli/arbiters`), and tests check every row.
+*verdict*. `decision_table` enumerates every combination of members and verdicts, and asks `core/quorum` what such a
+partition may do (`PartitionRights`): keep its services, fence, or fail over. An `Electorate` holds the nodes and their
+votes. `quorate arbiters --table` prints the table.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ class PartitionDecision(msgspec.Struct, frozen=True, kw_only=True):
 
     members: tuple[str, ...]  # The members of this partition. All other nodes are lost.
     verdicts: tuple[tuple[str, str], ...]  # (arbiter name, verdict) for each arbiter that votes or may veto.
-    in_grace: bool  # Within the grace period after the loss, in which silence is not a verdict yet.
+    in_grace: bool  # The loss is so recent that a silent arbiter is still waited for.
     rights_while_lost: PartitionRights  # The partition's permissions while the other nodes are lost.
     rights_after_fencing: PartitionRights  # Its permissions once they are fenced.
 
@@ -114,8 +114,8 @@ def decision_table(
 ) -> Iterator[PartitionDecision]:
     """Yield a row for every incomplete partition and every combination of verdicts.
 
-    Of partitions with the same number of votes only the first is used, except that those with and without the
-    tie-breaker node are kept apart.
+    Partitions with the same number of votes behave alike, so only the first of them gets rows. Whether a partition
+    contains the tie-breaker node does matter, so both cases get rows.
     """
     names = list(electorate.votes)
     choices = [VERDICTS[arbiter.nature] for arbiter in answering_arbiters(arbiters)]

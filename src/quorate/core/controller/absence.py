@@ -10,10 +10,11 @@ cases (`arbitration/lost_node_waits` defines for how long):
 
 A lost node whose fencing is held back is called *spared*.
 
-With fencing disabled, no device confirms that a node is off. The moment at which the DC begins to count it as stopped
-is called its *lapse*. If the node has made a *promise*, a guarantee to self-fence within a known time, it lapses when
-that time is over. If no wait can prove that it has stopped, it is *unproven*, and does not lapse. In a cluster that
-uses no promises, the node is merely assumed to be off because of `stonith-enabled=false`, and a warning says so.
+With fencing disabled, no device confirms that a node is off. An absent node *lapses* when the DC begins to count it as
+stopped anyway. The DC records that with a `PeerLapsed` entry in the replicated log. There are three cases:
+- The node has made a *promise*, a guarantee to self-fence within a known time. It lapses when that time is over.
+- The cluster uses promises, but no wait can prove that this node has stopped. It is *unproven*, and does not lapse.
+- The cluster uses no promises. The node is assumed to be off because of `stonith-enabled=false`, with a warning.
 
 `ClusterSituation` is an event with the current membership and the partition's permissions (`rights`).
 """
@@ -49,7 +50,7 @@ class AbsentNodeWaits:
         self.started_at: int | None = None  # when this manager started, in ns
         self.awaits_lapse = False  # whether an absent node is still waited for before it counts as stopped
         self._lapse_entries_in_flight: set[tuple[str, str]] = set()  # (node, boot id) of each PeerLapsed entry
-        # The lost nodes that were last shown to the scheduler as possibly coming back.
+        # The nodes that were marked as spared in the last scheduler input.
         self._spared: frozenset[str] = frozenset()
         self._could_fence = True  # as of the last agreed membership
         self._fence_permitted_at: int | None = None  # when this partition got permission to fence, in ns
@@ -109,7 +110,7 @@ class AbsentNodeWaits:
         )
 
     def update_spared(self, situation: ev.ClusterSituation, now: int, state: ReplicatedState) -> frozenset[str]:
-        """Return the nodes that are spared now, and record that the scheduler is being shown them."""
+        """Return the nodes that are spared now, for the next scheduler input, and remember them."""
         self._spared = self._spared_nodes(situation, now, state)
         return self._spared
 
@@ -153,7 +154,7 @@ class AbsentNodeWaits:
             if record is None or record.presence not in (Presence.LOST, Presence.UNSEEN):
                 continue
             if name in situation.unproven_off_nodes:
-                continue  # it is spared, and the other nodes keep running what they have
+                continue  # it may still be running, so its resources cannot fail over
             if self.is_held_back(name, situation, now, state, within_deadtime=within_deadtime):
                 self.awaits_lapse = True
                 continue
@@ -246,8 +247,9 @@ class ManagerGrace:
 
 
 class RejoinWait:
-    """The deadlines by which nodes that left with running services must be back. They are local to this DC; a new DC
-    starts them again.
+    """The deadlines by which nodes that left with running services must be back.
+
+    The deadlines are not replicated, so a new DC starts each wait again.
     """
 
     def __init__(self) -> None:
@@ -255,9 +257,9 @@ class RejoinWait:
         self._deadlines: dict[str, int] = {}
 
     def start_waits(self, graph: Graph, now: int, state: ReplicatedState, dc_deadtime_ms: int) -> tuple[str, ...]:
-        """Start the wait for each such node that the graph would fence, and return the nodes whose wait starts now.
+        """Start the wait for each node that left with running services and that the graph would fence.
 
-        If there are any, the graph must be computed again without fencing them.
+        Return the nodes whose wait starts now. If there are any, the graph must be computed again without fencing them.
         """
         nodes_with_services = {
             name for name, presence in state.presences.items() if presence is Presence.LEFT_WITH_SERVICES

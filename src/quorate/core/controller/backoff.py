@@ -6,9 +6,9 @@ pauses that grow up to a limit. Attempts are counted by node, resource and opera
 Actions that stop something are never delayed.
 
 A resource that runs on only one node is also counted across all nodes, because it would otherwise move from node to
-node at full speed. Its first attempt on each node is still not delayed. A numbered clone instance gets fewer attempts
-across all nodes than other resources. The reason is that each scheduler run assigns the instance numbers again, so such
-an instance can move without having failed.
+node at full speed. Its first attempt on each node is still not delayed. A numbered clone instance (`ip:0`) gets fewer
+attempts across all nodes than other resources. The reason is that each scheduler run assigns the instance numbers
+again, so such an instance can move without having failed.
 
 A configuration change may have fixed anything, so each action is then tried once immediately, and the count continues.
 This does not apply to a resource whose agent was running at the time, because that agent may have made the change
@@ -32,8 +32,8 @@ from quorate.model.sentences import Sentence, say
 
 from .transition import parse_int
 
-UNDELAYED_ATTEMPTS = 4  # attempts at full speed on one node; for a numbered instance, on all nodes together
-UNDELAYED_CLUSTER_ATTEMPTS = 16  # for any other resource that runs on only one node, on all nodes together
+UNDELAYED_ATTEMPTS = 4  # attempts without a pause on one node; also a numbered clone instance's limit on all nodes
+UNDELAYED_CLUSTER_ATTEMPTS = 16  # the limit on all nodes together for any other resource that runs on only one node
 FIRST_PAUSE_NS = SECOND  # each further attempt doubles the pause
 PAUSE_NS_MAX = 60 * SECOND
 QUIET_NS = 10 * SECOND  # the count restarts if an action is not requested for this long after its pause
@@ -166,7 +166,10 @@ class ActionBackoff:
         ]
 
     def on_refused(self, result: ActionResult, now: int) -> None:
-        """Record that an action was refused, for a reason that may last. Even its second attempt is delayed."""
+        """Record that a node refused to run an action.
+
+        It would probably refuse again, so the pauses begin at once, without any attempts at full speed.
+        """
         key = (result.node, result.resource, result.operation, result.interval_ms)
         self._attempts.pop(key, None)
         if (cluster_record := self._attempts.get((ALL_NODES, *key[1:]))) is not None:
@@ -178,8 +181,9 @@ class ActionBackoff:
 
 
 def _runs_on_one_node(meta: Mapping[str, str]) -> bool:
-    """Return whether the resource runs on only one node. The instances of an anonymous clone run on many nodes under
-    one name.
+    """Return whether the resource runs on only one node at a time.
+
+    That is false only for an anonymous clone, whose instances run on many nodes under one name.
     """
     return "clone" not in meta or meta.get("globally_unique") == "true"
 

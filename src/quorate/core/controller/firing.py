@@ -1,14 +1,12 @@
 """Execution of a transition: which of its actions may start now, and how each is requested. The controller uses this on
 the DC.
 
-Terms:
-- executor: the cluster node whose manager (main cluster process) runs an action. For a remote node, that is its
-  connection host.
-- `ClusterSituation`: an event with the current membership and the partition's permissions. `rights.may_take_over` is
-  the permission to start resources that an absent node may have been running.
-- lapse: a node lapses when it comes to count as stopped without having been fenced.
-- adopted: an action that is already in flight is adopted. The transition waits for its result instead of requesting it
-  again.
+An action is requested with an entry in the replicated log. Its *executor* is the cluster node that then runs it; for a
+remote node, that is the connection host. If the same action is already in flight, it is *adopted*: the transition waits
+for its result instead of requesting it again.
+
+`situation` holds the current membership and the partition's permissions. `situation.rights.may_take_over` is the
+permission to start resources that an absent node may have been running.
 
 An action can be held up by fencing that may not start yet, by an executor that is offline, by a backoff pause, or by
 another operation in flight on the same resource. The transition itself determines the order of the actions.
@@ -56,10 +54,10 @@ def overdue_notifications(
     executor_for: Callable[[str], str],
     key_suffix: str,
 ) -> Iterator[ActionRequest]:
-    """Yield the requests for the notifications that are still owed and are not in any graph.
+    """Yield a request for each overdue post-notification.
 
     `notified_by_graph` has the keys of the operations for which the graph sends the notifications itself.
-    `executor_for` returns the node whose manager executes the actions for a node, or "" if that node is unreachable.
+    `executor_for` returns a node's executor, or "" if the executor is offline.
     `key_suffix` is the end of a transition key.
     """
     number = FIRST_OVERDUE_ACTION_NUMBER
@@ -96,7 +94,7 @@ def overdue_notifications(
 
 # The following functions match the actions of a new graph with the requests that were in flight when it was computed.
 # The scheduler marks the actions that it saw pending in the status section. Operations that the status does not show
-# (notifications, monitors, and those that are not to be shown) are matched by what they do.
+# (notifications, monitors, and operations that are not recorded while pending) are matched by what they do.
 
 
 _MIGRATION_ENDS = ("migrate_source", "migrate_target")
@@ -210,6 +208,7 @@ class ActionDispatcher:
             return is_allowed(action) and not self._check_backoff(action, now)
 
         def is_allowed(action: Action) -> bool:
+            # `awaits_lapse`: fencing is disabled, and a lost node does not count as stopped yet
             if self._absence.awaits_lapse and not _may_precede_lapse(action):
                 return False
             if action.kind is ActionKind.PSEUDO:
@@ -236,7 +235,7 @@ class ActionDispatcher:
                     and not situation.rights.may_take_over
                     and transition.fencing_targets()
                 ):
-                    return False  # its former host may still be using it, so the executor would refuse
+                    return False  # the previous connection host is not fenced yet, so the executor would refuse
                 return executor_of(action) in situation.online and self._is_resource_idle(transition, action)
             return True
 
@@ -252,8 +251,9 @@ class ActionDispatcher:
         return until > 0
 
     def _is_resource_idle(self, transition: Transition, action: Action) -> bool:
-        """Return whether nothing else is in flight for the action's resource on its node. The same operation does not
-        count, because it is adopted.
+        """Return whether the action's resource has no other operation in flight on the action's node.
+
+        If the operation in flight is this very action, the resource counts as idle, because the action will be adopted.
         """
         if not transition.has_external_operation(action):
             return True
@@ -351,7 +351,7 @@ class ActionDispatcher:
 
 
 def executor_lookup(situation: ev.ClusterSituation, state: ReplicatedState) -> Callable[[str], str]:
-    """Return a function that maps a node to the node whose manager executes its actions.
+    """Return a function that maps a node to its executor.
 
     That is the node itself or, for a remote node, its connection host. The function returns "" for an unreachable node.
     """
@@ -364,13 +364,13 @@ def executor_lookup(situation: ev.ClusterSituation, state: ReplicatedState) -> C
 
 
 def _may_precede_lapse(action: Action) -> bool:
-    """Return whether an action may start while the DC waits for a lost node to lapse (count as stopped without
-    fencing).
+    """Return whether an action may start before a lost node has lapsed.
 
-    The graph already treats that node as stopped.
+    With fencing disabled, a lost node *lapses* after a wait: it then counts as stopped. The graph treats it as stopped
+    from the start, so only actions that do not rely on that may run during the wait.
     """
     if action.kind is ActionKind.PSEUDO:
-        return action.operation != "stonith"  # that one would declare a guest of the lost node stopped
+        return action.operation != "stonith"  # "stonith" would declare a guest of the lost node stopped
     return action.operation == "monitor" or requests.has_relaxed_requires(action)
 
 
