@@ -16,9 +16,9 @@ ordered messages.
 
     asyncio.run(main())
 
-The API is the same on both engines (messaging layers: quorate's own and Corosync). A program needs a running node
-(`quorate run`), and must run as root or as a member of the Unix group haclient. The guarantees and their limits are in
-docs/group-api.md. In short:
+The API is the same whichever messaging layer (the "engine") the cluster uses, quorate's own or Corosync. A program
+needs a running node (`quorate run`), and must run as root or as a member of the Unix group haclient. The guarantees and
+their limits are in docs/group-api.md. In short:
 
 * The first event is a `View` that includes this node. Each later event belongs to the view before it.
 * All members receive the same messages in the same order. A member's messages arrive in the order in which it sent
@@ -155,7 +155,7 @@ class Group:
         self._last_token += 1
         token = self._last_token
         outcome = self._pending_sends[token] = asyncio.get_running_loop().create_future()
-        self._may_read.set()  # Its outcome arrives behind the events not yet read, so reading must resume.
+        self._may_read.set()  # The confirmation is queued behind unread events, so reading must resume.
         request = applications.GroupSendRequest(token=token, payload=bytes(payload))
         self._writer.write(frames.frame(applications.encode(request)))
         try:

@@ -6,23 +6,24 @@ their fence devices. This module is its logic, without I/O. It knows the cluster
 themselves and from their requests.
 
 Terms:
-- grant: the permission for a partition to continue. It is a lock in `core/locks`, which expires unless it is extended.
+- grant: the permission for a partition to continue. It is a lease (`core/locks`), which expires unless it is extended.
 - holder: a partition's DC, which asks for the grant on behalf of the partition.
 - contest: the choice among the partitions that ask for the grant while nobody holds it.
 
 Rules:
 * A contest begins when the first partition asks while nobody holds the grant. It ends when every reporting node belongs
 to a partition that has asked, or after `settle_ns`. Then only the best partition (`rank_partitions`) may take the
-grant, for another `settle_ns`. The witness does not wait longer for a better partition that reports but does not ask.
+grant, for another `settle_ns`. A better partition that has not asked by then loses.
 * A losing node is powered off when the grant is given or extended to a partition without it. This applies only if the
 node has reported during its current boot that it was in the cluster (with other nodes, or running resources), and has
 not left cleanly since. A node that never reported is left alone, because nothing is known about it.
-* A node that recently reported being with the holder, and did not contend, may be joining that partition. It is spared
+* A node that recently reported the holder as a fellow member, and did not lose the contest, may be about to join. It is
+  spared
 until the next extension of the grant.
 * A node is powered off once per boot. A failed attempt is retried while the same partition holds the grant.
 * A node may ask for another node to be powered off if its own partition holds the grant. While nobody holds the grant,
-two conditions apply: the witness must be past its start-up wait, and the requester's partition must either contain the
-target (a misbehaving member) or be more than half of the cluster. So if two partitions try to fence each other, one is
+  the requester's partition must contain the target (a misbehaving member) or be a majority, and the witness must not
+  have just started. So if two partitions try to fence each other, one is
 refused.
 * A target that was just powered off, and has not been heard from since, is not powered off again.
 """
@@ -43,7 +44,7 @@ class PowerOffOrder(msgspec.Struct, frozen=True, kw_only=True):
     """An order to power off a node."""
 
     node: str
-    boot_id: str  # The boot that is meant, or "" if unknown.
+    boot_id: str  # The node's boot ID when the order was given, or "" if unknown.
     reason: LocalizedText  # One sentence for the record.
 
 
@@ -68,7 +69,7 @@ class _NodeReport(msgspec.Struct):
 
     state: NodeState
     received_at: int
-    was_member: bool = False  # It has been in the cluster during this boot, and since it last left cleanly.
+    was_member: bool = False  # It has been in the cluster during this boot, and has not left cleanly since.
     has_lost_contest: bool = False  # It has lost a contest since this report.
 
 

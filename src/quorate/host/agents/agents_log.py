@@ -2,8 +2,8 @@
 
 Many agents report errors only in their log (`ocf_log err`, `ocf_run`). `ocf-shellfuncs` sends each line to syslog, and
 appends it to the file that HA_DEBUGLOG names. Without that variable it appends to /dev/null, so setting it costs an
-agent no extra process. All agents on a node share one file, because a service may keep writing to it for years; each
-line names its resource. The file is emptied when it grows too large.
+agent no extra process. All agents on a node share one file, because a service that an agent starts inherits the
+variable and may write there for years. Each line names its resource. The file is emptied when it grows too large.
 
 Source: `__ha_log` in `ocf-shellfuncs`, and `ocf.py`, both of resource-agents 4.12.
 """
@@ -32,7 +32,7 @@ _LIBC = ctypes.CDLL(None, use_errno=True)
 _fallocate = getattr(_LIBC, "fallocate64", None) or _LIBC.fallocate
 READ_BYTES_MAX = 16 * 1024  # Only this much is read, from the end of what an action has logged.
 # The first line of an entry: "nginx(web)[12]:", a tab, "Dec 23 00:00:00 ERROR: text". The pattern allows no parentheses
-# in program and resource names. Otherwise a long line of parentheses would block the manager for minutes.
+# in program and resource names. Otherwise a long line of parentheses would block the daemon for minutes.
 _ENTRY_START = re.compile(r"^[^\t(]*\((?P<resource>[^\t()]*)\)\[\d+\]:\t.*?\b(?P<level>[A-Z]+): (?P<text>.*)$")
 _LEVELS = {"CRIT": "ERROR", "CRITICAL": "ERROR", "ERROR": "ERROR", "WARN": "WARNING", "WARNING": "WARNING"}
 
@@ -66,7 +66,7 @@ class AgentsLog:
     def environment_for_agent(self, environment: Mapping[str, str]) -> Mapping[str, str]:
         """Return an agent's environment, without HA_DEBUGLOG if the log has no space left.
 
-        `ocf_log` fails when it cannot append, and so does an agent whose action ends with that call.
+        `ocf_log` fails when it cannot append. If that call is the last command of an action, the action would fail too.
         """
         if DEBUG_LOG_VARIABLE not in environment or self._allocate_ahead():
             return environment

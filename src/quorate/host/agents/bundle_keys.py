@@ -4,8 +4,8 @@ As in Pacemaker, a bundle's container runs a remote daemon, through which the cl
 key authenticates the cluster's connection to that daemon, and is valid for this one replica only.
 
 If the container runs on a cluster member, that member derives the key from the cluster key. If it runs on a remote
-node, the key arrives with the request to start the container. Like other secrets, it then comes from the member that
-holds the connection to the remote node.
+node, the key arrives with the request to start the container. The sender is the member that holds the connection to
+that remote node.
 """
 
 from __future__ import annotations
@@ -40,7 +40,8 @@ def update_bundle_key_file(
 ) -> None:
     """Write the key of a bundle node for a start, and remove it for a stop. This is called before every agent action.
 
-    The reserved space in `run_directory` is used if the file system is full. Raises NoBundleKey.
+    `effect` describes the agent action. If the file system is full, `run_reserve` frees space that was set aside in
+    `run_directory` for this case. Raises NoBundleKey.
     """
     node = effect.meta.get(bundles.NODE, "")
     if not node or "/" in node or key_provider is None:

@@ -133,7 +133,7 @@ class ActionLedger:
             try:
                 if (
                     not _may_be_agent(pid) or read_uid(pid) != os.getuid()
-                ):  # Any user can put a mark into an environment.
+                ):  # Check the UID, because any user could forge a mark.
                     continue
                 environment = Path(f"/proc/{pid}/environ").read_bytes().split(b"\0")
                 command = Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")
@@ -184,11 +184,10 @@ def find_marked_process(mark: str, command_line: str) -> int:
 
 
 def _may_be_agent(pid: int) -> bool:
-    """Return whether a process looks like one that a manager has spawned: it leads a process group but no session, and
-    has called exec.
+    """Return whether a process looks like an agent that a manager has spawned.
 
-    Services inherit the mark, but fail this test. A daemon either leads a session or leads no group, and a subshell of
-    the agent has not called exec. Raises OSError.
+    An agent leads a process group but not a session, and has called exec. Its children inherit the mark, but fail this
+    test: a daemon leads a session or no process group, and a subshell has not called exec. Raises OSError.
     """
     fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
     group, session, flags = int(fields[2]), int(fields[3]), int(fields[6])

@@ -107,7 +107,7 @@ class RunningProcess:
 
     - `on_exit` is called once, and never from inside the constructor.
     - `on_gone` is called if a process that was reported as unkillable exits later.
-    - `before_keeper_kill` is called with the PID just before the process group is killed.
+    - `before_kill` is called with the PID just before the process group is killed.
     """
 
     def __init__(
@@ -184,8 +184,8 @@ class RunningProcess:
         self._report_when_group_exits(os.waitstatus_to_exitcode(status))
 
     def _report_when_group_exits(self, code: int) -> None:
-        """Report the exit. After a timeout, first wait for the children too: a mount that hangs in the kernel may still
-        complete.
+        """Report the exit. After a timeout, first wait until the whole process group is gone. A child such as `mount`
+        may hang in the kernel and still take effect later.
         """
         if self._timed_out and _live_groups.is_alive(self.pid):
             self._loop.call_later(KILL_GRACE_S if self._is_reported else _POLL_S, self._report_when_group_exits, code)

@@ -15,8 +15,8 @@ import os
 import sys
 from typing import Any
 
-# The beginning of an action's output and the end of its errors are kept. A character takes up to 12 bytes in the reply,
-# and `process` reads at most 1 MiB.
+# The beginning of an action's output and the end of its errors are kept. The limits keep a reply within the 1 MiB that
+# the caller reads, even if JSON escapes every character to 12 bytes.
 OUTPUT_CHARS_MAX, ERRORS_CHARS_MAX = 64 * 1024, 16 * 1024
 
 

@@ -1,4 +1,4 @@
-"""Keeps resource agents loaded between actions, so that clients do not have to wait for the agent to start up.
+"""Keeps resource agents loaded between actions, so that an action does not wait for Python to start.
 
 An agent opts in with a comment in its first lines (`STAYS_LOADED_MARKER`). Its first action runs as a normal process.
 Afterwards a *resident*, a process that has the agent loaded (`resident_program`), waits for the next action. An action
@@ -74,9 +74,7 @@ class ResidentProcess:
         return os.dup(output), os.dup(errors)
 
     def has_exited(self) -> bool:
-        """Return whether the process has exited, and reap it if so. Keep calling this until it has, or a zombie
-        remains.
-        """
+        """Return whether the process has exited, and reap it if so. Nothing else reaps an idle resident."""
         if not self._has_exited and not self.is_busy:
             try:
                 self._has_exited = os.waitpid(self.pid, os.WNOHANG) != (0, 0)
@@ -89,7 +87,7 @@ class ResidentProcess:
     def mark_reaped(self) -> None:
         """Record that the process exited during an action, and that its `ResidentRun` reaped it.
 
-        Another child may soon reuse the PID, and `has_exited` must not reap that one.
+        Another child may soon reuse the PID, and `has_exited` must not reap that child.
         """
         self._has_exited = True
         self.close()
@@ -169,7 +167,7 @@ class ResidentPool:
             list
         )  # Includes busy residents, and some that have exited.
         self._agents_awaiting_load: set[Path] = set()
-        # By agent: its modification time, and whether it has the marker.
+        # By agent: its modification time, and whether it contains `STAYS_LOADED_MARKER`.
         self._opt_in_cache: dict[Path, tuple[int, bool]] = {}
 
     def run(
@@ -182,8 +180,8 @@ class ResidentPool:
     ) -> ResidentRun | None:
         """Run an action in a resident. Return None if none is available.
 
-        `service_cgroup` is the service's cgroup, for an action that may start the service. `process_options` are passed to
-        `RunningProcess`.
+        `service_cgroup` is the service's cgroup, for an action that may start the service. `process_options` are passed
+        to `RunningProcess`.
         """
         modification_times = self._modification_times(program)
         if modification_times is None:

@@ -6,13 +6,11 @@ by one `AgentExited`. If the process could not be killed, that event has `is_sti
 when the process finally exits. Every `LoadMetadata` is answered by one `MetadataLoaded`. No answer is delivered from
 inside the call.
 
-Terms:
-- service: a resource on this node, with the processes that its agent has started. `ServiceTracker` watches them.
-- service event: a hint from the kernel or systemd that a service may have stopped (`ServiceStopHint`).
-- ledger: files in the run directory. Each action is recorded there before its program is executed, so that a restarted
-  manager can find it. The mark is an environment variable that identifies the action.
-- resident: a process that keeps an agent loaded between actions.
-- keeper: a supervisor process that runs the actions that may start a service (`SPAWNING_ACTIONS`).
+For example, `RunAgent` for the start of a web server is first recorded in the *ledger*, an on-disk list of running
+actions that a restarted manager reads. The agent then runs under a *keeper*, a supervisor process that follows whatever
+the agent leaves running. Those processes are the resource's *service*. If the kernel or systemd later hints that the
+service has stopped (a *service event*), the core is notified. An agent that supports it may instead run in a
+*resident*, a process that keeps the agent loaded between actions.
 """
 
 from __future__ import annotations
@@ -85,7 +83,10 @@ MetadataCallback = Callable[[ev.MetadataLoaded], None]
 
 
 class AgentRunner:
-    """Runs the actions of resource and fence agents for the manager. `deliver` is called on the loop with each answer."""
+    """Runs the actions of resource and fence agents for the manager.
+
+    `deliver` is called on the loop with each answer.
+    """
 
     def __init__(
         self,
@@ -152,8 +153,8 @@ class AgentRunner:
         return len(self._running_processes) + len(self._unit_tasks) + len(self._pending_reload_keys)
 
     def _run_agent(self, effect: fx.RunAgent, is_reload_resolved: bool = False) -> None:
-        """Run an action of a resource agent. `is_reload_resolved` means that a reload already has the action name that the
-        agent supports.
+        """Run an action of a resource agent. `is_reload_resolved` means that a reload already has the action name that
+        the agent supports.
         """
         try:
             agent_class = self._resolve_class(effect.agent_class, effect.agent)
@@ -456,7 +457,7 @@ class AgentRunner:
         """
         if exit_event.rc in _SUCCESS_CODES:
             self.services.on_monitor_success(service, exit_event.execution_ms / 1000)
-            # True if only a monitor would show this node that the service has exited.
+            # True if no service event would report the service's exit, so that only the next monitor can detect it.
             is_polled = parameter_values is not None and not self.services.is_failure_observable(
                 service, parameter_values
             )
@@ -567,7 +568,7 @@ class AgentRunner:
 
 
 def secret_values(configured_parameters: Mapping[str, str], resolved_parameters: Mapping[str, str]) -> tuple[str, ...]:
-    """Return the parameter values that appeared only when the secrets were filled in, longest first."""
+    """Return the values of the secret parameters, longest first. They are the values that differ from the CIB's."""
     return tuple(
         sorted(
             {

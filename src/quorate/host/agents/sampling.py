@@ -24,10 +24,11 @@ from quorate.model.decoding import decoded
 
 from .process import SpawnError, spawn
 
-# Fractions of the timeout: the time of the first sample, and the earliest time of the last one.
+# Fractions of the timeout. A long timeout gets a first sample at 70 %. A short one gets only the last sample, which is
+# taken no earlier than at 60 %.
 FIRST_SAMPLE_FRACTION, LAST_SAMPLE_FRACTION = 0.7, 0.6
 SAMPLER_TIME_S = 5.0  # The time reserved for a sampler. On a busy machine, Python needs most of it to start.
-# The limit for a sampler that starts early. If the action gets no CPU time, neither does the sampler.
+# The longest that a sampler may run. It is generous, because the sampler may be as starved of CPU time as the action.
 SAMPLER_TIME_S_MAX = 30.0
 SAMPLED_TIMEOUT_S_MIN = 4.0  # An action with a shorter timeout is not sampled.
 WINDOW_S = 1.0  # How long the sampler observes the processes.
@@ -52,7 +53,10 @@ class SampleTarget(msgspec.Struct, frozen=True):
 
 
 def sampler_argv(target: SampleTarget, window_s: float) -> list[str]:
-    """Return the sampler's command line. It needs only the standard library, and starts faster without site packages."""
+    """Return the sampler's command line.
+
+    It needs only the standard library, and starts faster without site packages.
+    """
     import_root, window_ms = str(Path(quorate.__file__).parents[1]), str(int(window_s * 1000))
     processes = " ".join(map(str, target.service_pids))
     # "kept" tells the sampler that the PID is the supervisor's.

@@ -46,7 +46,7 @@ def command_directory() -> Path:
 class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
     """Where agents are found, and the environment in which they run."""
 
-    run_directory: Path  # This node's run directory, which also holds the ledger of running actions.
+    run_directory: Path  # This node's run directory, which also holds the list of running actions.
     ocf_root: Path = Path(OCF_ROOT)
     resource_directories: tuple[Path, ...] = msgspec.field(
         default_factory=lambda: (shipped_agents_directory("resource"),)

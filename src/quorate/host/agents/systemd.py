@@ -7,9 +7,9 @@ An operation's result is the unit's state after its job has finished. The state 
 because a state that is read before the job begins is the old one. A call that gets no reply is repeated until the
 operation times out.
 
-A daemon reload takes seconds on a busy machine, so no start or stop waits for one unless the unit's own file has
-changed. Removing an override file also causes a reload. A unit that exited by itself is likely to be restarted, so its
-override is kept briefly after its stop; otherwise the start would have to wait for that reload.
+A `daemon-reload` takes seconds on a busy machine, so a start or stop waits for one only if the unit's own file has
+changed. Removing the override file needs a reload too, during which systemd answers nothing. After a unit has crashed,
+the cluster usually stops it and starts it again at once. Its override is therefore kept for a few seconds.
 
 Source: org.freedesktop.systemd1(5); Pacemaker's behaviour as described in Pacemaker Administration.
 """
@@ -156,16 +156,16 @@ class SystemdClient:
                 self._reloads_covered = covered_count
 
     def reload_daemon_later(self, unit_operation: UnitOperation) -> None:
-        """Start a daemon reload without waiting for it, for a change that also applies to a unit that is already
-        running.
+        """Start a daemon reload without waiting for it. That suffices for the override, which also affects a running
+        unit.
         """
         task = asyncio.ensure_future(self.reload_daemon(unit_operation))
         self._reload_tasks.add(task)  # The event loop keeps only a weak reference.
         task.add_done_callback(self._reload_tasks.discard)
 
     async def wait_for_reload(self) -> None:
-        """Wait for this manager's daemon reload to finish. systemd answers nothing until then, and that must not fail a
-        monitor.
+        """Wait for a daemon reload that this client has started. systemd answers nothing until then, and that must not
+        fail a monitor.
         """
         async with self._reload_lock:
             pass
@@ -314,7 +314,7 @@ class UnitOperation:
                 was_running = True
                 await self.call_manager("StopUnit", self.unit, "replace")
                 if await self._is_cluster_stopping():
-                    # This makes the same job begin now.
+                    # Avoid the deadlock: make the queued stop job ignore its ordering.
                     await self.call_manager("StopUnit", self.unit, "ignore-dependencies")
                 state = await self._wait_until_settled()
             except SystemdError as error:
@@ -331,8 +331,8 @@ class UnitOperation:
     async def _is_cluster_stopping(self) -> bool:
         """Return whether systemd is stopping the cluster's own unit.
 
-        In that case `OVERRIDE_TEMPLATE` makes systemd delay this unit's stop until the cluster has exited, while the cluster
-        waits for this unit.
+        That would deadlock a normal stop job. The override's `Before=` makes systemd delay this unit's stop until the
+        cluster has exited, and the cluster waits for this unit to stop.
         """
         for unit in CLUSTER_UNITS:
             try:

@@ -74,7 +74,7 @@ class SystemdBus:
         self._stop_callbacks: dict[str, Callable[[str], None]] = {}  # by the unit's object path
 
     async def call(self, path: str, interface: str, member: str, signature: str, arguments: list[str]) -> Any:
-        """Call a method of systemd. Raises SystemdError and Unanswered."""
+        """Call a method of systemd. Raises SystemdError or NoSystemdReply."""
         from dbus_fast import Message, MessageType
 
         bus = await self._ensure_connected()
@@ -167,8 +167,8 @@ class SystemdBus:
     def _subscribe(self, bus: Any) -> None:
         """Request our bus name and subscribe to systemd's signals.
 
-        The replies are not awaited: without signals, finished jobs are only noticed a little later, and the name
-        matters only to the bus.
+        The replies are not awaited, because a failure is harmless. Without signals, polling notices a finished job a
+        little later. The name is needed only for the bus policy.
         """
         from dbus_fast import Message, MessageFlag
 

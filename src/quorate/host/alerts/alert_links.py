@@ -7,8 +7,8 @@ still in progress. If no console is reachable from other machines, there is no i
 An *answer link* lets an operator answer an alert that asks for a decision, such as whether to fail over now. It carries
 the decision as a signed token.
 
-The console's URL and the key that signs incident links come from the console registry (the class `Book`), a file that
-`peer_requests/console` maintains.
+The console's URL and the key that signs incident links come from the console registry. That is a JSON file which
+`peer_requests/console` maintains, and which is decoded into the class `Book`.
 """
 
 from __future__ import annotations
@@ -67,8 +67,8 @@ PATH = "/answer"
 
 
 def mark(token: str, key: str) -> str:
-    """Return a short signature of `token`. It lets the console tell the cluster's links from forged ones before the
-    manager checks the token.
+    """Return a short signature of `token`. The console uses it to reject forged links before it passes the token to the
+    cluster daemon for the full check.
     """
     return signature(token, key, "answer")[:_SIGNATURE_CHARACTERS]
 

@@ -1,4 +1,6 @@
-"""Handles an operator's answer to an alert that arrives over HTTP. The answer is a signed token, which this module
+"""Handles an operator's HTTP answer to an alert that asks a question, such as "Fail over now?".
+
+The answer is a signed token, which this module
 extracts and passes to the manager (the node's main cluster daemon) for validation.
 
 Both the standalone answer receiver and the web console call `respond`, which decides what a request does and what the
@@ -25,8 +27,8 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.untrusted import decode_json
 from quorate.model.words import in_words
 
-# The peer RPC service's socket in the run directory. The answer receiver uses it, because it may not connect to the
-# manager itself.
+# The standalone receiver is unprivileged and may not connect to the manager. It uses this socket in the run directory
+# instead, where another daemon of the node forwards its requests.
 SOCKET = "answers.sock"
 QUESTION_BYTES_MAX = 4 * 1024
 QUERY_FIELDS_MAX = 20

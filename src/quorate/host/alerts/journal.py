@@ -103,8 +103,8 @@ class AlertJournal:
 
 
 class _JournalFile:
-    """One of the two journal files, with the records not yet written to it. A record that replaces all others discards
-    the pending ones.
+    """One of the two journal files, with the records not yet written to it. Adding a record with `replaces_earlier`
+    discards the unwritten ones.
     """
 
     def __init__(self, path: Path, report: ReportCallback, *, durable: bool) -> None:

@@ -2,9 +2,9 @@
 into a request to the manager (the node's main cluster daemon). The link carries a signed token with the operator's
 decision.
 
-The receiver holds no key, decides nothing and has no privileges. The peer RPC service forwards the token to the manager
-(`peer_requests/answers`), and the receiver shows the manager's reply. The module `answering` decides what a request
-does.
+The receiver holds no key, decides nothing and has no privileges. Another daemon of the node (`peer_requests/answers`)
+forwards the token to the manager, and the receiver shows the manager's reply. The module `answering` decides what a
+request does.
 
 Limits: 128 connections (a further one closes the oldest), 10 s per request, 8 KiB of headers, 4 KiB of body, one
 request per connection.
@@ -257,7 +257,7 @@ async def serve(
     unprivileged.confine("answers", [Need("run", str(paths.run))], log)
     stop_requested = asyncio.Event()
     loop = asyncio.get_running_loop()
-    # `take` switches to the log file that the supervisor has reopened.
+    # After a log rotation the node's parent process (the supervisor) sends the new log file, and `take` switches to it.
     loop.add_reader(log_relay.fileno(), log_relay.take, log)
     for signal_number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(signal_number, stop_requested.set)

@@ -1,5 +1,6 @@
-"""Runs alert agents for the manager (the node's main cluster daemon), with Pacemaker's alert environment and the least
-privileges, and kills the agent's process group at the timeout.
+"""Runs alert agents for the manager (the node's main cluster daemon).
+
+An agent gets Pacemaker's alert environment and the least privileges. Its process group is killed at the timeout.
 
 If the manager runs as root, an agent runs as the user that quorate.toml configures (`alerts.user`). The default is
 hacluster if that user exists (as under Pacemaker), and nobody otherwise. The agent gets no arguments and empty standard
@@ -8,9 +9,9 @@ input, and inherits only PATH and the locale from the manager's environment.
 A running agent is recorded in the ledger (the on-disk list of running actions). If the manager is killed, its successor
 uses the ledger to kill the agent before it sends the same alert again.
 
-An alert's attributes become user-defined environment variables. No process that is still root has them in its
-environment: `launch` adds them after it has dropped privileges. Variables that control which code is loaded
-(`model/agents/programs`) are left out, and this is logged once.
+An alert's attributes become user-defined environment variables. They must never reach a root process, so the helper
+program `launch` adds them after it has dropped privileges. Variables that control which code is loaded, such as
+LD_PRELOAD, are left out, and this is logged once.
 """
 
 from __future__ import annotations
@@ -161,7 +162,7 @@ class AlertSettings(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class AlertRunner:
-    """Executes `RunAlert` effects, and passes an `AlertExited` event to `deliver` for each."""
+    """Executes the manager's `RunAlert` requests, and passes an `AlertExited` event to `deliver` for each."""
 
     def __init__(
         self, loop: Loop, deliver: ExitCallback, settings: AlertSettings, links: Links, report: ReportCallback
@@ -264,9 +265,7 @@ class AlertRunner:
         return variables
 
     def _environment(self, effect: fx.RunAlert) -> dict[str, str]:
-        """Return the agent's environment without the alert's attributes: only variables whose names the cluster
-        defines.
-        """
+        """Return the variables that the cluster itself defines for an agent. `_attributes` returns the user's."""
         event = with_wall_time(effect.event)
         settings, recipient = self._settings, effect.recipient
         environment = {name: os.environ[name] for name in _INHERITED_VARIABLES if name in os.environ}
@@ -289,7 +288,11 @@ class AlertRunner:
         return {name: value.replace("\0", "") for name, value in environment.items()}
 
     def _answer_variables(self, question: alerts.TakeoverQuestion, addressee: str) -> dict[str, str]:
-        """Return the QUORATE_answer_* variables: the expiry time, and a token and a link for each possible answer."""
+        """Return the QUORATE_answer_* variables for an alert that asks the operator a question, such as "Fail over
+        now?".
+
+        They hold the expiry time, and a signed token and a link for each possible answer.
+        """
         now_seconds = int(time.time())
         expires_at = question.fail_over_at or now_seconds + ANSWER_SECONDS
         variables = {"QUORATE_answer_until": str(expires_at)}

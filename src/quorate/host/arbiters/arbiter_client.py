@@ -27,8 +27,8 @@ from quorate.model.files.authkey import AuthKeyError
 from quorate.model.settings import SerialLink, Settings
 
 TIMEOUT_MARGIN_SECONDS = 0.5
-SHUTDOWN_SECONDS = 3.0  # how long to wait for lease releases that are in flight when the manager exits
-# something that a driver needs may not be ready yet, such as a file or the correct time
+SHUTDOWN_SECONDS = 3.0  # how long to wait for lease releases that are in flight when the daemon exits
+# Opening a driver is retried at this interval, because a file that it needs or the correct time may not be there yet.
 OPEN_RETRY_SECONDS = 5.0
 TASKS_MAX = 64
 REPORTING_KINDS = frozenset({"witness"})  # kinds to which every node reports its state continuously
@@ -37,8 +37,8 @@ DriverFactory = Callable[[Arbiter, Surroundings], Driver]
 
 
 class ArbiterClient:
-    """Sends the manager's questions to the arbiters, in the manager's event loop. `ask` returns at once, and the answer
-    is posted as an event.
+    """Sends the core's questions to the arbiters, in the cluster daemon's event loop. `ask` returns at once, and the
+    answer is posted as an event.
     """
 
     def __init__(
@@ -116,7 +116,7 @@ class ArbiterClient:
         self._post(events.ArbiterAnswered(answer=await self._answer(question)))
 
     async def _answer(self, question: Question) -> ArbiterAnswer:
-        # `party` is the arbiter's own settings, which a question carries during a settings change.
+        # While the settings are being changed, a question carries the arbiter settings to use in `question.party`.
         arbiter = question.party or self._arbiters.get(question.arbiter)
         if arbiter is None:
             return _silent_event(question, "no such arbiter is configured").answer
@@ -161,13 +161,13 @@ def _silent_event(question: Question, detail: str) -> events.ArbiterAnswered:
 
 
 # A one-time test of each arbiter from this node, with or without a running cluster: can it be used, and does it answer?
-# The test is read-only (`Operation.LOOK`), so nothing is granted or recorded. Drivers are opened outside a running
-# event loop, so that none starts or stops the background work that it does for a running node (a witness would conclude
-# that the node has left).
+# The test is read-only (`Operation.LOOK`), so nothing is granted or recorded. Drivers are opened outside an event loop,
+# so that they do not start their background work. Otherwise a witness would get status reports from this test, and
+# conclude at its end that the node has left.
 
 
-# `probe_arbiters` skips these kinds. A quorum disk's process answers only while the node runs; `quorate disk check` reads
-# the device directly.
+# `probe_arbiters` skips these kinds. A quorum disk's process answers only while the node runs; `quorate disk check`
+# reads the device directly.
 UNTESTED_KINDS = ("disk",)
 
 
@@ -176,7 +176,7 @@ def probe_arbiters(arbiters: tuple[Arbiter, ...], get_node_context: Callable[[],
     problems: dict[str, str] = {}
     drivers: list[tuple[Arbiter, Driver]] = []
     for arbiter in arbiters:
-        # Such an arbiter only postpones a decision, and has no driver.
+        # An arbiter of the nature POSTPONE is only a delay, and has no driver.
         if arbiter.nature is Nature.POSTPONE or arbiter.kind in UNTESTED_KINDS:
             continue
         try:

@@ -6,8 +6,8 @@ codes that give the verdict CLEAR (no objection), separated by commas (default 0
 
 Any other exit code gives the verdict OBJECTS (a veto). A program that cannot be executed, times out or is killed by a
 signal gives SILENT (no answer). Both verdicts withdraw the permission to run resources, but are reported as different
-causes. A program that times out is killed with its whole process group. While one survives the kill, no second one is
-started. The first line of the output is the reason shown to the operator.
+causes. A program that times out is killed with its whole process group. If it survives the kill, it is not run again
+until it has exited. The first line of the output is the reason shown to the operator.
 
 The program's environment contains PATH, LC_ALL, QUORATE_ARBITER, QUORATE_CLUSTER, QUORATE_NODE, QUORATE_NODE_ID and
 QUORATE_MEMBERS.

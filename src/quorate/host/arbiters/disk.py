@@ -2,8 +2,8 @@
 driver forwards each request (`Question`) to this node's disk process over a local socket.
 
 The disk process owns the node's slot on the disk and does all reads and writes (`host/disk/service`). It answers every
-request within 90 % of `timeout_ms`. If this driver has to give the verdict SILENT (no answer) itself, the process is
-therefore missing or hangs.
+request within 90 % of `timeout_ms`. A timeout in this driver therefore means that the process is missing or hangs, and
+gives the verdict SILENT (no answer).
 
 If a pending settings change adds a disk (`host/disk/coming`), its disk process is started when the disk is first
 queried, and the driver waits for it.
@@ -73,8 +73,8 @@ class Driver:
             await asyncio.gather(self._reader_task, return_exceptions=True)
 
     async def _send_when_listening(self, question: Question) -> None:
-        """Send a question to a disk that is being added. Retry until its process listens, and request its start if the
-        wait is long.
+        """Send a question to a disk that is being added. Retry until its disk process listens. If that takes long, ask
+        for the process to be started.
         """
         asked_at = asyncio.get_running_loop().time()
         while True:
@@ -82,7 +82,7 @@ class Driver:
                 return await self._send(question)
             except (FileNotFoundError, ConnectionError):
                 if asyncio.get_running_loop().time() - asked_at >= _SETTINGS_CHANGE_SECONDS:
-                    # This makes the supervisor start the disk process.
+                    # This makes the node's parent process start the disk process.
                     coming.note(self._run_dir, self._arbiter)
                 await asyncio.sleep(_RETRY_SECONDS)
 

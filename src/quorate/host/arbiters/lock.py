@@ -29,7 +29,7 @@ from .http import HttpAnswer, HttpClient, HttpError
 
 OPTIONS = tuple(option.name for option in KIND_OPTIONS["lock"])
 TOKEN_BYTES_MAX = 256
-# Larger numbers could not be sent to other nodes.
+# The numbers in a response are passed on to other nodes, so they must fit the cluster's wire format.
 _BoundedInt = Annotated[int, msgspec.Meta(ge=-INTEGER_MAX, le=INTEGER_MAX)]
 
 
@@ -41,7 +41,7 @@ class LockAnswer(msgspec.Struct, frozen=True, kw_only=True):
     owner: str = ""
     token: _BoundedInt = 0  # the number of the grant; not the client's authentication token
     expires_in_ms: _BoundedInt = 0
-    epoch: _BoundedInt = 0  # With `lineage`, the version of the configuration that the service has recorded.
+    epoch: _BoundedInt = 0  # `epoch` and `lineage` together identify the configuration version that the service knows.
     lineage: _BoundedInt = 0
     message: str = ""
 
