@@ -1,8 +1,9 @@
 """The interface of the state machines (parts) that make up the manager, the node's cluster manager process.
 
 Each part receives events through `handle(event, moment)`, and declares the events that it handles and the timers that
-it sets. `manager/router` lists the parts in the order in which they receive an event. A part may also offer queries and
-commands to other parts, such as `Executor.stop_all`. Those are plain methods.
+it sets. `moment` holds the time of the event and the cluster's state. `manager/router` lists the parts in the order in
+which they receive an event. A part may also offer queries and commands to other parts, such as `Executor.stop_all`.
+Those are plain methods.
 """
 
 from __future__ import annotations
@@ -20,8 +21,9 @@ from quorate.model.state.optional_parts import OptionalPart
 
 
 class EventContext(msgspec.Struct, frozen=True):
-    """The time of an event, in BOOTTIME ns. The executor, which also runs on remote nodes, needs no more context than
-    this.
+    """The time of an event, in BOOTTIME ns.
+
+    The executor needs only this context. It also runs on remote nodes, which have no copy of the cluster's state.
     """
 
     now: int

@@ -6,10 +6,10 @@ have the same length.
 
 It differs from the lock service's main interface in these ways:
 - There is no fencing token. So an owner may also update an expired lease, as long as no other client has taken it.
-- An owner gets no extension while the recorded state is in doubt (it may be outdated).
+- An owner cannot extend its lease while the service is unsure whether its stored lock table is up to date.
 - A client that takes over an expired lease is informed of that.
-- The interface never acts as a cluster's tie-breaker. It has no epoch (a version number of the cluster's state) by
-  which to refuse an outdated partition.
+- The interface cannot serve as a cluster's tie-breaker. Its requests carry no version of the cluster's state, so it
+  could not refuse a partition whose state is outdated.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ def _decide_plain(
     lock: Lock, operation: PlainOperation, client: str, lease_ms: int, context: LockContext
 ) -> tuple[PlainAnswer, Lock]:
     """Return the answer and the lock's new state, which is the same object if nothing changed."""
-    is_recorded = lock.lease_ms > 0  # not released
+    is_recorded = lock.lease_ms > 0  # the lock has not been released, although its lease may have expired
     is_mine = is_recorded and lock.owner == client
     request = LockRequest(lock=lock.name, operation=Operation.ACQUIRE, owner=client, ttl_ms=lease_ms)
     if operation is PlainOperation.UNLOCK:

@@ -88,7 +88,7 @@ def _format_list(code: str, names: Sequence[LocalizedText], limit: int) -> Sente
 
 
 # The functions below describe a fencing that does not succeed: which resources wait for it, why it fails, what to
-# # check, and how to confirm it by hand. The target is either a lost node or a member on which a stop has failed.
+# check, and how to confirm it by hand. The target is either a lost node or a member on which a stop has failed.
 
 
 CONFIRM_COMMAND = "stonith_admin --confirm"
@@ -284,7 +284,8 @@ class WaitReporter(ManagerPart):
             if key not in self._reported_waits and now >= self._began_at.get(key, now) + REPORT_AFTER_NS:
                 self._reported_waits[key] = wait
                 fields = {"what": wait.code, "text": in_words(wait.said), "command": wait.command}
-                # only "waiting" blocks the whole partition
+                # A wait for a single node gets a separate code, because the loss of that node has already raised an
+                # alert.
                 code = "waiting" if wait.blocks_all_starts else "waiting-for-one"
                 effects.append(fx.Report(severity="warning", code=code, fields=fields))
         return [*effects, *self._track_waits(now)]

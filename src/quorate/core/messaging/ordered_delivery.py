@@ -52,7 +52,7 @@ SMALL_BLOCKS_AFTER_LOSS_TOKENS = (
 UNRESPONSIVE_TOKENS = 2  # a member that acknowledges nothing for this long, despite retransmissions, is unreachable
 UNRESPONSIVE_SLOW_TOKENS = 10  # the same if a slow line carries the messages
 # The coordinator may seem unresponsive only because it is waiting for a third member. It then gets a longer timeout,
-# # so that the third member is dropped first.
+# so that the third member is dropped first.
 BUSY_COORDINATOR_FACTOR = 2
 
 

@@ -20,13 +20,13 @@ These rules handle competing rounds and unresponsive nodes:
   hear exactly each other.
 * A member that does not answer within `answer_timeout_ns` is left out of the next round, and so is a candidate that
   does not propose within `proposer_timeout_ns`. Both are *shunned* (excluded) only temporarily. If several candidates
-  in a row fail to propose, they are shunned together. Otherwise a node that none of them can reach would wait for the
-  first candidate again as soon as it had given up on the last.
+  in a row fail to propose, they are shunned together. Otherwise the first one's shunning would expire while this node
+  waits for the last, and the node would cycle through them for ever.
 * While the configured set of nodes is changing, no view may drop a former member that is still heard, because that
   member may not know the new nodes yet.
 * After this node was paused, it asks for a new round and takes no part in earlier ones. For a while, it also proposes
-  and accepts no view that drops a former member that it still hears. That member may have dropped this node for good
-  reason, and will readmit it.
+  and accepts no view that drops a former member that it still hears. That member has probably dropped this node during
+  the pause, and needs time to readmit it.
 """
 
 from __future__ import annotations
@@ -108,7 +108,7 @@ class ViewChangeProtocol:
         self.wants_new_round = False  # this node asks for a new round even if the members are unchanged
         # by member: since when it has been out of step (see `_is_out_of_step`)
         self._out_of_step_since: dict[int, int] = {}
-        # candidates that have failed to propose since the last view; used only for membership tests
+        # candidates that have failed to propose since the last view
         self._idle_candidates: set[int] = set()
 
     def start(self, run: int, counter_floor: int, now: int) -> None:
@@ -237,8 +237,8 @@ class ViewChangeProtocol:
     def _wrongly_dropped_members(self, members: tuple[int, ...], now: int) -> tuple[int, ...]:
         """Return the former members that this node still hears, that `members` lacks, and that must not be dropped.
 
-        Dropping them is forbidden only after this node was paused, while the configured nodes change, and when
-        `members` adds a node that has older settings and may not know them all.
+        Dropping a member is forbidden in three cases: after this node was paused, while the configured nodes change,
+        and when `members` adds a node with older settings, which may not know every member.
         """
         view = self._delivery.view
         if view is None:
@@ -261,8 +261,8 @@ class ViewChangeProtocol:
     def _has_newer_settings(self, node: NodeId) -> bool:
         """Return whether a node has newer settings than this one.
 
-        Such a node may be slow to propose a view. It does not drop any member in favour of a node with older settings,
-        and first sends that node the new ones. That delay is no reason for this node to form a view alone.
+        Such a node may be slow to propose a view, because it may first have to send its settings to this node. That
+        delay is no reason for this node to form a view alone.
         """
         peer = self._detector.peers.get(node)
         return peer is not None and bool(peer.token_ms) and peer.epoch > self._configuration.epoch

@@ -25,7 +25,7 @@ from .feeding import DEFAULT_PROMISE_WATCHDOG_MS
 RENEWAL_FRESH_TOKENS = 2  # a renewal counts as fresh for this many token timeouts
 RENEWAL_FRESH_MS_MIN = 2_000  # an arbiter's grant is renewed once a second, regardless of the token timeout
 WATCHDOG_MS_MIN = 2_000
-WATCHDOG_AGENT = "fence_watchdog"  # Pacemaker's device that represents the watchdogs of the nodes in its list
+WATCHDOG_AGENT = "fence_watchdog"  # Pacemaker's pseudo fence agent for watchdog self-fencing
 # A node with an older quorate version (without promises) notices within this many token timeouts that it is cut off.
 _DETECTION_TOKENS = 4
 
@@ -36,21 +36,24 @@ class PromiseTiming(msgspec.Struct, frozen=True, kw_only=True):
     token_ms: int
     watchdog_ms: int  # the configured timeout; 0 if the nodes have no watchdog
     arbiters: tuple[Arbiter, ...]
-    stall_ms: int  # how long the manager may hang before it counts as stalled
+    stall_ms: int  # how long the manager (the node's main cluster process) may hang before it counts as stalled
     grace_ms: int  # the grace period: how long the other nodes wait for an absent manager to return
     engine: str  # the name of the messaging layer, such as "corosync"
     shares_quorum: bool  # each of two partitions may have quorum (two_node)
 
     @property
     def fresh_ms(self) -> int:
-        """How long a renewal counts as fresh. With Corosync, renewals come from the managers (the nodes' main cluster
-        processes), which are less punctual than heartbeats.
+        """How long after a renewal the next one may still arrive in normal operation.
+
+        The time is doubled with Corosync. Renewals are then messages between the managers, which are less punctual than
+        heartbeats.
         """
         return max(RENEWAL_FRESH_MS_MIN, RENEWAL_FRESH_TOKENS * self.token_ms) * (2 if self.engine == "corosync" else 1)
 
     def fresh_ms_for_promise(self, owed_promise: Promise) -> int:
-        """Return how long a renewal is fresh while the node is bound by the promise `owed_promise`. That promise may have been
-        made when the token timeout was shorter.
+        """Return `fresh_ms`, reduced if necessary so that the node can keep `owed_promise`.
+
+        The node may have made that promise when the token timeout was shorter, and is still bound by it.
         """
         return (
             max(RENEWAL_FRESH_MS_MIN, owed_promise.off_ms - DEFAULT_PROMISE_WATCHDOG_MS)
@@ -122,10 +125,10 @@ def desired_promise(cib: Cib, options: ClusterOptions, timing: PromiseTiming, no
 
 
 def promise_before_quorum_loss(cib: Cib, options: ClusterOptions, timing: PromiseTiming, node: str) -> Promise:
-    """Return the promise of a node on which quorum depends, because other nodes were shut down.
+    """Return the promise to make when so many nodes have shut down that the cluster has no quorum without this node.
 
     No service can fail over from such a node anyway. If one more node shuts down, this node loses quorum. Its promise
-    is extended so that it then has time to stop its services instead of being reset.
+    is therefore extended, so that it has time to stop its services instead of being reset.
     """
     usual_promise = desired_promise(cib, options, timing, node)
     if not usual_promise.off_ms or (usual_promise.resets_when_idle and not _is_in_maintenance(cib, options, node)):
@@ -142,8 +145,8 @@ def assumed_promise(
 ) -> Promise:
     """Return the promise that is assumed for a node that has not stated one.
 
-    A node with an older quorate version states no promise. But it is off within the time computed here, and it waits
-    the same time for other nodes. The time covers noticing that it is cut off, waiting for its arbiter, stopping its
+    A node with an older quorate version states no promise. It still self-fences within the time computed here, and
+    expects the same of other nodes. The time covers noticing that it is cut off, waiting for its arbiter, stopping its
     services, and a reset by the watchdog if its manager hangs.
 
     `is_unarmed` says that the node's watchdog could not be armed.

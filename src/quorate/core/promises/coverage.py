@@ -1,5 +1,7 @@
-"""Determines which of a node's resources are covered by its promise to self-fence when it loses contact with the
-majority.
+"""Determines which running resources oblige a node to self-fence when it loses contact with the majority.
+
+A node promises that such resources are off within a set time. The promise *covers* every resource except fence devices
+and resources with `requires=nothing`.
 """
 
 from __future__ import annotations

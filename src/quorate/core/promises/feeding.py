@@ -45,7 +45,8 @@ class FeederAction(enum.Enum):
 def last_renewal_at(terms: FeederTerms, renewals: Renewals, now: int) -> int:
     """Return the time of the last renewal, or 0 if there was none.
 
-    That is the latest time T such that a majority of every electorate (set of voters) has answered at or after T.
+    That is the latest time T such that a majority of the votes has answered at or after T. While the set of voters is
+    changing, both the old and the new set need such a majority.
 
     If this node's manager is absent, heartbeats count only until the manager's grace period is over. The other nodes
     then regard this node as lost.
@@ -61,7 +62,8 @@ def last_renewal_at(terms: FeederTerms, renewals: Renewals, now: int) -> int:
 def _majority_since(rule: VoteRule, answered_at: Mapping[int, int]) -> int:
     """Return the latest time T such that the voters that answered at or after T satisfy `rule`, or 0."""
     voters = [(answered_at.get(node, 0), votes, node) for node, votes in rule.votes]
-    # a grant counts only up to its holder's last answer, because the holder may have been cut off since
+    # A peer may hold an arbiter's grant. It counts only up to that peer's last answer, because the peer may have been
+    # cut off since.
     grants = [(min(at, answered_at.get(holder, 0)), votes, 0) for at, votes, holder in rule.grants]
     expected_votes = sum(votes for _, votes in rule.votes)
     total_votes = node_votes = 0
@@ -84,8 +86,9 @@ def watchdog_timeout_ms(promise: Promise, fresh_ms: int, configured_ms: int, exp
     """Return the timeout to give the watchdog: the longest that fits the promise, in whole seconds, and at most the
     configured one.
 
-    `expiries_before_reset` is how often the device must expire before it resets the node. The timeout is divided by that number, but
-    the division never takes it below `DEFAULT_PROMISE_WATCHDOG_MS`. The promise becomes longer instead.
+    `expiries_before_reset` is how often the device must expire before it resets the node. The timeout is divided by
+    that number, but not to less than `DEFAULT_PROMISE_WATCHDOG_MS`. If the reset then takes too long for the promise,
+    the promise is lengthened.
     """
     if not promise.off_ms:
         return configured_ms
@@ -111,8 +114,8 @@ class PromiseEnforcer:
     def choose_promise(self, terms: FeederTerms, renewals: Renewals, now: int) -> Promise:
         """Record the latest terms and renewals, and return the promise to enforce.
 
-        A node that runs services and whose renewal is already late does not adopt a stronger promise than it owes,
-        because that would reset it needlessly.
+        The requested promise may have a shorter deadline than the owed one. If the node runs services and its renewal
+        is already late, that deadline could reset it needlessly. It then stays with the owed promise.
         """
         self._terms = terms
         renewed_at = max(self.renewed_at, last_renewal_at(terms, renewals, now))
@@ -133,8 +136,8 @@ class PromiseEnforcer:
         """Enforce the promise as far as the watchdog allows.
 
         `reset_ms` is the time from the last feed until the watchdog has reset the node, or 0 if no watchdog is armed.
-        `problem` says why the configured watchdog is not armed. `is_pending` means that the watchdog has not been tried
-        yet. The manager's request then stays unanswered.
+        `problem` says why the configured watchdog is not armed. `is_pending` means that the feeder has not tried to arm
+        the watchdog yet, so its report does not acknowledge the promise.
         """
         terms = self._terms
         assert terms is not None
@@ -161,8 +164,10 @@ class PromiseEnforcer:
         return self._countdown_start(terms) + min(off_ms, terms.owed.off_ms or off_ms) * MILLISECOND
 
     def _countdown_start(self, terms: FeederTerms) -> int:
-        """Return the time of the last renewal. If running services were discovered long after it, return the time of
-        that discovery instead, so that they get the full time to stop.
+        """Return the time from which `off_ms` is counted, which is normally that of the last renewal.
+
+        The manager may discover running services long after the last renewal (`terms.found_at`). The count then starts
+        at that discovery, so that the services get the full time to stop.
         """
         return terms.found_at if terms.found_at > self.renewed_at + terms.fresh_ms * MILLISECOND else self.renewed_at
 

@@ -1,10 +1,10 @@
 """A node's record of the self-fencing promises of all nodes.
 
 A promise is a node's guarantee that its services are off within a set time after it loses the majority. The table is
-stored on the node's disk and sent in its hello, the message that managers exchange when the membership changes.
+stored on the node's disk and sent in its hello, the message that nodes exchange when the membership changes.
 
-Tables are merged entry by entry, and the later entry wins. A promise therefore does not depend on which configuration
-wins when partitions merge.
+Tables are merged entry by entry, and the later entry wins. The table is kept outside the CIB, so no promise is lost
+when partitions merge and one CIB is discarded.
 """
 
 from __future__ import annotations
@@ -16,13 +16,14 @@ from quorate.model.promises import NOTHING, Promise, PromiseRecord
 
 TABLE_FORMAT_VERSION = 1  # docs/upgrade.md, "What is stored"
 
-# Identifies a period of quorum: the epoch of the last view with a majority, and the fencing token of the arbiter's
-# grant that the quorum depended on.
+# A term identifies one period of quorum, and later terms compare as greater. The first number counts the memberships
+# that had a majority. The second is the fencing token from the arbiter (an external tie-breaker), if quorum needed its
+# vote.
 QuorumTerm = tuple[int, int]
 
 
 class PromiseTable(msgspec.Struct, kw_only=True):
-    """One node's copy of the promises of all nodes, together with the promise by which it is bound itself."""
+    """One node's copy of the promises of all nodes, and the promise that this node itself must keep (`owed`)."""
 
     format: int = TABLE_FORMAT_VERSION
     # the latest promise of each node, by node name
@@ -30,8 +31,8 @@ class PromiseTable(msgspec.Struct, kw_only=True):
     expired_in_term: dict[str, QuorumTerm] = msgspec.field(
         name="expired", default_factory=dict
     )  # the term in which each node was last presumed off because its promise had expired
-    # The highest lineage (comparable to a Raft term) with which this node may acquire an arbiter's grant: one that a
-    # majority had, or one that the arbiters confirmed.
+    # A lineage is a version number of the cluster's state, and an arbiter refuses its vote to an outdated one. This is
+    # the highest lineage that this node may present. A majority of the nodes had it, or the arbiters confirmed it.
     trusted_lineage: int = 0
     owed: Promise = NOTHING  # the strongest promise of this node that another node may still rely on
     # this node has announced `owed`, so a change of options alone does not free it from that promise

@@ -2,8 +2,9 @@
 
 The settings are stored in their own property set in the CIB (`model/settings/agreed`). Log entries change them in two
 steps, like the voters of `last_man_standing` (`core/quorum/last_man`). First both the old and the new electorate (set
-of voters) count. Once every member has that step, only the new one counts. Any majority of the old electorate that
-forms later therefore has a member that knows of the change. (Joint consensus: D. Ongaro, 2014, section 4.3.)
+of voters) count. Once every member has stored that first step, a second entry makes only the new electorate count. Any
+majority of the old electorate that forms later therefore has a member that knows of the change. (Joint consensus: D.
+Ongaro, 2014, section 4.3.)
 
 This module checks the order of the steps, regardless of the members' state. `core/replication/membership` decides
 whether absent nodes allow a change, and `core/manager/settings` decides which node begins one.
@@ -85,8 +86,9 @@ def arbiters_to_ask(agreed: AgreedSettings) -> tuple[Arbiter, ...]:
 def incoming_arbiters(agreed: AgreedSettings) -> tuple[Arbiter, ...]:
     """Return the additional arbiters to ask during a change, because the new settings need their votes.
 
-    A replacement may have the same name as the arbiter that it replaces, so each gets a suffix until the change is
-    over. An arbiter whose votes merely change is also included; `core/arbitration` asks it once for both roles.
+    A new arbiter may have the same name as the one that it replaces, so the new one's name gets a suffix until the
+    change is over. An arbiter whose number of votes changes counts as new too, but `core/arbitration` asks it only
+    once.
     """
     former = agreed.previous_settings
     if former is None:

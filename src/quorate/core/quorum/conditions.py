@@ -7,7 +7,7 @@ An absent node is known to be stopped by exactly one kind of evidence (`StopEvid
 tie-breaker) can be such evidence too. Anything else, and silence in particular, means "unknown", and unknown never
 counts as "stopped".
 
-The manager is a node's main cluster process.
+In the comments below, the *manager* is a node's main cluster process.
 """
 
 from __future__ import annotations
@@ -28,7 +28,8 @@ class Presence(enum.Enum):
     LEFT_WITH_SERVICES = (
         "holding"  # left after a committed shutdown with resources still running; its history lists them
     )
-    PRESUMED_OFF = "lapsed"  # presumed off, because the operator has configured that or because its lease expired
+    # not fenced but presumed off, because the configuration says so or the node's lease expired
+    PRESUMED_OFF = "lapsed"
 
 
 class StopEvidence(enum.Enum):

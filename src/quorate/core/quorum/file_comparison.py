@@ -1,11 +1,13 @@
 """Compares the nodes' quorate.toml files while the cluster has not agreed on shared settings yet.
 
 Each node then counts votes by its own file. If two files differ in cluster name, nodes, votes, quorum options or
-arbiters (external tie-breakers), each of the two nodes may find a majority. So a partition that contains both gets no
-permission that depends on a majority. Links and timeouts grant no permission and may differ.
+arbiters (external tie-breakers), each of the two nodes may find a majority. So a partition that contains both is
+treated as having no quorum: it may not fence, start services or change the configuration. Links and timeouts do not
+affect quorum, and may differ.
 
-A node that has met a node with a differing file remembers that, and informs every node that it meets later. The reason
-is that the differing node may still be acting on its own vote count, until it returns with a matching file or is off.
+Suppose that A finds that B's file differs, and B then leaves. B may still be acting on its own vote count. So A
+remembers B's settings and passes them on to every node that it meets, until B returns with a matching file or is known
+to be off.
 
 This module decides whether the files differ. Each node's settings come from its hello, the message that nodes exchange
 when the membership changes. Earlier releases send only a digest there, and are not compared.
@@ -27,7 +29,7 @@ VotingSettingsByNode = tuple[tuple[str, str], ...]  # sorted pairs of node and i
 
 
 def voting_settings(file: AgreedSettings) -> str:
-    """Return the settings of a file that affect permissions, as one line that is the same for equal values."""
+    """Return the settings of a file that affect quorum, as one line that is the same for equal values."""
     return msgspec.structs.replace(
         file.without_change_state, links=(), engine="", token_ms=0, watchdog_ms=0, **SHARED_DEFAULTS
     ).text

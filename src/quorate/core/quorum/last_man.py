@@ -4,11 +4,11 @@ This module decides which nodes are in the electorate, when a node leaves or re-
 that two partitions can never both have a majority, no matter which nodes know of the change.
 
 The electorate is stored in its own property set in the CIB (`ELECTORATE_SET_ID`), and log entries change it like any other
-configuration. It is therefore durable, committed and included in snapshots. The newest version known to any member of a
-view applies, because the member with the greatest log position supplies the configuration.
+configuration. It is therefore durable, committed and included in snapshots. When the membership changes, the newest
+version known to any member applies, because the member with the greatest log position supplies the configuration.
 
 Each change has two steps. First both electorates count: a majority of the former *and* one of the next is needed, both
-for the partition's permissions and to commit entries. When that step is committed and every member of the view has it,
+for the partition's permissions and to commit entries. When that step is committed and every member has it,
 the former electorate is dropped. Any majority of the former that forms later therefore has a member that knows of the
 change. (This is the same idea as joint consensus in Raft, D. Ongaro, 2014, section 4.3.)
 

@@ -15,8 +15,8 @@ Quorum:
 exactly half is enough if the first tie-breaker is a member.
 * The votes of members count, and so do those of arbiters whose grant this partition holds. A node that is up but has
 lost its manager still counts for a grace period, because nothing fails over from it during that time.
-* With `wait_for_all`, quorum gives no permission until an arbiter has granted its votes, or until one member has, since
-it started, been in a view with every configured node.
+* With `wait_for_all`, the partition has no quorum until an arbiter has granted its votes, or until some member has seen
+  all configured nodes together since it started.
 * A node that starts alone during an unfinished change of engine must first search for peers on both engines
 (`manager/settings/switching`).
 
@@ -140,8 +140,8 @@ class Electorate(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def tie_breaker(self) -> str | None:
-        """The node that breaks a tie. It does not depend on which nodes are offline: a later name counts only if the
-        earlier ones have no vote.
+        """The node that breaks a tie. It is the first of `tie_breakers` that has a vote, whether or not that node is
+        online.
         """
         return next((name for name in self.tie_breakers if self.count_votes((name,))), None)
 
@@ -172,8 +172,8 @@ class Electorate(msgspec.Struct, frozen=True, kw_only=True):
     def denies_others_quorum(self, names: tuple[str, ...]) -> bool:
         """Return whether no partition without `names` can have quorum, whatever the arbiters grant it.
 
-        This is never certain if nodes may leave the electorate. During a change it must hold for both electorates,
-        because the other nodes may not know of the change.
+        This is never certain with `last_man_standing`, because the electorate may shrink. During a change it must hold
+        for both electorates, because the other nodes may not know of the change.
         """
         other_votes = self.expected_votes - self.count_votes(names)
         others_win_tie = (
@@ -186,7 +186,7 @@ class Electorate(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def blocking_votes(self) -> int:
-        """The number of votes with which any set of nodes denies the others quorum, or 0 if no number guarantees that."""
+        """The number of votes that some nodes need so that the others cannot have quorum; 0 if no number is enough."""
         return (
             0
             if self.last_man_standing or self.tie_breaker is not None

@@ -63,8 +63,7 @@ def longest_stop_ms(cib: Cib) -> int:
 def longest_configured_stop_ms(cib: Cib) -> int:
     """Return the longest timeout that is configured for a stop or a demotion, and at least the default.
 
-    Older quorate versions, whose nodes do not promise a self-fencing deadline, give a node this time for all of its
-    stops.
+    Older quorate versions allow a node this much time for all of its stops together.
     """
     longest_ms = 0
     resources = cib.section("resources")

@@ -32,8 +32,9 @@ FOLLOW_UP_KINDS = ("path", "user", "group", "host", "locale")
 
 
 class _EqualityRule(msgspec.Struct, frozen=True):
-    """How to report one kind of fact that must equal the reference's. An empty message code means that the case is no
-    problem.
+    """How to report one kind of fact that must be the same as on the reference node.
+
+    If a message code is empty, that case is not reported.
     """
 
     missing_code: str = ""  # message code if the node lacks the item
@@ -57,7 +58,7 @@ _EQUALITY_RULES: Mapping[str, _EqualityRule] = {
     "network-of": _EqualityRule("drill.no-network", "drill.other-network", "warning"),
     "link-of": _EqualityRule("", "drill.link-down"),
     "mtu-of": _EqualityRule("", "drill.mtu", "warning"),
-    "setting": _EqualityRule("", "drill.setting", "warning"),  # a kernel setting
+    "setting": _EqualityRule("", "drill.setting", "warning"),  # a kernel setting (sysctl)
     "limits": _EqualityRule("", "drill.limits", "warning"),
     "way-out": _EqualityRule("drill.no-way-out"),  # a default route
 }
@@ -86,7 +87,8 @@ def reference_node(service: str, answers: Mapping[str, Readiness]) -> str | None
 def follow_up_requests(answers: Mapping[str, Readiness]) -> dict[str, dict[str, tuple[tuple[str, str], ...]]]:
     """Return the facts to request in a second round, by node and service.
 
-    These are the items that only the reference has found, and the line-by-line details of files that differ.
+    The other nodes are asked about the paths, users and so on that only the reference has reported. The round also
+    fetches the line-by-line details of files that differ.
     """
     requests: dict[str, dict[str, dict[tuple[str, str], None]]] = {}
 

@@ -5,7 +5,7 @@ A readiness check finds out whether a node could start a service. Each node repo
 the name of the thing that it describes, and a value ("" if the thing is absent).
 
 Each check takes the facts about one service on one node and on the reference node, where the service is known to work.
-It yields a severity and a localized message for each problem.
+It yields a severity and a localized message for each problem. `say` builds such a message from its code.
 """
 
 from __future__ import annotations
@@ -196,8 +196,8 @@ def check_packages(comparison: ComparedService) -> Problems:
 
 
 def _check_accounts(comparison: ComparedService) -> Problems:
-    """Report differences in users and groups. Numeric IDs matter only if files move with the service, because the files
-    keep their IDs.
+    """Report differences in users and groups. Numeric IDs matter only if the service has files on a shared disk,
+    because those files keep their owner's ID after a failover.
     """
     # an "on-disk" fact names a disk whose files move with the service
     shared_disks = [fact.name for fact in comparison.reference_facts("on-disk")]

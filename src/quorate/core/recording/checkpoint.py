@@ -1,10 +1,13 @@
-"""Serializes a manager's whole state as a checkpoint, from which a recording can be replayed.
+"""Serializes the whole state of the manager, a node's main cluster process, as a *checkpoint*.
+
+A recording consists of a checkpoint and the events that followed it. Replaying it reproduces the manager's decisions.
 
 The format is a pickle, because the manager is a graph of objects that refer to each other. It is never loaded with
 `pickle`; `restoring` reads it and creates only values and state objects. CIB documents are stored next to the pickle.
 
-A class is written as the call `type(TAG)`, with its tag from `tags`. A class without a tag is written by module and
-name so that recording can continue, and the tests report it.
+Each class has a *tag*, a fixed name from the module `tags` that survives renaming. The pickle names the class by the
+call `type(TAG)`. A class without a tag is written by module and name, so that recording can continue; a unit test
+reports such classes.
 """
 
 from __future__ import annotations

@@ -1,7 +1,9 @@
-"""What the checkpoints of format 1 mean. These tables describe files that were written in the past: never edit them, not even to rename.
+"""Tables for reading checkpoints (the saved state of a node's main cluster process) in the old format 1.
 
-Format 1 named a class by its module and its name, and stored the fields of most structs by position. Later formats use `tags` and the
-names of the fields.
+The tables describe files that were written in the past. Never edit them, not even when a class is renamed.
+
+Format 1 named a class by its module and its name, and stored the fields of most structs by position. Later formats
+store fields by name, and name a class by its *tag*, a fixed string from the module `tags`.
 """
 
 # The tag of each class, by the module and the name that it had in any release that wrote format 1.
@@ -266,7 +268,8 @@ METHOD_TAGS: dict[str, str] = {
     "Manager._stop_ms": "manager.stop-ms",
 }  # fmt: skip
 
-# The order of the fields of each struct that was stored by position. An earlier release may have stored only the first of them.
+# The order of the fields of each struct that was stored by position. A checkpoint may lack the last few fields, if they
+# were added later.
 FIELDS: dict[str, tuple[str, ...]] = {
     "absent-node-facts": ("presence", "boot_id", "losses", "word", "lost_at", "unmoved"),
     "arbiter-line": (
@@ -323,7 +326,7 @@ FIELDS: dict[str, tuple[str, ...]] = {
     "zone": ("name", "data"),
 }  # fmt: skip
 
-# The earlier order, by tag and number of fields, where a release inserted fields in the middle.
+# Some structs gained fields in the middle. This table has their earlier order, by tag and number of fields.
 EARLIER_FIELDS: dict[tuple[str, int], tuple[str, ...]] = {
     ("fence-job", 26): (
         "request", "deadline", "acts_at", "levels", "level", "steps", "step", "tries", "runs", "agent_key", "began", "check", "questions",

@@ -1,15 +1,16 @@
 """Removes the secrets, such as passwords, from a recording in such a way that it can still be replayed exactly.
 
 A recording consists of a checkpoint (the saved state of a manager, a node's main cluster process) and the events that
-the manager handled afterwards. Each event has a digest of the effects that it caused.
+the manager handled afterwards. Each event is stored with a digest of the manager's outputs (its *effects*), so that a
+replay can be verified. To *mask* a secret is to replace it with a placeholder.
 
 Replacing the secret values is not enough. Nodes compare digests of the configuration, and masking a secret changes
 those digests. In a replay, the recorded messages of the peers would still carry the old digest, and the manager would
 conclude that its configuration differs from theirs.
 
-Two managers are therefore replayed side by side, one with the secrets and one without. The messages that they send
-differ only in digests, which shows what to replace each digest with in all later events. Each event is then stored with
-the digest of the effects that it caused in the manager without secrets.
+Two managers are therefore replayed side by side, one with the secrets and one without. Comparing the messages that they
+send gives the new value of each configuration digest. That value is substituted in all later events. Each event is then
+stored with the digest of the effects that it caused in the manager without secrets.
 
 The caller defines what is secret (`SecretMasks`).
 """
@@ -243,8 +244,8 @@ def _replay_side_by_side(
 ) -> Iterator[RecordedEvent]:
     """Replay the events on the original and the masked manager, and yield the masked events with their new digests.
 
-    If the two managers diverge, or the original does not match the recording, the digest is altered so that a replay
-    notices.
+    If the two managers diverge, or the original does not match the recording, the stored digest is made wrong on
+    purpose. A later replay then reports the mismatch.
     """
     configuration_changes = manager.state.cib.configuration_changes
     for original, recorded_event in zip(recorded_events, events, strict=True):

@@ -41,8 +41,8 @@ REMOVED_ATTRIBUTES: dict[str, tuple[str, ...]] = {
 # Attributes that an earlier release did not have, by the tag of their class. The function gets the restored object and its manager.
 ADDED_ATTRIBUTES: dict[str, dict[str, Callable[[Any, Manager], object]]] = {}
 
-# Renamed attributes and fields, by the tag of their class, as {former name: present name}. The former names only have
-# to match old recordings. A present name of the form `part.name` moves the attribute into that part.
+# Renamed attributes and fields, by the tag of their class, as {former name: present name}. The former names are those
+# found in old recordings. A present name of the form `part.name` moves the attribute into that part.
 RENAMED_ATTRIBUTES: dict[str, dict[str, str]] = {
     "absence": {
         "_gained_at": "_fence_permitted_at", "_lapsing": "_lapse_entries_in_flight", "_out": "_effects",

@@ -1,7 +1,7 @@
-"""Encodes and decodes the events in a recording of a manager.
+"""Encodes and decodes the events in a recording of the manager, a node's main cluster process.
 
-Each event is stored with the time at which it was handled and a digest of all its effects. A replay uses the digest to
-check that the event has the same effects again.
+Each event is stored with the time at which it was handled and a digest of its *effects*, the outputs that the manager
+returned for it. A replay uses the digest to check that the event has the same effects again.
 """
 
 from __future__ import annotations
@@ -48,17 +48,18 @@ HandledEvent = tuple[int, ev.Outer, list[fx.Effect]]
 def _encode_unsupported(value: object) -> object:
     """Encode a CIB as None when computing a digest, and reject any other unsupported type.
 
-    A CIB may change while its effect waits to be written, and the events that changed it are in the recording anyway.
+    The CIB in an effect may have changed by the time the recorder computes the digest. Leaving it out loses nothing,
+    because the events that changed it are recorded.
     """
     if isinstance(value, Cib):
         return None
-    # msgspec expects this exception for a type that cannot be encoded. Masking relies on it, and the recorder continues
-    # without these events.
+    # msgspec expects this exception for a type that cannot be encoded. The code that removes secrets catches it too.
+    # The recorder skips the affected events and continues.
     raise NotImplementedError(f"no recording can hold a value of {type(value).__name__}")
 
 
 def _kind_from_tag(tag: str) -> str:
-    """Return a tag as it is spelled in event frames: `timer-fired` becomes `TimerFired`."""
+    """Convert a class's fixed name (see `tags`) to the spelling in recorded events: `timer-fired` to `TimerFired`."""
     return tag.title().replace("-", "")
 
 

@@ -27,7 +27,7 @@ from .tags import CLASS_TAGS, CLASSES, METHODS, BoundMethod, CibReference
 
 # A manager from a checkpoint of an earlier release lacks the attributes that were added since. They are copied from a
 # freshly built manager, and rewired to refer to the parts (component objects) of the restored one. So most recordings
-# can be replayed after an upgrade; their digests show whether the outcome is the same.
+# can be replayed after an upgrade. The replay checks that each event still gives the recorded outputs.
 
 
 def _add_missing_attributes(manager: Manager, objects: list[object]) -> None:
@@ -47,7 +47,8 @@ def _add_missing_attributes(manager: Manager, objects: list[object]) -> None:
         for name, value in vars(fresh_part).items():
             if name not in vars(restored_part):
                 object.__setattr__(restored_part, name, _rewire(value, pairs, set()))
-        for path in [name for name in vars(restored_part) if "." in name]:  # See `migrations.RENAMED_ATTRIBUTES`.
+        # A recorded attribute named `part.name` has moved into that part (see `migrations.RENAMED_ATTRIBUTES`).
+        for path in [name for name in vars(restored_part) if "." in name]:
             part, _, name = path.partition(".")
             object.__setattr__(vars(restored_part)[part], name, vars(restored_part).pop(path))
     for owner, name, compute in missing_attributes:

@@ -2,7 +2,8 @@
 methods.
 
 A tag never changes and is never used for anything else, whatever its class is called and wherever it lives. So renaming or moving a class
-only changes the reference here. `tests/unit/core/recording/test_tags.py` names each class that a manager can hold and that has no tag.
+only changes the reference here. `tests/unit/core/recording/test_tags.py` fails if the manager can hold a class that has
+no tag.
 
 To remove a class or a method, move its tag to `RETIRED_TAGS` in `migrations`. That module also says how to add, rename and
 remove attributes.
@@ -118,7 +119,8 @@ class StructFields:
     """The placeholder for a struct in a checkpoint: its class, and its fields by name."""
 
 
-# Sorted by tag. The settings are here too, because the console's proof worker reads those of the last release.
+# Sorted by tag. The settings classes are listed too, because a worker process of the web console must read settings
+# that the previous release has serialized.
 CLASSES: dict[str, type] = {
     "absence": absence.AbsentNodeWaits,
     "absent": offline.OfflineRemotePoller,
