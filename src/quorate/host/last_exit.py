@@ -23,9 +23,7 @@ def record_reason(run_dir: Path, reason: str) -> None:
 
 
 def record_link_wait(run_dir: Path, problem: str) -> None:
-    """Store why the supervisor (the node's parent process) is waiting for its first heartbeat link
-    (supervisor/first_link.py).
-    """
+    """Record why the supervisor (the node's parent process) cannot open any heartbeat link yet, and is waiting."""
     record_reason(run_dir, _WAITING_PREFIX + problem)
 
 

@@ -4,11 +4,11 @@ Any local user could bind a port that is free for a moment. There are three prot
 
 - TCP ports: the supervisor (the node's parent process) binds them, and holds them while its child processes are
   replaced or crash (`supervisor/listeners`).
-- UDP heartbeat ports: these cannot be held that way, because a peer must notice at once when the engine (the membership
-  and messaging process) no longer has them open. A *guard socket*, which receives nothing, reserves them.
-- The web console's port: its socket gets a new random ID each time it is bound. While the port was free, another
-  program may have received a browser's session cookie. So a session without TLS is valid only as long as the ID is
-  unchanged.
+- UDP heartbeat ports: these cannot simply be kept open. When the engine (the membership daemon) dies, its port must
+  refuse packets, so that the peers notice at once. A *guard socket* reserves the port without receiving anything.
+- The web console's port: while it was free, another program may have listened on it and received a browser's session
+  cookie. The socket therefore gets a new random ID each time it is bound, and sessions without TLS expire when the ID
+  changes.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from pathlib import Path
 
 from quorate.base import atomic_file
 
-# the names of the listening sockets
+# The names of the listening sockets. ANSWERS is the one on which operators answer alerts.
 CONSOLE_LISTENER, METRICS_LISTENER, ANSWERS, ETCD_LISTENER = "pages", "metrics", "answers", "etcd"
 SOCKET_ID_FILE = "console-socket"  # the file in the run directory that holds the ID of the console's socket
 BACKLOG = 512

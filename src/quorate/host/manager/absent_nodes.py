@@ -1,12 +1,12 @@
 """Looks for signs that a node is still alive although it is not in the cluster. It runs in the manager (the node's main
 cluster daemon).
 
-The signs hint at what keeps the node from joining, and let the cluster check an operator's claim that the node is off.
-Examples are a reply to a ping, or an ICMP error with which its kernel refuses a heartbeat.
+Examples are a reply to a ping, or an ICMP error with which the absent node's kernel refuses a heartbeat. Such signs
+hint at what keeps that node from joining. They also let the cluster check an operator's claim that it is powered off.
 
-While a node is offline, its addresses are pinged about every two seconds, and the reports of the engine (the membership
-and messaging process) about its packets and links are recorded. The signs are published to all members as a node
-attribute (`core/manager/signs_of_life`). Nothing is decided here.
+The addresses of an absent node are pinged about every two seconds. The engine (the membership and messaging process)
+also reports any packets that it receives from that node. All signs are published to the members as a node attribute
+(`core/manager/signs_of_life`), and nothing is decided here.
 """
 
 from __future__ import annotations
@@ -32,9 +32,8 @@ from .own_attributes import AttributePublisher
 
 ECHO_TIMEOUT_SECONDS = 1.0  # how long to wait for a ping reply
 PROBE_INTERVAL_SECONDS = 1.5
-REFUSAL_LIFETIME_NS = (
-    3 * SECOND
-)  # how long a refusal counts as a sign; a kernel may send only one such error per second
+# How long an ICMP refusal counts as a sign. A kernel may send only one such error per second.
+REFUSAL_LIFETIME_NS = 3 * SECOND
 SETTLE_DELAY_NS = SECOND  # wait this long after a membership change, when messages may still be lost
 REPUBLISH_INTERVAL_NS = 20 * SECOND
 # how long a received packet counts as a sign; the engine reports them every ten seconds
@@ -88,9 +87,8 @@ class AbsentNodeWatch:
         self._members: tuple[int, ...] | None = None  # None before the first membership view
         self._membership_changed_at = self._published_at = 0
         self._links_up: set[tuple[str, str]] = set()  # (node, link) pairs that the engine reports as up
-        self._reported_signs: dict[
-            tuple[str, str], tuple[int, SignOfLife]
-        ] = {}  # (expiry time, sign), by node and kind
+        # (node, kind of sign) -> (expiry time, sign)
+        self._reported_signs: dict[tuple[str, str], tuple[int, SignOfLife]] = {}
         self._task: asyncio.Task[None] | None = None
 
     def start(self, previous_watch: AbsentNodeWatch | None = None) -> None:

@@ -48,7 +48,7 @@ class AgentDurationRecorder:
             self._durations = durations.parse_durations(self._file.read_bytes())
 
     def wrap(self, runner: AgentRunnerProtocol) -> AgentDurationRecorder:
-        """Forward effects to `runner` from now on, start the periodic writes, and return this object."""
+        """Forward agent requests to `runner` from now on, start the periodic writes, and return this object."""
         self._runner = runner
         self._loop.call_later(FIRST_WRITE_DELAY_S, self._write_periodically)
         return self

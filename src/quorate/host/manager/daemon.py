@@ -9,9 +9,9 @@ punctual as a heartbeat. Slow work happens elsewhere: fsync in the storage threa
 Heartbeats, views (membership lists) and ordered messages come from the engine process, which is quorate's own or runs
 on Corosync.
 
-The loop updates a liveness timestamp in shared memory every 250 ms. If it stalls for too long, the engine reports the
-manager as absent and the supervisor (the node's parent process) kills it. No iteration of the loop takes longer than
-250 ms unless a single event does, and `BusyHeartbeat` updates the timestamp during such an event.
+The loop updates a liveness timestamp in shared memory every 250 ms. If the timestamp gets too old, the engine reports
+the manager as absent, and the supervisor (the node's parent process) kills it. The loop therefore handles events in
+batches of at most 250 ms. If a single event takes longer, `BusyHeartbeat` updates the timestamp meanwhile.
 
 Exit codes:
 
@@ -144,9 +144,9 @@ class Daemon:
     ) -> None:
         """Set up the daemon.
 
-        `checks` are the agent runner's checks of this node, whose results are published as node attributes.
-        `make_agent_runner` may still add to them. Each of the `guards` disables one optional part of this process, such as
-        alerts, after an internal error in that part.
+        `checks` monitor this node and publish their results as node attributes. `make_agent_runner` may append more
+        checks to that list. `guards` catch internal errors in optional features, such as alerts, and disable the
+        feature so that the manager keeps running.
         """
         self._state_machine = state_machine
         self._recorder: EventRecorder | None = None
@@ -166,7 +166,7 @@ class Daemon:
         self._loop_timer: asyncio.TimerHandle | None = None
         self._loop_timer_at = 0
         self._member_bitmap = 0  # bitmap of the current members, one bit per node in the order of the settings
-        # what a restarted manager must know about the previous one
+        # the "restart facts": state that a restarted manager takes over from its predecessor
         self._facts_file = paths.run / "manager.facts"
         self._unsaved_facts: bytes | None = None
         self._network_problems = NetworkProblemTracker()
@@ -175,7 +175,7 @@ class Daemon:
         self._liveness_writer = StampWriter(paths.stamp, clock.now())
         history = HistoryWriter(paths.state_dir / HISTORY)
         self._storage_writer = StorageWriter(store, self._post_from_thread, self._report_from_thread, history)
-        # reports forks: saved configurations that the cluster did not choose after a split
+        # warns about configuration changes that were discarded after a split brain; their saved copies are "forks"
         self._lost_changes = LostChangesCheck(paths.state_dir / "cib" / FORKS_DIRECTORY, self.post)
         self._agent_runner = make_agent_runner(self._loop, self.post)
         # arbiters are external tie-breakers, such as a quorum disk or a witness
@@ -187,7 +187,8 @@ class Daemon:
         )
         self._remotes: Calls | None = None  # created when the first remote node is used
         self._ipc = IpcServer(paths.manager_socket, self._on_request, log)
-        # holds back the engine's events while the nodes rejoin after a switch of the engine
+        # When the cluster switches engines (to or from Corosync), this delays membership events until the nodes have
+        # rejoined.
         self._engine_change_barrier = EngineChangeBarrier()
         self._engine = EngineClient(paths.engine_socket, self._receive_engine_event)
         self._settings_follower = SettingsFollower(
@@ -225,9 +226,8 @@ class Daemon:
 
     def start(self, stored_state: events.StoredState) -> None:
         self._loop.set_exception_handler(self._on_loop_exception)
-        for (
-            signal_number
-        ) in STOP_SIGNALS:  # for a manager that was not started by a supervisor with these signals blocked
+        # Fallback handlers. A supervisor starts the manager with these signals blocked, and they are then read below.
+        for signal_number in STOP_SIGNALS:
             self._loop.add_signal_handler(signal_number, self._on_stop_signal, StopSignal(name=signal_number.name))
         # signals that arrived since the fork are delivered now
         self._loop.add_reader(self._stop_signals, self._read_stop_signals)
@@ -291,8 +291,8 @@ class Daemon:
     def _on_request(self, event: events.Event) -> None:
         """Handle a request from the manager's socket.
 
-        A request that answers an alert carries a token. The token is verified here, because this layer may read the key
-        and the core may not.
+        An operator's answer to an alert carries a signed token. It is verified here, because that requires the key file
+        and the core does no I/O.
         """
         result = self._alerts.screen_event(event)
         if isinstance(result, effects.AnswerClient):
@@ -354,9 +354,7 @@ class Daemon:
             self._log.write("error", "internal-error", {"at": str(context.get("message", ""))})
 
     def _exit_on_error(self, error: Exception, context: str) -> None:
-        """Log an internal error and exit. A new manager starts from the stored state, and other components decide what
-        happens to the node.
-        """
+        """Log an internal error and exit. The supervisor then starts a new manager from the stored state."""
         self._log.write("critical", "internal-error", {"at": context})
         for text in traceback.format_exception(error):
             for line in text.splitlines():
@@ -380,7 +378,7 @@ class Daemon:
         self.post(events.FromEngine(event=event))
 
     def _publish_view(self, members: tuple[int, ...]) -> None:
-        """Publish this node's membership view at once to the readers of the liveness timestamp."""
+        """Write the current members to shared memory, beside the liveness timestamp, for the node's other processes."""
         self._member_bitmap = sum(1 << index for index, node in enumerate(self._settings.nodes) if node.id in members)
         self._update_liveness()
 
@@ -445,8 +443,10 @@ class Daemon:
         self.post(events.StopRequested(at_once=self._stop_signal_count > 1, signal=stop_signal))
 
     def _perform_all(self, effect_list: list[effects.Effect]) -> None:
-        """Execute effects in order. If one of them self-fences the node, wait only briefly for the log messages among
-        them, because a write to the log may hang on a disk.
+        """Execute effects in order.
+
+        If the list includes self-fencing, its log messages get only a brief time, so that a hanging disk cannot delay
+        the reset.
         """
         is_self_fencing = any(
             isinstance(effect, effects.StopNode) and effect.mode in _SELF_FENCE_ACTIONS for effect in effect_list
@@ -475,11 +475,10 @@ class Daemon:
                 self._remote_connections().answer(effect.client, effect.answer)
             case effects.AnswerClient():
                 self._ipc.send_answer(effect.client, effect.answer)
-            # A promise is this node's commitment to accept nothing from an older epoch of the replicated log, like
-            # Raft's current term.
+            # `SavePromisedEpoch` stores the equivalent of Raft's current term for the replicated log.
             case effects.AppendJournal() | effects.SaveState() | effects.SavePromisedEpoch() | effects.SaveFork():
                 self._storage_writer.put(effect)
-                # import the code for remote nodes before an upgrade replaces the files
+                # If remote nodes are configured, import their code now, before an upgrade can replace the files.
                 if _may_configure_remotes(effect):
                     self._remote_connections()
             case effects.SaveSelfFencePromises():  # the nodes' promises to self-fence

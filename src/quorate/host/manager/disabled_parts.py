@@ -2,7 +2,8 @@
 internal error: in the log, with an alert, and in a node attribute that the status shows.
 
 Each optional part runs behind a guard, which catches its exceptions and disables the part, so that the manager keeps
-running. Parts can also be disabled by the core, the manager's I/O-free state machine.
+running. The core (the manager's I/O-free state machine) guards its own code in the same way, and logs a report when it
+disables a part.
 """
 
 from __future__ import annotations
@@ -46,7 +47,7 @@ class DisabledPartsReporter:
             self._attribute.publish(optional_parts.encode_parts(self._guards.list_disabled()))
 
     def on_report(self, code: str, fields: Mapping[str, str]) -> None:
-        """Disable this process's side of a part that the core has disabled."""
+        """If a log report says that the core has disabled a part, disable that part's I/O code too."""
         for part in optional_parts.decode_parts(fields.get("part")) if code == optional_parts.LOG_CODE else ():
             self._guards[part].is_disabled = True
 

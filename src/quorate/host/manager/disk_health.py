@@ -31,9 +31,8 @@ from .own_attributes import AttributePublisher
 
 ATTRIBUTE = "#health-disk"
 CHECK_INTERVAL_S = 10.0
-FROZEN_AFTER_NS = (
-    30 * SECOND
-)  # a disk that is merely busy may take this long; the kernel itself aborts a SCSI command after this time
+# A disk that is merely busy may take this long. The kernel itself aborts a SCSI command after the same time.
+FROZEN_AFTER_NS = 30 * SECOND
 SYSTEM_PATHS = ("/", "/usr", "/var", "/tmp")
 _READS, _WRITES, _IN_FLIGHT, _DISCARDS, _FLUSHES = 0, 4, 8, 11, 15  # fields of a device's `stat`
 
@@ -115,13 +114,15 @@ class DiskChecker:
         return "" if now - last_progress[1] < FROZEN_AFTER_NS else "suspended" if is_suspended else "frozen"
 
     def _device_number(self, mount: Mount) -> str:
-        """Return the device number of a mount. If the file system has only an anonymous device, return that of the
-        mount's source.
+        """Return the device number of a mount, as "major:minor".
+
+        Some file systems, such as Btrfs, report an anonymous device (major 0). The number of the source device is
+        returned for those.
         """
         if not mount.device.startswith("0:"):
             return mount.device
         try:
-            # the device node is in a file system that is not on a disk
+            # /dev is in memory, so this cannot hang on a disk
             number = os.stat(self._root / mount.source.lstrip("/")).st_rdev
         except OSError:
             return mount.device

@@ -1,9 +1,10 @@
 """The manager daemon's client for the engine's socket. It connects, reconnects, and reports when the engine is gone.
 
 The engine is the process that provides membership and ordered messages. The manager sends `JoinRequest` once. The
-client keeps that request until the manager sends `LeaveRequest`, and resends it after every reconnect or when the
-engine itself reports `EngineDied`. While there is no engine, each `SubmitRequest` (a message for the group) is answered
-with `SubmissionLost`, because the engine contract requires exactly one outcome for every submission.
+client repeats it after every reconnect and every `EngineDied` event, until the manager sends `LeaveRequest`.
+
+The manager expects exactly one outcome for each `SubmitRequest` (a message to all members). While there is no engine,
+this client therefore answers each one with `SubmissionLost`.
 """
 
 from __future__ import annotations

@@ -1,13 +1,15 @@
 """Connects the manager (the node's main cluster daemon) to the watchdog feeder, through shared memory.
 
-The feeder is the process that feeds the watchdog. It stops doing so when a node that runs services has had no *renewal*
-(confirmation by a majority of the votes) for too long, so that the node resets before the others take over.
+The feeder is the process that feeds the watchdog. A node that runs services needs regular *renewals*, which are
+confirmations from a majority that it is still a member. Without them the feeder stops, so that the node resets before
+the others take over its services.
 
 This module does three things for the manager's I/O-free state machine (the core):
-- It publishes the feeder's instructions, the *terms* (`FeederTerms`), which say when the watchdog may be fed.
+
+- It publishes the *terms* (`FeederTerms`), which tell the feeder when it may feed the watchdog.
 - It passes the feeder's reports back to the core.
-- Just before a resource is started or promoted, it checks the terms, the renewals and the feeder's state, and refuses
-  the action if it is not allowed now.
+- It refuses to start or promote a resource if the terms do not allow that at this moment, for example because the
+  renewals are too old.
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
 """The record on this node's disk of when each node was last fenced, and whether that worked (`model/state/fencings`).
 
-Only fencing by a device counts. A manual confirmation or an expired wait does not show that a device works.
+Only fencing by a real device is recorded, because the record is meant to show whether the devices work. Manual
+confirmations and watchdog self-fencing are ignored.
 """
 
 from __future__ import annotations
