@@ -2,8 +2,8 @@
 manager's own state (`storage`) keeps only the last ten saved copies of the CIB.
 
 A history file is a series of records. Each is either a whole configuration (`HistorySnapshot`) or one change
-(`HistoryStep`). A record is identified by its position in the log through which the nodes replicate the CIB. A
-*lineage* is a stretch of that log, comparable to a Raft term.
+(`HistoryStep`). The nodes replicate the CIB through a log, as in Raft, and each record has a `Position` in that log. A
+*lineage* is comparable to a Raft term.
 
 The storage thread writes the history after the manager's state is durable. Nothing here is flushed, because after a
 power failure the next start stores the whole configuration again. The history is bounded by the total size and by the
@@ -49,15 +49,16 @@ class HistoryWriter:
     def __init__(self, directory: Path) -> None:
         self._directory = directory
         self._file: Path | None = None
-        self._lineages: Lineages = ()  # the lineages that lead to the last record, and how far each reaches
+        self._lineages: Lineages = ()  # the lineages up to the last record, each with its last position
         self._last_document = b""  # the last record's document, if that record is a whole configuration
-        self._is_contiguous = False  # the next change follows directly from what is written
+        self._is_contiguous = False  # whether the file is up to date, so that a single change may be appended
 
     def add_snapshot(self, position: Position, document: bytes, change: bytes, fork: str, wall_seconds: int) -> None:
         """Add a whole configuration to the history, unless the history already ends with it.
 
-        `document` is the CIB as it is stored, with status and lineages. A fork is a configuration that the cluster did
-        not choose after a split.
+        `document` is the stored CIB, including its status section and a comment that lists the lineages. `change` is
+        the encoded change that produced it, if any. `fork` is set if the previous configuration was discarded after a
+        split brain, and names its saved copy.
         """
         if self._file is None:
             self._open_newest_file()
@@ -152,9 +153,7 @@ def _lineages_after(lineages: Lineages, position: Position, change: bytes) -> Li
 
 
 def _without_status(document: bytes) -> bytes:
-    """Return the document without its status section, and without the attributes that change with the status or reflect
-    one node's momentary view.
-    """
+    """Return the CIB without its status section and without volatile attributes such as `dc-uuid`."""
     root = etree.fromstring(
         document, etree.XMLParser(resolve_entities=False, no_network=True, huge_tree=True)
     )  # this node wrote the document itself

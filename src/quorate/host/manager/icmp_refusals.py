@@ -5,9 +5,10 @@ A kernel answers a packet to a closed port with an ICMP error (port unreachable)
 and neither does one whose engine hangs. Heartbeats to a lost peer continue, so such an error arrives at least once a
 second. It is read from a raw socket, because it is addressed to the sockets of the engine or of Corosync.
 
-If no error can be seen (no root, a firewall drops it, a multicast or serial link), nothing is reported, and the peer is
-considered dead a little sooner. An error counts only if it comes from the peer's own address, and concerns a packet
-from this node's address on that link to the link's port.
+The error may be invisible: without root privileges, behind a firewall, or on a multicast or serial link. Nothing is
+reported then, and the manager lacks this sign that the peer's machine is still up.
+
+An error counts only if it comes from the peer's own address and quotes a packet that this node sent to the link's port.
 """
 
 from __future__ import annotations

@@ -25,9 +25,8 @@ class EventQueue:
         # the requester (a user or a remote node) of each client that has pending requests
         self._requesters: dict[int, str] = {}
         self._pending_counts: Counter[int] = Counter()  # the number of pending requests, by client
-        self._deferred_disconnects: dict[
-            int, events.ClientGone
-        ] = {}  # disconnects that wait for the client's last request
+        # disconnects that wait for the client's last request
+        self._deferred_disconnects: dict[int, events.ClientGone] = {}
         self._consecutive_events = 0
         self._requests_paused_until = 0  # in ns; until then, cluster events always come first
 

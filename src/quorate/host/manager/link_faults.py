@@ -99,11 +99,9 @@ class LinkFaultsPublisher:
     def __init__(self, problems: NetworkProblemTracker, post: Callable[[events.Event], None], now: int) -> None:
         self._problems = problems
         self._attribute = AttributePublisher(link_faults.ATTRIBUTE, post, private=True)
-        self._no_faults_trusted_at = (
-            now + DIAGNOSIS_LIFETIME_NS
-            # A new manager knows no faults until the engine repeats its diagnoses, so it must not publish an empty list
-            # earlier.
-        )
+        # A new manager knows of no faults until the engine has repeated its diagnoses. Until then, an empty list must
+        # not be published.
+        self._no_faults_trusted_at = now + DIAGNOSIS_LIFETIME_NS
 
     def forget(self) -> None:
         """Publish the attribute again at the next check, because the cluster may have lost it."""

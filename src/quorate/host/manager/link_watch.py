@@ -5,8 +5,8 @@ The first probe runs one token timeout after the link went down, because a peer 
 diagnosis. The probe is repeated once a minute while the link is down, and only a new cause is logged.
 
 A path may also be one-way: this node hears the peer, but the peer does not hear this node. The engine (the membership
-and messaging process) reports that repeatedly, but does not report its end. A one-way path is therefore probed only
-after such a report.
+and messaging process) repeats a report while that lasts, and sends nothing when it ends. Probing of a one-way path
+therefore starts with such a report, and does not repeat by itself.
 
 This node's own addresses are checked for duplicates after startup and every five minutes, because a duplicate address
 can do harm for a long time before it is noticed.

@@ -84,8 +84,8 @@ class AttributePublisher:
         self._post(events.Asked(client=_NO_CLIENT, uid=0, user="root", request=update))
 
 
-# The check of this node's watchdog. The other nodes rely on the watchdog, so they are notified if it could not be
-# armed. Without such a notice they assume that it is armed, which normally happens moments after each start.
+# How long the watchdog may be unarmed before that is published. The other nodes assume that it is armed unless they are
+# told otherwise. It normally is, moments after each start.
 
 
 ARMING_GRACE_NS = 10 * SECOND
@@ -115,18 +115,16 @@ class WatchdogCheck:
             self._attribute.publish("1")
 
 
-# The check that this node resets itself when a fence device revokes its disk access. fence_scsi and fence_mpath leave a
-# node running, with its IP addresses. They come with a script for the watchdog daemon, which notices that the node's
-# key is gone and makes the daemon reset the machine. Once such a device is configured, the check looks for that script.
-# The other nodes rely on the reset, so they are notified if the script is missing.
-
-
 DISK_FENCING_CHECK_INTERVAL_NS = 10 * SECOND
 WATCHDOG_PID_FILE = "/run/watchdog.pid"
 
 
 class DiskFencingResetCheck:
-    """Checks whether this node reboots when a fence agent revokes its disk access.
+    """Checks whether this node would reboot if a fence agent revoked its disk access.
+
+    fence_scsi and fence_mpath leave the fenced node running, with its IP addresses. They come with a script for the
+    watchdog daemon, which notices that the node's reservation key is gone and resets the machine. The other nodes rely
+    on that reset, so an attribute warns them if the script is missing.
 
     Call `add_agent` for each configured fence agent, and `check` regularly.
     """
@@ -138,7 +136,7 @@ class DiskFencingResetCheck:
         self._next_check_at = 0
 
     def add_agent(self, agent: str) -> None:
-        """Record that a fence agent is configured. `agent` has the core's form, such as stonith:fence_scsi."""
+        """Record that a fence agent is configured. `agent` includes the class, as in stonith:fence_scsi."""
         name = agent.removeprefix("stonith:")
         if name in GUARD_SCRIPT_PREFIXES:
             self._agents.add(name)
@@ -167,17 +165,17 @@ class DiskFencingResetCheck:
         return is_running and any(path.name.startswith(script_prefix) and os.access(path, os.X_OK) for path in scripts)
 
 
-# The check of this node's forks: saved copies of configuration changes that were lost here after a split. All nodes
-# warn about a fork until an operator has reviewed it. The review is recorded in a note file beside the fork, even while
-# no manager runs. The notes are read in a thread, because a hanging disk must not block the manager.
-
-
 LOST_CHANGES_INTERVAL_NS = 2 * SECOND
 
 
 class LostChangesCheck:
-    """Publishes the changes that this node has lost in a split. Call `check` regularly. `post` receives the attribute
-    updates.
+    """Publishes which configuration changes this node has lost in a split brain.
+
+    The discarded configuration is saved as a *fork*, and all nodes warn about it until an operator has reviewed it. The
+    review is recorded in a note file beside the fork. The notes are read in a thread, because a hanging disk must not
+    block the manager.
+
+    Call `check` regularly. `post` receives the attribute updates.
     """
 
     def __init__(self, forks_dir: Path, post: Callable[[events.Event], None]) -> None:
@@ -185,9 +183,8 @@ class LostChangesCheck:
         self._attribute = AttributePublisher(LOST_FORKS_ATTRIBUTE, post)
         self._next_check_at = 0
         self._reader_thread: threading.Thread | None = None
-        self._unreviewed_fork_names: str | None = (
-            None  # names of the unreviewed forks; None if nothing was ever lost or the notes are not read yet
-        )
+        # None if nothing was ever lost, or if the notes have not been read yet
+        self._unreviewed_fork_names: str | None = None
 
     def forget(self) -> None:
         self._attribute.forget()
@@ -231,12 +228,6 @@ class LeftoverProcessPublisher:
         self._attribute.publish(self._leftover_processes.attribute_value())
 
 
-# The measurement of the memory and CPU that this node's services use, published to all members (`model/state/usage`).
-# It runs once a minute in a thread, and is republished only when a value has changed by a tenth. Whether a service fits
-# on another node is judged by its peak over a day, because a database that has just started has not used its memory
-# yet.
-
-
 FIRST_MEASUREMENT_S, MEASUREMENT_INTERVAL_S = 10.0, 60.0
 HOUR_NS, PEAK_WINDOW_HOURS = 3600 * SECOND, 24
 MIN_CHANGE_MIB, MIN_CHANGE_CPU_PERCENT = 64, 25  # smaller changes are not published
@@ -258,7 +249,11 @@ class DailyPeak:
 
 
 class UsageMonitor:
-    """Measures the memory and CPU time that this node's services use.
+    """Measures the memory and CPU time that this node's services use, and publishes them (`model/state/usage`).
+
+    It measures once a minute in a thread, and publishes only when a value has changed by a tenth. It also tracks each
+    service's peak memory over a day. The peak shows whether the service would fit on another node, whereas the current
+    value may be low because the service has just started.
 
     `locations` returns where each of this node's services runs. `post` receives the attribute updates.
     """
@@ -275,9 +270,8 @@ class UsageMonitor:
         self._loop, self._locations, self._read_usage = GuardedLoop(loop, self.guard), locations, measure
         self._attribute = AttributePublisher(ATTRIBUTE, post, private=True)
         self._published_usage: NodeUsage | None = None
-        self._cpu_samples: dict[
-            str, tuple[int, float, float | None]
-        ] = {}  # by service: time of the last sample, CPU time then, and smoothed CPU usage
+        # service -> (time of the last sample, CPU time at that sample, smoothed CPU usage)
+        self._cpu_samples: dict[str, tuple[int, float, float | None]] = {}
         self._peaks: dict[str, DailyPeak] = {}
 
     def start(self) -> None:

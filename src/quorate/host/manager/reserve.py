@@ -1,11 +1,11 @@
 """Reserves disk space so that the manager can still store its state when the disk is full. One file holds blocks and
 releases them step by step, and empty files hold inodes.
 
-Whatever fills a disk (logs, dumps) tends to fill it on all nodes at about the same time. A node that cannot store a
-change or a promise (its durable vote in the replication protocol) must leave the cluster. The reserve is enough for the
-little that a cluster must store to keep running and to fail over.
+Whatever fills a disk (logs, dumps) tends to fill it on all nodes at about the same time. A node that cannot store CIB
+changes and replication votes must leave the cluster, so all nodes could fail together. The reserved space is enough for
+a cluster to keep running and to fail over.
 
-`storage` decides what is written into the freed space. Reporting a full disk is also done elsewhere.
+The module `storage` releases the space when a write fails, and reports the full disk.
 """
 
 from __future__ import annotations
@@ -74,9 +74,8 @@ class DiskSpaceReserve:
         """Free an inode if that is what the file system lacks. Return whether one was freed."""
         with contextlib.suppress(OSError):
             filesystem = os.statvfs(self._path.parent)
-            if (
-                filesystem.f_files and not filesystem.f_ffree
-            ) or not self._reserved_bytes:  # an exhausted quota does not show in these figures
+            # Also free one when no blocks are left to release: an exhausted inode quota does not show in statvfs.
+            if (filesystem.f_files and not filesystem.f_ffree) or not self._reserved_bytes:
                 for path in filter(Path.exists, self._inode_files):
                     path.unlink()
                     self._has_all_inodes = False

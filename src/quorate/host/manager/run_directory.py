@@ -21,9 +21,8 @@ from quorate.model.words.reports import format_report
 from .own_attributes import AttributePublisher
 
 CHECK_INTERVAL_NS = 5 * SECOND
-RECOVERY_DELAY_NS = (
-    15 * SECOND
-)  # time without a problem before it counts as resolved; a rotating journal frees space only briefly
+# A problem counts as resolved after this long without a recurrence. A rotating journal frees space only briefly.
+RECOVERY_DELAY_NS = 15 * SECOND
 _PROBE_FILE = "write-probe"
 _NO_CLIENT = -1  # no client waits for the reply
 
@@ -65,9 +64,8 @@ class RunDirectoryCheck:
         self._attribute.forget()
 
     def check(self, now: int) -> None:
-        self._next_check_at = (
-            self._next_check_at or now + CHECK_INTERVAL_NS
-        )  # the first check waits until the manager has joined the cluster
+        # Delay the first check, so that the manager has time to join the cluster.
+        self._next_check_at = self._next_check_at or now + CHECK_INTERVAL_NS
         if now < self._next_check_at:
             return
         self._next_check_at = now + CHECK_INTERVAL_NS

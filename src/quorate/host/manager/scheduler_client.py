@@ -218,7 +218,7 @@ class SchedulerClient:
             self._connection = None
 
 
-# Inputs on which the scheduler process died. That process saves all other inputs itself.
+# The number of inputs to keep on which the scheduler process died. It saves all other inputs itself.
 
 
 CRASH_INPUTS_MAX = 8

@@ -4,9 +4,9 @@ The settings are stored, and the components that were built from the previous on
 manager's state machine) notifies the engine (the membership and messaging process). The node's other processes discover
 the change themselves (`supervisor/children`).
 
-quorate.toml is polled every few seconds, and its content is passed to the core if it was edited. The file counts as
-edited if it differs from the stored settings from which it was last written. A file that is merely waiting to be
-rewritten therefore does not count.
+This module also polls quorate.toml every few seconds, and passes an operator's edits to the core. The file counts as
+edited if it differs from the stored settings. It is not compared with the newest agreed settings, because a file that
+has not been rewritten yet would then look edited.
 """
 
 from __future__ import annotations
@@ -49,7 +49,8 @@ class SettingsFollower:
         self._next_poll = asyncio.get_running_loop().call_later(POLL_INTERVAL_SECONDS, self._poll_file)
         file_state = self._read_config_file()
         self._is_file_edited = file_state is None or file_state[1]
-        self._stored_engines: tuple[str, ...] | None = None  # the engines of a switch, as last stored; None if unknown
+        # the old and new engine of a switch in progress, as last stored; None if unknown
+        self._stored_engines: tuple[str, ...] | None = None
         self._are_settings_stored = True  # the latest agreed settings are on disk
         self._write_lock = asyncio.Lock()
         self._tasks: set[asyncio.Task[None]] = set()
@@ -62,7 +63,7 @@ class SettingsFollower:
         self._start_task(self._store_settings(agreed_settings, obsolete_edit))
 
     def switch_engine(self, effect: effects.SwitchEngine) -> None:
-        """Store a switch of the engine, and notify the supervisor once it is on disk. Return at once."""
+        """Store a switch to another engine (to or from Corosync) in the background, and then notify the supervisor."""
         self._start_task(self._switch_engine(effect))
 
     def _start_task(self, coroutine: Coroutine[None, None, None]) -> None:
