@@ -1,14 +1,9 @@
 """The cluster's end of the connections to remote and guest nodes.
 
-Terms:
-- host: the cluster node that holds a connection.
-- manager: the host's main cluster process, of which this module is a part.
-- call: one attempt to connect.
-- session: an established connection to the remote daemon, `quorate remote`.
-- log: the cluster's replicated log, which carries the requests for actions and their results.
-
-A connection is a resource (`ocf:pacemaker:remote`) without an agent program: `run_operation` executes its actions
-inside the manager.
+The connection to a remote node is a resource (`ocf:pacemaker:remote`) without an agent program. Instead,
+`run_operation` executes its actions inside the manager, the main cluster process of the node that holds the connection
+(the "host"). An established connection to the remote daemon, `quorate remote`, is a "session". Action requests and
+their results are entries in the cluster's replicated log, and the host relays them over the session.
 
 This module decides when to reconnect, when a remote node counts as lost, and what result an action gets whose outcome
 is unknown. It also ensures that each log entry reaches the remote node once, and each result comes back once. The
@@ -52,7 +47,7 @@ RESUBMIT_NS = 200 * MILLISECOND  # The delay before entries that the log had no 
 # The limit on one remote node's results that are not yet in the log. It is higher than the number of services on a
 # node. Results beyond it are not lost: the node sends them again in the next session.
 PENDING_RESULTS_MAX = 1_000
-TIMEOUT_MARGIN_MS = 500  # An action returns its result this long before its timeout.
+TIMEOUT_MARGIN_MS = 500  # A start gives up this long before its timeout, so that it can report why.
 _NOT_RUNNING, _ERROR, _UNIMPLEMENTED = 7, 1, 3  # OCF exit codes
 _SHUTDOWN_REQUEST_PREFIX = "remote:"  # Begins the request id with which a remote node asks to be drained.
 
@@ -77,11 +72,11 @@ class RemoteConnection(msgspec.Struct, kw_only=True):
     deadline: int = msgspec.field(name="until")  # The deadline in ns at which connecting is given up.
     session_kind: remote.SessionStartKind = msgspec.field(
         name="how"
-    )  # Whether the session is a start, a migration or a resumption.
+    )  # Why the session is opened: a start, a migration, or a reconnect after a loss.
     attempt_number: int = msgspec.field(
         default=0, name="call"
     )  # The number of the latest connection attempt. Events of earlier ones are ignored.
-    is_attempt_in_flight: bool = msgspec.field(default=False, name="is_calling")  # A connection attempt is in flight.
+    is_attempt_in_flight: bool = msgspec.field(default=False, name="is_calling")
     failure_cause: str = msgspec.field(default="it was not called yet", name="cause")  # Why the last attempt failed.
     greeting: remote.RemoteHello | None = msgspec.field(default=None, name="here")  # The remote node's greeting.
     shutdown_requested_at: int = msgspec.field(
@@ -92,7 +87,7 @@ class RemoteConnection(msgspec.Struct, kw_only=True):
     )  # The cluster is migrating the connection, so a stop follows on this node.
     last_run_id: str = msgspec.field(
         default="", name="known_run"
-    )  # The run id of `quorate remote` in the last session.
+    )  # Identifies the `quorate remote` process of the last session. A new id means that the daemon has restarted.
     # The pending actions of the connection resource, by key. The value says whether it is a recurring monitor.
     pending_actions: dict[str, bool] = msgspec.field(name="runs", default_factory=dict)
     # The entries for the remote node that have no result in the log yet, by transition key.
@@ -111,8 +106,8 @@ class RemoteConnections(ManagerPart):
     - `epoch` returns the epoch (generation number) of the replicated log. It is sent to remote nodes as `token`, so
       that they can refuse an outdated host.
     - `allocate_call_id` returns the call id for the next operation on this node.
-    - `activities` returns what this node may be running; at startup, what the previous manager of this boot was
-      running.
+    - `activities` returns the requests that started the resources that may be active on this node. After a restart of
+      the manager, they show which connections to restore.
     - `predict_recovery` returns how the cluster would recover from a failure of a recurring monitor.
     """
 
@@ -145,7 +140,7 @@ class RemoteConnections(ManagerPart):
         self._outputs: list[HostOutput] = []
         # The permissions that were last sent to the remote nodes.
         self._sent_permissions = remote.Allowed(token=0, may_keep_services=False, may_start_services=False)
-        # For each submitted result that is not applied yet: the remote node that sent it, or "" if this node made it.
+        # For each submitted result that is not applied yet: the remote node that sent it, or "" if the host made it.
         self._pending_results: dict[entries.ActionResult, str] = {}
         self._refused_entries: list[entries.Entry] = []  # Entries that the log had no room for.
         self._last_attempt_number = 0  # The number of the latest connection attempt.
@@ -203,7 +198,7 @@ class RemoteConnections(ManagerPart):
         return self._take_output()
 
     def restore_connections(self, activities: Sequence[entries.ActionRequest], now: int) -> list[HostOutput]:
-        """Reconnect the connections that the previous manager of this boot was running."""
+        """Reopen the connections that this node held before its manager process restarted."""
         for request in activities:
             if is_connection(request) and request.node == self.node:
                 connection = RemoteConnection(
@@ -466,7 +461,8 @@ class RemoteConnections(ManagerPart):
             if was_up
             else connection.session_kind is remote.SessionStartKind.MOVE and greeting.is_new
         )
-        # A boot id in the output marks a new session in the log.
+        # A result with a boot id as its output tells all members that the node has newly connected. After a restart,
+        # `_on_restart` reports the boot id instead.
         output = "" if was_up or has_restarted else greeting.boot_id
         for key in connection.pending_actions:
             self._finish_action(key, 0, output=output)
@@ -527,8 +523,9 @@ class RemoteConnections(ManagerPart):
     def _add_recovery(
         self, entry: entries.ActionRequest | entries.ActionCancel
     ) -> entries.ActionRequest | entries.ActionCancel:
-        """Add the predicted recovery from a failure to a recurring monitor, because a remote node has no configuration
-        to derive it from.
+        """Add a meta attribute to a recurring monitor that says how the cluster would recover from its failure.
+
+        The remote node cannot work that out, because it has no copy of the configuration.
         """
         if isinstance(entry, entries.ActionCancel) or not entry.interval_ms:
             return entry
@@ -545,7 +542,7 @@ class RemoteConnections(ManagerPart):
         if result.key not in connection.open_entries:
             return
         del connection.open_entries[result.key]
-        # An operation that is not in `LEAVES_MONITORS` has cancelled the resource's earlier recurring monitors.
+        # Operations such as a stop cancel the resource's recurring monitors. `LEAVES_MONITORS` lists those that do not.
         if result.operation not in entries.LEAVES_MONITORS:
             for key, request in list(connection.open_entries.items()):
                 if (
@@ -653,8 +650,8 @@ class RemoteConnections(ManagerPart):
     def _fence_device_result(self, request: entries.ActionRequest, now: int) -> entries.ActionResult:
         """Return the result for an action of a fence device on a remote node.
 
-        Fence devices never run there, whatever the configuration says about the node, so that their passwords do not
-        reach it.
+        A fence device never runs on a remote node, whatever the configuration says. This keeps the device's password
+        off that machine.
         """
         rc = {"monitor": _NOT_RUNNING, "stop": 0}.get(request.operation, _ERROR)
         return self._make_result(

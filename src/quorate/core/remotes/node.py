@@ -3,10 +3,10 @@
 It runs the same action executor as a cluster node, but the replicated log is at the other end of the connection. The
 cluster node that holds the connection is the "host", and an accepted connection is a "session".
 
-This module decides which session is valid, how a result reaches the log, and what may begin without a session (nothing
-that activates a resource). Monitors keep running without the cluster and across a migration of the connection; their
-results are sent when there is a session. Nothing is stopped because the cluster is unreachable: as with Pacemaker
-Remote, the services keep running, and the cluster fences this machine before it starts them elsewhere.
+This module decides which session is valid and relays results to the log. Without a session, no resource is started or
+promoted. Recurring monitors keep running while the cluster is unreachable and while the connection migrates. Their
+results are sent as soon as there is a session again. Nothing is stopped because the cluster is unreachable: as with
+Pacemaker Remote, the services keep running, and the cluster fences this machine before it starts them elsewhere.
 """
 
 from __future__ import annotations
@@ -33,16 +33,17 @@ NO_SESSION_PERMISSIONS = remote.Allowed(
 
 
 class SendToHost(msgspec.Struct, frozen=True):
-    """The effect that sends a message to the session's host, or to a caller that wants a session. `CallerRefused` also
-    closes the connection.
+    """An instruction to the daemon's I/O code: send a message to the host, or to a cluster node that asks for a
+    session. `CallerRefused` also closes the connection.
     """
 
     message: remote.FromRemote
 
 
 class AllowDaemonExit(msgspec.Struct, frozen=True):
-    """The effect that lets the remote daemon stop. A stop was requested, and the cluster has released the node or is
-    not connected.
+    """An instruction to the daemon's I/O code: the daemon may exit now.
+
+    A stop was requested, and the cluster has released the node or is not connected.
     """
 
 
@@ -52,7 +53,8 @@ RemoteOutput = Union[fx.Effect, SendToHost, AllowDaemonExit]
 class _SavedActivities(msgspec.Struct, frozen=True, array_like=True):
     """The requests with which the local services were started.
 
-    They are saved for the daemon's next run in this boot, because no probe can determine their parameters.
+    They are saved so that they survive a restart of the daemon. A probe cannot find out with which parameters a running
+    service was started.
     """
 
     boot_id: str
@@ -76,12 +78,12 @@ class RemoteNode:
         self._executor = Executor(
             name, lambda resource: STOP_TIMEOUT_MS, predict_recovery=read_recovery, is_remote=True
         )
-        # The highest log epoch (`token` in messages) that the host of any session has sent.
+        # The highest generation number of the replicated log that any host has sent (`token` in messages).
         self._highest_host_epoch = 0
         # Results not known to be in the log, by transition key.
         self._unacknowledged_results: dict[str, entries.ActionResult] = {}
-        # Unacknowledged results whose `event` field is set, keyed by the same result without that field. A host that
-        # runs an earlier release drops the field when it acknowledges a result.
+        # A host with an earlier release drops the `event` field when it acknowledges a result. This maps the result
+        # without that field back to the original, so that the acknowledgement can be matched.
         self._results_with_event: dict[entries.ActionResult, entries.ActionResult] = {}
         self._saved_activity_changes = 0  # The executor's change counter when the activities were last saved.
 
@@ -127,8 +129,8 @@ class RemoteNode:
         self._highest_host_epoch, self.host = begin.token, begin.host
         outputs: list[RemoteOutput] = [SendToHost(remote.Ready())]
         if begin.start_kind is remote.SessionStartKind.START:
-            # Cancel the monitors. Only this node knows the parameters with which a service runs, and the next probe
-            # reports them.
+            # The connection resource was started afresh, so the old recurring monitors are cancelled. The services'
+            # start parameters are kept: only this node knows them, and the next probe reports them.
             self._unacknowledged_results = {
                 key: result for key, result in self._unacknowledged_results.items() if not result.interval_ms
             }

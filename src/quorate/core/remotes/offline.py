@@ -1,12 +1,14 @@
 """Polls offline remote nodes, so that they are reconnected as soon as they answer.
 
-The scheduler does not reconnect a remote node in two cases. If an administrator stopped or rebooted it, its `shutdown`
-attribute is still set. If the start of its connection resource has failed, the start is not tried there again until
-somebody clears the failure, as for any other service. But a remote node may simply be back after an hour, with nothing
-for a person to investigate.
+In two cases the scheduler does not reconnect a remote node by itself:
 
-So cluster nodes periodically try to connect to it (a "call"). When it answers, they delete the attribute and clear the
-failures, as `crm resource cleanup` does, and the scheduler starts the connection.
+- An administrator stopped or rebooted the node, so its `shutdown` attribute is still set.
+- The start of its connection resource has failed. As for any resource, the start is not retried on the same cluster
+  node until somebody clears the failure.
+
+Yet the remote node may simply be back an hour later, with nothing to investigate. So the cluster nodes periodically try
+to connect to it (a "call"). When it answers, they delete the attribute and clear the failures, as `crm resource
+cleanup` does, and the scheduler starts the connection.
 
 This module decides which remote nodes are polled, and how often. A node that answers but still cannot be connected is
 tried with exponential backoff. Guest nodes are not polled: if their connection fails, the cluster restarts their

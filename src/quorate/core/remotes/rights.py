@@ -1,8 +1,8 @@
 """Authorizes the requests of remote and guest nodes (docs/remote.md).
 
 Such a node may change its own attributes, report its own results, and make the requests that resource agents need
-there. If its connection has the meta attribute `remote-trusted`, it may make every request in `OPEN`, and its root is
-equal to root on a member.
+there. If its connection has the meta attribute `remote-trusted`, it may make every request listed in `OPEN`. Root on
+that machine then has the same rights as root on a cluster member.
 
 The cluster member that holds the connection decides. It identifies the remote node by the key with which the connection
 was opened. A user name that the remote node supplies cannot widen the node's rights, because root on that machine can
@@ -12,11 +12,11 @@ Agents also write attributes of other nodes: galera chooses the bootstrap node, 
 So if a remote node runs a service, it may write that service's attributes on any node. Their names begin with the
 service's name, as is the convention in resource-agents.
 
-A permitted request has no side effects on other nodes (`confine_request`). Its request ids have their own namespace,
-and neither its delays nor `--private` apply to the attributes of other nodes.
+`confine_request` keeps a permitted request from disturbing other nodes. For example, it gives each remote node its own
+namespace of request ids, and ignores `--delay` and `--private` for another node's attribute.
 
-A remote node cannot declare itself another kind of node. It never receives the parameters of fence devices, nor the
-secrets of services that the cluster has never probed there.
+A remote node cannot declare itself another kind of node. It never receives the parameters of fence devices. It receives
+a service's secrets only if the cluster has probed that service on it.
 """
 
 from __future__ import annotations
@@ -50,12 +50,12 @@ _ATTRIBUTE_OVERHEAD_BYTES = 100  # The overhead of an attribute, in addition to 
 PERMANENT_BYTES_MAX = 1024 * 1024  # For the CIB sections that hold permanent attributes.
 # The most service attributes in one change. Each costs a search, and agents write only one.
 SERVICE_ATTRIBUTES_MAX = 20
-# The limit on numbers in a result. As seconds it is a time that every clock can show, and as milliseconds it is longer
-# than any action takes.
+# The upper limit of any number in an action result. It is large enough for any real timestamp (in seconds) or duration
+# (in ms), and small enough to be formatted as a date.
 RESULT_NUMBER_MAX = 1 << 37
 NAME_CHARACTERS_MAX = 512  # For an attribute's name or pattern.
-# The limit on one remote node's delayed attribute updates. Further ones are not delayed, so that room remains for those
-# of members.
+# The limit on one remote node's delayed attribute updates. Further updates are written at once, so that a remote node
+# cannot fill the queue that members use too.
 DELAYED_UPDATES_MAX = 50
 _QUORATE_PRIVATE_ATTRIBUTES = (
     left_running.ATTRIBUTE,
@@ -64,8 +64,8 @@ _QUORATE_PRIVATE_ATTRIBUTES = (
 )  # The private attributes that quorate itself sets on a remote node.
 # The only prefixes with "#" that a remote node may set. All other such names belong to the cluster.
 _ALLOWED_BUILT_INS = ("#health", left_running.ATTRIBUTE, optional_parts.ATTRIBUTE)
-# Prefixes of the attribute names that the cluster itself reads. They belong to no service, even if one is called `fail`
-# or `site`.
+# Prefixes of the attribute names that the cluster itself reads. Such an attribute never counts as a service's, even if
+# a service is named `fail` or `site`.
 _CLUSTER_ATTRIBUTE_PREFIXES = (
     "#",
     "fail-count-",
@@ -75,8 +75,8 @@ _CLUSTER_ATTRIBUTE_PREFIXES = (
     "site-name",
     "quorate-",
 )
-# Id prefixes of the cluster's own sets and of move and ban constraints. Ids are unique, so taking one would block that
-# change.
+# Id prefixes of the cluster's own sets and of move and ban constraints. Ids are unique, so a remote node that took such
+# an id could block a later move or ban.
 _CLUSTER_ID_PREFIXES = ("quorate-", "cli-ban-", "cli-prefer-")
 ALLOWED_CHANGE_KINDS = ("create", "modify", "delete")
 # The elements allowed in a change: no rules, and no references to what others have written.
@@ -105,7 +105,7 @@ WRITE_REQUESTS = (protocol.CibChange, protocol.AttributeSet, protocol.ClearHisto
 # Everything that a trusted node may request. Only a trusted node may request `Metadata`, for which a member runs the
 # agent.
 OPEN = (*READ_REQUESTS, *WRITE_REQUESTS, protocol.Metadata)
-# Hides the parameters of things that no remote node runs: the passwords of fence devices and mail servers.
+# ACL rules that hide the parameters of fence devices and alerts. They may hold passwords, and remote nodes run neither.
 _MEMBERS_ONLY_RULES = tuple(
     acl.AclRule(kind=acl.Access.DENY, xpath=f"/cib/configuration/{path}/instance_attributes")
     for path in (
@@ -179,9 +179,9 @@ def confine_request(
 ) -> protocol.Request:
     """Return the request of an untrusted remote node, stripped of anything that would affect other nodes.
 
-    `delayed_count` is the number of its attribute updates that are already delayed. `has_own_privacy` says that all
-    members support the version `MEMBERS_PRIVACY` of the log's rules. Without that, the node may use `--private` only
-    for the attributes that quorate itself sets.
+    `delayed_count` is the number of its attribute updates that are already delayed. `has_own_privacy` is true if all
+    members run a release in which `--private` from a remote node cannot hide other nodes' attributes. If it is false,
+    the node may use `--private` only for the attributes that quorate itself sets.
     """
     if isinstance(request, protocol.AttributeSet):
         is_own = request.node == node
@@ -433,11 +433,11 @@ def is_result_acceptable(
 ) -> bool:
     """Return whether a remote node may report this result.
 
-    It may not answer an action that was assigned to another node. Otherwise a service that runs on that node could be
-    taken for stopped.
+    It may not answer an action that was assigned to another node. Otherwise it could make the cluster believe that a
+    service on the other node has stopped.
 
-    It may only report on resources that the cluster has probed on this node. Otherwise it could claim to run any
-    service, and the cluster would send it that service's parameters and secrets in order to stop it.
+    It may only report on resources that the cluster has probed on it. Otherwise it could claim to run any service, and
+    the cluster would send it that service's parameters and secrets in order to stop it.
 
     `pending_actions` holds the actions without a result, by transition key.
     """
@@ -470,8 +470,8 @@ def _is_within_limits(result: entries.ActionResult) -> bool:
 
 @contextmanager
 def visible_cib(cib: Cib) -> Iterator[Cib]:
-    """Yield the CIB as a remote node may see it. Inside the context, the hidden parts are missing from `cib` too, as
-    with `acl.readable_view`.
+    """Yield the CIB as a remote node may see it. No copy is made: the hidden parts are removed from `cib` itself, and
+    restored when the context exits.
     """
     with without_unreadable(cib.root, acl.Permissions(cib, _READ_RULES)) as root:
         assert root is not None

@@ -8,17 +8,11 @@ Nothing here may raise an exception for bad content in an entry. A refusal is an
 member must reach the same one. The outcome of a client's request is stored in `state.request_outcomes`, so that a
 repeated request gets the same answer.
 
-Terms:
-- view: an agreed membership.
-- lineage: a stretch of the log, comparable to a Raft term.
-- manager: a node's main cluster process.
-- presence: a node's status, such as online or lost.
-- arbiter: an external tie-breaker. Its vote is called a grant.
-- promise: a node's guarantee to self-fence within a set time.
-- owed notices: clone notifications that have not been delivered yet (`notices`).
+Clusters can mix releases, so the rules for applying entries are versioned. A test such as `rules.version >=
+entries.PROMISES` enables a newer behaviour only if all members support it. The constant is named after the feature that
+the version introduced.
 
-The rules of the log have version numbers, which are named constants in `entries`. Comparing `rules.version` with such a
-constant is a version check: it enables a newer behaviour only if the software of all members supports it.
+Two terms recur. A node's *presence* is its status, such as online or lost. A *view* is one agreed cluster membership.
 """
 
 from __future__ import annotations
@@ -88,7 +82,7 @@ class EntryOutcome(msgspec.Struct, frozen=True, kw_only=True):
     rc: int = RC_OK  # a Pacemaker exit code
     message: LocalizedText = ""
     changes_configuration: bool = False  # the configuration has changed, so the entry belongs in the journal
-    is_void: bool = False  # the entry does not fit the state; its submitter must derive it again
+    is_void: bool = False  # the entry is outdated and was ignored; its submitter must compute a new one
     internal_error: str = ""  # an internal error that the entry triggered, for the system log
     has_changed_state: bool = True  # False if the state already contained what the entry sets
 
@@ -149,17 +143,18 @@ def _dispatch(state: ReplicatedState, entry: entries.Entry, rules: ApplyContext)
             return _apply_fence_request(state, entry_for_rules(rules.version, entry))
         case entries.FenceResult():
             return _apply_fence_result(state, fence_result_for_rules(rules.version, entry), rules)
-        case entries.ManagerLapsed():  # the grace period of a node's absent manager has expired
+        case entries.ManagerLapsed():  # a node's manager (main cluster process) did not restart in time
             return _apply_manager_grace_expired(state, entry)
         case entries.PeerLapsed():  # an absent node is presumed off, without a fence device
             return _apply_node_presumed_off(state, entry)
         case entries.ArbiterGrant():
-            # `unsettles` lists absent nodes that may have held the grant since they were known to be stopped
+            # An arbiter (external tie-breaker) has granted its vote. The absent nodes in `unsettles` may have held that
+            # vote in the meantime, so they no longer count as stopped.
             for name in entry.unsettles if rules.version >= entries.PROMISES else ():
                 mark_lost_again(state, name)
-            return EntryOutcome()  # not stored: each node's arbitration times the grant by its own clock
+            return EntryOutcome()  # the grant is not stored: each node times its expiry by its own clock
         case entries.PromiseStated() | entries.PromisesStored() | entries.LineageOpened():
-            return EntryOutcome()  # each node keeps its own table of promises; `entry_log` opens the lineage
+            return EntryOutcome()  # other modules handle these; they do not change the replicated state
         case entries.TakeoverWord():  # an operator's decision about the failover from a lost node
             return _apply_failover_decision(state, entry)
         case entries.ShutdownAsked():
@@ -314,8 +309,9 @@ def _apply_action_request(state: ReplicatedState, entry: entries.ActionRequest, 
 def _history_marks(
     state: ReplicatedState, entry: entries.ActionRequest | entries.ActionResult, rules: ApplyContext
 ) -> unseen.StatusMarks:
-    """Return the marks for the history of a resource that was never seen running on the node (`unseen`), if the
-    software of all members supports them.
+    """Return the status attributes that mark a resource as never seen running on the node (see the module `unseen`).
+
+    The result is empty if some member's release does not support these marks.
     """
     if rules.version < entries.UNSEEN_FAILURES:
         return {}
@@ -323,10 +319,10 @@ def _history_marks(
 
 
 def _close_monitors(state: ReplicatedState, entry: entries.ActionRequest, rules: ApplyContext) -> None:
-    """Remove the pending recurring monitors that a request ends, as the executor does.
+    """Remove the pending recurring monitors that the executing node will cancel because of this request.
 
     An action that changes the resource's state ends all its monitors, and a new monitor replaces the one with the same
-    interval. An ended monitor that has not reported a result yet never will.
+    interval. A cancelled monitor sends no result, so it would otherwise stay pending forever.
     """
     if entry.interval_ms:
         _remove_monitors(state, entry.node, entry.resource, (entry.operation, entry.interval_ms))
@@ -407,8 +403,8 @@ def _apply_action_result(state: ReplicatedState, entry: entries.ActionResult, ru
     if rules.version >= entries.OUTDATED_PROBES and entry.operation == "migrate_to" and entry.rc != status.RC_REFUSED:
         _drop_probes(state, entry.migrate_target or "", entry.resource)
     update_migration_marks(state.cib, entry)
-    # A repeated result must not count twice. A failure with `marks` (the resource was never seen running on the node)
-    # does not count either, because it ends as soon as the agent answers.
+    # A repeated result must not count twice. Nor does the failure of a resource that was never seen running on the node
+    # (`marks`): that failure is erased once the agent gives a definite result.
     if changed and not is_repeated_failure and not marks:
         status.increment_fail_count(state.cib, entry)
     if is_connect_result(entry):
@@ -442,7 +438,8 @@ def _drop_probes(state: ReplicatedState, node: str, resource: str) -> None:
 def drop_pending_actions(state: ReplicatedState, executor: str, kept_keys: Sequence[str]) -> None:
     """Remove the pending actions of `executor` except those in `kept_keys`.
 
-    An action that its executor does not know was never committed there. It is void, and has to be derived again.
+    `kept_keys` are the actions that the node says it is executing. It never began the others, so the scheduler has to
+    request them again.
     """
     nodes = {executor}
     for request in sorted(state.pending_actions.values(), key=lambda request: request.key):
@@ -524,7 +521,7 @@ def mark_stopped(state: ReplicatedState, name: str, presence: Presence, rules_ve
     A clean shutdown proves that only for the resources that were stopped before it. If others may still run there, the
     node becomes `LEFT_WITH_SERVICES`. Its history is then kept, and so are its attributes, which may put it in maintenance.
 
-    `rules_version` is as `ApplyContext.version`.
+    `rules_version` is the newest version of the rules that all members support.
     """
     record = state.record(name)
     record.leaving = False
@@ -542,6 +539,7 @@ def mark_stopped(state: ReplicatedState, name: str, presence: Presence, rules_ve
         if rules_version >= entries.REFUTED_FENCINGS:
             forget_first_probes(state.cib, name)
         unseen.forget_served_elsewhere(state.cib, name)
+        # a "holder" is a node that has left the cluster with services still running
         if rules_version >= entries.UNSEEN_FAILURES:
             mark_as_holder(state.cib, name, record.boot_id)  # undone below if no service may still run there
     if presence is Presence.LEFT and possibly_active_resources(state.cib, name):
@@ -559,8 +557,8 @@ def mark_stopped(state: ReplicatedState, name: str, presence: Presence, rules_ve
 
 
 def mark_lost_again(state: ReplicatedState, name: str) -> None:
-    """Treat an absent node as lost again. Since it was marked as stopped, it may have booted, got an arbiter's grant
-    and started services.
+    """Treat an absent node as lost again. Since it was marked as stopped, it may have booted, won the vote of an
+    external tie-breaker, and started services.
     """
     record = state.nodes.get(name)
     if record is not None and has_stopped_writing(record.presence):
@@ -571,7 +569,7 @@ def mark_lost_again(state: ReplicatedState, name: str) -> None:
 
 
 def _apply_manager_grace_expired(state: ReplicatedState, entry: entries.ManagerLapsed) -> EntryOutcome:
-    """Mark a node as lost because its manager has not come back within its grace period."""
+    """Mark a node as lost because its manager (main cluster process) has not come back within its grace period."""
     record = state.nodes.get(entry.node)
     if record is None or record.presence is not Presence.IN_GRACE_PERIOD or record.incarnation != entry.incarnation:
         return EntryOutcome(is_void=True, message=say("refusals.no-grace", node=entry.node))
@@ -592,7 +590,10 @@ def _apply_node_presumed_off(state: ReplicatedState, entry: entries.PeerLapsed) 
 
 
 def _apply_failover_decision(state: ReplicatedState, entry: entries.TakeoverWord) -> EntryOutcome:
-    """Record an operator's decision about the failover from this boot of a lost node. The latest decision counts."""
+    """Record an operator's decision on whether a lost node's services may fail over.
+
+    A later decision replaces an earlier one, unless it has the flag `once`.
+    """
     record, node = state.nodes.get(entry.node), entry.node
     message: LocalizedText
     if record is None:

@@ -86,7 +86,7 @@ class CommitTracker:
 
 
 ACK_DELAY_NS = 20 * MILLISECOND  # receipt is acknowledged after this time if the disk has not answered by then
-ACK_RETRY_NS = 50 * MILLISECOND  # the delay before an acknowledgement that the engine lost is sent again
+ACK_RETRY_NS = 50 * MILLISECOND  # the delay before a lost acknowledgement is sent again
 ACK_TIMER = "replication-ack"
 
 
@@ -121,7 +121,7 @@ class AckScheduler:
         ):
             return False
         if durable <= self._sent_indexes[1] and not self._is_urgent:
-            return False  # this is called again when the disk write completes or the timer fires
+            return False  # the caller asks again when the disk write completes or the timer fires
         self._is_in_flight = True
         self._is_urgent = False
         self._sent_indexes = (received, durable)
@@ -134,7 +134,7 @@ class AckScheduler:
         self._is_in_flight = False
 
     def on_lost(self) -> None:
-        """Record that the engine could not send the acknowledgement, so that everything is acknowledged again."""
+        """Record that the acknowledgement could not be sent. The next one is then due at once."""
         self._sent_indexes = (0, 0)
         self._is_in_flight = False
         self._is_wanted = self._is_urgent = True

@@ -9,11 +9,8 @@ starting a resource:
 - Any other entry that needs acknowledgement (`NEEDS_ACK`) is committed when a majority of the votes, or all synced
   members, have received it. Whether the partition may then act on it is decided in `core/quorum`.
 
-Terms:
-- view: an agreed membership. Each member opens it with a hello message, and the *plan* says whose state all start from.
-- synced: a member is synced once it has the view's starting state on disk.
-- lineage: a stretch of the log, comparable to a Raft term.
-- void: an entry is void if it no longer applies to the current state. Its submitter must compute a new one.
+Entries are numbered within a *view*, which is one agreed membership. At the start of a view, all members adopt the same
+state, from a snapshot if necessary. A member is *synced* once it has that state on disk.
 
 `EntryLog` extends `Replica`, which holds this node's copy of the state and defines the attributes used here. `commits`
 tracks the progress of the entries, and `saving` decides what is written to disk.
@@ -38,7 +35,7 @@ DIGEST_CHECK_INTERVAL = 64  # the replicas are compared after this many configur
 # The entries that can change a node's status (`Presence`), or whether its services may fail over.
 _PRESENCE_ENTRIES = (
     entries.FenceResult,
-    entries.ManagerLapsed,  # the grace period of a node's absent manager process has expired
+    entries.ManagerLapsed,  # a node's main cluster process did not restart within its grace period
     entries.PeerLapsed,  # an absent node is presumed off
     entries.TakeoverWord,  # an operator's decision about a failover
     entries.ShutdownDone,
@@ -74,14 +71,15 @@ class EntryLog(Replica):
         )
         outcome = apply_with_membership(self.state, entry, shared_rules)
         if outcome.is_void:
-            # a `Noted` entry changes nothing; it only takes the void entry's index
+            # The entry is outdated and was ignored. A no-op (`Noted`) takes its index, and its submitter is told.
             self._commits.add(
                 UncommittedEntry(index, entries.Noted(request="", rc=0, message=in_words(outcome.message)))
             )
             if is_own:
                 self._outputs.append(ev.EntryLost(entry=entry, cause=in_words(outcome.message)))
         else:
-            # in a view without a majority, the lineage begins with the first change
+            # A lineage is like a Raft term. In a view without a majority, a new one begins only with the first
+            # configuration change.
             if outcome.changes_configuration and self._is_lineage_due:
                 self._begin_lineage(index=1)
             forced = isinstance(entry, entries.Change) and entry.forced
@@ -93,7 +91,7 @@ class EntryLog(Replica):
                 self._note_settings_change(index)
             if isinstance(entry, entries.LineageOpened) and self._is_lineage_due:
                 self._begin_lineage(index=0)
-            # `unsettles` lists the absent nodes that count as lost again because of this grant from an arbiter
+            # a vote from an external tie-breaker (`ArbiterGrant`) can mark absent nodes as lost (`unsettles`)
             if isinstance(entry, _PRESENCE_ENTRIES) or (isinstance(entry, entries.ArbiterGrant) and entry.unsettles):
                 self.change_counter += 1
             if outcome.internal_error:
@@ -119,8 +117,9 @@ class EntryLog(Replica):
     def _note_settings_change(self, index: int) -> None:
         """Record a change of the cluster-wide settings, which may change the voters from this entry on.
 
-        `wait_for_all` applies only when a node starts, so the new settings must not make a running cluster wait again.
-        If no absent node is in an unknown state, all nodes therefore count as seen, and the cluster keeps its quorum.
+        The new settings may turn on `wait_for_all`. That option is meant for startup, and must not take quorum from a
+        running cluster. So all nodes count as seen from now on, provided that every absent voter is known to be
+        stopped.
         """
         previous_settings, self._agreed_settings = self._agreed_settings, agreed_settings(self.state.cib)
         if self._agreed_settings == previous_settings:

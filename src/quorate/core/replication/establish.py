@@ -8,18 +8,11 @@ the same two steps, and gets the same result:
    status of every node, keeps, replaces or erases its operation history, and cancels obsolete requests. For example, a
    node that has rebooted loses its history, so that it is probed again.
 
-These are rules 4, 5, 6 and 8 of the log, in docs/rules.md.
+Each view gets a number, its *epoch*, which every member records on disk (`promised` in a hello). A member is *synced*
+if it held the state of its previous view; a member whose manager (main cluster process) has just started is not.
 
-Terms:
-- manager: a node's main cluster process.
-- presence: a node's status. `IN_GRACE_PERIOD` means that the node is up but its manager is gone, and `DOWN` that it was
-  confirmed off.
-- synced: in a hello, this says that the member held the state of its last view.
-- epoch: the number of a view in the log. A member *promises* an epoch by recording it on disk. Views with a majority
-  get multiples of `MAJORITY_STEP`.
-
-A test such as `plan.rules_version >= entries.PROMISES` is a version check: it enables a newer behaviour only if the
-software of all members supports it.
+A test such as `plan.rules_version >= entries.PROMISES` enables a newer behaviour only if all members support it. See
+also rules 4, 5, 6 and 8 of the log, in docs/rules.md.
 """
 
 from __future__ import annotations
@@ -68,8 +61,8 @@ def foreign_members(hellos: Mapping[str, Hello]) -> tuple[str, ...]:
     The cluster that stays is the one with the most members that were synced, then with the most members, then with the
     highest `source_rank`.
 
-    A cluster gets its identity with its first settings, and these may never have been committed. A member that has only
-    such uncommitted first settings is not foreign, and adopts the others' settings.
+    A cluster's ID is stored with its first cluster-wide settings. If a member never committed those settings, its ID
+    does not count, and the member simply adopts the settings of the others.
     """
     hellos_by_cluster: dict[str, list[Hello]] = {}
     for hello in hellos.values():
@@ -103,8 +96,8 @@ def outdated_members(hellos: Mapping[str, Hello]) -> tuple[str, ...]:
 
     Such an old member considers the resources on remote nodes stopped, and as DC would start them a second time.
     Excluded members get no state and do not count. There are exceptions:
-    - An old member stays if it has been in the cluster since before the first member with remote node support joined.
-      No remote node is connected as long as it is present (`core/executor`).
+    - An old member stays if it was already in the cluster when the first newer member joined. While the old member is
+      present, the cluster connects to no remote node (`core/executor`).
     - An old member stays if its state is at least as new as that of every member whose configuration has remote nodes.
       Those remote nodes may have been removed since.
     - If one old member stays, all old members do. Old software excludes nobody, so the members would otherwise disagree
@@ -190,6 +183,7 @@ def make_plan(hellos: Mapping[str, Hello], excluded_hellos: Collection[Hello] = 
     promised_epoch = max(hello.promised for hello in [*sorted_hellos, *excluded_hellos]) + (
         MAJORITY_STEP if excluded_hellos else 0
     )
+    # a view with a majority gets the next multiple of `MAJORITY_STEP` as its epoch, so it outranks minority views
     return SyncPlan(
         source=source.node,
         epoch=(promised_epoch // MAJORITY_STEP + 1) * MAJORITY_STEP
@@ -205,7 +199,10 @@ def make_plan(hellos: Mapping[str, Hello], excluded_hellos: Collection[Hello] = 
 
 
 def _is_majority(hellos: Sequence[Hello], source: Hello) -> bool:
-    """Return whether the members form a majority of every electorate (set of voters) that the source knows.
+    """Return whether the members have a majority of the votes.
+
+    While the set of voters (the "electorate") is changing, the source knows several sets, and a majority of each is
+    needed.
 
     If a member runs an earlier release that sends no electorates, all members count the votes as that release does.
     """
@@ -269,8 +266,8 @@ def establish_view_state(
     for name in sorted(hellos):
         _admit_member(state, plan, hellos[name], running_keys)
     previous_presences = state.presences
-    # `may_be_overtaken`: the source has been without quorum for so long that another partition may have had an
-    # arbiter's vote
+    # With `may_be_overtaken`, the source has lacked quorum for a long time. Another partition may have won the vote of
+    # an external tie-breaker in the meantime.
     if plan.rules_version >= entries.PROMISES and plan.needs_snapshot and hellos[plan.source].may_be_overtaken:
         _mark_absent_lost_again(state, hellos, agreed.awaited_nodes if agreed is not None else ())
     for name in sorted(state.nodes):
@@ -294,8 +291,8 @@ def establish_view_state(
 def _mark_absent_lost_again(state: ReplicatedState, members: Collection[str], awaited: Collection[str]) -> None:
     """Treat the absent nodes that were known to be stopped as lost again.
 
-    Those nodes may have been active in the meantime: the joining nodes may have formed a partition with them, and held
-    the vote of an arbiter (external tie-breaker). `awaited` names the nodes that were added but have never joined.
+    Such a node may have booted in the meantime, formed a partition with the nodes that are joining now, won the vote of
+    an external tie-breaker, and started services. `awaited` names the nodes that were added but have never joined.
     """
     for name, record in sorted(state.nodes.items()):
         if record.id and name not in members and name not in awaited and stop_evidence(record.presence) is not None:
@@ -305,8 +302,8 @@ def _mark_absent_lost_again(state: ReplicatedState, members: Collection[str], aw
 def self_fence_effects(
     state: ReplicatedState, node: str, boot_id: str, hellos: Mapping[str, Hello], source: str
 ) -> list[fx.Report | fx.StopNode]:
-    """Return the effects that take this node down if the cluster declared it fenced during its current boot, or else
-    nothing.
+    """Return the actions that take this node down if the cluster believes that it was fenced, although it has not
+    rebooted. Otherwise return an empty list.
 
     The other nodes rely on this node being off. Call this before `establish_view_state`.
 
@@ -332,8 +329,9 @@ def self_fence_effects(
 
 
 def _members_declaring_off(node: str, boot_id: str, hellos: Mapping[str, Hello], source: str) -> list[str]:
-    """Return the members that consider this boot of the node off. If the node is the source, leave out those that it
-    considers off itself.
+    """Return the members that believe that `node` was fenced in its current boot.
+
+    If `node` is the source, a member does not count if `node` in turn believes that the member was fenced.
     """
     own_hello = hellos.get(node)
     declared_off = set(own_hello.fenced) if own_hello is not None and node == source else set()
@@ -416,8 +414,8 @@ def _void_obsolete_fencings(
     """Cancel the open fencing requests that a member's hello makes obsolete.
 
     A request is obsolete if the member is its target and has rebooted, or if the member should execute it but is not
-    doing so. `running_keys` has an (executor, key) pair for each request that is being executed. A request that is
-    being executed is left to finish even if its target has rebooted, because it is usually the cause of that reboot.
+    doing so. `running_keys` has an (executor, key) pair for each request that is being executed. Such a request is left
+    to finish even if its target has rebooted, because the fencing itself usually caused the reboot.
     """
     for fence in state.fences.values():
         if not fence.is_open:
@@ -425,7 +423,7 @@ def _void_obsolete_fencings(
         request, key = fence.request, f"fence:{fence.request.id}"
         cause: LocalizedText = ""
         if request.target == hello.node and request.action != "on" and request.boot_id != hello.boot_id:
-            # A target that was never seen before may have been running all along.
+            # Without a recorded boot id, there is no proof that the target has rebooted.
             caused_reboot = bool(request.boot_id) and (request.executor, key) in running_keys
             cause = "" if caused_reboot else say("reasons.target-booted")
         elif request.executor == hello.node and key not in hello.running:
@@ -451,8 +449,8 @@ def _mark_rebooted_lost(state: ReplicatedState) -> None:
     """With `no-quorum-policy=ignore`, treat the nodes that fencing has rebooted as lost again. Call this when a member
     is lost.
 
-    With that policy the lost member keeps its services without quorum, and so does any node that joins it. A rebooted
-    node may have come up and joined it, so it is lost together with the member.
+    With that policy, the lost member keeps running services in its own partition. A node that was rebooted by fencing
+    may have come up and joined that partition, so it may be running services too.
 
     The members have no common clock here to evaluate date rules, so any configured `ignore` counts, whatever its rule
     says.

@@ -4,8 +4,8 @@
 - The set of voters (`core/quorum/last_man`).
 - The state of a rolling update (`core/update`).
 - The option `two-nodes-without-defence=refused`, which rejects a two-node cluster without split-brain protection
-  (`core/manager/safety`). The operator can set it to `accepted`, but a replacement that does not mention it leaves it
-  in place.
+  (`core/manager/safety`). The operator can set it to `accepted`. Loading a configuration that omits the option does not
+  remove it.
 - The status section and the quorum flag. They reflect what the cluster knows now, and a document that is loaded as a
   whole has at best an old copy.
 
@@ -138,8 +138,8 @@ def _remove_sets(cib: Cib, sets: list[etree._Element]) -> None:
 def _apply_internal_change(cib: Cib, operation: Operation) -> CibResult:
     """Apply a change that the cluster itself makes.
 
-    The settings change only one step at a time, whoever submits it. Nodes that the step renames or removes are also
-    renamed in, or removed from, the configuration.
+    A change of the cluster-wide settings is refused unless it directly follows the current settings. If it renames or
+    removes a node, the rest of the configuration is updated to match.
     """
     if not is_valid_update_step(cib, operation):
         # `said` is the localized message for the client
@@ -174,8 +174,8 @@ def is_valid_update_step(cib: Cib, operation: Operation) -> bool:
     try:
         proposed = update_marks.proposed_update_state(operation.xml)
     except msgspec.MsgspecError:
-        # A newer software version wrote it. Members with that version take no update step while this older member is
-        # present.
+        # A newer software version wrote it. That is safe to accept: newer members do not advance the update while an
+        # older member is present.
         return True
     current = update_marks.read_update_state(cib) if proposed is not None else None
     return proposed is None or current is None or proposed.serial == current.serial + 1

@@ -1,15 +1,14 @@
-"""One node's replica of the log: it synchronizes the state at the start of each view, and handles the engine's
-messages.
+"""Keeps this node's copy of the cluster state in step with the other members.
 
-The replica is part of the manager, the node's main cluster process. It does no I/O itself, and returns effects for a
-driver to execute. The engine is the membership and messaging process, and a view is one agreed membership that it
-reports. Each view has a number, the epoch, which a node *promises* by writing it to disk.
+The membership and messaging process (the "engine") reports each new membership (a "view") and delivers messages in an
+agreed order. This state machine handles those events. It does no I/O itself, but returns "effects": instructions such
+as a disk write or a timer, which the caller executes.
 
 Each view goes through these phases:
 - COLLECTING_HELLOS: every member sends a hello message that describes its state. One member is chosen as the *source*,
   whose state all adopt.
 - AWAITING_SNAPSHOT: this node waits for a snapshot from the source, if it needs one.
-- SAVING: the starting state and the promised epoch are written to disk.
+- SAVING: the starting state and the view's number (its "epoch") are written to disk.
 - SYNCED: this node holds the view's state.
 
 Only entries that are delivered after the last hello count. A member that waits for the snapshot keeps them in a bounded
@@ -61,12 +60,12 @@ HELLO_TIMER = "replication-hello"
 class ReplicationMachine(EntryLog):
     """The state machine of the replicated log.
 
-    The `handle_*` methods return the effects for the driver and the events for the manager's other parts, in order.
+    The `handle_*` methods return the effects for the driver and the events for other parts of the node's main cluster
+    process (the "manager"), in order.
     """
 
     def restore(self, *, dirty: bool, forked: str) -> None:
-        """Restore what the disk records besides the configuration, including the holders: the nodes that left the
-        cluster with services still running.
+        """Restore two flags from disk, and the list of nodes that left the cluster with services still running.
 
         `dirty` says that the configuration has changes that were never committed. `forked` names the fork, if any: a
         saved copy of a configuration whose changes the cluster did not adopt.
@@ -126,7 +125,7 @@ class ReplicationMachine(EntryLog):
         if name == FLOW_TIMER:
             self._send_queued()
         if name == ACK_TIMER:
-            # only if a journal write is still pending; otherwise later acknowledgements can wait for the disk as usual
+            # the disk is slow, so acknowledge receipt now instead of waiting for the journal write
             if self._disk_saver.disk.has_pending_journal_records:
                 self._acks.skip_disk_wait()
             self._acknowledge()
@@ -192,11 +191,10 @@ class ReplicationMachine(EntryLog):
             admits=self._admitted_boot_ids() if remote_names(self.state.cib) else (),
             least_rules=min_rules_version_for_remotes(self.state.cib),
             active=() if self.has_state else self.active_resources(),
-            promises=self.self_fence_promises,  # this node's encoded table of the nodes' self-fencing promises
-            # this node has been without quorum for so long that another partition may have had an arbiter's
-            # (tie-breaker's) vote
+            promises=self.self_fence_promises,  # how soon each node has promised to self-fence, encoded
+            # true after a long time without quorum: another partition may have won an external tie-breaker's vote
             may_be_overtaken=self.may_be_overtaken,
-            # for this long from the start of the view, no other partition can have had an arbiter's vote
+            # no other partition can have won that vote during the first `continuity_ms` of the view
             continuity_ms=self.continuity_ms,
             **self._hello_settings_fields(),
         )
@@ -365,8 +363,8 @@ class ReplicationMachine(EntryLog):
             self._start_view_from(self.state)
 
     def _normalize_status_marks(self, plan: SyncPlan) -> None:
-        """Convert the status marks that say on which nodes a resource has never been seen (module `unseen`) to a form
-        that all members interpret alike.
+        """Rewrite the "never seen running" marks in the status section so that members with different releases read
+        them alike (see the module `unseen`).
         """
         normalize_never_seen_marks(self.state.cib, plan.rules_version, self._hellos.values(), plan.needs_snapshot)
 

@@ -26,12 +26,11 @@ from .state import ReplicatedState
 def settings_step_refusal(state: ReplicatedState, step: AgreedSettings) -> LocalizedText:
     """Return why the state of the nodes forbids this step of a settings change, or "" if it is allowed.
 
-    `step` has the proposed settings. During a change, its field `previous_settings` has the previous settings, which
-    still count.
+    `step` has the proposed settings. A change takes two steps. Between them, the old settings are kept in
+    `previous_settings`, and both the old and the new settings apply.
 
-    A step that only records that an added node has joined for the first time is always allowed, because it changes
-    nothing for an absent node. The added node may get its vote at once. The previous settings then keep counting as
-    well, until every absent node is known to be stopped.
+    One kind of step is always allowed: giving an added node its vote when it first joins. This is safe even with absent
+    nodes, because the old settings keep applying until every absent node is known to be stopped.
     """
     current_settings = agreed_settings(state.cib)
     if current_settings is None or only_grants_votes(step):
@@ -64,7 +63,7 @@ def apply_with_membership(state: ReplicatedState, entry: entries.Entry, rules: A
     """
     if not isinstance(entry, entries.Change):
         return apply_entry(state, entry, rules)
-    # `can_commit_configuration` is true if this view may change the configuration
+    # `can_commit_configuration` is true if the current members may change the configuration
     if (
         rules.can_commit_configuration
         and entry.request not in state.request_outcomes
@@ -94,7 +93,7 @@ def sync_nodes_with_settings(state: ReplicatedState, agreed: AgreedSettings | No
     """Bring the nodes in the state in line with the agreed settings.
 
     Added nodes that have never joined count as cleanly shut down, and nodes that are no longer configured are
-    forgotten. This is called after the settings have changed, and at the start of a view.
+    forgotten. This is called after the settings have changed, and after each membership change.
     """
     if agreed is None:
         return

@@ -3,16 +3,16 @@ transition.
 
 With `notify=true`, every instance of a clone is notified after one of them has been started, stopped, promoted or
 demoted. The DC requests these notifications when the operation has finished. If the DC fails in between, or computes a
-new transition, the next transition knows nothing of them. So the replicated state keeps a *notice*: each instance's
-last operation, with the instances that have not been notified of it. Every replica derives this from the same requests
-and results.
+new transition, the next transition knows nothing of them. So the replicated state keeps a *notice*: a record of an
+instance's last operation and of the instances that have not been notified of it yet. Every member derives the notices
+from the same requests and results.
 
-An instance that starts while a notice is open is owed the notification too. Its start was planned while the others
-still had their former roles, so it would not know which promoted instance to replicate from.
+An instance that starts while a notice is open gets the notification too. Its start was planned before the roles
+changed, so it would otherwise not know which instance is now promoted.
 
-When two partitions have each promoted an instance and then merge, one instance is demoted. The other stays promoted
-without any operation, so no notification would mention it. The instances that replicated from the demoted one are
-therefore owed a promote notification about the one that stays promoted.
+A healed split brain also needs a notice. Suppose that two partitions have promoted A and B, and B is demoted when they
+merge. No operation runs on A, so B's replicas would never hear of A. They are therefore sent a promote notification
+about A.
 """
 
 from __future__ import annotations
@@ -40,8 +40,9 @@ OwedNotices = MutableMapping[CloneInstanceKey, OwedNotice]
 
 
 def on_action_requested(owed_notices: OwedNotices, request: ActionRequest) -> None:
-    """Record the request for an operation. If it starts an instance, that instance is owed a notification of each
-    promotion or demotion that its start request does not reflect.
+    """Add a starting instance to the recipients of open promote and demote notices.
+
+    A notice is skipped if the start request's `notify_promoted_uname` already shows the new role.
     """
     meta = request.meta
     if request.operation != "start" or meta.get("notify") != "true":
@@ -63,8 +64,10 @@ def on_action_requested(owed_notices: OwedNotices, request: ActionRequest) -> No
 def on_action_finished(
     owed_notices: OwedNotices, pending_requests: Iterable[ActionRequest], request: ActionRequest, result: ActionResult
 ) -> None:
-    """Record a finished operation. Either other instances must be notified of it, or it is itself a notification that
-    has been delivered.
+    """Update the notices after an operation has finished.
+
+    A successful start, stop, promote or demote opens a notice. A post-notification removes its recipient from the
+    matching notice.
 
     `pending_requests` has the other operations that are in flight.
     """
@@ -192,8 +195,8 @@ def _listed_instances(request: ActionRequest, state: str) -> set[CloneInstanceKe
 
 
 def _synthetic_promote(request: ActionRequest, instance: CloneInstanceKey) -> ActionRequest:
-    """Return the promote request that the transition of `request` would have had for an instance that is already
-    promoted.
+    """Make up a promote request for an instance that is already promoted, so that a notice can refer to it. The
+    notification variables are copied from `request`.
     """
     node, resource = instance
     names, nodes = (request.meta[f"notify_promoted_{field}"].split() for field in ("resource", "uname"))
@@ -207,11 +210,11 @@ def _synthetic_promote(request: ActionRequest, instance: CloneInstanceKey) -> Ac
 #
 # - Instances are lost with their node. The transition that fences the node notifies the others. If the DC fails before
 #   that, or replans, the next transition knows nothing of the lost instances.
-# - The node's manager crashes during a promotion or demotion, and the next manager's probe finds it completed.
-# - A node that counted as lost returns, and nobody knows which promoted instance its instances follow.
+# - The node's cluster process crashes during a promotion or demotion. A later probe finds the new role.
+# - A lost node returns. Its instances may still replicate from an instance that is no longer promoted.
 #
 # So the state keeps the live instances of each clone with `notify=true`, and the request that showed each to be alive.
-# A change that is discovered later is then owed to the other instances like a requested operation.
+# When such a change is discovered, it opens a notice just as a requested operation would.
 
 RC_RUNNING, RC_RUNNING_PROMOTED, RC_NOT_RUNNING = 0, 8, 7  # the OCF exit codes of a probe
 _STATE_OPERATIONS = NOTIFIED_OPERATIONS | {"monitor"}  # the operations whose result shows an instance's state
@@ -263,8 +266,10 @@ def update_live_instances(
 
 
 def _on_instance_found(live_instances: LiveInstances, owed_notices: OwedNotices, instance: CloneInstanceKey) -> None:
-    """Handle an unknown instance that a probe has found. It and the promoted instances may not have been notified of
-    each other.
+    """Open promote notices after a probe has found an unknown instance.
+
+    If the found instance is promoted, all instances are notified of that. The found instance is in turn notified of
+    every other promoted instance.
     """
     siblings = _siblings(live_instances, instance)
     instances = siblings | {instance: live_instances[instance]}
@@ -318,7 +323,7 @@ def _synthetic_request(
     record: LiveInstanceRecord,
     instances: dict[CloneInstanceKey, LiveInstanceRecord],
 ) -> ActionRequest:
-    """Return the request, with its notification variables, that would have existed if the operation had been requested.
+    """Make up a request, with notification variables, for a change that happened without one.
 
     `instances` has all instances of the resource as they were before the operation.
     """

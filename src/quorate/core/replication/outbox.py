@@ -21,7 +21,7 @@ QUEUED_ENTRIES_MAX = 20_000  # the most entries that are queued until this node 
 FLOW_TIMER = "replication-flow"
 FLOW_RETRY_NS = 20 * MILLISECOND  # the delay before more queued entries are given to the engine
 QUEUE_FULL_CAUSE = "too many entries wait"  # the cause of an entry's loss when the queue is full
-# The causes of a loss after which an immediate retry would be lost too.
+# If an entry was lost for one of these reasons, an immediate retry would fail too.
 NO_ROOM_CAUSES = frozenset({QUEUE_FULL_CAUSE, "left", "overflow"})
 
 
@@ -88,8 +88,8 @@ def _submitted_bytes(output: ManagerOutput) -> int:
     return 0
 
 
-# The log's messages as the engine carries them: in envelopes, split into parts if they are long, each with a token that
-# identifies the submission.
+# Each message is wrapped in an envelope that names its view, and is split into parts if it is long. Each submission to
+# the engine has a number (`token`), which the engine quotes when it reports the delivery or loss.
 # The code below splits and reassembles messages, and tracks which of this node's messages are in flight. It does not
 # interpret a message or handle its loss. A message has at most `MESSAGE_PARTS_MAX` parts, and only one message per
 # sender is reassembled at a time.

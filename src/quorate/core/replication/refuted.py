@@ -3,9 +3,9 @@
 The fence history keeps such a result with the reason `STILL_RUNNING_REASON`; a genuine success has no reason. All members, and the
 next DC, therefore know which device to distrust. The device is trusted again once it has really fenced the same node.
 
-A device that only revokes a node's disk access does not claim that the node is off at once. The node's watchdog notices
-the missing disks within about a minute and resets the node (`model/fencing/agents`). A node that still runs right after
-such a fencing does not refute it.
+Devices that only revoke a node's disk access are an exception, because they do not stop the node at once. The node's
+watchdog notices the missing disks within about a minute and resets the node (`model/fencing/agents`). A node that still
+runs right after such a fencing does not refute it.
 """
 
 from __future__ import annotations
@@ -41,8 +41,8 @@ def stops_node_immediately(cib: Cib, device: str) -> bool:
 
 
 def refute_fencing(state: ReplicatedState, node: str, boot_id: str) -> None:
-    """Mark the node's latest confirmed fencing as refuted, because the node is present in the boot that the device
-    declared dead.
+    """Mark the node's latest confirmed fencing as refuted, if the node is back with the same boot id and so was never
+    off.
 
     Manual confirmations, and devices that only revoke disk access, are never refuted.
     """
@@ -55,8 +55,7 @@ def refute_fencing(state: ReplicatedState, node: str, boot_id: str) -> None:
 
 
 def distrusted_devices_for(state: ReplicatedState, target: str) -> dict[str, str]:
-    """Return the devices whose success report is not enough for `target`, each with the node that it falsely reported
-    as off.
+    """Return the devices that cannot be trusted to fence `target`, in the format of `refuted_devices`.
 
     The result is empty if the target is online. An online target receives the report of its own fencing, and would
     refute a false one.

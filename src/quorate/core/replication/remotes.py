@@ -52,13 +52,14 @@ def record_connect(state: ReplicatedState, result: ActionResult, *, tracks_unsee
     status.set_attribute(state.cib, name, "shutdown", None)
     mark_connected(state.cib, name)
     if not is_same_boot:
+        # after a fresh boot, the cluster sees every action on the node, so it knows what was never started there
         set_followed_since_boot(state.cib, name, tracks_unseen)
 
 
 def reprobe_remotes_of(state: ReplicatedState, host: str) -> None:
     """Probe again the remote nodes to which `host` may be connected.
 
-    This is called when `host` joins with its own resource history from another view (membership).
+    This is called when `host` rejoins from another partition, where it may have started or stopped resources on them.
     """
     for name in sorted(remote_names(state.cib)):
         connection = status.find_history(state.cib, host, name)

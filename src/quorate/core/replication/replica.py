@@ -84,7 +84,7 @@ class Replica:
         # Returns the cluster-wide settings in this node's file, if they differ from the agreed ones.
         self.proposed_settings: Callable[[], AgreedSettings | None] = lambda: None
         self.file_settings: AgreedSettings | None = None  # The settings in this node's file at startup.
-        # The voting settings in the quorate.toml of each node that this one has met since it was started.
+        # The voting settings from the quorate.toml of each node seen since the local node started.
         self.voting_settings_by_node: VotingSettingsByNode = ()
         self.foreign_members: dict[str, Hello] = {}  # Members of this view whose state belongs to another cluster.
         # Members of this view whose release is too old for the configuration.
@@ -96,17 +96,17 @@ class Replica:
         self.active_resources: Callable[[], tuple[str, ...]] = lambda: ()
         # The encoded table of the nodes' promises to self-fence, for this node's hello.
         self.self_fence_promises = b""
-        # This node has been without quorum for so long that another partition may have had an arbiter's (tie-breaker's)
-        # vote. This field and the next are sent in the hello.
+        # True after a long time without quorum: another partition may have won an external tie-breaker's vote. This
+        # field and the next are sent in the hello.
         self.may_be_overtaken = False
-        # For this long from the start of the view, no other partition can have had an arbiter's vote.
+        # No other partition can have won that vote during the first `continuity_ms` of the view.
         self.continuity_ms = 0
         self._agreed_settings: AgreedSettings | None = None  # The cluster-wide settings that this node has applied.
         self.phase = Phase.NO_VIEW
         self.view: group.View | None = None
         self.epoch = 0
         self.may_commit_config = False
-        # This view is a minority that may write; its lineage begins with its first change.
+        # True if the members are a minority that may change the configuration but has not done so yet.
         self._is_lineage_due = False
         self.has_seen_all_nodes = False  # Since this node's cluster software was started.
         self.any_member_has_seen_all_nodes = False
@@ -239,9 +239,9 @@ class Replica:
         With a majority, the lineage begins at once, because a majority overlaps every other majority.
 
         A minority may write if every absent node is known to write no more (it was fenced, is presumed off, or has shut
-        down). Its lineage begins only with its first change. The reason is that the absent nodes may later form a
-        majority without these members, and change the configuration. When the two merge, a minority that changed
-        nothing must not win against that majority.
+        down). But its lineage begins only with its first change. Suppose that the absent nodes later form a majority on
+        their own and change the configuration. When the two partitions merge, a minority that changed nothing must not
+        win merely by having a newer lineage.
 
         Uncommitted changes in the starting state count as such a first change. A forced write remains a fork, and is
         reported as one, until the lineage begins.
@@ -276,7 +276,9 @@ class Replica:
         )
 
     def _maybe_pick_dc(self) -> None:
-        """Pick the DC once all members are in sync, or a majority that includes the previous DC, if there was one."""
+        """Pick the DC once enough members are in sync: either all of them, or a majority that includes the previous DC
+        (if there was one).
+        """
         if self.dc is not None or self.view is None or self._plan is None:
             return
         all_synced = len(self._synced) == len(self.view.members) - len(self._excluded_ids)

@@ -77,9 +77,7 @@ class DiskSaver:
         return key
 
     def forget(self) -> None:
-        """Note that the disk does not hold the cluster's configuration, so that the next view start writes a full
-        generation.
-        """
+        """Treat the configuration on disk as invalid, so that a full copy is written when the next view starts."""
         self._saved_digest = ""
 
     def save_starting_state(self, now: int, *, entries_follow: bool) -> int:
@@ -134,7 +132,7 @@ class DiskSaver:
         )
 
     def save_new_lineage(self, epoch: int, now: int) -> None:
-        """Write to disk that a new lineage begins, when there is no change whose journal record would say so."""
+        """Write a new lineage to disk. This is needed only if no configuration change carries it into the journal."""
         self._saved_position = self._state.position
         self._outputs.append(self._promise_effect(self._begin_write(now), epoch))
 
@@ -313,8 +311,8 @@ def fork_effects(local: ReplicatedState, winner: ReplicatedState, *, dirty: bool
     name = f"fork-{local.position.lineage}-{local.position.index}-{digest[:8]}"
     severity, code = ("info", "configuration-behind") if is_behind else ("warning", "configuration-lost")
     base = common_ancestor(local.lineages, winner.lineages)
-    # Losing only the one change that was in flight when the view ended does not count: no client was told that it had
-    # succeeded.
+    # One change may have been in flight when the view ended. No client was told that it had succeeded, so it does not
+    # count as a lost change.
     was_acknowledged = not dirty or bool(local.fork_name) or base is None or changes_since(local.lineages, base) > 1
     has_lost_changes = (
         not is_behind and was_acknowledged and _user_configuration(local.cib) != _user_configuration(winner.cib)

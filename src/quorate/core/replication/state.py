@@ -1,4 +1,4 @@
-"""The replicated state, which is identical on all synced members, and its encoding as a snapshot.
+"""The cluster state that every member keeps an identical copy of, and its encoding as a snapshot.
 
 This module makes no decisions. `apply.py` changes the state, and all other code only reads it.
 
@@ -43,7 +43,7 @@ class NodeRecord(msgspec.Struct, kw_only=True):
     id: int
     presence: Presence = Presence.UNSEEN
     boot_id: str = ""
-    incarnation: int = 0  # Identifies the run of the node's manager process.
+    incarnation: int = 0  # Changes each time the node's main cluster process restarts.
     feature_set: str = ""
     leaving: bool = False  # Its shutdown is committed, and the DC has allowed it to leave.
     failover_decision: str = msgspec.field(
@@ -71,9 +71,10 @@ _EntryWithReason = TypeVar("_EntryWithReason", entries.ActionResult, entries.Fen
 
 
 def entry_for_rules(rules_version: int, entry: _EntryWithReason) -> _EntryWithReason:
-    """Return the entry in the form that is stored when all members support the log rules up to `rules_version`.
+    """Return the entry without the fields that the oldest member's release does not know.
 
-    Fields that an older member would drop are removed, because the replicas would otherwise differ.
+    That member would drop them, and the copies of the state would then differ. `rules_version` is the newest version of
+    the replication protocol that all members support.
     """
     # `said` is the localized form of the entry's reason
     return entry if rules_version >= entries.LOCALIZED_REASONS else msgspec.structs.replace(entry, said=msgspec.UNSET)
@@ -136,12 +137,12 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
     request_outcomes: OrderedDict[str, tuple[int, str]] = msgspec.field(name="fates", default_factory=OrderedDict)
     fork_name: str = msgspec.field(
         default="", name="forked"
-    )  # The name of the fork that an operator's forced write created; "" if there is none.
-    # Clone instances whose last operation other instances have not been notified of yet.
+    )  # Set if an operator forced a change without quorum, so that the configuration may have diverged; otherwise "".
+    # Clone notifications that are not delivered yet, keyed by the instance that they are about.
     owed_notices: dict[CloneInstanceKey, OwedNotice] = msgspec.field(name="owed", default_factory=dict)
-    # Clone instances whose loss other instances would have to be notified of.
+    # The running instances of clones with `notify=true`. If one is lost, the others must be notified.
     live_instances: dict[CloneInstanceKey, LiveInstanceRecord] = msgspec.field(name="lives", default_factory=dict)
-    # The history of the configuration: how far it got in each lineage (a period in which one membership could write).
+    # The last change of each lineage. A lineage is like a Raft term: a period in which one membership could write.
     lineages: Lineages = ()
 
     @property

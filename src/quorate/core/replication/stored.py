@@ -27,7 +27,7 @@ class ReplayResult(msgspec.Struct, frozen=True, kw_only=True):
     """The configuration after the journal was applied to the last generation."""
 
     cib: Cib
-    # The history of the configuration: how far it got in each lineage (a period in which one membership could write).
+    # The last change of each lineage. A lineage is like a Raft term: a period in which one membership could write.
     lineages: Lineages = ()
     # The position of the last change that could be applied; None if there was none.
     last_position: Position | None = None

@@ -67,17 +67,16 @@ def set_followed_since_boot(cib: Cib, node: str, followed: bool) -> None:
 def normalize_never_seen_marks(
     cib: Cib, rules_version: int, hellos: Collection[Hello], recipients: Collection[str]
 ) -> None:
-    """Convert the never-seen marks to a form that all members interpret alike. This is called when a view (membership)
-    begins, before the state is sent.
+    """Rewrite the never-seen marks so that members with different releases read them alike.
 
-    `hellos` are the members' first messages in the view. `rules_version` is the version of the log's rules that all
-    members support. `recipients` are the members that will receive the state.
+    This is called after a membership change, before the state is sent to the members that lack it.
 
-    Older software does not convert the marks. If a member with such software keeps its own state, no member converts
-    them, because the members would then disagree about what is running.
+    `hellos` are the messages in which the members describe themselves. `rules_version` is the version of the log's
+    rules that all members support. `recipients` are the members that will receive the state.
 
-    Converting a mark means renaming its attribute to the normal or the suspended name (`resume_marks`,
-    `suspend_marks`). Members with version 7 of the rules obey the marks, but know only one of the two names.
+    The marks are suspended or resumed by renaming their attribute (`suspend_marks`, `resume_marks`). Older releases
+    never rename them. So the marks are only renamed if every older member is about to receive the state; otherwise the
+    members' copies would differ.
     """
     # `COUNTED_QUESTIONS` is the version of the rules that counts repeated probes
     older_members = {hello.node: hello.rules for hello in hellos if hello.rules < COUNTED_QUESTIONS}
@@ -91,7 +90,7 @@ def normalize_never_seen_marks(
 def unfollow_all_nodes(cib: Cib) -> None:
     """Mark all nodes as not followed, before a member of an older release receives the state.
 
-    That member would keep the unknown attribute without acting on it, so its state would diverge.
+    The older member would ignore the attribute and set no marks, so its state would diverge from the others'.
     """
     for name in status.node_names(cib):
         set_followed_since_boot(cib, name, False)
@@ -100,14 +99,15 @@ def unfollow_all_nodes(cib: Cib) -> None:
 def suspend_marks(cib: Cib) -> None:
     """Rename the marks so that only the scheduler obeys them, for as long as some members do not support them.
 
-    This still keeps the scheduler from stopping a running service because of a never-seen resource.
+    The scheduler thus still knows that the resource never ran on the marked node, and does not stop it on the node
+    where it really runs.
     """
     _rename_marks(cib, NEVER_SEEN_ATTRIBUTE, NEVER_SEEN_SUSPENDED_ATTRIBUTE)
 
 
 def resume_marks(cib: Cib) -> None:
-    """Restore the marks once all members support them again. Anything else that was recorded in the meantime takes
-    precedence.
+    """Restore the marks once all members support them again. Results that were recorded in the meantime take precedence
+    over the marks.
     """
     _rename_marks(cib, NEVER_SEEN_SUSPENDED_ATTRIBUTE, NEVER_SEEN_ATTRIBUTE)
 
@@ -177,8 +177,9 @@ def never_seen_marks_for(cib: Cib, entry: ActionRequest | ActionResult, *, count
 def _probe_count_marks(history: Element, entry: ActionRequest | ActionResult) -> StatusMarks:
     """Return the marks that count repeated probes.
 
-    `RETRY_COUNT_ATTRIBUTE` counts all probes, including this one, whatever their reason. `RETRIED_AT_ATTRIBUTE` is the time
-    of the last probe that was planned as such a repeat (`REPEATED_PROBE_META`).
+    After a failed stop, the scheduler probes the resource repeatedly. `RETRY_COUNT_ATTRIBUTE` counts all probes since
+    then, whatever their reason. `RETRIED_AT_ATTRIBUTE` is the time of the last probe that was planned as such a repeat
+    (`REPEATED_PROBE_META`).
     """
     counted_record = next((record for record in history if RETRY_COUNT_ATTRIBUTE in record.attrib), None)
     count, planned_at = (
@@ -238,10 +239,9 @@ def _is_definite_result(result: ActionResult) -> bool:
 
 
 def forget_served_elsewhere(cib: Cib, node: str) -> None:
-    """Drop a leaving node's history of never-seen resources that were running on another node ("served elsewhere").
+    """When `node` leaves, drop its history of resources that were never seen on it and were running on another node.
 
-    The history may show that this node was asked to stop such a resource, but that is no reason to think that it runs
-    here.
+    That history may contain a failed stop, which would wrongly suggest that the resource still runs on `node`.
     """
     state = status.find_node_state(cib, node)
     for history in state.findall("lrm/lrm_resources/lrm_resource") if state is not None else ():

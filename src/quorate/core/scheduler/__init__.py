@@ -53,7 +53,8 @@ def schedule(
     """Return the transition from the CIB's status to the state that its configuration asks for. The CIB is not
     modified.
 
-    With `record_causes`, the cause of each score change is recorded in the working set's ledger.
+    With `record_causes`, the cause of each score change is recorded in `WorkingSet.score_ledger`, so that a placement
+    can be explained.
     """
     from .actions.in_flight import lasting_starts_and_promotions
     from .graph.futility import futile_placements
@@ -61,7 +62,7 @@ def schedule(
     from .placement.doubts import tightened_holds
 
     def plan_with_holds(bans: CloneBans, in_flight_keys: frozenset[OperationKey] = frozenset()) -> Schedule:
-        """Plan repeatedly until no service is started or promoted while another node may still be running it.
+        """Plan repeatedly, until the plan starts or promotes no service that may still be active on another node.
 
         Each such conflict adds a "hold" for the next pass, which keeps the service where it is or keeps it stopped
         (`placement/doubts`).
@@ -98,7 +99,8 @@ def schedule(
         bans = (*bans, *new_bans)
         result = plan_with_holds(bans)
     assert result.working_set is not None
-    # the in-flight starts and promotions that the transition leaves in place
+    # If the plan keeps some starts or promotions that are still in flight, plan once more and treat them as not done
+    # yet. Actions that depend on them then wait for their results.
     if in_flight := lasting_starts_and_promotions(result.working_set):
         result = plan_with_holds(bans, in_flight)
     return result

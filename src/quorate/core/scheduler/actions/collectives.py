@@ -54,8 +54,9 @@ _TASK_BY_COMPLETION = {completion: task for task, completion in COMPLETION_PSEUD
 
 
 def _member_task(action: Action) -> str:
-    """Return the members' task that a collective's action stands for. A notification stands for the task that it
-    announces.
+    """Return the members' task that a collective's action stands for.
+
+    For example, "running" and a notification about a start both give "start".
     """
     task = _announced_task(action)
     return _TASK_BY_COMPLETION.get(task, task)
@@ -314,8 +315,9 @@ def update_interleaved(
 
 
 def _instance_action(action: Action, instance: Resource, node: Node | None, is_first: bool) -> Action | None:
-    """Return an instance's share of a collective's action. In a bundle, it is the action of the container or of the
-    resource inside.
+    """Return the instance's own action that corresponds to an action of its clone or bundle.
+
+    In a bundle, that is the action of the container or of the resource inside.
     """
     task = _member_task(action)
     rsc = instance

@@ -49,8 +49,8 @@ def schedule_fencing_and_shutdowns(ws: WorkingSet) -> None:
                     order_actions(fencings[-1], fencing, ORDERED)
                 fencings.append(fencing)
         elif (
-            # A node may not leave if it has failed to stop a service whose state there is unknown, because the agent
-            # has only failed on that node since boot.
+            # The shutdown is held back if a service's agent has failed every call on this node since boot, including a
+            # stop. Nobody knows whether that service runs here.
             node.shutdown
             and not node.is_remote_or_guest
             and node.online
@@ -84,7 +84,7 @@ def schedule_fencing_and_shutdowns(ws: WorkingSet) -> None:
 def _has_managed_resource(ws: WorkingSet, rsc: Resource) -> bool:
     """Return whether anything in `rsc` is managed.
 
-    A resource also counts as managed if it is blocked because its node went offline while running it.
+    A resource that was left running on an offline node is blocked, but still counts as managed here.
     """
     is_blocked_on_offline_node = rsc.blocked and departed_node_running(ws, rsc) is not None
     return rsc.managed or is_blocked_on_offline_node or any(_has_managed_resource(ws, child) for child in rsc.children)
@@ -234,10 +234,8 @@ def _fence_guest(ws: WorkingSet, node: Node) -> None:
 # run". The executor checks again just before the start, using its own observations (`core/executor/activity`).
 #
 # An exempt action keeps its other orderings, including those after resources that were on the lost node.
-#
-# The table gives the role that the resource must already have, by task.
 
-# The role that the resource must already have, by task.
+# To be exempt, a start or promotion must only restore a role that the resource already has on that node.
 _MINIMUM_CURRENT_ROLE = {"start": Role.STARTED, "promote": Role.PROMOTED}
 
 

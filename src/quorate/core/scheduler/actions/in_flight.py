@@ -3,12 +3,12 @@
 If the new graph has an action for an in-flight operation, the action *adopts* that operation: the controller waits for
 its result instead of requesting it again.
 
-In the first scheduler pass, an in-flight start or promotion counts as done. If the new transition leaves its resource
-in place, the operation is *lasting*. A second pass then *reverts* it, which means treating it as not done yet, so that
-later actions wait for it.
+Suppose that a database is still starting when the scheduler runs again. The first pass counts the start as done. If the
+database stays where it is, the start is called *lasting*. A second pass then *reverts* it: the database counts as not
+started yet, so that its dependents wait for the start. Promotions are handled in the same way.
 
-An in-flight operation of an unmanaged resource is *awaited*: of that resource's actions, only this one stays in the
-graph.
+If a resource became unmanaged while an operation was in flight, the graph keeps that one action (it is *awaited*) and
+has no others for the resource.
 """
 
 from __future__ import annotations
@@ -49,8 +49,9 @@ def _stays_in_place(rsc: Resource, node: Node, task: str) -> bool:
 
 
 def revert_in_flight(ws: WorkingSet) -> None:
-    """After placement, reset each resource with a lasting start or promotion to its earlier role, and require in-flight
-    demotions.
+    """Treat the lasting starts and promotions as not done yet, by resetting each resource to its earlier role.
+
+    This runs after placement. It also makes each in-flight demotion a required action.
     """
     lasting_keys: frozenset[OperationKey] = ws.stage_cache.get("lasting", frozenset())
     for pending in pending_operations(ws):
@@ -71,8 +72,8 @@ def revert_in_flight(ws: WorkingSet) -> None:
 def _mark_awaited(ws: WorkingSet, rsc: Resource, task: str) -> None:
     """Record that the transition waits for a task to complete.
 
-    Its completion is also an event of each collective that contains the resource, and the sibling instances are
-    notified.
+    The matching pseudo-actions of the enclosing groups, clones and bundles are awaited too, and so are the
+    notifications of the other instances.
     """
     awaited: set[tuple[str, str]] = ws.stage_cache.setdefault("awaited", set())
     ancestor: Resource | None = rsc
@@ -88,7 +89,7 @@ def is_unmanaged_action_in_flight(ws: WorkingSet, rsc: Resource, task: str) -> b
 
 
 def _remove_from_node(rsc: Resource, node: Node) -> None:
-    """Record that the resource is not running on the node, nor is any parent that has no other member there."""
+    """Record that the resource is not running on the node. Do the same for each parent that has no other member there."""
     rsc.running_on.remove(node)
     node.running_resources.remove(rsc)
     ancestor = rsc.parent
@@ -137,7 +138,7 @@ def _matching_action(pending: PendingOperation) -> Action | None:
     """Return the transition's action that corresponds to an in-flight operation, if there is one."""
     rsc, task = pending.rsc, pending.op.task
     if task in UNDOING_TASKS and not pending.is_reverted:
-        return None  # If such an action exists, it is a new one that follows some other action.
+        return None  # It counts as done. Any such action in the graph is a second one, as in a restart.
     for action in find_actions(rsc, op_key(rsc.id, task), pending.node):
         if action.flags & (OPTIONAL | PSEUDO) or not action.flags & RUNNABLE:
             continue

@@ -58,7 +58,7 @@ def _check_resource(
     entries: list[Operation],
 ) -> None:
     if rsc.removed:
-        # a removed resource is "sought" if it may still run there and must be probed first
+        # keep the history of a removed resource that may still run there and must be probed first
         if (rsc.top.kind is not ResourceVariant.CLONE or rsc.top.unique) and not needs_removed_resource_probe(
             ws, rsc, node
         ):
@@ -72,7 +72,8 @@ def _check_resource(
     operations = sorted_by_time(entries)
     start, stop = last_start_and_stop_positions(op.xml for op in operations)
     expired_ids = {id(op) for op in ws.stage_cache.get("expired_recurring_ops", ())}
-    # Operations that an earlier entry shows as working, and that need not be repeated.
+    # A recurring operation whose failure has expired is scheduled again, unless it is in this set because an earlier
+    # history entry shows it working.
     healthy_operations: set[tuple[str, int]] = set()
     for position, op in enumerate(operations):
         if start < stop:

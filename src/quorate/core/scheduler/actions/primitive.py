@@ -104,7 +104,7 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
         rsc.stop_unexpected = False
     need_stop |= in_flight.is_in_flight(ws, rsc, "stop")
     if rsc.start_pending:
-        # This refers only to the assigned node. A start that is in flight on another node is not waited for.
+        # Keep the pending start in the graph. A pending start on any node but the assigned one is not waited for.
         start_action(ws, rsc, rsc.assigned_node, True).flags |= ALWAYS_IN_GRAPH
     if is_moving:
         pass
@@ -114,7 +114,7 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
         elif rsc.next_role is Role.PROMOTED:
             need_promote = True
     elif rsc.blocked:
-        # no stop if the resource is blocked because its node left the cluster while running it
+        # a resource that was left running on a departed node cannot be stopped there
         need_stop = departed_node_running(ws, rsc) is None
     elif rsc.role > Role.STARTED and current_node is not None and rsc.assigned_node is not None:
         if not start_action(ws, rsc, rsc.assigned_node, True).optional:

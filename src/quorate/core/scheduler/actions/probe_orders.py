@@ -37,7 +37,7 @@ def order_probes(ws: WorkingSet) -> None:
 
 
 def _order_refresh_probes(ws: WorkingSet, refreshed_histories: set[tuple[int, str]]) -> None:
-    """Order the probe of a refreshed resource before the stops of its dependents, whether the probe has begun or not.
+    """Order the probe of a refreshed resource before the stops of its dependents, even if the probe has already begun.
 
     A refresh clears the history, so the resource's state is unknown although it may be running. `refreshed_histories` holds (node
     index, history name) pairs.
@@ -125,8 +125,8 @@ def _order_before_stops(ws: WorkingSet, probe_action: Action, stops: list[Action
 def _demotions_before(stop: Action) -> list[Action]:
     """Return the demotions that precede a stop on the same node.
 
-    Unless they wait for the probe too, the instance is demoted at once and promoted again when the probe finds nothing
-    wrong.
+    They must wait for the probe too. Otherwise the instance would be demoted at once, only to be promoted again when
+    the probe finds nothing wrong.
     """
     if stop.rsc is None or stop.task != "stop" or not stop.rsc.top.promotable:
         return []
@@ -209,8 +209,9 @@ def _order_probes_like_stops(ws: WorkingSet) -> None:
 
 
 def _can_precede(probe_action: Action, then: Action) -> bool:
-    """Return whether a probe may be ordered before `then`. It must follow its node's unfencing, and only precedes its
-    own node's shutdown.
+    """Return whether a probe may be ordered before `then`.
+
+    It may not precede the unfencing of its own node, nor the shutdown of another node.
     """
     is_same_node = probe_action.node is then.node
     if then.task == "stonith":
@@ -245,8 +246,8 @@ def _promote_actions(ws: WorkingSet, rsc: Resource) -> list[Action]:
     """Return the promote actions of the resource and its parents. A probe may find the resource promoted already, which
     makes them unnecessary.
 
-    Pacemaker orders probes only before the restarts that a start implies, not a promotion. There, a refresh of a
-    promoted database restarts its clients. To match that, the list is empty for a CIB from Pacemaker.
+    Pacemaker does not do this for promotions, so under Pacemaker a refresh of a promoted database restarts its clients.
+    To match that, the list is empty for a CIB from Pacemaker.
     """
     if not rsc.top.promotable or not is_quorate_cib(ws):
         return []

@@ -103,7 +103,7 @@ def _should_probe(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
             return False
     if rsc.container is not None and not rsc.is_remote_connection and not rsc.is_bundled:
         return False
-    # A bundle's own node is only probed for the bundle's resource, whatever else a rule may allow there.
+    # An `exclusive` node is a bundle's guest node. By default, only the bundle's own resource is probed there.
     discovery = rsc.discovery.get(node.index, Discovery.NEVER if node.exclusive else Discovery.ALWAYS)
     if rsc.exclusive_discovery or rsc.top.exclusive_discovery:
         if node.index not in rsc.allowed_node_scores or discovery is not Discovery.EXCLUSIVE:
@@ -170,11 +170,11 @@ def probe_primitive(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
                         ORDERED | UNRUNNABLE_FIRST_BLOCKS,
                     )
     add_ordering(ws, rsc, None, action, top, op_key(top.id, "start"), None, flags)
-    # A promotion normally follows the probe by way of the start. If nothing needs starting, it needs its own ordering.
+    # The usual chain is probe, start, promote. If no start is needed, the promotion must wait for the probe directly.
     if top.promotable and is_quorate_cib(ws):
         promote_flags = ORDERED if action.runnable else ORDERED | UNRUNNABLE_FIRST_BLOCKS
         add_ordering(ws, rsc, None, action, top, op_key(top.id, "promote"), None, promote_flags)
-    # If a parameter change requires a reload, that action has already been created.
+    # A reload for changed parameters must wait for the probe too. If there is one, it exists by now.
     if "reload-agent" in top.actions_by_task:
         add_ordering(ws, rsc, None, action, top, op_key(top.id, "reload-agent"), None, ORDERED)
     return True
@@ -213,7 +213,7 @@ def probe_bundle(ws: WorkingSet, bundle: Resource, node: Node) -> bool:
             remote_probe = find_action(replica.remote, op_key(replica.remote.id, "monitor"), None, node)
             if (
                 remote_probe is not None and not bundle_info.has_quorate_daemon
-            ):  # With quorate's daemon the probe makes no connection, and stops may have to wait for it.
+            ):  # Only Pacemaker's daemon needs the container started first. The probe for quorate's daemon opens no connection.
                 add_ordering(
                     ws,
                     replica.container,

@@ -70,7 +70,7 @@ def _recurring_operations(ws: WorkingSet, rsc: Resource) -> list[_RecurringOpera
 
 def create_recurring_actions(ws: WorkingSet, rsc: Resource) -> None:
     if rsc.blocked or rsc.maintenance or not rsc.configured_operations and rsc.role <= rsc.next_role:
-        return  # A resource that loses its role while it moves gets a new start, even if it has no operations.
+        return  # A resource whose role drops goes on even without operations, because it needs the start below.
     start: Action | None = None
     node = rsc.assigned_node
     if node is not None and not node.maintenance and (rsc.next_role is not Role.STOPPED or not rsc.managed):

@@ -31,7 +31,7 @@ class RemoteConnectionState(enum.Enum):
     """The state of a remote node's connection in this transition."""
 
     ALIVE = 0
-    RECOVERING = 1  # Its host is lost or it is migrating: actions wait until it is up again.
+    RECOVERING = 1  # The connection is migrating or has lost its host. Actions wait until it is up again.
     UNKNOWN = 2
     FAILED = 3
     STOPPED = 4
@@ -68,7 +68,8 @@ def connection_state(node: Node) -> RemoteConnectionState:
 
 
 def _order_start_then_action(ws: WorkingSet, first: Resource, then: Action, extra_flags: int) -> None:
-    # An unmanaged connection that is up has no start to wait for, even if this partition may start nothing.
+    # An unmanaged connection that is already up needs no start. So an unrunnable start (for example, without quorum)
+    # must not block the action.
     stays_up = not first.managed and first.assigned_node in first.running_on and is_quorate_cib(ws)
     add_ordering(
         ws,

@@ -1,11 +1,14 @@
-"""Schedules actions for "unseen" resources. A resource is unseen on a node if its agent has only failed there since the
-node booted (`facts/unseen`).
+"""Schedules actions for resources whose state on a node is unknown, because their agent has failed every call there
+since the node booted.
+
+For example, the agent may need a daemon that comes up later than the cluster. Such a resource is called "unseen" on
+that node (`facts/unseen`).
 
 Nobody knows whether such a resource is running on that node, so it is stopped there once. If the stop fails too, it is
 probed again periodically, because whatever the agent depends on may have come up since.
 
 These actions are not ordered with any others, and instances elsewhere are not notified of them. They carry the meta
-attribute `RESOLVES_NEVER_SEEN_META`, so that whatever they unblock is scheduled when they have completed.
+attribute `RESOLVES_NEVER_SEEN_META`, which makes the scheduler run again when they have completed.
 """
 
 from __future__ import annotations
@@ -49,7 +52,8 @@ def _can_act(node: Node) -> bool:
 def _last_probe_time(unseen: UnseenResource) -> int:
     """Return when the agent was last run, by the DC's clock.
 
-    The node's clock may be wrong, especially after a boot, so it is used only until the first repeated probe.
+    Until the first repeated probe, only the node's own timestamp is available. That clock may be wrong, especially
+    after a boot.
     """
     dc_time = max((parse_score_integer(op.xml.get(RETRIED_AT_ATTRIBUTE) or "0") for op in unseen.operations), default=0)
     return dc_time or unseen.operations[-1].last_change or 0

@@ -47,7 +47,7 @@ from .collectives import action_flags, can_interleave, update_interleaved
 
 FIRST_CHANGED, THEN_CHANGED = 1, 2  # Change bits: which of a relation's two actions had its flags changed.
 _MANY_RELATIONS = 40  # An action with more incoming relations is not fully rechecked on every change.
-_DEPTH_MAX = 24  # How deeply member changes are followed at once; deeper ones are queued.
+_DEPTH_MAX = 24  # The recursion limit of `propagate_member_change`. Deeper changes are queued.
 
 
 def completion_key(key: str, rsc: Resource) -> str:
@@ -451,8 +451,8 @@ class RelationUpdater:
 def _clear_flag(action: Action, flag: int, cause: Action) -> None:
     """Clear `flag` on `action` because of `cause`.
 
-    The first cause from another resource becomes the reason shown in the summary. Only the loss of a migration
-    overwrites an earlier reason.
+    The first cause from another resource becomes the reason shown in the summary. Only clearing `MIGRATABLE` overwrites
+    an earlier reason.
     """
     if not action.flags & flag:
         return

@@ -218,7 +218,7 @@ def _colocate_sets(
 
 
 def this_with_colocations(rsc: Resource) -> list[Colocation]:
-    """Return the colocations in which `rsc` is the dependent, including those of its collectives, most important first."""
+    """Return the colocations in which `rsc` is the dependent, including those of its parents, most important first."""
     if rsc.this_with_cache is None or _changes_with_roles(rsc):
         colocations: list[Colocation] = []
         _gather_this_with(rsc, rsc, colocations)
@@ -227,7 +227,7 @@ def this_with_colocations(rsc: Resource) -> list[Colocation]:
 
 
 def with_this_colocations(rsc: Resource) -> list[Colocation]:
-    """Return the colocations in which `rsc` is the primary, including those of its collectives, most important first."""
+    """Return the colocations in which `rsc` is the primary, including those of its parents, most important first."""
     if rsc.with_this_cache is None or _changes_with_roles(rsc):
         colocations: list[Colocation] = []
         _gather_with_this(rsc, rsc, colocations)

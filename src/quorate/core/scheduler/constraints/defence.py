@@ -27,7 +27,7 @@ _MANDATORY_ORDER_FLAGS = FIRST_IMPLIES_THEN | UNRUNNABLE_FIRST_BLOCKS
 
 
 def mark_refused_resources(ws: WorkingSet) -> None:
-    """Fill `ws.refused`. The constraints must have been unpacked."""
+    """Fill `ws.refused_resource_indexes`. The constraints must have been unpacked."""
     if ws.lacks_split_brain_protection:
         protected_indexes = _lock_protected_indexes(ws)
         ws.refused_resource_indexes = {
@@ -71,5 +71,5 @@ def _lock_protected_indexes(ws: WorkingSet) -> set[int]:
         if group is not None and group.kind is ResourceVariant.GROUP and is_ordered(group) and is_colocated(group):
             stack += dependents.get(
                 group.index, ()
-            )  # The group is only started once this member runs, and it runs on the same node.
+            )  # A resource that depends on the whole group also depends on this member, so it is protected too.
     return protected_indexes

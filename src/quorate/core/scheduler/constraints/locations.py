@@ -58,8 +58,10 @@ def unpack_location(ws: WorkingSet, element: etree._Element) -> None:
 
 
 def unpack_update_preferences(ws: WorkingSet) -> None:
-    """During a rolling update, add a location preference for an already patched node to each service that is to be
-    tested there.
+    """Add the temporary location preferences of a rolling update.
+
+    The update tests a freshly patched node by moving some services to it. Each of those services gets a preference for
+    that node.
     """
     for name, node in update_marks.preferred_nodes(ws.cib):
         rsc = find_resource(ws, name)

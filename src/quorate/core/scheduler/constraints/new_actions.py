@@ -66,11 +66,12 @@ def action_requires(rsc: Resource, task: str) -> Requires:
 
 
 def relaxed_start_requirement(ws: WorkingSet, rsc: Resource, task: str) -> str:
-    """Return "quorum" or "nothing" if the resource's `requires` meta attribute relaxes what this action needs to that
-    value. Return "" if the partition needs its usual permission to start resources.
+    """Return "quorum" or "nothing" if the resource's `requires` meta attribute has that value and applies to this
+    action. Otherwise return "".
 
-    The connection to a remote node always needs the usual permission, because its former host may still be starting
-    services there.
+    Normally a partition starts resources only when it has quorum and the lost nodes are known to be stopped. These two
+    values waive part or all of that. They never apply to the connection to a remote node, because the node that held
+    the connection before may still be starting services through it.
     """
     configured_requirement = (
         rsc.meta.get("requires", "").lower() if task in ("start", "promote", "migrate_from") else ""
@@ -88,7 +89,7 @@ def _update_runnable(ws: WorkingSet, action: Action, rsc: Resource) -> None:
     """Set the action's runnable flag according to the state of its node and the cluster."""
     if action.flags & PSEUDO:
         return
-    # `refused`: exclusive resources in a cluster without split-brain protection (see `defence`)
+    # a two-node cluster without split-brain protection starts nothing that must run only once (see `defence`)
     if rsc.index in ws.refused_resource_indexes and _is_exclusive_activation(action, rsc):
         action.flags &= ~RUNNABLE
         action.reason = "two-nodes-without-defence=refused"

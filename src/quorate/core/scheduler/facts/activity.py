@@ -2,9 +2,9 @@
 be stopped or fenced.
 
 `status.py` puts three sets of node indexes into `ws.stage_cache`:
-- "holding" nodes left the cluster while resources were running there.
-- "awaited" nodes are holding nodes that may be about to return.
-- "joining" nodes are rejoining the cluster right now.
+- "holding": nodes that left the cluster while resources were running there.
+- "awaited": those of the holding nodes that may be about to return, so that failover is postponed.
+- "joining": nodes that are rejoining the cluster right now.
 
 Actions cannot be created yet at this stage. The required ones are queued in `ws.early_actions`, as (task, resource,
 node, detail).
@@ -56,7 +56,7 @@ def apply_history(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail) ->
         elif ws.fencing_enabled:
             connection = node.remote_resource
             if node.is_remote and connection is not None and not connection.failed:
-                # The fencing is revoked if the remote connection can be re-established on another node.
+                # This flag lets the fencing be dropped if another node can re-establish the connection.
                 node.lacks_status_entry = True
                 reason = say("reasons.active-revocable", resource=rsc.id)
             fence_node(ws, node, reason)
@@ -80,7 +80,7 @@ def apply_history(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail) ->
         elif on_fail is not OnFail.IGNORE:
             rsc.mark_failed()
     elif ":" in rsc.history_id and not rsc.unique and rsc.parent is not None:
-        rsc.history_id = rsc.id  # An older version numbered the anonymous instances.
+        rsc.history_id = rsc.id  # Old histories have instance numbers even for anonymous clones.
     elif (rsc.index, node.index) in ws.stage_cache.get("stops_asked", ()):
         # It is not running here, so the stop is only needed before a start.
         for position, entry in enumerate(ws.early_actions):
@@ -97,7 +97,10 @@ def _block_on_departed_node(ws: WorkingSet, rsc: Resource, node: Node) -> None:
 
 
 def departed_node_running(ws: WorkingSet, rsc: Resource) -> Node | None:
-    """Return the node that left the cluster while running this resource, or that was lost and may return with it."""
+    """Return the offline node on which this resource is assumed to keep running, or None.
+
+    Such a node either left the cluster without stopping the resource, or was lost and may be about to return.
+    """
     return next((node for node in rsc.running_on if node.index in ws.stage_cache.get("holding", ())), None)
 
 

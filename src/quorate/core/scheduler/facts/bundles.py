@@ -135,7 +135,6 @@ def _add_replicas(ws: WorkingSet, bundle: Resource, info: BundleInfo, address: s
     for replica in info.replicas:
         if replica.remote is not None:
             replica.remote.container = replica.container
-            # a container's "fillers" are the resources that run inside it
             if replica.remote not in replica.container.contained_resources:
                 replica.container.contained_resources.append(replica.remote)
 
@@ -259,7 +258,7 @@ def _create_connection(ws: WorkingSet, bundle: Resource, info: BundleInfo, repli
     if node is None:
         node = add_node(ws, name, name, NodeKind.REMOTE)
     node.exclusive = True
-    for rsc in ws.all_resources:  # The bundle's own parts are kept off the node by the bundle's allowed nodes.
+    for rsc in ws.all_resources:  # Ban every resource outside this bundle from the new guest node.
         if node.index in rsc.allowed_node_scores and rsc.top_with_bundle is not bundle:
             rsc.allowed_node_scores[node.index] = -1_000_000
             rsc.discovery[node.index] = Discovery.NEVER

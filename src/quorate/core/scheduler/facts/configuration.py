@@ -91,6 +91,7 @@ def _unpack_resources(ws: WorkingSet, resources: etree._Element) -> None:
         ws.templates.setdefault(name, [])
     ws.stage_cache["templates"] = templates
     guest_connections: list[etree._Element] = []
+    # `unpack_resource` appends the connections that `remote-node` meta attributes imply
     ws.stage_cache["implied"] = guest_connections
     for element in resources:
         if element.tag not in KIND_OF_TAG:
@@ -120,7 +121,7 @@ def _add_bundle_parts(ws: WorkingSet, bundle: Resource) -> None:
     """Create the resources that a bundle implies, or drop the bundle if it is invalid."""
     if not unpack_bundle(ws, bundle, bundle.xml):
         discard_resource(ws, bundle)
-    elif ws.symmetric:  # The bundle's own nodes are only known now.
+    elif ws.symmetric:  # Recompute the allowed nodes, now that the bundle's guest nodes exist.
         bundle.allowed_node_scores = {node.index: node.base_score for node in ws.nodes if not node.exclusive}
         bundle.discovery.clear()
 
@@ -132,7 +133,7 @@ def _link_container(ws: WorkingSet, rsc: Resource) -> None:
         container = ws.resource_by_id.get(name)
         if container is not None and container is not rsc:
             rsc.container = container
-            container.contained_resources.append(rsc)  # a container's "fillers" are the resources that run inside it
+            container.contained_resources.append(rsc)
 
 
 def _add_guest_connection(ws: WorkingSet, connection: etree._Element) -> None:

@@ -81,7 +81,7 @@ def fail_count(
 ) -> FailCount:
     """Return how often `rsc` failed on `node`, and when it last did."""
     counts, times = fail_count_cache(ws).for_node(node)
-    # A resource in a bundle's container may be reached through a node other than the container's host.
+    # Failures inside a bundle's container are not added: its connection may run on another node than the container.
     contained_resources = (
         rsc.contained_resources if FailCountFlags.INCLUDE_CONTAINED in flags and not rsc.is_bundled else ()
     )

@@ -5,13 +5,8 @@ The entries of a resource's history on a node are processed in the order in whic
 role, and a failed one may escalate the on-fail recovery (ban, stop, fencing, ...). `apply_history` then records the
 outcome in the working set.
 
-A resource is "unseen" on a node if its agent has only failed there since the node booted (`unseen.py`). A "filler" is a
-resource that runs inside a container resource.
-
-Keys of `ws.stage_cache` used here:
-- "doubts": the histories of unseen resources, until they are unpacked.
-- "doubted": the resources that await a probe, because they may be running although their history was cleared.
-- "holding": the nodes that left the cluster while resources were running there.
+A resource is "unseen" on a node if its agent has failed every call there since the node booted (`unseen.py`). Its
+history is unpacked last, because the outcome depends on whether the resource runs elsewhere.
 """
 
 from __future__ import annotations
@@ -116,6 +111,7 @@ def unpack_node_history(ws: WorkingSet, node: Node, state: etree._Element) -> No
     ws.stage_cache.setdefault("history_elements", {}).setdefault(node.name, []).extend(parsed_histories)
     for element, identifier, operations in parsed_histories:
         if unseen.is_unseen(operations):
+            # "doubts" holds the deferred histories
             ws.stage_cache.setdefault("doubts", []).append((node, element, identifier, operations))
             continue
         _unpack_lrm_resource(ws, node, element, identifier, operations)
@@ -148,7 +144,7 @@ def _unpack_lrm_resource(
 
 
 def _link_removed_fillers(ws: WorkingSet) -> None:
-    """Link each removed resource that ran inside a container to that container."""
+    """Link each removed resource that ran inside a container (a "filler") to that container."""
     for rsc in ws.stage_cache.get("removed_fillers", ()):
         if rsc.container is None:
             container = ws.resource_by_id.get(rsc.meta["container"])
@@ -162,9 +158,12 @@ def _unpack_resource_history(
 ) -> Resource | None:
     lock_time = parse_score_integer(element.get("shutdown-lock") or "0") if ws.shutdown_lock else 0
     if not operations and lock_time <= 0:
-        if status_marks.is_sought(element):  # the resource is marked to be probed on this node
+        # The history was cleared, but the resource may still be running. "doubted" collects the resources that await a
+        # probe for that reason.
+        if status_marks.is_sought(element):
             ws.stage_cache.setdefault("doubted", set()).add((node.index, identifier))
             request_removed_probe(ws, node, element)
+            # "holding" nodes left the cluster while resources were running there
             if node.index in ws.stage_cache.get("holding", ()):
                 return _assume_active(ws, node, identifier)
         return None
@@ -302,7 +301,7 @@ class _HistoryReader:
             return
         settings = operation_settings(ws, rsc, node, op.task, op.interval_ms)
         recovery = settings.on_fail
-        # No node is fenced for a resource that is not known to be running.
+        # The cluster never started this resource here, so its failed stop must not get the node fenced.
         if op.task == "stop" and op.xml.get(NEVER_STARTED_ATTRIBUTE) == "true":
             if rsc.removed or original_rc == NOT_INSTALLED or op.status == EXEC_NOT_INSTALLED:
                 self._on_success(op, op.expected_rc)

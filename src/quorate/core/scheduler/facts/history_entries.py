@@ -182,8 +182,8 @@ def is_masked_probe(op: Operation) -> bool:
     return rc in ("2", "5") or op.xml.get("op-status") == "7"
 
 
-# A history belongs to the resource of the same name, or to an instance if that is an anonymous clone. Otherwise it
-# belongs to a resource that is no longer configured.
+# The functions below match an `lrm_resource` history to a resource by name. For an anonymous clone, they choose one of
+# its instances. A history without a match belongs to an orphan, a resource that is no longer configured.
 
 
 def primitive_by_name(ws: WorkingSet, identifier: str) -> Resource | None:
@@ -269,8 +269,8 @@ def _anonymous_instance(ws: WorkingSet, node: Node, clone: Resource, base_id: st
 
 
 def _free_instance(ws: WorkingSet, node: Node, clone: Resource, base_id: str) -> Resource | None:
-    """Return the primitive with the given configured id from a clone instance that is free to take the node's history,
-    or None.
+    """Choose the clone instance that gets the node's history, and return its primitive `base_id`. Return None if no
+    instance is free.
 
     If an instance is already on the node, only that one is considered, and it is free unless the primitive is active.
     Otherwise the first inactive instance is used.

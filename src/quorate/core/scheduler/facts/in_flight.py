@@ -50,7 +50,7 @@ def is_written_by_quorate(op: Operation) -> bool:
 
 
 def pending_operations(ws: WorkingSet) -> list[PendingOperation]:
-    operations: list[PendingOperation] = ws.stage_cache.setdefault("under_way", [])  # "under_way" means in flight
+    operations: list[PendingOperation] = ws.stage_cache.setdefault("under_way", [])
     return operations
 
 

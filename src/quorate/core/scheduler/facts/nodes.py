@@ -108,8 +108,8 @@ def is_guest_being_probed(ws: WorkingSet, node: Node) -> bool:
     """Return whether a guest only appears to be offline, because its container or connection is being probed again and
     nothing has failed.
 
-    That happens after a cleanup or a manager restart. The probe answers shortly, and fencing the guest in the meantime
-    would restart everything that runs there.
+    That happens after a cleanup, or after a restart of the cluster daemon on the guest's host. The probe answers
+    shortly, and fencing the guest in the meantime would restart everything that runs there.
     """
     connection = node.remote_resource
     # "doubted" lists the (node index, resource) pairs whose history was cleared and that await a probe

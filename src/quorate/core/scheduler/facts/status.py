@@ -3,8 +3,9 @@
 This determines whether a node is online, offline or unclean. The state of a remote or guest node follows from its
 connection, so its history is unpacked after that of the connection's host.
 
-A node is "holding" if it left the cluster while resources were running there. A holding node is also "awaited" if it
-may be about to return.
+Some offline nodes are assumed to keep running their resources. Their indexes are collected in `ws.stage_cache`:
+"holding" has the nodes that left the cluster with resources running, and "awaited" has those of them that may be about
+to return.
 """
 
 from __future__ import annotations
@@ -49,6 +50,7 @@ def unpack_status(ws: WorkingSet) -> None:
             set_next_role(node.remote_resource, Role.STOPPED, "remote shutdown")
         if not node.is_history_unpacked:
             determine_remote_online(ws, node)
+    # the node that a rolling update is about to patch counts as in standby
     if (drained_node := ws.node_by_name.get(update_marks.drained_node(ws.cib))) is not None:
         drained_node.standby = drained_node.is_drained_for_update = True
 
@@ -88,7 +90,7 @@ def _unpack_node_state(ws: WorkingSet, element: etree._Element) -> Node | None:
         node.remote_was_fenced = parse_score_integer(element.get("node_fenced") or "0") > 0
         return node  # Its attributes are read once the state of its connection is known.
     node.unclean = False
-    node.lacks_status_entry = False  # whether the node was never seen; not the "unseen" resources of `facts/unseen`
+    node.lacks_status_entry = False
     _read_transient_attributes(ws, node, element)
     _apply_standard_attributes(ws, node)
     _determine_online(ws, node, element)
