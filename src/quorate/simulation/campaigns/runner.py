@@ -1,5 +1,6 @@
-"""What the scenario campaigns share (`--daily`, `--life`, `--services`, `--store`, `--storage`): options, mutants and
-running seeds.
+"""The code that the scenario campaigns of `quorate simulate` share: options, mutants and running seeds.
+
+Those campaigns are `--daily`, `--life`, `--services`, `--store` and `--storage`.
 
 A campaign runs the simulation for many random seeds. Each seed draws a sequence of scenarios, which the command line
 and the output call "acts". A mutant is a bug that is patched in on purpose, to test that the checkers catch it.

@@ -1,10 +1,10 @@
 """Checks self-fencing in the simulation with random faults: a node resets itself when it must, and no node is reset or
 fenced without need.
 
-The other nodes may take over from a lost node without a fence device, because that node has made a *promise*: it resets
-itself within a stated time (`off_ms`) after its last *renewal*. A renewal is an answer from a majority of the votes,
-given by heartbeats or by the *grant* of an arbiter (a third party that gives its vote to one partition). The *feeder*
-is the process that feeds the watchdog, and so enforces the promise.
+A lost node's services may fail over without a fence device, because the node has made a *promise*. For example, it
+promises to reset itself within 10 s (`off_ms`) after a majority of the votes last answered it. Each such answer
+*renews* the promise. The vote (or *grant*) of an arbiter, an external tie-breaker, counts too. The *feeder* is the
+process that feeds the watchdog, and so enforces the promise.
 
 A node states its promise to the others, and its `owed` promise is the one that currently binds it. The feeder's `terms`
 are its instructions from the manager (the node's main daemon). A view is an agreed membership, and the *serving* node
@@ -32,10 +32,11 @@ RENEWAL_CONTACT_NS = 3 * SECOND  # a node that is in contact with a majority for
 FEEDER_CYCLE_NS = (
     SECOND  # The watchdog may fire one feeder cycle early, and the feeder learns of a stop one cycle late.
 )
-# after this long without a fault or a service start, a permanently held grant has moved to the serving node
+# Some arbiters always give their grant to one node. After this long without a fault or a service start, that is the
+# serving node.
 GRANT_SETTLE_NS = 10 * SECOND
-# A fence device that has never fenced may refuse the serving node's requests for this long, and that node must still
-# survive (docs/fencing.md).
+# A fence device may fail for this long when it is first used. The serving node retries, and must still win the fence
+# race (docs/fencing.md).
 FENCE_RETRY_WINDOW_NS = 2 * SECOND
 
 
@@ -88,15 +89,15 @@ class PromiseChecker(Observer):
 class ResetChecker(Observer):
     """Checks that a node self-fences only if it may be running a service and was not renewed in time.
 
-    A node must self-fence if its services failed over while it was paused, and it then meets the new owner. Call `poll`
-    once a second.
+    It also checks the opposite case. If a node's service failed over while the node was paused, the node must
+    self-fence when it meets the new owner. Call `poll` once a second.
     """
 
     def __init__(self, cluster: SimulatedCluster, exclusive_resources: frozenset[str]) -> None:
         self._cluster, self._exclusive_resources = cluster, exclusive_resources
         self._started_resources: dict[str, set[str]] = {
             name: set() for name in cluster.nodes
-        }  # resources that were started and not stopped since; used for membership tests only
+        }  # by node: the resources that were started and not stopped since
         self._last_busy_at = dict.fromkeys(
             cluster.nodes, 0
         )  # when each node last ran a service, or could not know that it ran none
@@ -105,7 +106,7 @@ class ResetChecker(Observer):
         self._renewed_after: dict[str, int] = {}  # a lower bound on the time of each node's last renewal
         # when each node's feeder last stopped while its watchdog kept running
         self._paused_at: dict[str, int] = {}
-        # nodes that were paused in this boot without a running watchdog; membership tests only
+        # nodes that were paused in this boot while no watchdog was running
         self._paused_without_watchdog: set[str] = set()
         # a node that was paused without a watchdog -> the node that has started one of its services meanwhile
         self._new_owner_by_paused_node: dict[str, str] = {}

@@ -239,8 +239,8 @@ def confirm_fencing_manually(cluster: PlannedCluster, rng: random.Random) -> str
 def partition_and_cut_arbiter(cluster: PlannedCluster, rng: random.Random) -> str:
     """Split the cluster, and a moment later cut one partition off from an arbiter.
 
-    If a partition holds the arbiter's grant, that one is cut off. Its lease must end before the other partition's lease
-    begins.
+    If a partition holds the arbiter's vote, that partition is the one that is cut off. The arbiter must not give its
+    vote to the other partition until the first one's lease has expired.
     """
     arbiter = random_arbiter(cluster, rng)
     if arbiter is None:
@@ -291,7 +291,7 @@ def isolate_node(cluster: PlannedCluster, rng: random.Random) -> str:
 
 
 def send_failover_decision(cluster: PlannedCluster, rng: random.Random) -> str:
-    """Send an operator's decision ("now" or "no") about a postponed failover from one node, through another node."""
+    """Answer a postponed failover as an operator does: "now" allows it, and "no" forbids it."""
     if not any(arbiter.nature is Nature.POSTPONE for arbiter in cluster.plan.defence.arbiters):
         return ""
     via_node, target = rng.sample(sorted(cluster.nodes), 2)

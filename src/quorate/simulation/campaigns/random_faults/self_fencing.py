@@ -244,8 +244,9 @@ def option_at_cut(cluster: PlannedCluster, rng: random.Random) -> ScriptDelays:
 
 
 def option_alone(cluster: PlannedCluster, rng: random.Random) -> ScriptDelays:
-    """Set an option that weakens promises just as a partition loses the arbiter. That partition has quorum only with
-    the arbiter's vote.
+    """Split the cluster in half, so that one half has quorum only through the arbiter.
+
+    That half then sets an option that weakens promises, just before or after it loses contact with the arbiter.
     """
     node, (name, weaker, _) = _pick_serving_node(cluster, rng), _draw_option(rng)
     half = _pick_half_with(cluster, rng, node)
@@ -396,8 +397,10 @@ def watchdog_missing(cluster: PlannedCluster, rng: random.Random) -> ScriptDelay
 
 
 def hung_manager(cluster: PlannedCluster, rng: random.Random) -> ScriptDelays:
-    """Hang the serving node's manager while its engine keeps running. The hang outlasts both the manager's grace period
-    and the time in which the node has promised to reset itself.
+    """Hang the serving node's manager while its engine keeps running.
+
+    The hang is longer than the time for which the other nodes wait for an absent manager, and continues into the time
+    in which the node must reset itself.
     """
     duration = 25 * SECOND + int(_max_failover_ns(cluster) * rng.uniform(0.3, 1.5))
     _inject(
@@ -543,7 +546,7 @@ def draw_seed_plan(
 def run_rounds(cluster: PlannedCluster) -> None:
     """Run the plan's rounds until the last script has finished."""
     world, rng = cluster.world, cluster.rng
-    # If true, other clusters take fencing tokens from the same counter, so this cluster's tokens have gaps.
+    # An arbiter numbers its grants (fencing tokens). If other clusters share it, this cluster sees gaps in the numbers.
     cluster.arbiters.shares_tokens = rng.random() < 0.3
     cluster.in_fault_phase = True
     for kind in cluster.plan.fault_kinds:

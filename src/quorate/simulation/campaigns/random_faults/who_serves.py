@@ -1,4 +1,4 @@
-"""Build the table that shows which of two nodes serves after a fault, and after how long.
+"""Builds the table that shows which of two nodes runs the service after a fault, and how long the outage lasts.
 
 Each row is a recipe: a cluster setup with one kind of split-brain defence. Each column is a fault from `SITUATIONS`.
 Each cell shows the longest outage of ten runs (`--seeds`).
@@ -60,7 +60,10 @@ def _cut_power_and_device(cluster: PlannedCluster, serving_node: str) -> None:
 
 
 def _hang_other_manager(cluster: PlannedCluster, serving_node: str) -> None:
-    """Hang the other node's manager, as if it waited for a disk. It cannot be killed, and its engine keeps running."""
+    """Hang the standby node's manager (its main cluster process), as if it waited for a disk.
+
+    The process cannot be killed, and the node keeps sending heartbeats.
+    """
     other_node = next(name for name in sorted(cluster.nodes) if name != serving_node)
     StopProcess(node=other_node, process_name="manager", duration_ns=OBSERVATION_S * SECOND, is_killable=False).inject(
         cluster

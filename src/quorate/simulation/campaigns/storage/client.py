@@ -1,9 +1,9 @@
 """A simulated multipath iSCSI client for the storage simulation, with one path to each of the two controllers.
 
-It writes blocks, and retries the writes of a lost connection over its other path. The timeouts are open-iscsi's
-defaults in their most dangerous combination: the client pings after 5 s of silence, and switches to the other path 7 s
-after the last ping that reached the controller. `docs/decisions/0170-storage-fronts.md` explains why that limit
-matters.
+It writes blocks, and retries the writes of a lost connection over its other path. The timeouts model the worst case
+with open-iscsi's defaults. The client pings after 5 s of silence, and switches to the other path 7 s after the last
+ping that reached the controller. From then on, a write that the first controller still holds could overwrite newer data
+(`docs/decisions/0170-storage-fronts.md`).
 
 `DiskShelf` models the shared disks. `KernelState` is the state of a controller's volume export, which is the device
 between the volume and its clients.
@@ -51,8 +51,8 @@ class Controller(Protocol):
 class Connection:
     """The client's connection to one controller.
 
-    A controller does not count the time for which it was frozen. So a client that has long given up may seem to have
-    been active a moment ago.
+    A controller's clock stops while it is frozen. When it resumes, the connection may therefore look fresh, although
+    the client gave up long ago.
     """
 
     def __init__(self, client: Client, controller: Controller) -> None:
@@ -87,7 +87,7 @@ class Client:
     def __init__(self, world: World, shelf: DiskShelf, rng: random.Random) -> None:
         self.world, self.shelf, self.rng = world, shelf, rng
         self.controllers: Mapping[str, Controller] = {}  # by name
-        # controllers whose cable to the client is unplugged; used for membership tests only
+        # the controllers whose cable to the client is unplugged
         self.unplugged_controllers: set[str] = set()
         self.connections: dict[str, Connection] = {}
         self.pending_writes: dict[int, Write] = {}  # the unacknowledged write of each block

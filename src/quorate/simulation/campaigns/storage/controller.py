@@ -1,8 +1,10 @@
-"""A simulated storage controller: its kernel, which handles requests, and the process that drives the volume export.
+"""A simulated storage controller, one of two that share a set of disks and serve one volume to clients.
+
+It consists of a kernel, which handles the requests, and a process that tells the kernel where to send them.
 
 Terms:
 - volume export: the device-mapper device between a volume and its clients. `VolumeExport` is its state machine.
-- holder: the process that runs that state machine (called the keeper in other modules).
+- holder: the process that runs that state machine.
 - guardian: the process that starts a new holder when the holder has died.
 - step: one change to the kernel's state that the state machine asks for. Only one step runs at a time.
 - lend: the controller that owns the disks exports the volume to its peer (the borrower). The borrower forwards its own
@@ -72,7 +74,7 @@ class Kernel:
         self.queue: list[WriteRequest] = []
         self.connections: list[Connection] = []
         self.export_id = self.session_export_id = self.discovered_export_id = self.table_loaded_at = 0
-        self.in_flight: set[int] = set()  # forwarded requests without a reply; membership tests only
+        self.in_flight: set[int] = set()  # the ids of forwarded requests that have no reply yet
 
     @property
     def reaches_peer(self) -> bool:

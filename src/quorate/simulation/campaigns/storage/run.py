@@ -32,7 +32,8 @@ from .scheduler import Scheduler
 from .shelf import DiskShelf
 
 FORMATION_TIMEOUT_NS, SETTLE_TIMEOUT_NS = 30 * SECOND, 120 * SECOND
-# added to the hold limit, for a hung step or for a dead holder process that the next monitor restarts
+# A hold may exceed its limit by this much, because a step may hang, or the holder process may be dead until the next
+# monitor restarts it.
 HOLD_MARGIN_S = 12
 MAX_SINGLE_COPY_S = 5  # how long the journal may stay in write-back mode with only one copy
 MAX_NEEDLESS_HOLD_S = 10  # the longest hold after a move was cancelled
@@ -196,8 +197,8 @@ class ControllerPair:
     def _check_limits(self) -> None:
         """Check once a second how long requests have been held, and whether the journal writes back with one copy.
 
-        A second does not count if the controller has no holder process and no scheduler can start one, because nothing
-        could end the hold.
+        The hold timer pauses while the controller has no holder process and no scheduler is there to start one. Nothing
+        could end the hold during that time.
         """
         for name, controller in self.controllers.items():
             is_holding = controller.is_responsive and any(

@@ -34,7 +34,7 @@ def register_scenario(run: Callable[[ControllerPair], str]) -> Callable[[Control
 
 
 def _schedule_second_fault(pair: ControllerPair) -> str:
-    """Usually schedule a fault on a random controller at a step of the next transition. Return its description."""
+    """In 70% of the calls, schedule a fault for a random step of the next transition. Return a description."""
     if pair.rng.random() < 0.3:
         return "and nothing else"
     controller = pair.rng.choice(tuple(pair.controllers.values()))

@@ -46,7 +46,7 @@ class Scheduler:
         self.down_until = 0  # no scheduler runs until this time
         self.exit_codes: dict[str, int] = {}  # the last reported OCF code of each export
         self._seen_at = dict.fromkeys(controllers, 0)
-        self._lost_nodes: set[str] = set()  # silent nodes that are assumed to be off; membership tests only
+        self._lost_nodes: set[str] = set()  # silent nodes that are assumed to be off
         self._monitored_at = -MONITOR_INTERVAL_NS
         self._steps = self._run()
         self._wait: DelayOrCondition = 0
@@ -130,7 +130,7 @@ class Scheduler:
         ]
         for name in sorted(stale_nodes):  # makeRAID's monitor finds that the reservation is lost
             yield from self._demote(name, online_nodes)
-            # With the "real" table, the export still sends requests to the local volume.
+            # The set cannot stop while the export's device-mapper table is "real" (it points at the local volume).
             if self.controllers[name].kernel.export_state.table.value != "real":
                 self.shelf.stop(name)
 

@@ -1,5 +1,7 @@
-"""The simulated disks that two storage controllers share. They know which controller may write, what was written, and
-what was acknowledged to the client, and so detect data corruption.
+"""The simulated disks that two storage controllers share.
+
+The model tracks which controller may write, what was written, and what was acknowledged to the client. It can thus
+detect data corruption.
 
 Every write carries a sequence number for its block. There are two violations:
 - "ghost-write": a block's number goes backwards, because an old request was forwarded too late and overwrote newer
@@ -21,8 +23,8 @@ class DiskShelf:
 
     def __init__(self) -> None:
         self.owner = ""  # the controller whose writes the disks accept (a reservation)
-        # The controllers that have the volume active, including one that lost its reservation while it was frozen. Used
-        # for membership tests only.
+        # The controllers that have the volume active, including one that lost its reservation while it was frozen. The
+        # set is never iterated over.
         self.active_controllers: set[str] = set()
         self.journal_copies = 2  # the number of good copies of the write journal
         self.blocks = [0] * BLOCK_COUNT  # the sequence number that each block holds
@@ -30,7 +32,7 @@ class DiskShelf:
         self.write_back = False
         self._on_disk_content: dict[
             int, int
-        ] = {}  # block -> content on the disks, while its newest data is in one journal only
+        ] = {}  # by block: the older content that it reverts to if the journal's only copy is lost
 
     def start(self, name: str, others_are_off: bool) -> bool:
         """Take the reservation and activate the volume. Return whether that succeeded.

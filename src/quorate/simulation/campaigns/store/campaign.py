@@ -1,4 +1,4 @@
-"""The command `quorate simulate --store`: run the simulation of the two-node store for many seeds, and print a summary."""
+"""The command `quorate simulate --store`, which simulates the two-node key-value store for many random seeds."""
 
 from __future__ import annotations
 

@@ -26,7 +26,7 @@ Invariants:
 11. A node that was notified that it has left the store is in no in-sync replica set.
 12. A lease that is not renewed expires soon on a node that accepts changes.
 13. A generation has the same in-sync replica set on all disks.
-14. Values are discarded only on a disk whose loss an operator has accepted.
+14. A node discards its values only if an operator has declared its disk lost.
 15. A replica that has failed to apply an entry does not continue: nodes that have applied the same number of entries
     have the same values.
 16. The claims of a disabled store are granted elsewhere only after their jobs have stopped (see 3).
@@ -58,7 +58,7 @@ class StoreChecker:
         self._generations: dict[str, int] = {}  # by disk
         self._replica_sets: dict[int, tuple[str, ...]] = {}  # by generation
         self._abandoned_disks: set[str] = set()  # disks whose loss an operator has accepted
-        # abandoned disks that have not rejoined since; they may not continue alone
+        # abandoned disks that have not rejoined since; a node with such a disk may not continue alone
         self.barred_disks: set[str] = set()
         self._writable_since: dict[str, int] = {}  # since when each node can accept changes
         self.lease_deadlines: dict[int, int] = {}  # the earliest time at which each lease may expire

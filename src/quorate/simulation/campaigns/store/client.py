@@ -39,7 +39,7 @@ class Client:
         self.node, self._pair, self._rng, self._world = node, pair, rng, pair.world
         self._last_request_number = 0
         self._pending_requests: dict[int, PendingRequest] = {}
-        self.claims: dict[str, str] = {}  # the claims that were granted to this node -> its boot at that time
+        self.claims: dict[str, str] = {}  # by claim name: this node's boot ID when the claim was granted
         self._last_revision = 0  # the last revision that this node has returned
         self._lease_id = 0
         self._expired_leases: set[int] = set()
@@ -47,7 +47,7 @@ class Client:
         self.refusal_count = 0
 
     def on_process_started(self) -> None:
-        """Start with a new store process. The outcome of the requests to the previous process is unknown."""
+        """Begin sending requests to a new store process, and forget those that the previous one left unanswered."""
         self._pending_requests.clear()
         self._lease_id = 0
         self.claims = {name: boot for name, boot in self.claims.items() if boot == self.node.boot_id}

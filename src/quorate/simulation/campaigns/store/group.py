@@ -8,7 +8,8 @@ When the cable between the nodes is cut, the sequencer may have received more me
 notices the loss of the other after a while. A message that was not ordered yet is lost, or is delivered in the next
 view.
 
-The attributes of `Node` that this module maintains are described in `interfaces.Node`.
+A cut does not lose events at once. From the number `Node.first_held_arrival` on, they are held back in
+`Node.held_events`. They are delivered if the cable is restored in time, and dropped if a new view begins.
 """
 
 from __future__ import annotations

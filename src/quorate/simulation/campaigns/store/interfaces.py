@@ -1,7 +1,8 @@
-"""The interfaces through which the parts of the two-node store simulation use each other.
+"""The interfaces between the parts of the simulation of the two-node replicated key-value store.
 
 Each protocol is implemented and documented by the class of the same name in `node`, `group`, `manager`, `checks`,
-`client` or `run`. A view is the membership that the group layer has agreed on.
+`client` or `run`. The group layer provides membership and ordered messages, and a view is one membership that it
+reports. A manager is a node's main cluster process.
 """
 
 from __future__ import annotations
@@ -32,8 +33,8 @@ class Node(Protocol):
     last_fault_at: int  # the time of its last fault other than the loss of its peer
     has_fault: bool  # whether that fault still lasts
     arrival_count: int  # the number of events that the group layer has scheduled for it
-    last_arrival_at: int  # the time at which the last of them arrives
-    first_held_arrival: int  # from this number on, events are held back by a cable cut
+    last_arrival_at: int  # the time at which the last of those events arrives
+    first_held_arrival: int  # after a cable cut: the number of the first event that is held back
     held_events: list[ev.Event]  # the events that are held back
     view: int  # the number of its view; 0: none
     has_peer_in_view: bool  # whether both nodes are in that view
@@ -73,7 +74,7 @@ class StoreChecker(Protocol):
 
     acknowledged_count: int  # the number of acknowledged log entries
     highest_revision: int  # the highest revision that any client has seen
-    barred_disks: set[str]  # disks whose loss an operator has accepted; their nodes may not serve alone
+    barred_disks: set[str]  # disks that an operator has declared lost; their nodes may not serve alone
     lease_deadlines: dict[int, int]  # the earliest time at which each lease may expire
     lease_owners: dict[int, tuple[Node, str]]  # the node and the boot that own each lease
     lease_by_key: dict[bytes, int]  # the lease to which a key is attached
@@ -88,7 +89,7 @@ class StoreChecker(Protocol):
 class Client(Protocol):
     """The programs that use the store on one node."""
 
-    # the claims (named locks) that were granted to the node -> its boot ID at that time
+    # by claim (a named lock): the node's boot ID when the claim was granted
     claims: dict[str, str]
 
     def on_process_started(self) -> None: ...

@@ -1,5 +1,6 @@
-"""A model of what the cluster managers of the two nodes do for the replicated store: the survivor has its peer fenced,
-and reports that to the store in a `ManagerReport`.
+"""Simulates the two nodes' cluster managers, as far as the replicated key-value store needs them.
+
+When a node is lost, the survivor's manager has it fenced, and reports that to the store in a `ManagerReport`.
 
 After a cable cut, both nodes may request fencing, and the first one wins. With `waits_for_all`, a node that has booted
 does nothing until it has seen its peer.
@@ -50,7 +51,7 @@ class Managers:
             self._update_report(node, ManagerReport(boot=node.manager_report.boot, is_off=True, may_fail_over=True))
 
     def _is_barred(self, node: Node) -> bool:
-        """Return whether an operator has accepted the loss of this node's disk. Such a node may not serve alone."""
+        """Return whether an operator has declared this node's disk lost. The node may then not serve alone."""
         return node.store is not None and node.store.disk in self._pair.checker.barred_disks
 
     def _reaches_peer(self, node: Node) -> bool:

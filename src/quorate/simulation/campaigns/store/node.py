@@ -30,8 +30,7 @@ from quorate.simulation.world import World
 from . import interfaces
 from .interfaces import StorePair
 
-# Called with the result of a disk write. A write in flight is either kept whole or lost, and all later writes are lost
-# with it.
+# Called with the result of a disk write.
 
 
 WriteCallback = Callable[[WriteCompleted | WriteFailed], None]
@@ -102,7 +101,10 @@ class Disk:
             file.records += effect.records
 
     def abort_writes(self) -> None:
-        """Drop the writes in flight when the process dies. The first few of them may be kept."""
+        """Abort the writes in flight when the process dies.
+
+        The first few may be stored whole, and the rest are lost.
+        """
         for effect, file, _ in self._in_flight[: self._rng.randint(0, len(self._in_flight))]:
             if self._is_torn or self._world.now < self.hangs_until:
                 break
@@ -300,7 +302,7 @@ class Node:
             return
         for effect in effects:
             self._execute(effect)
-        # The node has stopped serving, so that its peer may continue alone.
+        # `has_withdrawn`: the store has stopped serving, so that its peer may serve alone.
         if self.store is not None and self.store.has_withdrawn:
             self.has_fault = True
         if self.store is not None and self.store.mode is not previous_mode:

@@ -42,7 +42,7 @@ Scenario = Callable[["StorePair", Node], str]
 
 
 class StorePair:
-    """Two store nodes with their group layer, managers, clients and checker."""
+    """Two store nodes, with models of their messaging (`group`) and cluster managers, their clients and a checker."""
 
     def __init__(self, seed: int, kinds: tuple[str, ...] = ()) -> None:
         self.world, self.rng = World(seed), random.Random(f"{seed}/store")
@@ -144,7 +144,7 @@ class StorePair:
                         node.switch_on_later(self.rng.randint(*BOOT_DELAY_RANGE_NS))
                     elif not node.is_running and node.has_left:
                         node.start_process()
-            # The two extra seconds give the nodes time to notice that their last view has ended.
+            # The two extra seconds give the nodes time to notice the last membership change.
             if self.world.now - up_since > OPEN_TIMEOUT_NS + 2 * SECOND:
                 raise Violation("does-not-open", f"{context}: {self._format_states()}")
             self.world.run_until(self.world.now + 250 * MILLISECOND)
