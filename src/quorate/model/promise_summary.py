@@ -1,7 +1,7 @@
 """Summarizes the self-fencing promises of all nodes, for the status, `quorate doctor` and `quorate prove`.
 
-A promise is a node's guarantee that it runs no service a stated time (`off_ms`) after it loses contact with the
-majority (see `model.promises`).
+A promise is a node's guarantee to the others: "If I lose contact with the majority, all my services are down within
+`off_ms`." See `model.promises`. `say(code, **fields)` builds a translatable message.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """A node's self-fencing promise, and the data that the node's processes share in order to keep it.
 
-A node's *promise* is its guarantee that it runs no service once a stated time has passed since its last renewal. The
-other nodes wait for that time before they fail its services over. A *renewal* happens whenever voters with a majority
-of the votes answer the node.
+A node's *promise* is a guarantee such as "If no majority answers me for 10 s, all my services are down." The other
+nodes can then fail its services over after that time, without a fence device. Each time that voters with a majority of
+the votes answer the node, the countdown restarts. This is a *renewal*.
 
 There are two kinds of voters:
 - The nodes of the current membership, which is called the *view*.
@@ -29,7 +29,7 @@ from quorate.model.sentences import Sentence, say
 FAILOVER_TIME = "failover-time"  # the cluster option
 AUTO, CLEAN_STOP, COMPATIBLE = "auto", "clean-stop", "compatible"  # the values of `failover-time` that are not times
 
-DRIFT_PPM = 10_000  # how much slower than ours the lost node's clock may run, unless an arbiter declares more
+DRIFT_PPM = 10_000  # How much slower a lost node's clock may run, in parts per million. An arbiter can raise it.
 MARGIN_MS = 1_000  # A safety margin for a reset that begins late.
 # The node that runs the services asks an arbiter for its votes first. A standby node asks after this delay.
 GRANT_MS = 500
@@ -50,7 +50,7 @@ class Promise(msgspec.Struct, frozen=True, kw_only=True):
     off_ms: int = 0  # the node runs no service this long after its last renewal; 0: no promise
     has_watchdog: bool = False  # a watchdog enforces it, and not only the feeder process
     resets_when_idle: bool = False  # the node is reset even if it runs no service (stonith-watchdog-timeout)
-    grace_ms: int = 0  # the node still accepts renewals for this long after its manager has left the view
+    grace_ms: int = 0  # if the node's manager drops out of the view, renewals still count for this long
     # what determined the time, or why there is no promise: a key in the message table `promise`
     reason: str = ""
 
@@ -125,8 +125,7 @@ class PromiseRecord(msgspec.Struct, frozen=True, kw_only=True):
         0,
         0,
     )
-    # True if the node did not announce this promise. It was derived from the cluster options while the node was a
-    # member of the cluster.
+    # True if the node did not announce a promise, and this one was inferred from the cluster options.
     is_assumed: bool = False
     is_older_release: bool = False  # the node ran a release that announces no promises
 
@@ -145,7 +144,7 @@ class VoteRule(msgspec.Struct, frozen=True, kw_only=True):
 
     votes: tuple[tuple[int, int], ...]  # node id and votes
     needed: int
-    tie_breaker: int = 0  # exactly half of the nodes' votes are enough if they include this node's
+    tie_breaker: int = 0  # A node ID, or 0. Exactly half of the votes are enough if they include that node's.
     # Answers from nodes with this many votes also count as a majority, because the remaining nodes then cannot have
     # quorum. 0 disables this rule.
     blocking: int = 0
@@ -161,13 +160,13 @@ class FeederTerms(msgspec.Struct, frozen=True, kw_only=True):
     # The promise that the feeder is asked to enforce. It is at least as strong as `owed`. The manager announces it once
     # the feeder enforces it.
     requested: Promise
-    needs_watchdog: bool  # without a watchdog, `requested` would be of no use to the other nodes
+    needs_watchdog: bool  # the other nodes accept `requested` only if a watchdog enforces it
     fresh_ms: int  # the watchdog is always fed for this long after a renewal
     is_serving: bool  # a service may be running here
-    # The time at which services were found running on this node that the cluster had not started under this promise.
-    # It is 0 if none were found.
+    # When a probe found a service already running here, that is, one that was not started under this promise. 0 if none
+    # was found.
     found_at: int = 0
-    rules: tuple[VoteRule, ...] = ()  # There are two rules while the settings change.
+    rules: tuple[VoteRule, ...] = ()  # Normally one rule. During a settings change, the old and the new one.
     # the manager's view; set if the engine receives the answers and reports them in `Renewals`
     view: ViewId | None = None
     # The answers of the peers, as in `Renewals`. Set if the manager receives them itself, as it does with Corosync.

@@ -1,12 +1,12 @@
-"""Builds the command lines with which all packages start quorate's own Python programs.
+"""Builds the command lines that start quorate's own Python programs safely.
 
 By default, Python searches the current directory for modules first, and another user may have put a
 `quorate/__init__.py` there. `-P` excludes that directory. PYTHONPATH can name it too: an empty entry, such as
 `PYTHONPATH=$PYTHONPATH:/opt/lib` can produce, means the current directory. `-E` ignores PYTHONPATH and all other Python
 variables.
 
-The installed commands run with both options, and so do their child processes. A process that was started without `-E`
-loads its modules from PYTHONPATH, and so do its children.
+The installed commands run with both options. A child process gets `-E` only if its parent has it, so that both load
+their modules from the same place.
 """
 
 from __future__ import annotations
@@ -33,12 +33,15 @@ def without_python_variables(environment: Mapping[str, str]) -> dict[str, str]:
 
 
 def module(name: str, *arguments: str) -> list[str]:
-    """Return the command line that runs a module of quorate from the same build as this process."""
+    """Return the command line that runs a module from the same quorate version as this process, even after an upgrade."""
     return [sys.executable, interpreter_options(), _build.pinned_copy() or "-m", name, *arguments]
 
 
 def command_argv(*arguments: str) -> list[str]:
-    """Return the command line that runs `quorate ARGUMENTS` in a new process. Lower layers reach a subcommand only this way."""
+    """Return the command line that runs `quorate ARGUMENTS` in a new process.
+
+    This lets code run a subcommand without importing it.
+    """
     return module(_COMMAND_MODULE, *arguments)
 
 

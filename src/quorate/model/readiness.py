@@ -1,8 +1,8 @@
-"""Messages for the readiness check, which finds out whether a node could start a service that does not run there.
+"""The request and reply types of the readiness check, which asks: could this node start a service after a failover?
 
-Nodes only report facts (`ReadinessFact`) about the things that the service needs. `core/readiness` compares and interprets them,
-because a node cannot know whether it is the one that differs from the rest. The facts contain no secrets and no digests
-of secrets.
+Each node only reports facts (`ReadinessFact`) about what the service needs, such as whether its configuration file
+exists. `core/readiness` compares the nodes' facts, because a node cannot know whether it is the one that differs from
+the rest. The facts contain no secrets and no digests of secrets.
 """
 
 from __future__ import annotations
@@ -32,8 +32,8 @@ class CouldStart(msgspec.Struct, frozen=True, kw_only=True, tag="could-start"):
 
     services: tuple[str, ...]
     salt: bytes  # random, used only for the digests of this request
-    # Set in a follow-up request: for each service, the (kind, name) of facts that another node found and this one did
-    # not. The node then reports only those facts.
+    # For a follow-up request: by service, the (kind, name) of the facts that only other nodes reported the first time.
+    # The receiver then reports just these facts.
     also: dict[str, tuple[tuple[str, str], ...]] = {}
     with_agents: bool = True
 

@@ -4,8 +4,8 @@ The CIB holds `lrm://` in place of the value. Each node stores the value in a fi
 the resource and the parameter. Next to it is an MD5 digest, with which `cibsecret check` and the executor detect
 corruption. The digest is not a security measure.
 
-Of two values, the one with the higher version wins (`next_version`). A deletion is a change too, and is recorded as
-one.
+If two nodes have different values for a secret, the one with the higher version wins (`next_version`). A deletion gets
+a version too, so that an old copy cannot bring the secret back.
 """
 
 from __future__ import annotations
@@ -23,8 +23,8 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.shared_settings import SHARED_KEYS
 
 MARK = "lrm://"  # stands in the CIB in place of a secret value
-ALTERED = "secrets.altered"  # the value on a node differs from the one that was set
-SUPERSEDED = "secrets.superseded"  # a node has not accepted a change
+ALTERED = "secrets.altered"  # message code: the value on a node differs from the one that was set
+SUPERSEDED = "secrets.superseded"  # message code: a node has not accepted a change
 VALUE_BYTES_MAX = 16 * 1024
 SECRETS_MAX = 10_000
 _NAME = lazy_pattern(r"[A-Za-z0-9_][A-Za-z0-9_.:@+-]{0,127}")
@@ -54,7 +54,7 @@ _CAMEL_CASE_BOUNDARY = lazy_pattern(r"(?<=[a-z0-9])(?=[A-Z])")
 def names_a_secret(name: str) -> bool:
     """Return whether a name denotes a password, passphrase, key or token.
 
-    This is the only such rule. It is used for agent parameters, for displayed output and for reports.
+    All code that hides secrets uses this function: for agent parameters, displayed output and reports.
     """
     if name in NON_SECRET_NAMES:
         return False

@@ -19,9 +19,7 @@ OptionValue = bool | int | str | None
 
 
 class OptionError(SaidError):
-    """The text is not a valid value for the option. The error has a localized message, which `say` builds from its
-    code.
-    """
+    """The text is not a valid value for the option. The error carries a translatable message."""
 
 
 class ValueKind(enum.Enum):

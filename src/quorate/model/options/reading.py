@@ -6,10 +6,11 @@ This module decides:
 - Which pairs apply. Sets are ordered by score, and date rules are evaluated at the given time.
 - Which of an option's names takes precedence.
 - How unusual values are read. A keyword in another case, or a synonym, is accepted. An invalid value is replaced by the
-  default, as in Pacemaker, and is returned as an `InvalidOption`, which crm_verify, `quorate doctor` and the log report.
+  default, as in Pacemaker, and is returned as an `InvalidOption`, which crm_verify, `quorate doctor` and the log
+  report.
 
-Each field of `ClusterOptions` corresponds to a row of the table in `cluster`. Its name has underscores, and ends in
-`_ms` if it is a time.
+Each field of `ClusterOptions` corresponds to an option in `CLUSTER_OPTIONS`. The field's name has underscores, and ends
+in `_ms` if it is a time.
 """
 
 from __future__ import annotations
@@ -63,12 +64,13 @@ class ClusterOptions(msgspec.Struct, frozen=True, kw_only=True):
     node_action_limit: int
     transition_delay_ms: int
     stonith_enabled: bool
-    # "refused" if resources that must not run twice may not start without protection against split brain
+    # The policy for two nodes without split-brain protection. With "refused", resources that must not run twice are not
+    # started.
     two_nodes_without_defence: str | None
     stonith_action: str
     stonith_timeout_ms: int
     stonith_watchdog_timeout_ms: int
-    # The default is needed to replay the recorded inputs of a node whose release did not have this option.
+    # Scheduler inputs that an older release recorded lack this field. It has a default so that they can still be read.
     failover_time_ms: int | str = "clean-stop"
     concurrent_fencing: bool
     startup_fencing: bool
@@ -99,8 +101,8 @@ class ClusterOptions(msgspec.Struct, frozen=True, kw_only=True):
         """Return how long after a node is lost its watchdog is certain to have fired, or 0 if watchdogs are not relied
         on.
 
-        A negative value (twice the watchdog's own timeout) is not supported. It counts as unset, and crm_verify reports
-        it.
+        In Pacemaker, a negative `stonith-watchdog-timeout` means twice the watchdog's timeout. Here it counts as unset,
+        and crm_verify reports it.
         """
         return max(0, self.stonith_watchdog_timeout_ms) if self.have_watchdog else 0
 

@@ -2,7 +2,8 @@
 
 The language is POSIX extended regular expressions in the C locale, plus glibc's `\\w \\W \\s \\S \\b \\B \\< \\>`. In
 addition, `\\d`, `\\D`, `\\A`, `\\Z` and `(?:...)` work as in Python, and the shorthand classes also work inside
-brackets. No name contains a backslash, so these extensions break no useful pattern.
+brackets. In POSIX some of these would match a literal backslash. Patterns are matched against resource and attribute
+names, which contain none.
 
 Bound: `DEPTH_MAX`. The module `program` limits the size of a pattern.
 

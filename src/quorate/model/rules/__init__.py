@@ -37,7 +37,7 @@ class RuleInput(msgspec.Struct):
     """The context in which a rule is evaluated. A condition that needs a field that is None is false."""
 
     now: int  # wall-clock seconds
-    zone: Zone = UTC  # the time zone of the deciding node; taken from `now` if that is a `LocalTime`
+    zone: Zone = UTC  # the time zone for dates; by default that of `now`, if `now` is a `LocalTime`
     node_attributes: Mapping[str, str] | None = None
     resource_class: str | None = None
     resource_provider: str | None = None

@@ -18,7 +18,7 @@ from quorate.model.values import parse_digits
 from quorate.model.words import SaidError
 from quorate.model.zones import Zone
 
-# If the result does not change within this many days, the search is repeated after them.
+# The search for the next change looks this far ahead. If it finds none, the rule is evaluated again at that time.
 LOOKAHEAD_DAYS = 40
 _RANGE = lazy_pattern(r"^(\d*)(?:(-)(\d*))?$")
 # The time-of-day fields, as (name, length in seconds, highest value).

@@ -1,8 +1,8 @@
 """The agreed settings: the cluster-wide settings, which are replicated to all nodes (docs/decisions/0162).
 
-`AgreedSettings` is stored in the CIB as one line of JSON, in its own property set. Its initial value comes from quorate.toml,
-and afterwards that file is rewritten from it. Node-local settings (the node's name, paths, watchdog devices, users) are
-only in `Settings`.
+`AgreedSettings` is stored in the CIB as one line of JSON, in its own property set. Its initial value comes from
+quorate.toml, and afterwards that file is rewritten from it. Node-local settings (the node's name, paths, watchdog
+devices, users) are only in `Settings`.
 """
 
 from __future__ import annotations
@@ -80,7 +80,9 @@ class AgreedSettings(SharedSettings, frozen=True, omit_defaults=True):
         return msgspec.json.encode(self, order="deterministic").decode()
 
     def is_equivalent(self, other: AgreedSettings) -> bool:
-        """Return whether the settings are equal, ignoring `epoch`, `cluster_id`, `previous_settings` and `awaited_nodes`."""
+        """Return whether the settings are equal, ignoring `epoch`, `cluster_id`, `previous_settings` and
+        `awaited_nodes`.
+        """
         return self.without_change_state == other.without_change_state
 
     @property
@@ -91,8 +93,8 @@ class AgreedSettings(SharedSettings, frozen=True, omit_defaults=True):
     def with_links_of(self, file_settings: AgreedSettings) -> AgreedSettings:
         """Return these settings with the links from a node's file, if those links reach every node.
 
-        Links grant no permission to run resources or to fence, and the nodes of a cluster that was moved to another
-        network must still find each other.
+        After a cluster is moved to another network, the agreed addresses are stale, and only the edited files let the
+        nodes find each other. Trusting the file is safe here, because links affect neither quorum nor fencing.
         """
         names = {node.name for node in self.nodes}
         networks = [link for link in file_settings.links if not isinstance(link, SerialLink)]
@@ -131,8 +133,8 @@ class AgreedSettings(SharedSettings, frozen=True, omit_defaults=True):
 
 
 def describe_differences(agreed: AgreedSettings, other_settings: AgreedSettings) -> tuple[Sentence, ...]:
-    """Return a short message for each difference in `other_settings`, such as "node n3 is missing" or "token_ms is 2000 instead
-    of 1000".
+    """Return a short message for each difference in `other_settings`, such as "node n3 is missing" or "token_ms is 2000
+    instead of 1000".
     """
     messages: list[Sentence] = []
     for kind, ours, theirs in (
@@ -204,7 +206,7 @@ class _CacheEntry(msgspec.Struct, frozen=True):
 def is_configured_node(cib: Cib, name: str) -> bool:
     """Return whether the agreed settings have a node with this name.
 
-    This is False for a member that was removed, or that was renamed and does not know it yet.
+    The result is False for the name of a removed node, and for the old name of a renamed one.
     """
     agreed = agreed_settings(cib)
     return agreed is None or any(
@@ -221,8 +223,8 @@ def _stored_text(cib: Cib) -> str:
 
 # The format of `STATE_DIR/settings`, which holds the last agreed settings for use when the node starts. The first line
 # has the format number and a checksum. The settings follow, as they are stored in the CIB. The CIB is authoritative.
-# This copy lets the engine start with the right nodes and links, and identifies the cluster that the directory belongs
-# to.
+# This copy lets the membership layer start with the right nodes and links, and identifies the cluster that the
+# directory belongs to.
 
 FILE_FORMAT_VERSION = 1
 _HEADER_PATTERN = lazy_pattern(rb"quorate-settings (\d+)(?: sha256=([0-9a-f]{64}))?.*\n")

@@ -5,8 +5,8 @@ This module assigns node IDs and link numbers, words the errors for impossible c
 example, `two_node` is disabled when a third node or a voting arbiter (an external tie-breaker) is added.
 
 The functions edit the settings as plain TOML values (`RawTable`). `validate_raw` then checks the result by the rules of
-quorate.toml. `peer_requests` checks whether the machines match the new settings, and `core` decides when they take
-effect.
+quorate.toml. Other modules check whether the machines match the new settings (`peer_requests`), and decide when those
+take effect (`core`).
 """
 
 from __future__ import annotations
@@ -100,8 +100,9 @@ def _set_addresses(raw: RawTable, name: str, addresses: Sequence[str]) -> None:
 
 
 def _next_node_id(raw: RawTable) -> int:
-    """Return the id for a new node. While higher ids are available, it avoids ids of removed nodes, which may still be
-    remembered somewhere.
+    """Return the id for a new node: the highest id plus one, or the lowest free id if that would be too large.
+
+    Gaps are avoided, because records of a removed node may still exist under its id.
     """
     used_ids = {node["id"] for node in raw["nodes"]}
     return (
@@ -129,7 +130,7 @@ def remove_node(agreed: AgreedSettings, name: str) -> AgreedSettings:
 
 
 def rename_node(agreed: AgreedSettings, old_name: str, new_name: str) -> AgreedSettings:
-    """Return the settings with a node renamed. The node keeps its id, by which it learns its new name."""
+    """Return the settings with a node renamed. The node keeps its id, so it can look up its new name."""
     raw = to_raw(agreed)
     row = _find_row(raw, "nodes", old_name)
     _check_new_name(raw, "nodes", new_name)
@@ -155,8 +156,8 @@ def _adjust_quorum(raw: RawTable, needed_two_node_before: bool) -> None:
     """Adjust [quorum] to the nodes and arbiters after a change.
 
     Two nodes without an arbiter need `two_node`, so that one can continue once the other is fenced. More nodes, or two
-    with an arbiter, can form a majority. `needed_two_node_before` is the result of `_needs_two_node` before the change. As
-    long as that result stays the same, a value that the operator has set is kept.
+    with an arbiter, can form a majority. `needed_two_node_before` is the result of `_needs_two_node` before the change.
+    If the result is still the same, `two_node` is left as the operator set it.
     """
     needs_two_node, quorum = _needs_two_node(raw), raw["quorum"]
     if len(raw["nodes"]) < 3:
@@ -231,8 +232,8 @@ def change_engine(agreed: AgreedSettings, engine: str) -> AgreedSettings:
 
 
 def set_options(agreed: AgreedSettings, values: Mapping[str, str]) -> AgreedSettings:
-    """Return the settings with `values` applied. They are given as text, for keys of `SETTABLE_KEY_NAMES`, keys of [quorum], or
-    `votes.NODE`.
+    """Return the settings with `values` applied. They are given as text, for keys of `SETTABLE_KEY_NAMES`, keys of
+    [quorum], or `votes.NODE`.
     """
     raw = to_raw(agreed)
     for name, text in values.items():
@@ -312,7 +313,10 @@ def _change_arbiter(row: RawTable, values: Mapping[str, str]) -> None:
 
 
 def _parse_value(table: str, name: str, text: str) -> object:
-    """Convert text to the TOML value of a key. Text of the wrong type is returned unchanged, for validation to reject."""
+    """Convert text to the TOML value of a key.
+
+    Text of the wrong type is returned unchanged, for validation to reject.
+    """
     option = next((key for key in SETTINGS_KEYS if (key.table, key.name) == (table, name)), None)
     if option is None:
         known_names = [key.name for key in SETTINGS_KEYS if key.table == table]

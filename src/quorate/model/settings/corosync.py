@@ -45,8 +45,8 @@ _POLL_MS = 200  # how often libknet polls its links
 _SINGLE_LINK_PING_TIMEOUT_MS, _PING_TIMEOUT_MS = 2000, 700
 # The highest ping timeout that earlier releases wrote. Their ping interval was a fifth of the timeout.
 _FORMER_PING_TIMEOUT_MS_MAX = 250
-_LINK_FAILOVER_MS = 300  # one late poll, plus the time for the members to find each other again
-_LISTENING_FLAG = "00010000"  # __SO_ACCEPTCON of the kernel
+_LINK_FAILOVER_MS = 300  # added to the ping timeout: one late poll, plus the time for traffic to resume
+_LISTENING_FLAG = "00010000"  # the flag of a listening socket in /proc/net/unix (__SO_ACCEPTCON)
 
 
 class ConfError(SaidError):
@@ -171,7 +171,10 @@ class PingTiming(msgspec.Struct, frozen=True):
 
 
 def _default_pings(is_only_link: bool) -> dict[str, str]:
-    """Return the ping settings that quorate writes for a link. `is_only_link` is True if the cluster has no other link."""
+    """Return the ping settings that quorate writes for a link.
+
+    `is_only_link` is True if the cluster has no other link.
+    """
     timeout = _SINGLE_LINK_PING_TIMEOUT_MS if is_only_link else _PING_TIMEOUT_MS
     return {"knet_ping_interval": str(_POLL_MS), "knet_ping_timeout": str(timeout), "knet_pong_count": "2"}
 

@@ -27,7 +27,7 @@ class ReloadPlan(msgspec.Struct, frozen=True):
 
     step_texts: tuple[str, ...]  # the texts to write and reload, in order
     final_text: str  # the text that must be in place at the next start
-    problem: Sentence | None = None  # why the last step is not `final_text`
+    problem: Sentence | None = None  # set if reloads cannot reach `final_text`, so that Corosync needs a restart
     is_required: bool = True  # the new settings require the change; False if it only improves the link timeouts
 
 
@@ -68,7 +68,9 @@ def plan_reloads(text: str, current: Settings, target: Settings) -> ReloadPlan:
 
 
 def update_pings(text: str, settings: Settings) -> str:
-    """Replace timeouts from an earlier release of quorate that make links fail or keep Corosync from starting.
+    """Return the file with outdated generated timeouts replaced.
+
+    Earlier releases of quorate wrote timeouts that can make links fail or keep Corosync from starting.
 
     A user's values are kept. A file with errors is returned unchanged, so that it still matches the error messages.
     """

@@ -25,7 +25,7 @@ class VoteCounts(msgspec.Struct, frozen=True, kw_only=True):
 
     total: int
     needed_for_quorum: int
-    tolerated_failures: int  # how many nodes, whichever they are, may fail at once while the arbiters answer
+    tolerated_failures: int  # how many nodes may fail at once in the worst case, if all arbiters are reachable
 
 
 def count_votes(agreed: AgreedSettings) -> VoteCounts:
