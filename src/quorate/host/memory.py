@@ -15,12 +15,12 @@ import time
 
 CHECK_INTERVAL_SECONDS = 10.0
 TRIM_GROWTH_BYTES = 2 * 1024 * 1024  # growth in bytes since the last trim that makes another trim worthwhile
-LARGE_DOCUMENT_BYTES = 1024 * 1024  # size in bytes of a document after which a trim is worthwhile
+LARGE_DOCUMENT_BYTES = 1024 * 1024  # handling a CIB of this size makes a trim worthwhile
 _M_MMAP_THRESHOLD = -3
 
 
 def set_mmap_threshold() -> None:
-    """Make each block of at least `LARGE_DOCUMENT_BYTES` return to the kernel when it is freed, in this process and its forks."""
+    """Make malloc return large blocks to the kernel as soon as they are freed. Forked children inherit this."""
     if mallopt := _libc_function("mallopt"):
         mallopt(_M_MMAP_THRESHOLD, LARGE_DOCUMENT_BYTES)
 

@@ -1,9 +1,9 @@
 """The paths of a node's sockets and files, derived from its settings and the environment. This module also creates the
 directories and reads quorate.toml.
 
-The sockets belong to the node's processes: the engine (membership and messaging), the manager (the main cluster
-daemon), the scheduler worker and the peer RPC service. The watchdog feeder is the process that keeps the watchdog from
-resetting the node.
+Each of these processes has a socket: the engine (membership and messaging), the manager (the main cluster daemon), the
+scheduler worker, and the peer RPC service (which relays requests between nodes, and for the web console). The watchdog
+feeder, which keeps the watchdog from resetting the node, uses files in shared memory instead.
 
 `QUORATE_CONFIG` overrides the path of the settings file, and `QUORATE_RUN` overrides the run directory.
 """
@@ -22,10 +22,9 @@ from quorate.model.settings import FILE_BYTES_MAX, Settings
 
 _SOCKET_PATH_MAX = 107  # sun_path
 _STATE_SUBDIRECTORIES = frozenset(("cib", "history", "pengine", "recording", "secrets", "shadow"))
-UMASK = (
-    # for the daemons, whatever they inherited: private files get an explicit mode, and sockets must be reachable
-    0o022
-)
+# The daemons set this umask, whatever they inherited. Sockets must be reachable, and private files get an explicit
+# mode.
+UMASK = 0o022
 
 
 class PlaceError(Exception):
@@ -57,7 +56,7 @@ class Places(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def lease_renewals_file(self) -> Path:
-        """The shared-memory file in which the engine publishes its lease renewals."""
+        """The shared-memory file in which the engine publishes when each peer last confirmed this node's membership."""
         return self.run / "engine.renewals"
 
     @property
@@ -163,12 +162,12 @@ def _is_dedicated_directory(state_dir: Path) -> bool:
     )
 
 
-# The facts file: what a restarted process must know about its previous run. It is in the run directory, so it does not
-# survive a reboot.
-
-
 def save_facts(path: Path, data: bytes) -> None:
-    """Write the facts file atomically. Raises OSError."""
+    """Write the facts file atomically. Raises OSError.
+
+    The file holds the state that a restarted process takes over from its previous run. It is in the run directory, so
+    it does not survive a reboot.
+    """
     run_reserve.write(path, data, 0o600, recycles=True)  # it contains agent parameters
 
 

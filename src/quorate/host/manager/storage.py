@@ -1,27 +1,28 @@
-"""The manager's persistent state: generations (numbered copies of the whole CIB), a journal of the changes since the
-latest generation, and the promised epoch.
+"""Stores the manager's state on disk: numbered copies of the whole CIB (generations), a journal of the changes since
+the latest copy, and the node's promise in the replication protocol. The manager is the node's main cluster daemon.
 
-An epoch is a number in the replication protocol that only grows, like a Raft term. A node promises durably to accept
-nothing from an older epoch. A lineage is the stretch of the replicated log that an epoch identifies, and a position is
-a point in a lineage.
+The nodes replicate the CIB through a log, as in Raft. An *epoch* corresponds to a Raft term, and a node *promises* to
+accept nothing from an older epoch. A *lineage* is the part of the log that was written in one epoch, and has that
+epoch's number. A `Position` is a lineage and an index in it.
 
 The directory holds:
 
 - `cib-N.xml`: generation N, with a trailer of version and checksum.
 - `journal-N`: the records since generation N.
 - `promise`: the promised epoch.
-- `forks/`: configurations that the cluster did not choose after a split.
+- `forks/`: saved copies of configurations that were discarded after a split brain.
 - `lock`: keeps other managers out.
 
 When a call returns, its data is durable. The data of an interrupted call is either complete or absent. If a generation
 is damaged, the previous one is loaded instead, with the journals that still follow from it. The damaged file is kept
 under another name and reported in `StoredState.damage_report`.
 
-When to save, and what a position means, is decided elsewhere. Two rules of the replicated log apply here nevertheless:
+The caller decides when to save. This module enforces two safety rules of the replication protocol itself:
 
 - A promise never decreases. If damage may have lost one, `PROMISE_GAP` is added to the highest known epoch. Skipping
   epochs is safe, because they only need to grow.
-- The loaded state is reported as part of a lineage only if every byte that belonged to that lineage is present.
+- If a journal is incomplete, `load` reports only the position that the surviving records reach. It does not claim the
+  newer lineage that the `promise` file may name.
 """
 
 from __future__ import annotations
@@ -66,7 +67,9 @@ PROMISE_GAP = MAJORITY_STEP  # added when a promise may have been lost to damage
 _DISK_FULL_ERRNOS = (errno.ENOSPC, errno.EDQUOT)
 
 
-PROMISE_TABLE_FILE = "self-fencing"  # the nodes' promises to self-fence; unrelated to the promised epoch
+# This file records which nodes have promised to self-fence when they lose quorum. It is unrelated to the promised
+# epoch.
+PROMISE_TABLE_FILE = "self-fencing"
 
 
 class StorageError(Exception):
@@ -187,8 +190,8 @@ class StateStorage:
     def save_promise(self, promised_epoch: int, lineage: int, *, dirty: bool = False, forked: str = "") -> None:
         """Store the promised epoch, and the lineage to which the stored state belongs from now on.
 
-        `dirty` means that the state contains entries that were never committed. `forked` is the fork's name if the
-        state is a fork.
+        `dirty` means that the state contains entries that were never committed. If the stored configuration has been
+        saved as a fork, `forked` is that fork's name.
         """
         promise = EpochPromise(
             promised_epoch=max(promised_epoch, self._promise.promised_epoch),
@@ -204,8 +207,10 @@ class StateStorage:
             self._position = Position(lineage, 0)
 
     def save_promise_table(self, data: bytes, *, binds_release: bool) -> None:
-        """Store the table of the nodes' promises to self-fence. While `binds_release` is set, older releases of quorate
-        refuse to use the state directory.
+        """Store the table of the nodes' promises to self-fence.
+
+        `binds_release` is true if this node has made such a promise. The state directory is then marked so that older
+        releases of quorate, which would not keep the promise, refuse to start.
         """
         try:
             if binds_release:
@@ -222,8 +227,10 @@ class StateStorage:
             raise _storage_error("write", self.directory.parent / state_format.FILE_NAME, error) from error
 
     def _read_promise_table(self) -> bytes:
-        """Return the stored table of self-fencing promises. If it is missing although this node has made such a
-        promise, return bytes that the manager's state machine rejects as invalid.
+        """Return the stored table of self-fencing promises.
+
+        A lost table must not look like an empty one. If this node has made a promise and the file is missing, the
+        result is therefore deliberately invalid, and the manager treats it as damaged.
         """
         return self._read(PROMISE_TABLE_FILE) or (
             b"missing" if state_format.has_self_fencing_promise(self.directory.parent) else b""
@@ -233,7 +240,8 @@ class StateStorage:
         """Save a configuration that the cluster did not choose, and return the file's path. The newest FORKS_MAX are
         kept.
 
-        `note` accompanies a fork whose changes would otherwise be lost, for the operator who reviews the history.
+        `note` is stored beside a fork that contains lost changes. An operator's review of those changes is recorded
+        there.
         """
         forks_dir = self.directory / FORKS_DIRECTORY
         try:
@@ -457,8 +465,10 @@ class StateStorage:
         self._journal_bytes = 0
 
     def _roll_back_append(self, descriptor: int) -> None:
-        """Remove whatever a failed append has written. If it stayed, `load` would cut it off, or find it complete but
-        unacknowledged.
+        """Remove whatever a failed append has written.
+
+        This is best effort. `load` cuts off a partial record, and a complete record that was never acknowledged is
+        harmless.
         """
         try:
             os.ftruncate(descriptor, self._journal_bytes)

@@ -4,11 +4,11 @@ Requests that arrive during a flush are written together, and consecutive journa
 is answered with its own `SaveFinished` event, which contains the error if the write failed. The same thread also writes
 the long-term history of the configuration.
 
-Two kinds of promises are stored. `save_promise` stores the promised epoch, which is this node's commitment to accept
-nothing from an older epoch (like Raft's current term). `save_promise_table` stores the nodes' self-fencing promises.
+The thread stores the CIB, its journal, and three things for the replication protocol (see `storage` for details):
 
-A lineage is the part of the replicated log that one epoch identifies. A fork is a configuration that the cluster did
-not choose after a split. See `storage` for details.
+- The promised epoch, which corresponds to Raft's current term (`save_promise`).
+- The table of the nodes that have promised to self-fence when they lose quorum (`save_promise_table`).
+- Forks, which are copies of configurations that were discarded after a split brain (`save_fork`).
 """
 
 from __future__ import annotations
@@ -99,7 +99,7 @@ class StorageWriter:
         self._store = store
         self._history = history
         self._history_error = ""
-        # name of the fork under which the last configuration was saved, until the next one is stored
+        # The name of the fork that was just saved. The history records it with the configuration that replaces it.
         self._last_fork_name = ""
         self._post = post
         self._report = report
@@ -156,8 +156,8 @@ class StorageWriter:
         except Exception as failure:  # whatever the cause, the data is not durable, and the manager must know
             error = str(failure) or type(failure).__name__
             self._report("error", "storage-failed", {"what": _describe_job(group[0]), "error": error})
-        # Post the events in reverse order. The later jobs take effect only once the oldest one has finished, so the
-        # whole group takes effect with the last event, and one acknowledgement covers all of its jobs.
+        # Post the events newest first. The manager acts on finished jobs only in order, so it does nothing until the
+        # oldest job's event arrives. It then acknowledges the whole group to the cluster with one message.
         for job in reversed(group):
             if isinstance(
                 job, (_SaveStateJob, effects.AppendJournal, effects.SavePromisedEpoch, effects.SaveSelfFencePromises)

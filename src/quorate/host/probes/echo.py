@@ -32,7 +32,7 @@ class PingResult(msgspec.Struct, frozen=True, kw_only=True):
     """The result of pinging one address."""
 
     address: str
-    answered_us: int | None = None  # None if there was no reply
+    answered_us: int | None = None  # the round-trip time; None if there was no reply
     send_error: str = ""  # why the request could not be sent
 
 

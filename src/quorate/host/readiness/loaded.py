@@ -1,5 +1,7 @@
-"""Finds the files from which a service loads code or configuration, so that the readiness check (could this node start
-the service?) can tell whether it is safe to test the service.
+"""Finds the files from which a service loads code or configuration.
+
+The readiness check (`quorate drill --check`) finds out whether this node could start a service. It uses this list to
+decide whether testing the service is safe.
 
 The check runs the service's own configuration test, such as `nginx -t` (see `sandboxed_tests`). Any user who can write
 one of these files controls what that test does, so the test runs only if the files can be trusted. Data files are left
