@@ -1,5 +1,6 @@
-"""The manager daemon's side of the connections to remote nodes (as in Pacemaker Remote). It executes the effects
-`CallRemote` (connect), `ToRemote` (send) and `HangUp` (disconnect) that the manager's state machine requests.
+"""The cluster's side of the connections to remote nodes, as in Pacemaker Remote. It runs in the manager (the node's
+main cluster daemon), whose state machine sends it three commands: `CallRemote` (connect), `ToRemote` (send) and
+`HangUp` (disconnect).
 
 Commands that run on a remote node are clients of this manager, like those on its local socket. Their requests arrive as
 `remote.Question`. Only some requests are allowed, because a remote node is not a member (`core/remotes/rights`).
@@ -34,9 +35,8 @@ from quorate.model.settings import SerialLink, Settings
 from .link import LinkBroken, RemoteLink, call
 
 PENDING_REQUESTS_MAX = 256  # unanswered requests per remote node
-CALLER_CHARACTERS_MAX = (
-    64 * 1024
-)  # limit on a remote caller's user and group names, because all members store who made a change
+# The limit on the length of a remote caller's user and group names. All members store who made a change.
+CALLER_CHARACTERS_MAX = 64 * 1024
 _KEEPALIVE = remote.encode(remote.Poke())  # `Poke` is the message that only shows that the sender is alive
 _RC_NO_PERMISSION, _RC_BUSY = 4, 11
 PostCallback = Callable[[events.Outer], None]
@@ -132,9 +132,10 @@ class Calls:
                 self._post(events.ClientGone(client=number))
 
     def _resolve_address(self, effect: effects.CallRemote) -> effects.CallRemote:
-        """Replace a member's name in the effect with its link address.
+        """If the address to connect to is a member's node name, replace it with that member's heartbeat address.
 
-        A container without its own address is reached at its host, and this way the host's name need not be in DNS.
+        A bundle's container without its own IP address is reached through the node that runs it. That node's name may
+        not be in DNS.
         """
         # `is_of_machine` means that the address may be the name of a container's host
         if not effect.is_of_machine:
@@ -164,8 +165,9 @@ class Calls:
         link.send(remote.encode(message))
 
     def _secrets_for(self, request: ActionRequest) -> tuple[Secret, ...]:
-        """Return the secrets that an action needs. A secret that is missing here is skipped, and the remote agent
-        runner reports it.
+        """Return the secrets that an action needs: the parameters whose value is `MARK` (`lrm://`), and a bundle's key.
+
+        A secret that is missing on this node is skipped. The remote node then reports the error.
         """
         resource, secrets = request.resource.partition(":")[0], []
         for name in [name for name, value in request.parameters.items() if value == MARK]:

@@ -1,8 +1,8 @@
 """`quorate remote`: the daemon that runs agents on a machine that is not a cluster member, like Pacemaker Remote.
 
-It listens, and a cluster node (its "host") connects to it (`host/remote/calls`). The decisions are made by the state
-machine in `core/remotes/node`, whose effects this daemon executes. Commands that agents and users run here reach the
-cluster over the same connection, through a local socket like that of a cluster node's manager daemon.
+It listens, and a cluster node (its "host") connects to it (`host/remote/calls`). The state machine `RemoteNode` makes
+the decisions, and this daemon does the I/O. It also offers the same local socket as a cluster node does, and forwards
+the requests of commands such as `crm_attribute` to the host.
 
 Exit codes: 0 the cluster has released this node, or no cluster was connected; 1 it cannot listen; 78 the key file
 cannot be used.
@@ -48,10 +48,8 @@ from quorate.model.state import left_running, optional_parts
 from . import container
 from .link import GREETING_BYTES_MAX, GREETING_S, LinkBroken, RemoteLink, answer
 
-# Named timers on an asyncio loop, using the core's clock.
-
-
-_TIMER_POLL_S = 1.0  # asyncio's clock stops while the machine is suspended
+# Timers are checked at least this often, because asyncio's clock stops while the machine is suspended.
+_TIMER_POLL_S = 1.0
 
 
 class LoopTimers:
@@ -125,9 +123,8 @@ class RemoteNodeDaemon:
         )
         self._agent_runner = AgentRunner(asyncio.get_running_loop(), self._handle, settings, self._guards["events"])
         self._session: RemoteLink | None = None  # the connection to the current host
-        self._connection_tasks: dict[
-            asyncio.Task[None], str
-        ] = {}  # oldest first; the peer's address, or "" once it is authenticated
+        # All connections, oldest first. The value is the peer's address until it has authenticated, and then "".
+        self._connection_tasks: dict[asyncio.Task[None], str] = {}
         self._rejection_logged_at = -SECOND
         self._last_wall_seconds = -1
         self._published_attributes: dict[str, tuple[RemoteLink, str | None]] = {}  # (session, value), by attribute name
