@@ -1,4 +1,7 @@
-"""Where this process loads quorate from: the installed package, or a copy of one build of it (`host/builds.py` makes the copies).
+"""Finds the directory from which this process imports quorate.
+
+That is either the installed package or a copy of it, which a package upgrade leaves untouched. `host/builds.py` makes
+one such copy per build, with this layout:
 
     site-packages/.quorate-builds/ID/quorate/       the package
                                     /__main__.py    runs a module of this copy: python .quorate-builds/ID MODULE

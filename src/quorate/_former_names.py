@@ -1,7 +1,8 @@
-"""Former module names that released versions and their users' scripts still use, and the import hook that serves them.
+"""An import hook that keeps old module names working, because earlier releases and users' scripts still use them.
 
-`import FORMER` returns the present module, and `python -m FORMER` runs it. This works in every process that has imported this version's
-`quorate` package. It cannot help a process of an earlier release that still runs, or a program that is started by its path.
+For example, `import quorate.command` returns `quorate.cli.main`, and `python -m quorate.command` runs it. This works in
+every process that has imported this version's `quorate` package. It cannot help a running process of an earlier
+release, or a program that is started by its path.
 
 Every process loads this module, so it imports nothing at start-up that Python has not loaded already.
 """
@@ -14,7 +15,8 @@ if TYPE_CHECKING:
     from types import CodeType, ModuleType
 
 # Former name -> present name. A row for a package covers the modules in it, and the longest match wins. The parent package of a former
-# name must exist or have a row of its own. Add a row only for a name that a release has used from outside its own process.
+# name must exist or have a row of its own. Add a row only if a release used the name externally, for example in a
+# `python -m` command.
 FORMER_NAMES = {
     "quorate.command": "quorate.cli.main",
     "quorate.courier": "quorate.peer_requests",
@@ -85,5 +87,5 @@ class _FormerNameFinder:
 
 
 def install() -> None:
-    """Serve the former names in this process."""
+    """Make the former names importable in this process."""
     sys.meta_path.insert(0, _FormerNameFinder())

@@ -6,8 +6,8 @@
         if held:
             ...  # runs only on this node, and only in this program
 
-The claim is released at the end of the block. It needs the two-node key-value store (docs/store.md), and the privileges
-of root or of the group haclient.
+The claim is released at the end of the block. Claims need quorate's two-node key-value store (docs/store.md), and the
+privileges of root or of the group haclient.
 """
 
 from __future__ import annotations
@@ -32,8 +32,9 @@ class ClaimError(Exception):
 def claim(name: str, *, wait_seconds: float = 0.0) -> Generator[bool]:
     """Try to take the claim, and yield whether this program holds it. Raises ClaimError.
 
-    The claim is held until the block is left or the program is killed, and until the processes that the program started
-    in the meantime have exited. A guardian process, which is started with `sys.executable`, ensures this.
+    The claim is held until the block is left or the program is killed. If the program started processes inside the
+    block, it is also held until those have exited. A helper process (the *guardian*), which is started with
+    `sys.executable`, ensures this.
 
     If the claim cannot be released at once, the end of the block retries for two minutes, even after an exception. A
     second Ctrl-C ends this wait. The guardian then keeps trying in the background.
@@ -41,8 +42,9 @@ def claim(name: str, *, wait_seconds: float = 0.0) -> Generator[bool]:
     If the node leaves the cluster within the block, another node can take the claim after 15 s. A program that runs
     longer than this should be run with `quorate claim NAME -- COMMAND`, which terminates it in time.
 
-    If the node's store is disabled after an error, the program and the processes of the block get SIGTERM, and SIGKILL
-    5 s later unless the program has left the block. Another node gets the claim only after that.
+    If an error disables the key-value store on this node, the program and the processes that it started in the block
+    get SIGTERM. SIGKILL follows 5 s later, unless the program has left the block. Another node gets the claim only
+    after that.
     """
     with ExitStack() as stack:
         try:

@@ -1,6 +1,6 @@
 """Atomic file writes. A reader sees either the old or the new contents, never a part, even after a power failure.
 
-`write` is the only way to replace a file, and `create` the only way to make a file that must not replace another. The
+Use `write` to create or replace a file, and `create` if an existing file must not be replaced. The
 new contents first go to a temporary file in the same directory. It is created exclusively, so that it cannot be a link
 that an attacker has prepared.
 """
@@ -33,7 +33,7 @@ def write(
 
     - `durable`: the file survives a power failure once this returns. That is not needed in /run, or for data that no
       decision depends on.
-    - `applies_umask`: the umask applies to `mode`.
+    - `is_masked`: the umask applies to `mode`.
     - `prepare`: called with the descriptor of the temporary file before the rename, to set an owner or a time.
     """
     with _temporary_file(path, data, mode, durable=durable, applies_umask=is_masked, prepare=prepare) as temporary_path:
@@ -124,7 +124,7 @@ def _remove_stale_temporaries(path: Path) -> None:
     """Remove the temporary files that killed writers of this file have left."""
     with contextlib.suppress(OSError):  # the file itself has been written
         for leftover in path.parent.glob(f"{_TEMPORARY_PREFIX}{glob.escape(path.name)}.*"):
-            # its writer has finished meanwhile, or it belongs to another user
+            # The file may have been renamed meanwhile, or may belong to another user.
             with contextlib.suppress(OSError):
                 if time.time() - leftover.stat().st_mtime > _STALE_SECONDS:
                     leftover.unlink()

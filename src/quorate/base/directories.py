@@ -51,7 +51,8 @@ def own(path: Path, mode: int) -> None:
 def _fix_permissions(path: Path, mode: int) -> None:
     """Correct the owner and mode of a directory.
 
-    A sticky one such as /tmp is left alone. The settings may name it as quorate's directory, but it is shared.
+    A sticky one such as /tmp is left alone. It is shared with other programs, even if the settings name it as quorate's
+    directory.
     """
     info = path.lstat()
     if stat.S_ISLNK(info.st_mode) and info.st_uid not in (0, os.geteuid()):

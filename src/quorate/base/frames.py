@@ -17,7 +17,7 @@ if TYPE_CHECKING:  # Commands that send a single request need no event loop.
 
 HEADER_BYTES = 4
 _HEADER = struct.Struct(">I")
-_READ_BYTES = 64 * 1024  # A buffer larger than malloc serves from its arenas would cost an mmap for each read.
+_READ_BYTES = 64 * 1024  # With a larger buffer, malloc would call mmap for each read.
 _JOIN_BYTES = 64 * 1024  # smaller chunks are joined, to save system calls
 
 
@@ -71,7 +71,7 @@ class FrameReader:
     def __init__(self, frame_bytes_max: int) -> None:
         self._limit = frame_bytes_max
         self._buffer = bytearray()
-        self.complete = 0
+        self.complete = 0  # the number of complete frames so far
 
     @property
     def held(self) -> int:
@@ -106,7 +106,7 @@ class FrameWriter:
     def __init__(self, pending_bytes_max: int) -> None:
         self._limit = pending_bytes_max
         self._chunks: deque[bytes | memoryview] = deque()
-        self.pending = 0
+        self.pending = 0  # the number of bytes that are queued and not written yet
 
     def put(self, data: bytes) -> None:
         """Queue a frame for sending. Raises FrameTooLong if the buffer is full because the peer is not reading."""

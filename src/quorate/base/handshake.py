@@ -1,7 +1,7 @@
 """A pre-shared-key handshake and the encryption of the session that follows, without any socket I/O.
 
-The shared secret is a remote node's key or the code of an invitation. The handshake has the shape of the Noise pattern
-NNpsk0.
+The pre-shared secret is a remote node's key, or the invitation code with which a new node joins. The handshake has the
+shape of the Noise pattern NNpsk0.
 
 Both sides prove that they have the secret before anything else is read from them. Each sends a hello with an ephemeral
 X25519 public key and a MAC (HMAC-SHA256 under the secret) over the transcript so far. The session keys, one per

@@ -5,7 +5,7 @@ they are not UTF-8. Python's surrogate escapes only postpone that error until th
 So this module replaces each invalid byte with a backslash escape of its hexadecimal value. The result can be compared
 and shown, but it no longer opens a file with such a name.
 
-`tests/unit/repository/test_guarded_input.py` finds code that reads the kernel's files in another way.
+`tests/unit/repository/test_guarded_input.py` checks that other code reads /proc and /sys through this module.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ import os
 
 
 def decode_name(name: bytes | str) -> str:
-    """Return a name as text that can be encoded. A `str` is one from `os.listdir`, `os.readlink` or the like."""
+    """Return a name as text that can be encoded. A `str` may have surrogate escapes, as from `os.listdir`."""
     data = name.encode(errors="surrogateescape") if isinstance(name, str) else name
     return data.decode(errors="backslashreplace")
 

@@ -34,8 +34,9 @@ def config_path(override: str | None) -> Path:
 
 
 def installation_prefixes() -> tuple[Path, ...]:
-    """Return the prefixes that quorate may be installed under: that of the Python environment, and the one above
-    lib/python3.N/site-packages.
+    """Return the prefixes that quorate may be installed under.
+
+    One is `sys.prefix`, and the other is the directory above the package's lib/python3.N/site-packages.
 
     They differ when pip installs into /usr/local for the system's Python.
     """
@@ -64,7 +65,7 @@ def corosync_program(name: str = "corosync") -> str | None:
 
 
 def is_corosync_running() -> bool:
-    """Return whether Corosync is running in this network namespace. If so, its ports are in use by Corosync itself."""
+    """Return whether Corosync is running in this network namespace. That explains why its ports are in use."""
     from quorate.model.settings import corosync
 
     try:

@@ -1,5 +1,4 @@
-"""Opens a file as root in a directory that another user can write, such as a log or a shadow configuration in a
-directory of hacluster.
+"""Lets root safely open a file in a directory that another user can write, such as a log directory of hacluster.
 
 That user could plant a symbolic link there to make root overwrite a system file. Another user's link is therefore
 followed only to a file that the same user owns. Each path component is opened relative to the previous one, so nothing
@@ -17,8 +16,10 @@ _LINKS_MAX = 40  # as in the kernel
 
 
 def open_file(path: str | os.PathLike[str], flags: int, mode: int) -> int:
-    """Open a file as `os.open` does. Raises OSError: PermissionError if another user's link leads root to a file that
-    this user does not own.
+    """Open a file as `os.open` does.
+
+    Raises OSError. That is PermissionError if the caller is root, and the path has another user's link to a file
+    that the link's owner does not own.
     """
     if os.geteuid() != 0:
         return os.open(path, flags, mode)

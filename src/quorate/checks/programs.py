@@ -1,9 +1,8 @@
-"""Runs the programs that a check needs, such as a service's configuration test in `quorate drill --check`. `run` is the
-only function that does so (tests/unit/checks/test_check_programs.py).
+"""Runs the programs that a check needs, such as a service's configuration test in `quorate drill --check`. All checks
+must use `run` for this; tests/unit/checks/test_check_programs.py enforces that.
 
-A program runs only with the privileges of the users who can modify it. So root executes nothing that another user can
-write, and a service's user executes nothing that a third user can write. There is no shell, and time and output are
-bounded.
+Nobody may gain privileges by modifying such a program. So root executes nothing that another user can write, and a
+service's user executes nothing that a third user can write. There is no shell, and time and output are bounded.
 """
 
 from __future__ import annotations
@@ -59,7 +58,7 @@ class ProgramResult(msgspec.Struct, frozen=True, kw_only=True):
     code: int | None  # None if it timed out, -1 if it could not be started
     data: bytes = b""
     errors: str = ""
-    created: tuple[str, ...] = ()  # in its sandbox
+    created: tuple[str, ...] = ()  # the directories that the program created in its sandbox
 
     @property
     def out(self) -> str:
@@ -86,7 +85,7 @@ def run(
     program = argv[0] if "/" in argv[0] else shutil.which(argv[0], path=variables.get("PATH", DEFAULT_PATH))
     if program is None:
         return ProgramResult(code=-1, errors="No such file or directory")
-    # this interpreter is already running
+    # The Python interpreter that runs this code is trusted already.
     executables = () if program == sys.executable else with_interpreter(program)
     require_trusted(program, (*executables, *loads), sandbox.user if sandbox is not None else "")
     if sandbox is None:
@@ -106,8 +105,9 @@ def run(
 
 
 def require_trusted(program: str, paths: Iterable[str], user: str = "") -> None:
-    """Raise NotChecked if root is about to start `program`, as `user` or as itself, and another user can modify one of
-    the paths.
+    """Raise NotChecked if an untrusted user can modify one of the paths that `program` needs.
+
+    Root and `user`, who will run the program, are trusted. The paths are checked only if this process is root.
     """
     try:
         uid = pwd.getpwnam(user).pw_uid if user else 0

@@ -1,5 +1,4 @@
-"""The init process of a check's sandbox. It runs one program in an environment where everything that it writes is
-discarded.
+"""Runs one program in a sandbox that discards everything it writes, for example a service's configuration test.
 
 `programs.run` starts this file as PID 1 of new mount, PID and IPC namespaces. Standard input has the task as JSON:
 `argv`, `environ`, `seconds` and the fields of `programs.Sandbox`. The reply is `{"code": CODE or null, "output": TEXT,
@@ -148,7 +147,7 @@ def mount_overlays() -> list[tuple[str, str, str]]:
     set_read_only("/proc", False)
     mount_tmpfs(TMP_DIRECTORY, "64m")
     scratch = f"/proc/self/fd/{os.open(TMP_DIRECTORY, os.O_PATH)}"
-    mount_tmpfs(TMP_DIRECTORY, "64m")  # it hides the upper directories
+    mount_tmpfs(TMP_DIRECTORY, "64m")  # a second tmpfs hides the overlays' upper directories from the program
     layers = []
     for number, (target, source, flags) in enumerate(sources):
         try:

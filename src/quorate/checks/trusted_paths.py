@@ -26,8 +26,7 @@ _INTERPRETER = re.compile(r"(?:ba|da|k|z)?sh|env|java|node|(?:perl|php|python|ru
 
 
 def foreign_writer(paths: Iterable[str], uid: int = 0) -> Sentence | None:
-    """Return a message that says who, other than root and the user `uid`, can modify one of the paths, or None if
-    nobody can.
+    """Return a message if an untrusted user can modify one of the paths, or else None. Root and `uid` are trusted.
 
     A path that does not exist counts as modifiable by the users who can create it.
     """
@@ -67,8 +66,8 @@ def with_interpreter(program: str) -> tuple[str, ...]:
 def _administrator_uids() -> frozenset[int]:
     """Return the uids that are always trusted.
 
-    They are root, the owner of "/" (which is the host's root as a user namespace shows it), and the owner of this code
-    (which root runs anyway).
+    They are root, the owner of "/" and the owner of this code. In a user namespace, the owner of "/" is the host's
+    root. The owner of this code could make root run anything anyway.
     """
     return frozenset((0, os.stat("/").st_uid, os.stat(__file__).st_uid))
 

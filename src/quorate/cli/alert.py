@@ -1,5 +1,6 @@
-"""`quorate alert`: send an alert. `quorate answer` and `quorate takeover` use `send_request` from here to reach the
-manager, the node's main daemon.
+"""`quorate alert`: send an alert through the manager, the node's main daemon.
+
+`quorate answer` and `quorate takeover` also use `send_request` from this module.
 """
 
 from __future__ import annotations

@@ -62,7 +62,7 @@ class ApplyReport(msgspec.Struct, kw_only=True):
     )  # standby, maintenance and the like that stay in force
     ended_operator_state: tuple[str, ...] = msgspec.field(
         default=(), name="ended"
-    )  # standby, maintenance and the like that the document ends
+    )  # standby, maintenance and the like that applying the document cancels
     warnings: tuple[str, ...] = ()
     errors: tuple[str, ...] = ()
     machine: NodeSetup | None = None  # only with --local
@@ -292,7 +292,7 @@ class _ApplyCommand:
         if self._is_check:
             self._report.exit_code = EXIT_DIFFERS
             return False
-        if not self._skips_confirmation and not sys.stdin.isatty():
+        if not self._skips_confirmation and not sys.stdin.isatty():  # there is no terminal for the prompt
             raise CommandFailed(Exit.USAGE, "nobody can be asked here; --yes confirms it")
         if not ask_confirmation(ChangeOptions(yes=self._skips_confirmation), question):
             self._report.exit_code = Exit.ERROR

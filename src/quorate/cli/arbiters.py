@@ -1,16 +1,15 @@
 """The command `quorate arbiters`: shows each arbiter's current answer or, with `--table`, the outcome of every
 combination of answers.
 
-Terms:
-- arbiter: a third party (quorum disk, lock service, witness, ...) that helps to decide whether a partition may run
-  resources. Its *nature* says whether it votes, can veto, or postpones failover.
-- verdict: an arbiter's answer. A voting arbiter answers "granted" if this partition has its votes, and "held" if
-  another node has them. A vetoing arbiter answers "clear" or "objects". "silent" means that there was no answer.
-- rights: what a partition may do: keep its resources, fence, and take over the resources of lost nodes.
-- `Electorate`: the votes of the nodes and arbiters, and how many are needed for quorum.
+An *arbiter* is a third party (quorum disk, lock service, witness, ...) that helps to decide whether a partition may run
+resources. Its `nature` says whether it votes, can veto, or postpones failover. Its answer is called a *verdict*:
 
-The current state comes from the local manager, the node's main daemon. The DC knows the most, because it is the node
-that queries the arbiters.
+- A voting arbiter answers "granted" if this partition has its votes, and "held" if another node has them.
+- A vetoing arbiter answers "clear" or "objects".
+- "silent" means that there was no answer.
+
+The current state comes from the local manager, the node's main daemon. Only the DC queries the arbiters, so the output
+is most complete there.
 
 The table needs no running cluster. It is generated from quorate.toml by the same functions that make the real
 decisions.
@@ -57,8 +56,8 @@ def format_table(electorate: Electorate, arbiters: Sequence[Arbiter], policy: st
         "members",
         f"votes ({electorate.needed_votes} needed)",
         *names,
-        # whether the grace period after a node's loss is still running; during it, an arbiter's silence does not count
-        # as an answer yet
+        # This column is "yes" during the grace period after a node's loss, and "over" afterwards. During that period,
+        # an arbiter's silence does not count as an answer yet.
         "moment",
         "keep",
         "fence",
@@ -184,6 +183,7 @@ def format_status(data: dict[str, Any]) -> str:
     lines = [f"Votes:      {data['votes']} of {data['expected']}, {data['needed']} are needed"]
     if data["tie_breaker"]:
         lines.append(f"Tie:        half of the votes is enough with {data['tie_breaker']}")
+    # "it asks": this node is the DC, so it is the one that queries the arbiters
     lines.append(f"DC:         {data['dc'] or 'none'}" + (" (it asks)" if data["dc"] == data["node"] else ""))
     if data["deliberating"]:  # a node is lost, and an arbiter has not answered yet
         lines.append("Moment:     a node is lost and an arbiter's answer is awaited; nothing is started")
@@ -239,12 +239,12 @@ def _format_state(row: dict[str, Any], data: dict[str, Any]) -> str:
     last_answer = row["last"]
     if row["word"] == "granted" and row["counts"]:
         return f"granted to this partition, for {row['left_ms'] / 1000:.1f} s more unless renewed" + (
-            "; SILENT at the last question" if last_answer == "silent" else ""
+            "; SILENT at the last poll" if last_answer == "silent" else ""
         )
     if row["counts"] and last_answer == "objects":
         return "OBJECTS to this node, and not to another of this partition: the partition keeps its rights"
     if row["counts"] and last_answer != "silent":
-        return "nothing against this partition"
+        return "no objection to this partition"
     if not last_answer:
         return row["word"] or ("not asked by this node" if data["dc"] != data["node"] else "not asked yet")
     holder = f" by {row['holder']}" if last_answer == "held" and row["holder"] else ""

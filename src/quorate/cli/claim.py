@@ -1,7 +1,7 @@
 """`quorate claim`: acquire, show or release a claim, which is a named lock that at most one node holds.
 
-Claims are kept in the two-node key-value store. With a command, a helper process (the guardian) keeps the claim while
-the command runs.
+Claims are kept in quorate's two-node key-value store. With a command, a helper process (the guardian) keeps the claim
+while the command runs.
 """
 
 from __future__ import annotations
@@ -96,7 +96,7 @@ def claim(
     if not name.strip() or len(name) > NAME_LENGTH_MAX or not name.isprintable():
         raise click.UsageError(f"NAME has 1 to {NAME_LENGTH_MAX} printable characters")
     if release + show + (bool(command) or for_seconds is not None) > 1:
-        raise click.UsageError("--release and --show exclude each other, --for and a COMMAND")
+        raise click.UsageError("--release and --show cannot be combined with each other, with --for or with a COMMAND")
 
     def report_conflict(owner: requests.ClaimStatus) -> int:
         if not quiet:

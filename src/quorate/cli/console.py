@@ -1,7 +1,7 @@
 """`quorate console`: opens and closes sessions of the web console.
 
-Output that a script needs goes to standard output, and all other text to standard error. Closing a user's sessions
-stores a revocation as a secret, which is replicated to all nodes.
+Output that a script needs goes to standard output, and all other text to standard error. To close a user's sessions,
+the command adds a revocation record to the cluster's secrets, which are replicated to all nodes.
 """
 
 from __future__ import annotations

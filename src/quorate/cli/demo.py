@@ -19,7 +19,7 @@ from .lab import fail_on_problem
     "--engine",
     default="heartbeat",
     show_default=True,
-    help=f"The group layer: {' or '.join(sorted(demonstration.STACKS))}.",
+    help=f"The membership and messaging layer: {' or '.join(sorted(demonstration.STACKS))}.",
 )
 def demo(keep: bool, console: bool, engine: str) -> int:
     """Show a failover: start a cluster on this machine, and kill its active node.

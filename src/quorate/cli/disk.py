@@ -3,8 +3,8 @@ fence agent).
 
 A quorum disk is a shared block device, like SBD's. It is one kind of *arbiter*, a third party that helps to decide
 which partition continues. It holds:
-- a *slot* for each node, where only that node writes its `Record`, with its heartbeat and its part of the lock. A block
-  that cannot be used is read as a `Fault`.
+- a *slot* for each node. Only that node writes there: a `Record` with its heartbeat and its part of the lock. A damaged
+  block is read as a `Fault`.
 - the *lock*, a lease that the nodes agree on through their records. One node holds it at a time, and the disk's vote
   counts for that node's partition. Each tenure of the lock is a *term*, with an increasing number.
 - *poison pills*, which tell a node to self-fence. The JSON output and the options call one a "letter". To *evict* a
@@ -95,7 +95,7 @@ def init(config: str | None, arbiter: str, device: str | None, force: bool, add:
         if add:
             added_ids = disk_setup.add_slots(context.path, context.settings.cluster, context.node_ids, context.keys)
             click.echo(
-                f"slots were added for: {', '.join(map(context.node_name, added_ids)) or 'nobody, all have one'}"
+                f"slots were added for: {', '.join(map(context.node_name, added_ids)) or 'no node; all have one'}"
             )
             if added_ids:
                 click.echo("next: restart quorate on the nodes that were there before, one after the other")
@@ -146,8 +146,8 @@ def _disk_state(context: _DiskContext, quorum_disk: QuorumDisk) -> dict[str, Any
     live_slots = disk_setup.active_slots(quorum_disk)
     records = quorum_disk.read_records()
     intact_records = [record for record in records if isinstance(record, Record)]
-    # `decided_term` is the highest term whose holder the record's node knows. The pair (`lineage`, `epoch`) is the
-    # version of that holder's cluster configuration.
+    # `decided_term` is the latest term of the lock that a node knows of, and `holder` is who won that term. The pair
+    # (`lineage`, `epoch`) is the version of the holder's cluster configuration.
     newest_record = max(
         intact_records, key=lambda record: (record.decided_term, record.holder.lineage, record.holder.epoch)
     )

@@ -46,7 +46,7 @@ class ReadinessCheckResult(msgspec.Struct, frozen=True, kw_only=True):
     unchecked: tuple[str, ...] = msgspec.field(name="unseen")  # what could not be inspected, with the node
     at: int  # when the check started, in seconds since the epoch
     took_s: float
-    notes: tuple[str, ...] = ()  # what can never be compared, because it is on a disk that another node has
+    notes: tuple[str, ...] = ()  # things that cannot be compared, because their disk is in use on another node
     ports: tuple[int, ...] = ()  # the TCP ports on which the services listen
 
     def problems_of(self, service: DrilledService, node: str | None = None) -> tuple[ReadinessProblem, ...]:
@@ -87,7 +87,7 @@ def check_readiness(
         else {}
     )
     answers = {node: _without_banned_services(answer, services) for node, answer in answers.items()}
-    # Some nodes found things that others did not mention. Ask those other nodes about them.
+    # One node may report a path that the others did not mention. Ask the others about that path too.
     follow_ups = {
         node: CouldStart(services=(), salt=salt, also=paths) for node, paths in follow_up_requests(answers).items()
     }
@@ -186,7 +186,7 @@ def store_result(environ: Mapping[str, str], result: ReadinessCheckResult) -> tu
 
 
 def split_checks(checks: tuple[ServiceReadinessCheck, ...]) -> Iterator[tuple[ServiceReadinessCheck, ...]]:
-    """Split the checks into batches that each fit into one group message."""
+    """Split the checks into batches that each fit into one cluster broadcast message."""
     batch: list[ServiceReadinessCheck] = []
     size = 0
     for check in checks:

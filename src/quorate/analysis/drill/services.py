@@ -117,10 +117,10 @@ def current_node(cib: Cib, now: int, service: DrilledService) -> str | None:
 
 
 def intermediate_node(earlier_cib: Cib, cib: Cib, service: DrilledService, home: str) -> str | None:
-    """Return the node that has taken over the whole service since `earlier_cib` and has already given it back, or None.
+    """Return the node to which the service failed over since `earlier_cib`, if it is already back home, or None.
 
-    This happens if the home node reboots quickly. The operation history keeps only the last action, so the start may no
-    longer be in it. But a primitive that was stopped on a node without a failure must have run there.
+    A failover can be this short if the home node reboots quickly. The operation history keeps only the last action, so
+    the start may no longer be in it. But a primitive that was stopped on a node without a failure must have run there.
     """
     operations = {"promote", "demote"} if service.is_promotable else {"start", "stop"}
     for node in (name for name in service.allowed_nodes if name != home):

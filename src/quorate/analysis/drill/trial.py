@@ -32,10 +32,10 @@ from quorate.tools.failure import CommandFailed
 
 from .services import DrilledService, current_node, intermediate_node
 
-# A client that measures the service's outage during a drill. It connects to the service's addresses as a real client
-# does. A refused connection can count as an answer, because it shows that the address is up. For a deeper check, the
-# user supplies a program that queries the service itself. The program's usual run time is not counted as outage, but
-# any extra time that it spends waiting for the service is.
+# Settings of `ProbingClient`, which measures the service's outage during a drill. It connects to the service's
+# addresses as a real client does. A refused connection can count as an answer, because it shows that the address is up.
+# For a deeper check, the user supplies a program that queries the service itself. The program's usual run time is not
+# counted as outage, but any extra time that it spends waiting for the service is.
 
 
 PROBE_INTERVAL_SECONDS = 0.1
@@ -195,7 +195,7 @@ class DrillRunner:
         self._client = client
         self._report = report
         self._failover_node = ""  # the node that has taken over the service
-        self._marker_attribute = ""  # the name of a node attribute that is set on the home node until its power is cut
+        self._marker_attribute = ""  # in a hard drill, a node attribute that marks the home node until its power is cut
 
     def run(self, drill: Drill) -> Drill:
         """Execute the drill and return its record.
@@ -223,7 +223,7 @@ class DrillRunner:
         )
 
     def _format_outlook(self) -> str:
-        """Return a message about what the cluster will do after this program exits."""
+        """Return a message about where the cluster will put the service after this program exits."""
         name, home = self._plan.service.id, self._plan.home
         try:
             has_constraint = self._backend.cib().find_id(PREFER_ID_PREFIX + name) is not None

@@ -1,12 +1,12 @@
 """Extracts the facts about incidents from one node's recording, for `quorate explain`.
 
-A *recording* is the log of all inputs of a node's manager (the main cluster daemon). It consists of *segments* (files),
-and each segment's header has a *checkpoint*, a saved state of the manager. A `Fact` is one relevant event, such as a
-lost node or a fencing.
+A `Fact` is one relevant event, such as a lost node or a fencing. The recording is a log of all inputs of the node's
+*manager*, the main cluster daemon. It is split into segment files, and each starts with a checkpoint of the manager's
+state.
 
-The facts come from the entries of the replicated log, and from the *views* (memberships) and link states that the
-*engine* reports. The engine is the group communication layer, which has the role of Corosync. Every member receives all
-log entries, so the recording of any node that was present covers all nodes.
+The facts come from two kinds of input. The *engine*, which has the role of Corosync, reports link states and
+memberships (*views*). It also delivers the entries of the cluster's replicated log. Every member receives all entries,
+so the recording of any one member covers all nodes.
 """
 
 from __future__ import annotations
@@ -102,8 +102,8 @@ class FactReader:
                     yield from self._on_engine_event(at, event.event)
                 elif isinstance(event, ev.ManagerStarted):
                     yield from self._on_manager_started(at, event.boot_id)
-            # A wall-clock event only gives the time of the event after it, which may be the manager's start after a
-            # boot. So it does not count as the last event before that boot.
+            # `_last_event_at` marks the start of the gap in the recording if the node reboots. A wall-clock event only
+            # dates the next event, which may be the first one after the reboot, so it is skipped.
             if recorded_input.kind != moments.recorded_kind(ev.WallClock):
                 self._last_event_at = at
 
@@ -257,7 +257,7 @@ class FactReader:
         if self._cib is None:
             return
         if message.kind == "patch" and (source := _source_version(message.xml)) is not None:
-            self._cib.version = source  # the version also depends on the status, which is not tracked here
+            self._cib.version = source  # status updates also raise the version, and they are not applied here
         if not apply_stored_change(self._cib, message):  # it returns the error, if any
             yield self._configuration_fact(self._cib, at, with_placements=False)
 

@@ -1,5 +1,7 @@
-"""Tracks the network paths with a small MTU while a node's recording (the log of its manager's inputs) is read, so that
-an incident report can name them when a node is lost.
+"""Finds MTU problems that may explain why a node was lost, for the incident report.
+
+The report is built from the recorded inputs of one node, the *recording node*. `MtuHistory` is fed with the relevant
+inputs in order. When a node is lost, it describes the MTU problems on the paths from and to that node.
 """
 
 from __future__ import annotations
@@ -9,14 +11,14 @@ from quorate.model.state import link_faults
 from quorate.model.state.link_faults import KnownLinkFault
 from quorate.model.words import in_words, problem_and_remedy
 
-_DIAGNOSIS_TTL_NS = 5 * group.DIAGNOSIS_INTERVAL_NS // 2  # the engine repeats a diagnosis as long as it applies
+_DIAGNOSIS_TTL_NS = 5 * group.DIAGNOSIS_INTERVAL_NS // 2  # a diagnosis is repeated as long as it applies
 
 
 class MtuHistory:
-    """Tracks the link faults that each node has published in a node attribute, and those that the recording node's own
-    engine (its group communication layer) has diagnosed.
+    """Tracks the link faults that are known at the current point of the recording.
 
-    The diagnoses are needed too, because the update of the attribute may not get through a broken path.
+    There are two sources. Each node publishes its link faults in a node attribute, but that update may not get through
+    a broken path. So the diagnoses of the recording node's own membership layer are tracked too.
     """
 
     def __init__(self) -> None:

@@ -39,7 +39,8 @@ _PAST_TENSE = {
     "migrate_to": "left by migration",
     "migrate_from": "came by migration",
 }
-# the text for each kind of event that tells a node, before the next monitor, that a service has failed
+# A node can notice a service's failure before the next monitor runs, for example when a process exits. These are the
+# texts for each kind of such event.
 _EVENT_TEMPLATES = {
     "process": "a process of {resource} ended on {node}",
     "unit": "the systemd unit {name} of {resource} ended on {node}",
@@ -84,6 +85,7 @@ def format_incident(incident: Incident, recording_node: str) -> Iterator[str]:
             for outage in incident.interruptions
             if _has_uncertain_start(outage)
         ]
+        # Explain the outages that are shown as a range ("Two times"), such as "2.0 to 11.5 s".
         if any(starts_at_event):
             yield "Two times: the longer one counts from the event, the shorter one from the monitor that failed."
         if not all(starts_at_event):

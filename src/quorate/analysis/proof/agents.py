@@ -59,7 +59,8 @@ class ConfiguredAgents(SimulatedAgents):
         self._durations = durations
         # Returns whether a host that the service needs is unreachable from the node.
         self.is_dependency_down: Callable[[str, ConfiguredService], bool] = lambda node, service: False
-        self.injected_faults: dict[tuple[str, str, str], str] = {}  # (node, primitive, operation) -> FAILS or HANGS
+        # (node, primitive, operation) -> ACTION_FAILS or ACTION_HANGS.
+        self.injected_faults: dict[tuple[str, str, str], str] = {}
         # The (node, primitive) of each service that died and still needs a stop to clean up. Used only for membership
         # tests.
         self.dead_services: set[tuple[str, str]] = set()

@@ -47,7 +47,7 @@ _FENCE_TIMEOUT_OPTIONS = ("pcmk_reboot_timeout", "pcmk_off_timeout")
 _SHORTAGE_PATTERN = lazy_pattern(r"(?<![^:, ])([^:, ]++): (\d+) needed, (-?\d+) left")
 _MANUAL_MOVE_PREFIXES = ("cli-prefer-", "cli-ban-")
 CRM_PROGRAM, QUORATE_PROGRAM = "crm", "quorate"
-# Fence agents whose poison pills need the sbd daemon, which does not run alongside quorate.
+# These fence agents need the sbd daemon on the target node, and that daemon does not run alongside quorate.
 SBD_AGENTS = ("external/sbd", "fence_sbd")
 DISK_BY_ID_PREFIX, WATCHDOG_DEVICE = "/dev/disk/by-id/", "/dev/watchdog"
 WATCHDOG_LINE = f'in quorate.toml of each node: [watchdog] device = "{WATCHDOG_DEVICE}"'
@@ -186,8 +186,8 @@ def _fencing_candidates(verdict: FaultVerdict, cib: Cib, settings: Settings) -> 
 def watchdog_candidate(inputs: ProofInputs) -> RemedyCandidate | None:
     """Return the candidate that gives the nodes watchdogs.
 
-    Return None if the nodes already have watchdogs, or if even with one no node would guarantee to self-fence within a
-    known time after it loses contact.
+    Return None if the nodes already have watchdogs. Also return None if watchdogs would not help, because no node would
+    then guarantee a time limit for self-fencing.
     """
     settings = inputs.settings
     new_settings = msgspec.structs.replace(

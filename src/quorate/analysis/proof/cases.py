@@ -68,7 +68,7 @@ class FaultCase(msgspec.Struct, frozen=True, kw_only=True):
     isolated_node: str = ""  # a node that becomes unreachable
     service: str = ""  # the service that fails
     fault_count: int = 1
-    seed_count: int = 2  # the number of runs; higher if two partitions race
+    seed_count: int = 2  # the number of runs; higher if the outcome depends on a fencing race
 
     @property
     def text(self) -> str:

@@ -63,11 +63,12 @@ class ConfiguredService(msgspec.Struct, frozen=True, kw_only=True):
     promoted_max: int = 1
     required_hosts: tuple[str, ...] = ()  # external hosts without which it cannot work
     ping: PingResource | None = None
-    monitors_on_event: bool = True  # its monitor runs at once on an event (`monitor-on-event`)
+    # A process exit or a similar event triggers its monitor at once (`monitor-on-event`).
+    monitors_on_event: bool = True
 
     @property
     def is_failure_notified(self) -> bool:
-        """Return whether its node learns of its death at once, without waiting for the next monitor."""
+        """Return whether the node learns of the service's death at once, without waiting for the next monitor."""
         return self.monitors_on_event and self.agent not in AGENTS_WITHOUT_EVENTS
 
 

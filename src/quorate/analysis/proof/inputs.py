@@ -1,5 +1,5 @@
 """Loads the inputs of `quorate prove`, which simulates faults: this cluster's quorate.toml and CIB, or the two files
-that the user names.
+that the user names instead.
 
 Nothing is changed, and no agent is called. Two things cannot be simulated, so they are removed and reported:
 cluster-wide maintenance mode, and bundles that contain no primitive.
@@ -209,13 +209,13 @@ def _overcommitted_nodes(settings: Settings, cib: Cib) -> tuple[MemoryShortage, 
 def inputs_for_node(settings: Settings, cib: Cib, source: str, *, is_local_cluster: bool = False) -> ProofInputs:
     """Return the inputs for a node's own quorate.toml, with the cluster-wide settings from the CIB applied.
 
-    `is_local_cluster` means that this machine is such a node. Raises NothingToProve.
+    `is_local_cluster` means that this machine is a node of the cluster. Raises NothingToProve.
     """
     try:
         # the part of quorate.toml that all nodes share, as the CIB stores it
         cluster_settings = agreed_settings(cib)
     except AgreedSettingsError:
-        cluster_settings = None  # a newer release has stored them; quorate.toml has the same settings
+        cluster_settings = None  # stored by a newer release; fall back on quorate.toml, which has a copy
     return _build_inputs(
         cluster_settings.apply_to(settings)
         if cluster_settings is not None and settings.node in cluster_settings.node_names
@@ -232,7 +232,8 @@ def _build_inputs(settings: Settings, cib: Cib, source: str, *, is_local_cluster
     is_in_maintenance = options_at(simulated_cib, 0).maintenance_mode
     if is_in_maintenance:
         simulated_cib = without_maintenance_mode(simulated_cib)
-    # The built-in key-value store can elect a primary that is not a cluster resource.
+    # A cluster without resources is still worth simulating if it runs quorate's key-value store, which programs such as
+    # Patroni use to elect their primary.
     if not read_services(simulated_cib) and not settings.store.nodes:
         raise NothingToProve(
             f"{source} has no services that can be simulated, so there is nothing to prove; add them with `crm configure`"

@@ -72,7 +72,7 @@ def network_segments(
 
 def hosts_of(arbiter: Arbiter) -> tuple[str, ...]:
     """Return the host names and addresses at which an arbiter is reached over a network."""
-    # such arbiters only delay failover, or do not use the network
+    # A `POSTPONE` arbiter only delays failover. Disk and command arbiters have no network address.
     if arbiter.nature is Nature.POSTPONE or arbiter.kind in ("disk", "command"):
         return ()
     if arbiter.kind == "reference":  # this kind of arbiter is a list of addresses that must answer

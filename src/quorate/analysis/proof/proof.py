@@ -99,8 +99,8 @@ def prove(
     work_items = [(fault, seed) for fault in selected_cases for seed in range(1, min(seeds_max, fault.seed_count) + 1)]
     runs: dict[str, list[CaseRun]] = {fault.id: [] for fault in selected_cases}
     # A cache that shortens later runs. Many runs reach the same state, in which the cluster is idle and waits for
-    # fenced nodes to boot. The cache maps such a state to where the services end up. Each child process sees the
-    # entries that exist when it is forked.
+    # fenced nodes to boot. The cache maps the hash of such a state to the final placement of the services. Each child
+    # process sees the entries that exist when it is forked.
     known_idle_states: dict[str, Placement] = {}
     for index, data in run_forked(
         [_make_work_item(cluster, *work, known_idle_states) for work in work_items], jobs or cpu_count()

@@ -1,16 +1,10 @@
-"""The simulated cluster for `quorate prove`, built from one quorate.toml and one CIB, with everything around it that
-can fail.
+"""The simulated cluster on which `quorate prove` injects faults, built from a user's quorate.toml and CIB.
 
-Besides the nodes, it models the networks, the fence devices, the watchdogs, and the tickets, failures and node
-attributes in the CIB's status section.
+Besides the nodes, it models the networks, the fence devices, the watchdogs and the *arbiters* (third parties, such as a
+quorum disk, that vote or veto). It also restores the tickets, failures and node attributes of the CIB's status section.
 
-Terms:
-- arbiter: a third party, such as a quorum disk, that helps to decide which partition may continue, by votes or by a
-  veto.
-- manager: a node's main cluster daemon. Its `situation` is what it knows about the membership (the *view*), the DC and
-  quorum.
-- feeder: the process that feeds a node's watchdog.
-- world: the simulator's virtual clock and event queue.
+Each simulated node runs the real *manager*, quorate's main cluster daemon. `manager.situation` is what that daemon
+knows about the membership (`view`), the DC and quorum. `world` is the simulator's virtual clock and event queue.
 """
 
 from __future__ import annotations
@@ -152,6 +146,7 @@ class SimulatedUserCluster(SimulatedCluster):
             if isinstance(link, SerialLink):
                 self._limit_to_endpoints(link)
         for node in self.nodes.values():
+            # The feeder is the process that feeds the watchdog.
             node.feeder.is_healthy = partial(self._is_disk_healthy, node)
             node.reset_ns = BOOT_NS
 
@@ -415,8 +410,8 @@ class SimulatedUserCluster(SimulatedCluster):
     def _can_fence(self, device: FenceDevice, machine: SimulatedNode) -> bool:
         """Return whether the device can fence the machine.
 
-        Any device can, except the quorum disk. That works only if the node is alive and reads its poison pill, or if
-        the node has a watchdog, so that its silence proves that it is off.
+        Only the quorum disk has conditions. Either the node is alive and reads its poison pill, or it has a watchdog,
+        so that its silence proves that it is off.
         """
         if device.agent != DISK_AGENT:
             return True

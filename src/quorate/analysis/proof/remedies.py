@@ -120,8 +120,7 @@ def find_remedies(inputs: ProofInputs, proof: Proof, jobs: int = 0) -> dict[str,
 def _watchdog_remedies(inputs: ProofInputs, proof: Proof, jobs: int) -> dict[str, Remedy]:
     """Return remedies for the faults in which a node is lost together with its fence device.
 
-    The only candidate is to give the nodes watchdogs. It is returned for the faults in which it lets the services fail
-    over.
+    The only candidate is to give the nodes watchdogs. It counts as a fault's remedy if the services then fail over.
     """
     stuck_verdicts = [
         verdict
@@ -204,7 +203,7 @@ _INHERENT_FAILURE_CODES = frozenset(
         "proving.links-fail",  # all heartbeat links fail
         "proving.networks-fail",  # all networks fail
         "proving.fails",  # a fence device or an arbiter fails
-        "proving.power-and",  # such a device fails while a node loses power
+        "proving.power-and",  # a fence device or an arbiter fails while a node loses power
         "proving.dies-fails",  # an action fails after a service has died
         "proving.dies-late",  # an action times out after a service has died
     }

@@ -138,7 +138,7 @@ class CaseRun(msgspec.Struct, kw_only=True):
     problem: str = ""  # why the case could not be simulated
     idle_state_hash: str = msgspec.field(
         default="", name="rest"
-    )  # the `IdleState` from which fenced nodes came back without causing an outage
+    )  # the hash of the run's `IdleState`, if the fenced nodes then came back without causing an outage
     digest: int = 0  # a hash of the simulator's run, which is equal for identical runs
     # empty unless it was asked for
     timeline: tuple[TimelineEntry, ...] = msgspec.field(default=(), name="story")
@@ -177,7 +177,7 @@ def simulate_case(
     except Exception as error:  # a bug in quorate, reported with its location
         run.problem = format_violation(error)
     run.digest = cluster.world.digest
-    # Make the result the same whether or not the nodes' return was simulated.
+    # A run that reached a known idle state was cut short. Make its result equal to that of a complete run.
     if idle_state is not None and not record_timeline:
         run.idle_state_hash, run.digest = idle_state.state_hash, idle_state.run_digest
         run.placement = (known_idle_states or {}).get(idle_state.state_hash, run.placement)
@@ -358,7 +358,7 @@ def explain_down_services(
 
 
 def _anti_colocations(cluster: SimulatedUserCluster, cib: Cib, service_id: str) -> Iterator[causes.ExplainedCause]:
-    """Yield the constraints that forbid this promoted instance on the same node as another service that is serving now."""
+    """Yield the anti-colocations that keep a promotable service away from another service that is serving now."""
     top_level_id = cluster.services[service_id].top_level_id
     constraints = (
         cib.section("constraints") if cluster.services[service_id].serving_mode is ServingMode.PROMOTED else None
@@ -386,7 +386,7 @@ def _anti_colocations(cluster: SimulatedUserCluster, cib: Cib, service_id: str) 
 Placement = dict[str, tuple[str, ...]]
 # For each idle state after which the nodes' return caused no outage: where each service runs afterwards.
 KnownIdleStates = Mapping[str, Placement]
-"""The placement of the services, by the name of the idle state."""
+"""The placement of the services, by the hash of the idle state."""
 
 _SUCCESS_CODES = ("0", "7", "8")  # exit codes that are not failures
 _FAILURE_TIME_PREFIX = "last-failure-"

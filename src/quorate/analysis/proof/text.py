@@ -38,11 +38,11 @@ REASONS_MAX = 3
 NOTHING_SIMULATED_TEXT = "no fault was simulated, because no service runs: fix that first, then prove again"
 SAME_REMEDY_TEXT = "the same as above"
 NEVER_SIMULATED_TEXT = "what agents do inside"  # "Not simulated" always lists the internals of the agents.
-# The scheduler's reasons (*causes*) why a service does not run, by kind. These are shown before others. "undefended"
-# means that the service could run on two nodes at once, because there is neither fencing nor an arbiter (a third party
-# that decides between partitions).
+# The next constants classify the scheduler's reasons (*causes*) why a service does not run. Primary causes are shown
+# first. "undefended" means that the service could run on two nodes at once, because there is neither fencing nor an
+# arbiter (a third party that decides between partitions).
 _PRIMARY_CAUSES = ("undefended", "fencing", "quorum", "ticket", "standby")
-# the service depends on another resource; uninformative if that one is down too
+# The service depends on another resource. Such a cause is hidden if that resource is down too.
 _DEPENDENCY_CAUSES = ("colocation", "needs")
 _MINOR_CAUSES = ("clone-limit",)  # causes that add little to others
 _RECOVERING_POLICIES = ("restart", "demote", "ignore", "fence")  # on-fail values with which a service recovers
@@ -131,7 +131,7 @@ def format_proof(inputs: ProofInputs, proof: Proof, remedies: dict[str, Remedy],
         output.append(format_row(verdict, proof, width))
         if verdict.id in remedies:
             output += _format_remedy(remedies[verdict.id].lines, verdict)
-    # the store is the built-in two-node key-value store
+    # The effect on programs such as Patroni, which elect their primary through quorate's key-value store.
     store_effects = worst_store_effects(inputs.settings.store.nodes, proof.verdicts)
     output += [
         f"{'STORE':<{LABEL_WIDTH}}{effect.verdict.text:<{width - 1}} {in_words(effect.said)}"
@@ -360,7 +360,7 @@ def _slow_monitor_message(verdict: FaultVerdict, proof: Proof) -> LocalizedText:
     if verdict.service in proof.event_monitored_services:
         return ""
     interval = proof.monitor_intervals_ms.get(verdict.service, 0) / 1000
-    # the monitor runs only this often
+    # This message gives the monitor interval.
     return say("proving.looks-seldom", seconds=f"{interval:.0f}") if interval > verdict.outage_seconds / 2 else ""
 
 

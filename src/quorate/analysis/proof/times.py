@@ -129,10 +129,9 @@ def slow_actions(cib: Cib, services: Iterable[ConfiguredService], durations: Act
 
 # The real durations of agents and fence devices, from this node's recording. Every node receives the results of all
 # actions, so one recording covers the whole cluster.
-# Only the newest segments (files) are read: older durations matter little, and reading is slow.
+# Only the newest segments (files) are read, because older durations matter little and reading is slow.
 
 
-# only the newest segments are read: older durations matter little, and reading is slow
 RECORDING_BYTES_MAX = 8 * 1024 * 1024
 
 

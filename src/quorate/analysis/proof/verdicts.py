@@ -52,7 +52,7 @@ class FaultVerdict(msgspec.Struct, frozen=True, kw_only=True):
     service: str  # the service that the fault kills; "" for other faults
     outcome: FaultOutcome = msgspec.field(name="word")  # the outcome of the worst run
     run_count: int = msgspec.field(name="runs")  # the number of runs
-    outcome_count: int = msgspec.field(name="times")  # how many of them had this outcome
+    outcome_count: int = msgspec.field(name="times")  # the number of runs with this outcome
     outage_seconds: float = msgspec.field(name="seconds")  # the longest outage
     affected_services: tuple[str, ...] = msgspec.field(name="services")
     worst_run: CaseRun = msgspec.field(name="worst")  # the run that determines the verdict
@@ -141,7 +141,7 @@ ELECTION_MS = 3_000
 class StoreEffect(msgspec.Struct, frozen=True, kw_only=True):
     """The effect of a fault on a primary that holds its leader key in the store."""
 
-    verdict: FaultVerdict = msgspec.field(name="fault")  # it also has the fault's id and description
+    verdict: FaultVerdict = msgspec.field(name="fault")  # the fault and its outcome for the services
     lost_node: str = msgspec.field(name="lost")  # the node that the store has lost
     other_node: str = msgspec.field(name="other")  # the store's other node
     outage_ms: int | None = msgspec.field(

@@ -20,7 +20,7 @@ from quorate.simulation.services import primitive_id
 
 from .configured import ConfiguredService, ServingMode
 
-# part of the reason in an `action-refused` report if a lost node might still run the service
+# A node refuses to start a service that a lost node might still run. Its `action-refused` report then has this text.
 _FAILOVER_REFUSED_TEXT = "no right to take over"
 
 
@@ -50,8 +50,9 @@ class OutageTracker(Observer):
         self.unreachable_nodes: set[str] = set()  # nodes that no client reaches
         self.fenced_by: dict[str, str] = {}  # node -> the node that first fenced it
         self.self_fenced_nodes: set[str] = set()
-        self.wrongly_fenced: dict[str, str] = {}  # a node that lost power although another was the target -> the device
-        # a service that was to start while a lost node might still run it -> the node that refused
+        # Node -> the fence device that cut its power although another node was the target.
+        self.wrongly_fenced: dict[str, str] = {}
+        # service -> the node that refused to start it, because a lost node might still be running it
         self.refused_starts: dict[str, str] = {}
         self.unfenced_nodes: dict[str, str] = {}  # lost node that could not be fenced -> why
         # lost node -> the time from the fault until the others knew that it was off
@@ -268,8 +269,8 @@ class OutageTracker(Observer):
 
 
 class GuestMachines(Observer):
-    """Switches the machines of guest nodes on and off together with the services that provide them. The machines of
-    bundles switch themselves.
+    """Switches the machines of guest nodes on and off together with the services that provide them. A bundle's guest
+    node follows its container by itself.
     """
 
     def __init__(

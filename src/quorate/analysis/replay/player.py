@@ -1,8 +1,10 @@
-"""Replays one segment (file) of a recording, for `quorate replay`: restores the manager from its checkpoint, and feeds
-it the recorded events.
+"""Replays the recorded inputs of a node's main cluster daemon (the *manager*), for `quorate replay`.
 
-The manager is the deterministic state machine of a node's main daemon: it takes events and returns effects. The replay
-uses the manager of this release, which may differ from the release that made the recording.
+The manager is a deterministic state machine. It takes events and returns *effects*, such as "run this agent". A
+recording is split into files (*segments*), and each starts with a checkpoint of the manager's state. The player
+restores that checkpoint and feeds the manager the segment's events.
+
+The replay uses the manager of this release, which may differ from the release that made the recording.
 """
 
 from __future__ import annotations

@@ -1,11 +1,8 @@
-"""Finds recordings of the managers' inputs, and aligns those of several nodes in time, for `quorate replay` and the
-other commands that read them.
+"""Finds the recordings that `quorate replay` and similar commands read, and aligns those of several nodes in time.
 
-Terms:
-- manager: a node's main cluster daemon.
-- segment: one file of a recording. It begins with a *checkpoint*, a saved state of the manager.
-- view: one membership of the cluster.
-- report: a directory or an archive with diagnostic data.
+A recording is a log of all inputs of a node's *manager*, the main cluster daemon. It is split into files (*segments*),
+and each begins with a checkpoint of the manager's state. A *report* is a directory or an archive of diagnostic data,
+like that of crm_report.
 
 Recordings can be in a report, in a node's state directory, or in any directory of recording files. A report may come
 from an untrusted source, so an archive is never extracted. It is only read, within size limits.
@@ -138,7 +135,7 @@ def end_time_ns(segment: RecordingSegment) -> int:
 
 
 def delivery_times(segment: RecordingSegment) -> DeliveryTimes:
-    """Return when each cluster message in the segment was delivered, by (view, sender, checksum)."""
+    """Return when each cluster message in the segment was delivered, by (membership id, sender, checksum)."""
     times: dict[tuple[ViewId, int, int], int] = {}
     for at, recorded_event in timed_events(segment):
         try:

@@ -1,7 +1,7 @@
-"""Prints output that is derived from a recording (the log of a node's inputs), and parses and formats its times, for
-the commands that read recordings.
+"""Output and time helpers for the commands that read recordings (logs of a node's inputs), such as `quorate replay`.
 
-Output is escaped and printed line by line, because the recording may be untrusted and each step of a replay takes time.
+Output is escaped, because a recording may come from an untrusted source. It is printed line by line, because a replay
+can be slow.
 """
 
 from __future__ import annotations

@@ -97,8 +97,9 @@ def _order_turns(
 def _with_trials(
     turns: tuple[NodeUpdateTurn, ...], all_services: tuple[DrilledService, ...], cib: Cib, now: int
 ) -> tuple[NodeUpdateTurn, ...]:
-    """Assign one service of each kind as a trial to the first updated node that can run it. Two services are of the
-    same kind if they use the same set of agents.
+    """Add trials to the turns, so that each kind of service is tried on the first updated node that can run it.
+
+    Two services are of the same kind if they use the same set of agents.
 
     Without trials, a package that breaks a service would reach every idle node before anyone noticed. Clones need no
     trial, because their instances start on the node anyway.
@@ -167,7 +168,7 @@ def readiness_problems(
     """
     result = check_readiness(environ, status, cib)
     for _ in range(CHECK_RETRIES if node is not None and result.services else 0):
-        # A node that has just joined may not answer yet, because its peer RPC service may join later.
+        # A node that has just joined may not answer yet, because the process that serves such requests connects later.
         if node not in result.nodes:
             time.sleep(RETRY_SECONDS)
             result = check_readiness(environ, status, cib)

@@ -2,11 +2,8 @@
 
 It runs the same update in a simulated cluster, using the recorded durations of the resource agents.
 
-Terms:
-- run: one update of all nodes.
-- turn: one node's part of a run. It goes through steps (`UpdateStep`) such as draining and installing.
-- survey: the task in which a node finds out which packages it would install.
-- A service *serves* on a node while it is available to clients there.
+A *run* is one update of all nodes, and a *turn* is one node's part of it. A turn goes through steps (`UpdateStep`) such
+as draining and installing. A service *serves* on a node while it is available to clients there.
 """
 
 from __future__ import annotations
@@ -57,7 +54,10 @@ class UpdatePrediction(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class _PlannedTaskModel(UpdateTaskModel):
-    """Simulated update tasks that always succeed, and that find packages only on the nodes that have work in the plan."""
+    """Simulated update tasks that always succeed.
+
+    The survey (the search for new packages) finds one package on each node that the plan updates, and none elsewhere.
+    """
 
     def __init__(self, plan: UpdatePlan) -> None:
         self._nodes_to_update = {turn.node for turn in plan.turns_with_work}

@@ -1,10 +1,7 @@
 """Formats the plan and the state of a rolling update for `quorate update`, as text or as values for JSON.
 
-Terms:
-- run: one update of all nodes.
-- turn: one node's part of a run. A turn is *suspect* if the node was modified and has not passed all checks since.
-- `PackageSurvey`: the packages that a node would install. Its `package_manager` is the name of the package manager.
-- trial: a service that is moved to an updated node to show that it still works.
+A *run* is one update of all nodes, and a *turn* is one node's part of it. A `PackageSurvey` lists the packages that a
+node would install. A *trial* moves a service to an updated node to show that it still works.
 """
 
 from __future__ import annotations
@@ -179,7 +176,7 @@ def _format_turn(run: UpdateRun, turn: NodeUpdateTurn) -> str:
         UpdateStep.WAITING,
     ):
         return f"{run.step.value}: {work_text}"
-    if turn.is_suspect:
+    if turn.is_suspect:  # the node was modified and has not passed all checks since
         return f"NOT CHECKED: {work_text} installed" if turn.is_installed else f"PERHAPS HALF INSTALLED: {work_text}"
     if run.step is UpdateStep.SURVEYING or not run.is_approved:
         return "not touched"

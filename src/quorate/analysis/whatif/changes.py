@@ -61,7 +61,8 @@ def make_variant(text: str, configuration: ManagerConfiguration, cib: Cib) -> Co
 
 
 def _settings_variant(option: str, value: str, configuration: ManagerConfiguration, cib: Cib) -> ConfigurationVariant:
-    # the part of quorate.toml that all nodes share: from the CIB, or else from the recording node's file
+    # The cluster-wide part of quorate.toml. Prefer the copy in the CIB to the file of the node that recorded the
+    # incident.
     cluster_settings = agreed_settings(cib) or configuration.file_settings
     if cluster_settings is None:
         raise _usage_error(f"the recording does not say which settings the nodes had, so {option} cannot be changed")

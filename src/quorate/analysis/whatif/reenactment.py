@@ -296,7 +296,7 @@ def _apply_event(cluster: SimulatedCluster, agents: _RecordedAgents, event: Exte
         case ExternalEventKind.NODE_LOST if node is not None:
             PowerCut(node=node.name).inject(cluster)
         case ExternalEventKind.NODE_REJOINED if node is not None and node.machine.is_on:
-            # the simulation has not fenced it yet, unlike the real incident; let it boot after that fencing
+            # In the real incident the node was already fenced, but here it is not yet. Let it boot after its fencing.
             node.is_unplugged = False
         case ExternalEventKind.NODE_REJOINED if node is not None:
             node.is_unplugged = False

@@ -45,8 +45,8 @@ class AccessDenied(Exception):
 
 
 def identify_plain_client(clients: Sequence[PlainClient], address: str, name: str) -> PlainClient:
-    """Identify a client of the plain interface by its address, and by `name` if several share it. Raises
-    `AccessDenied`.
+    """Identify a client of the plain interface by its address, and by `name` if several clients share that address.
+    Raises `AccessDenied`.
     """
     try:
         client_address = ipaddress.ip_address(address)

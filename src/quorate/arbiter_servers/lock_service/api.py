@@ -254,7 +254,8 @@ class JsonApi:
     async def _on_health(self, request: Request) -> Response:
         if self._service.fatal_error.done():
             return json_response({"status": "failed", "message": str(self._service.fatal_error.result())}, 503)
-        # settling_ms: how long after a start the service still refuses new leases; 0 if it grants them
+        # After a start, the service may refuse new leases until the old ones have expired. `settling_ms` is the time
+        # that is left of this wait.
         return json_response({"status": "ok", "settling_ms": self._service.remaining_settling_ms()})
 
     async def _on_openapi(self, request: Request) -> Response:

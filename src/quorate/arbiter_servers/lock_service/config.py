@@ -259,11 +259,11 @@ key = "{directory}/arbiter.key"
 [[clients]]
 name = "{client}"
 token_sha256 = "{token_sha256}"
-# owners = ["n1", "n2"]           # in whose name it may ask; default: its own
+# owners = ["n1", "n2"]           # the lock owners it may act for; default: its own name
 # locks = ["web-*"]               # which locks; default: all
 # rate_per_s = 50
 
-# The interface of small scripts: GET /lock, /unlock, /updatelock, known by their address. Never for a cluster.
+# A plain interface for scripts: GET /lock, /unlock, /updatelock. Clients are identified by address. Not for clusters.
 # [plain]
 # port = {plain_port}
 # lease_ms = 8000
@@ -275,5 +275,5 @@ token_sha256 = "{token_sha256}"
 # endpoints = ["http://127.0.0.1:2379"]
 # user = "quorate"                # if etcd has users; the password is one line in the file
 # password_file = "/etc/quorate/etcd-password"
-# compact = true                  # have etcd forget old values; false: it does so itself (--auto-compaction-retention)
+# compact = true                  # compact etcd's history; set false if etcd has --auto-compaction-retention
 """

@@ -48,7 +48,7 @@ PASSWORD_BYTES_MAX = 4096
 _EXPIRED_TOKEN_MESSAGES = ("invalid auth token", "revision of auth store is old")
 _REMEDIES = {
     "database space exceeded": "run `etcdctl compact`, `etcdctl defrag` and `etcdctl alarm disarm` there, or raise its quota",
-    "user name is empty": "it wants a user: set user and password_file in [etcd]",
+    "user name is empty": "etcd requires a login: set user and password_file in [etcd]",
     "authentication failed": "correct user and password_file in [etcd]",
     "authentication is not enabled": "remove user from [etcd], or run `etcdctl auth enable`",
     "permission denied": "give the user a role that may read and write the prefix",
@@ -200,7 +200,7 @@ class _StoredLock(msgspec.Struct, frozen=True, kw_only=True):
     owner: str
     token: int  # the fencing token of the lease
     lease_ms: int
-    # with `lineage`, the newest version of the client cluster's configuration that has used the lock
+    # `epoch` and `lineage` together are the newest version of the cluster configuration that a client has sent.
     epoch: int
     lineage: int
 
@@ -369,11 +369,11 @@ class EtcdStore:
             if "has been compacted" in error.message:  # by another client, or by etcd itself
                 return ""
             return (
-                f"etcd: does not forget old values for this service ({error.message}), so it fills up; start it with "
+                f"etcd: refuses compaction by this service ({error.message}), so it fills up; start it with "
                 "--auto-compaction-retention=1h, or give the service's user the role root"
             )
         except OSError as error:
-            return f"etcd: {self._gateway.endpoint}: did not forget old values: {error}; it is asked again"
+            return f"etcd: {self._gateway.endpoint}: compaction failed: {error}; it will be retried"
         return ""
 
     def _quota_warning(self) -> str:

@@ -1,22 +1,13 @@
-"""The request and response types of the JSON API of the lock service `quorate-arbiter`, and its description as OpenAPI
-3.1 and as a self-contained HTML page.
+"""Describes the JSON API of the lock service `quorate-arbiter`, as OpenAPI 3.1 and as a self-contained HTML page.
 
-The class names are published as the schema names of the API, so they cannot change:
-- `Ask`: the body of a lock request.
-- `Told`: the response to a lock request.
-- `Mistaken`: an error response.
-- `Unserved`: the error response for status 503.
+A client posts an `Ask` (the request body) to /v1/locks/NAME, and gets a `Told` (the response body). Errors are
+`Mistaken`, or `Unserved` for status 503. These class names are published as schema names, so they cannot change.
 
-Terms:
-- fencing token: a number that identifies a lease, and grows with every acquisition. The field `token` always holds this
-  number.
-- bearer token: the secret in the Authorization header, which authenticates a client. The text for status 401 and the
-  OpenAPI security scheme mean this token.
-- `lineage` and `epoch`: two numbers that together give the version of the client cluster's configuration, with
-  `lineage` as the more significant one. Each lock records the highest pair that it has seen, and refuses a request with
-  a lower pair as `STALE`. A request without them counts as the lowest.
-- settling: the wait after a restart of the service. No new lease is granted until all leases from before the restart
-  must have expired.
+The field `token` is always a fencing token: a number that identifies a lease and grows with every acquisition. It is
+unrelated to the bearer token that authenticates a client.
+
+The pair (`lineage`, `epoch`) is the version of the client cluster's configuration. Each lock records the highest pair
+that it has seen, and refuses a request with a lower pair as `STALE`. A request without the pair counts as the lowest.
 """
 
 from __future__ import annotations
@@ -48,17 +39,14 @@ STATUS_BY_OUTCOME = {
     LockOutcome.FULL: 503,
 }
 MESSAGE_BY_OUTCOME = {  # The field `message` of the response, for each outcome. "It" is the lock.
-    # the lease runs from the time at which the client sent the request
-    LockOutcome.GRANTED: "granted: it counts from the moment in which you asked",
+    LockOutcome.GRANTED: "granted: the lease runs from the time at which you sent the request",
     LockOutcome.RELEASED: "released",
     LockOutcome.FREE: "nobody holds it",
     LockOutcome.HELD: "another holds it",
-    # the lease with this fencing token is no longer the current one
-    LockOutcome.LOST: "this token's lease is no longer yours: acquire it again",
+    LockOutcome.LOST: "the lease with this fencing token has ended: acquire the lock again",
     # a client with a higher (lineage, epoch) has used this lock
-    LockOutcome.STALE: "a newer configuration of the cluster has been here",
-    # leases that were granted before the restart may still be valid
-    LockOutcome.SETTLING: "the service has restarted and waits until every lease that may be out has run out",
+    LockOutcome.STALE: "a client with a newer cluster configuration has used this lock",
+    LockOutcome.SETTLING: "the service has restarted and waits until all earlier leases must have expired",
     LockOutcome.FULL: "no room for another lock: raise locks_max",
 }
 
@@ -125,9 +113,8 @@ class Unserved(Mistaken, frozen=True, kw_only=True):
 # For each HTTP status: the codes that the field `error` can have, some with an explanation after a colon.
 ERROR_DESCRIPTIONS = {
     "400": "bad-name, bad-request, bad-ttl",
-    "401": "unauthorized: no token, or nobody's",  # the bearer token is missing, or belongs to no client
-    # the client may not use this lock, or may not act for this owner
-    "403": "forbidden: another's lock or name",
+    "401": "unauthorized: the bearer token is missing or unknown",
+    "403": "forbidden: the client may not use this lock, or may not act for this owner",
     "408": "too-slow",  # the request body did not arrive in time
     "413": "too-large",
     "429": "too-many-requests",
@@ -151,8 +138,8 @@ def openapi_document(configuration: ArbiterConfig) -> dict[str, Any]:
         "info": {
             "title": "quorate-arbiter",
             "version": "1",
-            "description": "Locks with leases and fencing tokens that only grow. A lease counts from the moment in which you "
-            f"asked; ttl_ms from {configuration.ttl_min_ms} to {configuration.ttl_max_ms} is served.",
+            "description": "Locks with leases and fencing tokens that only grow. A lease runs from the time at which "
+            f"you sent the request; ttl_ms must be from {configuration.ttl_min_ms} to {configuration.ttl_max_ms}.",
         },
         "security": [{"token": []}],
         "components": {"securitySchemes": {"token": {"type": "http", "scheme": "bearer"}}, "schemas": schemas},
@@ -160,21 +147,21 @@ def openapi_document(configuration: ArbiterConfig) -> dict[str, Any]:
             "/v1/locks/{name}": {
                 "parameters": [name_parameter],
                 "post": {
-                    "summary": "Acquire, renew, release or look at a lock",
+                    "summary": "Acquire, renew, release or query a lock",
                     "requestBody": body,
                     "responses": _lock_responses(),
                 },
                 "get": {
-                    "summary": "Look at a lock",
-                    "responses": {"200": _response("The lock as it is", "Told")} | _error_responses("401", "403"),
+                    "summary": "Query a lock",
+                    "responses": {"200": _response("The current state of the lock", "Told")}
+                    | _error_responses("401", "403"),
                 },
             },
             "/healthz": {
                 "get": {
-                    # a health check: status 200 means that the service is working
-                    "summary": "Whether it serves",
+                    "summary": "Health check",
                     "security": [],
-                    "responses": {"200": {"description": "It does"}},
+                    "responses": {"200": {"description": "The service is working"}},
                 }
             },
             "/metrics": {
@@ -202,7 +189,7 @@ def _error_responses(*codes: str, full_message: str = "") -> dict[str, Any]:
     unavailable_text = "unavailable: ask again after a second" + (f"; full: {full_message}" if full_message else "")
     return {code: _response(ERROR_DESCRIPTIONS[code], "Mistaken") for code in dict.fromkeys((*codes, "400", "429"))} | {
         "503": _response(unavailable_text, "Unserved"),
-        "default": _response("Another refusal", "Mistaken"),
+        "default": _response("Any other error", "Mistaken"),
     }
 
 

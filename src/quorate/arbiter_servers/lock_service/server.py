@@ -1,8 +1,8 @@
 """The process of the lock service `quorate-arbiter`. It serves both HTTP interfaces (JSON and plain text) from one
 event loop, and exits cleanly on a signal or a store failure.
 
-The witness (`quorate-witness`) is built on the lock service, and shares the helpers in this module. *Confinement* is
-the sandbox that limits which files the process can access.
+The witness (`quorate-witness`) is built on the lock service, and shares the helpers in this module. *Confinement* means
+running under an SELinux or AppArmor policy.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from .config import ArbiterConfig, ListenConfig
 from .service import LockService, LockServiceMetrics
 from .store import LockStore, StoreError, run_directory
 
-# Access to these paths is tested before the process is confined (`host/confinement`).
+# `host/confinement` tests access to the paths from this function before it confines the process.
 
 
 def required_paths(configuration: ArbiterConfig, runtime_directory: Path | None) -> Iterator[Need]:

@@ -1,5 +1,4 @@
-"""The single queue in which the lock service `quorate-arbiter` decides lock requests and makes them durable before they
-are answered.
+"""The request queue of the lock service `quorate-arbiter`. Each decision is written to disk before it is answered.
 
 A request that arrives while a batch is being written waits for the next batch. A batch is decided at once, written in
 one transaction by a separate thread, and only then answered. That includes refusals, so no answer depends on something
@@ -34,7 +33,7 @@ from .store import LockStore, StoreError, WriteBatch
 
 
 METRICS_CONTENT_TYPE = (
-    # the type of `generate_latest`; the package exports a name for it only since 0.23
+    # The format that `generate_latest` produces. prometheus_client has a constant for it only since 0.23.
     "text/plain; version=0.0.4; charset=utf-8"
 )
 
@@ -73,11 +72,11 @@ class LockServiceMetrics:
         )
         self.locks = Gauge("quorate_arbiter_locks", "Locks by interface.", ("interface",), registry=self.registry)
         self.leases = Gauge(
-            "quorate_arbiter_leases_out", "Leases that are out, by interface.", ("interface",), registry=self.registry
+            "quorate_arbiter_leases_out", "Active leases, by interface.", ("interface",), registry=self.registry
         )
         self.settling_seconds = Gauge(
             "quorate_arbiter_settling_seconds",
-            "Time until new leases are granted after a start; 0: they are.",
+            "Time until new leases are granted after a start; 0 once they are granted.",
             registry=self.registry,
         )
 

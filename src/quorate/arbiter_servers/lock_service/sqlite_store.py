@@ -45,9 +45,9 @@ class SqliteStore:
     def __init__(self, directory: Path, *, is_first_use: bool = False, run_directory: Path | None = None) -> None:
         """Open the store's file.
 
-        `is_first_use` says that the file is being created for a service that has never run. If that service starts
-        before the next boot, no lease can be outstanding, so it need not wait. `run_directory` is passed to
-        `RunMarker`.
+        `is_first_use` says that the file is being created for a service that has never run, so no lease can exist yet.
+        The service then skips the wait for old leases, provided that it starts before the next boot. `run_directory` is
+        passed to `RunMarker`.
 
         Raises `StoreError` with a remedy if the file cannot be used.
         """
@@ -59,7 +59,7 @@ class SqliteStore:
                 f"{directory}: cannot be made: {error.strerror}; choose another state_dir", is_fatal=True
             ) from None
         if not os.access(directory, os.W_OK | os.X_OK):
-            raise StoreError(f"{directory}: cannot be written; give it to the service's user", is_fatal=True)
+            raise StoreError(f"{directory}: cannot be written; make the service's user its owner", is_fatal=True)
         self._is_first_use = is_first_use
         self._run_marker = RunMarker(run_directory)
         self._batch_count = 0
@@ -112,7 +112,7 @@ class SqliteStore:
     def _format_damage(self, detail: str) -> str:
         return (
             f"{self._path}: is damaged ({detail}); move it away and start again: a new one is made, and nothing is granted "
-            "until the longest lease may have run out"
+            "until the longest lease must have expired"
         )
 
     def _to_store_error(self, error: sqlite3.Error) -> StoreError:

@@ -39,8 +39,8 @@ class StoreContents(msgspec.Struct, frozen=True, kw_only=True):
     locks: tuple[Lock, ...]
     plain_locks: tuple[Lock, ...]
     last_token: int
-    # True if the store may lack leases that are still valid. That is so if it replaces a lost store or may have been
-    # restored from a backup, and no service has yet waited for the old leases to expire.
+    # True if the store may lack leases that are still valid, because it replaces a lost store or may have been restored
+    # from a backup. It stays true until the service has waited for the old leases to expire.
     is_unsettled: bool
 
 
@@ -81,9 +81,7 @@ class RunMarker:
     """
 
     def __init__(self, directory: Path | None) -> None:
-        """Prepare the marker of a new run. If `directory` is None, there is no such directory, and every store counts
-        as stale.
-        """
+        """Prepare the marker of a new run. If `directory` is None, no marker is kept, and every store counts as stale."""
         self.run_id = str(uuid.uuid4())
         self._path = directory / "store-mark" if directory else None
 

@@ -1,10 +1,10 @@
 """The witness `quorate-witness`, a third party that decides which partition of a split cluster continues.
 
-Each node reports its state to it. It gives its *grant* (the right to continue) to one partition at a time, and it
-controls the fence devices.
+The nodes report their state to the witness over HTTP/JSON with TLS, each with its own token. The witness gives its
+*grant* (the right to continue) to one partition at a time, and powers off the other nodes through their fence devices.
+`core/witness` makes these decisions.
 
-The grant is a lock of the lock service, with the same table, store and rules after a restart. `core/witness` decides
-who may take it and which node is powered off. Nodes use HTTP/JSON over TLS, with one token per node.
+The grant is implemented as a lock with a lease, using the code of the lock service in `../lock_service`.
 
 The modules are `config` (the configuration file), `api` (the HTTP interface), `power` (the fence agents), `record` (the
 audit log) and `server` (the process). The command is in `cli/quorate_witness`.

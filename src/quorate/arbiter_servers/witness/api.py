@@ -79,7 +79,7 @@ class GrantRequest(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
     members: Annotated[tuple[Name, ...], msgspec.Meta(max_length=MEMBERS_MAX)] = ()
     ttl_ms: Annotated[int, JSON_SAFE_INTEGER] = 0  # the requested duration of the lease
     token: Annotated[int, JSON_SAFE_INTEGER] = 0  # the fencing token of the lease to renew or release
-    # with `lineage`, the version of the node's configuration; an older version than the recorded one is refused
+    # `epoch` and `lineage` together are the version of the node's configuration. An outdated version is refused.
     epoch: Annotated[int, JSON_SAFE_INTEGER] = 0
     lineage: Annotated[int, JSON_SAFE_INTEGER] = 0
 
@@ -308,7 +308,7 @@ class WitnessApi(JsonApi):
             problems = await cluster_state.device_problems()
             return json_response(
                 PowerResponse(
-                    is_done=not problems, message=problems or "the switches can be used", nodes=fenceable_nodes
+                    is_done=not problems, message=problems or "the fence devices are usable", nodes=fenceable_nodes
                 )
             )
         if body.target not in cluster_state.nodes:
@@ -374,7 +374,8 @@ class WitnessApi(JsonApi):
             return result
         except OSError as error:
             return power.PowerResult(
-                is_confirmed=False, message=f"the record cannot be written: {error.strerror}; nothing was cut"
+                is_confirmed=False,
+                message=f"the audit log cannot be written: {error.strerror}; no node was powered off",
             )
         finally:
             cluster_state.power_cuts.pop(power_off.node, None)
@@ -413,4 +414,4 @@ class WitnessApi(JsonApi):
         try:
             self._record_event(event, cluster_state, **fields)
         except OSError as error:
-            self._log("error", f"the record cannot be written: {error.strerror}")
+            self._log("error", f"the audit log cannot be written: {error.strerror}")

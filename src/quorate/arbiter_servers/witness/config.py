@@ -57,8 +57,7 @@ class ServedCluster(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
 
     name: str
     nodes: tuple[ServedNode, ...]
-    # Whether the witness powers off the losing partition by itself. Otherwise it does so only at the request of the
-    # partition that holds the grant.
+    # True: the witness powers off the losing partition at once. False: only when the winning partition asks for it.
     cut: bool = True
     # how long the witness waits for the other partitions to ask before it decides
     settle_ms: Annotated[int, msgspec.Meta(ge=0, le=10_000)] = 600

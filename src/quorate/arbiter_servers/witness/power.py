@@ -46,7 +46,7 @@ class PowerResult(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class AgentRunner:
-    """Runs the fence agents in this process. A confined witness uses a `ForkedAgentRunner` instead."""
+    """Runs the fence agents in this process. Under SELinux or AppArmor, `ForkedAgentRunner` is used instead."""
 
     async def run_action(self, cluster: str, node: ServedNode, action: str) -> PowerResult:
         return await run_fence_action(node, action)
@@ -55,7 +55,7 @@ class AgentRunner:
         return "; ".join(find_device_problems(node).values())
 
     async def run_until_failure(self) -> str:
-        """Wait as long as the fence devices can be used, and then return why they cannot."""
+        """Wait until the runner can no longer run agents, and return the reason. This class never fails."""
         endless_wait: asyncio.Future[str] = asyncio.get_running_loop().create_future()
         return await endless_wait
 
