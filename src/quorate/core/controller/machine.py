@@ -1,14 +1,10 @@
 """The controller of one node. It is idle unless this node is the DC; then it drives the cluster towards its desired
 state.
 
-Terms:
-- manager: the node's main cluster process. The controller is one of its *parts* (components).
-- log: the replicated log, through which all nodes apply the same entries. `_effects.log` submits an entry to it.
-- `ClusterSituation`: an event with the current membership (*view*) and the partition's permissions (`rights`).
-- grace period: the time that a node's manager has to come back after it has exited, while the node is up.
-- lapse: an absent node lapses when it comes to count as stopped without fencing.
-- spared: a lost node whose fencing is held back for now.
-- arbiter: a third party that helps to decide quorum. Its *grant* is a lease on its votes.
+It is a component of the *manager*, the node's main cluster process, and does no I/O itself. `handle` takes an event and
+returns *effects*: commands such as "run the scheduler" or "set this timer". `_effects.log` submits an entry to the
+replicated log, from which all nodes apply the same entries, and `_effects.report` writes a log message. The event
+`ClusterSituation` brings the current membership and the partition's permissions (`rights`).
 
 The controller decides when to run the scheduler, what happens to a transition when the cluster changes, and when there
 is nothing left to do. The scheduler runs immediately if something relevant has changed and nothing is in progress, and
@@ -87,7 +83,7 @@ ABORT_AT_ONCE = "at-once"  # abort without waiting
 
 
 class Controller(ManagerPart):
-    """The manager part that runs the scheduler and executes its graphs while this node is the DC."""
+    """The component that runs the scheduler and executes its graphs while this node is the DC."""
 
     EVENTS = (ev.ManagerStarted, ev.WallClock, ev.ClusterSituation, ev.EntryApplied, ev.EntryLost, ev.SchedulerFinished)
     TIMERS = ("controller-",)
@@ -102,8 +98,11 @@ class Controller(ManagerPart):
         self._recheck = RecheckSchedule()
         self._rejoin_wait = RejoinWait()
         self._scheduler_failures = SchedulerFailures(node)
+        # A node whose manager has exited gets a grace period to restart it.
         self._manager_grace = ManagerGrace(grace_ms, self._effects)
         self._timeouts = ActionTimeouts(self._effects)
+        # A lost node is *spared* while its fencing is held back. With fencing disabled, it *lapses* after a wait, which
+        # means that it counts as stopped.
         self._absent_node_waits = AbsentNodeWaits(token_ms, self._effects)
         self._backoff = ActionBackoff(self._report_repeating_action)
         self._dispatcher = ActionDispatcher(fencer, self._absent_node_waits, self._backoff, self._effects)
@@ -173,7 +172,7 @@ class Controller(ManagerPart):
                 self._wall.set(event.wall_time, now, event.zone)
             case ev.WallClock():
                 self._wall.set(event.wall_time, now, event.zone)
-                return []  # a new time of day alone triggers nothing; the event that it came with does
+                return []  # only record the time; this event accompanies another one, which does the work
             case ev.ClusterSituation():
                 self._on_situation(event, now, state)
             case ev.EntryApplied():
@@ -215,8 +214,8 @@ class Controller(ManagerPart):
     def _affects_scheduling(before: ev.ClusterSituation, after: ev.ClusterSituation) -> bool:
         """Return whether the change can affect what should run.
 
-        A new view with the same members does not affect it. Nor does gaining the permission to take over resources:
-        fencing grants that permission in the middle of a transition, which is waiting for exactly that.
+        A new membership with the same nodes does not affect it. Nor does gaining the permission to take over resources.
+        That permission comes when fencing succeeds, and the running transition has already planned for it.
         """
 
         def scheduling_facts(situation: ev.ClusterSituation) -> tuple[object, ...]:
@@ -324,7 +323,8 @@ class Controller(ManagerPart):
             case entries.PeerLapsed():
                 self._absent_node_waits.on_lapse_entry_done(entry)
                 self._request_schedule(f"{entry.node} is taken for off ({entry.cause})", ABORT_AT_ONCE)
-            # These absent nodes may have held the arbiter's grant in the meantime, so they count as lost again.
+            # An arbiter (a quorum tie-breaker) may have lent its votes to the absent nodes in `unsettles`. They may
+            # have started resources, so they count as lost again.
             case entries.ArbiterGrant() if entry.unsettles:
                 self._request_schedule(
                     f"{' '.join(entry.unsettles)} may have had the grant of {entry.arbiter}", ABORT_AT_ONCE
@@ -384,7 +384,7 @@ class Controller(ManagerPart):
         if is_expected or entry.status == status.CANCELLED:
             self.transition.confirm(in_flight_action.action)
             self._check_remote_connection(entry)
-            # This stop or probe has settled whether the resource runs on that node.
+            # It was unknown whether the resource ran on that node. This stop or probe has settled that.
             if f"{requests.META_PREFIX}{RESOLVES_NEVER_SEEN_META}" in in_flight_action.action.attributes:
                 self._request_schedule(f"{entry.node} is no longer in doubt about {entry.resource}", ABORT_AFTER_WAIT)
             if in_flight_action.has_outdated_parameters:
@@ -422,8 +422,7 @@ class Controller(ManagerPart):
             self._effects.report("error", "found-twice", resource=duplicate.resource, nodes=" ".join(duplicate.nodes))
 
     def _clear_multiple_active(self, entry: entries.HistoryCleared, state: ReplicatedState) -> None:
-        """Remove the records of multiply active resources after an operator's cleanup, which shows that the operator
-        has seen them.
+        """Remove the records of multiply active resources after an operator's cleanup, which acknowledges them.
 
         They are kept if the cluster itself clears a history, or if only the fencing history is cleared.
         """
@@ -573,7 +572,8 @@ class Controller(ManagerPart):
                 self.transition.remove_external(key)  # its node is down, so no result will come
             if may_act:
                 self._dispatcher.start_ready_actions(self.transition, situation, now, state, within_deadtime)
-        # This comes after firing, so that fencing that may start does not wait for a new graph.
+        # Abort only after starting the ready actions, so that fencing that is now allowed need not wait for a new
+        # graph.
         if no_longer_spared := self._absent_node_waits.pop_no_longer_spared(situation, now, state):
             self._request_schedule(
                 f"{' '.join(sorted(no_longer_spared))} is not waited for any longer", ABORT_AFTER_WAIT
@@ -584,7 +584,7 @@ class Controller(ManagerPart):
             elif self.transition.is_over:
                 leaves_unmonitored = self.transition.leaves_resource_unmonitored
                 self._end_transition()
-                # a demotion has ended the earlier monitors, but Pacemaker's graphs assume that they still run
+                # A role change cancels the resource's monitors, but the graph assumed that they keep running.
                 if leaves_unmonitored:
                     self._request_schedule("a resource in a new role has no monitor yet", ABORT_AFTER_WAIT)
                 elif not self._dispatcher.unapplied_request_keys and any(
@@ -655,8 +655,8 @@ class Controller(ManagerPart):
     def _wait_for_in_flight(self, transition: Transition, now: int) -> bool:
         """Return whether an aborted transition still waits for operations in flight, and set the timer for that wait.
 
-        Probes get longer, because a graph that does not know their results yet would stop the services that depend on
-        the probed ones.
+        The wait is longer for probes. Without their results, the new graph would stop the services that depend on the
+        probed resources.
         """
         if not transition.has_abort_blocker:
             return False

@@ -38,7 +38,7 @@ def operation_identity(request: entries.ActionRequest) -> tuple[str, str, str, s
 def needs_failover_permission(action: Action) -> bool:
     """Return whether the action activates a resource that an absent node may still be running.
 
-    Fence devices are exempt, and so are resources with a lower `requires`.
+    Fence devices are exempt, and so are resources whose `requires` meta-attribute does not demand fencing.
     """
     return (
         action.operation in ("start", "promote", "migrate_from")
@@ -106,8 +106,9 @@ def history_cleanup_entry(action: Action, key: str) -> entries.HistoryCleared:
     """Return the log entry for a `delete` or a `clear_failcount` action.
 
     A `delete` forgets a resource that is no longer configured here. A `clear_failcount` forgets only its fail counts.
-    The name must match exactly. Instances with the same name and a number are different resources; they appear when a
-    primitive is cloned while it runs.
+
+    The resource name must match exactly (`exact=True`). For example, if the running primitive `ip` is cloned, deleting
+    the history of `ip` must not delete that of `ip:0`.
     """
     is_deletion = is_delete(action)
     return entries.HistoryCleared(
@@ -121,9 +122,10 @@ def history_cleanup_entry(action: Action, key: str) -> entries.HistoryCleared:
 
 
 def is_orphaned_probe(result: entries.ActionResult, state: ReplicatedState) -> bool:
-    """Return whether this is an unanswered probe of a remote node that was deleted before it was ever connected.
+    """Return whether this is a probe that did not complete, on a remote node that no longer exists.
 
-    If the probe stayed in the history, a later node with the same name would be suspected of running services.
+    That happens if the node is deleted before it was ever connected. The probe must be removed from the history, or a
+    later node with the same name would be suspected of running services.
     """
     is_inconclusive = result.operation == "monitor" and not result.interval_ms and result.status != status.COMPLETE
     if not is_inconclusive or result.node == result.executor or result.node in state.boot_ids:
@@ -182,7 +184,7 @@ def fence_cause(action: Action, state: ReplicatedState) -> LocalizedText:
     if stated_reason:
         return stated_reason
     presence, record = state.presence(node).value, state.nodes.get(node)
-    is_remote = record is None or not record.id  # the log does not track its presence
+    is_remote = record is None or not record.id  # the replicated state does not track a remote node's presence
     if action.reason and (presence == "online" or is_remote):
         failed_resource_id = failed_resource(action.reason)
         return failed_resource_id and describe_failure(state.cib, node, failed_resource_id) or action.reason
@@ -192,7 +194,7 @@ def fence_cause(action: Action, state: ReplicatedState) -> LocalizedText:
 _REASON_BY_PRESENCE = {
     "lost": "reasons.gone",
     "unseen": "reasons.unseen",
-    "graced": "reasons.manager-gone",  # the node is up, but its manager is gone
+    "graced": "reasons.manager-gone",  # the node is up, but its main cluster process is gone
     "joining": "reasons.not-joined",
     "online": "reasons.demanded",
 }

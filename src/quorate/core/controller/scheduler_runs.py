@@ -1,6 +1,7 @@
 """Periodic scheduler runs on the DC, and the report when the scheduler fails repeatedly.
 
-The scheduler runs again at the end of the recheck interval, and at any date that changes its result. Dates refer to the
+The scheduler runs again at the end of the recheck interval, and whenever a date rule or a similar deadline changes its
+result. Dates refer to the
 wall clock, but timers use the monotonic clock. So the wall clock is polled while a date is awaited: if it has been set
 forward, the date passes long before its timer would fire.
 """
@@ -22,12 +23,10 @@ WALL_CLOCK_POLL_NS = 30 * SECOND
 class RecheckSchedule(msgspec.Struct):
     """The time of the DC's next recheck."""
 
-    recheck_date: int | None = msgspec.field(
-        default=None, name="date"
-    )  # wall-clock second, or None if no date is awaited
-    interval_end: int = msgspec.field(
-        default=0, name="end"
-    )  # end of the recheck interval on the monotonic clock, or 0 if there is no interval
+    # when the scheduler's result next changes, in wall-clock seconds; None if no date is awaited
+    recheck_date: int | None = msgspec.field(default=None, name="date")
+    # the end of the recheck interval on the monotonic clock; 0 if there is no interval
+    interval_end: int = msgspec.field(default=0, name="end")
 
     def begin(self, interval_ms: int, date: int | None, now: int) -> None:
         self.recheck_date = date
@@ -64,13 +63,12 @@ class SchedulerFailures(msgspec.Struct):
 
     node: str
     count: int = msgspec.field(default=0, name="times")  # consecutive failures
-    last_good_epoch: int = msgspec.field(
-        default=-1, name="planned"
-    )  # epoch of the last configuration that was scheduled successfully, or -1 if none is known
+    # the epoch of the last configuration that was scheduled successfully; -1 if none is known
+    last_good_epoch: int = msgspec.field(default=-1, name="planned")
     request_counter: int = msgspec.field(default=0, name="number")  # counter that makes the request ids unique
 
     def on_failure(self, state: ReplicatedState, error: str, input_name: str) -> entries.Entry | None:
-        """Count a failure, and return the entry that publishes it to all nodes if one is needed."""
+        """Count a failure, and return the replicated log entry that publishes it, if one is needed."""
         self.count += 1
         if self.count < FAILURES_TO_REPORT:
             return None

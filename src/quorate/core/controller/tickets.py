@@ -17,12 +17,13 @@ CONTROLLER_CLIENT_NAME = "quorate-controller"
 
 
 def ticket_restore_entries(cib: Cib, situation: ev.ClusterSituation, wall: int, run_id: str) -> list[entries.Entry]:
-    """Return the log entries that restore the held tickets and delete the attribute that saved them.
+    """Return the replicated log entries that restore the held tickets and delete the attribute that saved them.
 
     `run_id` makes the request ids unique. A partition without quorum grants nothing.
 
-    The entry creates the tickets section instead of modifying it. If any ticket command has been applied since the
-    cluster started, the log refuses that creation. So a revocation always wins.
+    A ticket that was revoked since the cluster started must not be granted again. The entry therefore creates the
+    `tickets` section instead of modifying it. Any earlier ticket command has already created that section, so the
+    entry then fails.
     """
     log_entries: list[entries.Entry] = []
     for node in situation.online if situation.rights.may_fence else ():

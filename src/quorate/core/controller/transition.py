@@ -39,12 +39,10 @@ class InFlightAction(msgspec.Struct, frozen=True, kw_only=True):
     # Whether an abort waits for it. Fencing does not block, because the new graph requests it again and joins the same
     # request.
     blocks_abort: bool = msgspec.field(default=True, name="blocking")
-    is_adopted: bool = msgspec.field(
-        default=False, name="adopted"
-    )  # It was already in flight when the graph was computed.
-    has_outdated_parameters: bool = msgspec.field(
-        default=False, name="outdated"
-    )  # adopted with parameters that differ from the graph's
+    # It was already in flight when the graph was computed.
+    is_adopted: bool = msgspec.field(default=False, name="adopted")
+    # It was adopted, and runs with parameters that differ from the graph's.
+    has_outdated_parameters: bool = msgspec.field(default=False, name="outdated")
 
 
 class Transition:
@@ -72,7 +70,7 @@ class Transition:
         self._synapse_of = {
             action.id: index for index, synapse in enumerate(graph.synapses) for action in synapse.actions
         }
-        self._unconfirmed_by_executor: dict[str, int] = {}  # the number of unconfirmed operations
+        self._unconfirmed_by_executor: dict[str, int] = {}  # unconfirmed operations, by the cluster node that runs them
         for synapse in graph.synapses:
             for action in synapse.actions:
                 if action.kind is ActionKind.RESOURCE:
@@ -115,7 +113,8 @@ class Transition:
     def has_probes(self) -> bool:
         """Whether a probe is in flight.
 
-        A probe that is repeated because its agent has returned nothing but errors since the node booted does not count.
+        If a resource's agent has only returned errors since the node booted, its probe is retried. Such a retry does
+        not count.
         """
         return any(
             in_flight_action.blocks_abort and _is_probe(in_flight_action.action)
@@ -144,8 +143,9 @@ class Transition:
 
     @property
     def leaves_resource_unmonitored(self) -> bool:
-        """Whether a resource has changed its role, which ended its monitors, and this graph starts no new monitor for
-        it.
+        """Whether a promoted or demoted resource is left without a monitor.
+
+        A role change cancels the resource's monitors, and the graph does not always start a new one.
         """
         monitored = {
             (action.node, action.resource)
@@ -262,8 +262,9 @@ class Transition:
                 self._make_ready(index)
 
     def fail(self, action: Action, reason: str) -> None:
-        """Record that the action had an unexpected result. Its dependents never start, and only actions of a higher
-        priority still do.
+        """Record that the action had an unexpected result, and abort the transition.
+
+        Its dependents never start. Other actions still start only if their priority is higher than this action's.
         """
         self._close(action)
         self.failed_count += 1
@@ -324,7 +325,7 @@ def _load_key(action: Action) -> tuple[str, bool]:
 
 
 def executor_of(action: Action) -> str:
-    """Return the cluster node whose manager runs the action."""
+    """Return the action's executor: the cluster node that runs it. For a remote node, that is the connection host."""
     return action.router_node or action.node or ""
 
 

@@ -1,6 +1,8 @@
-"""The events and effects of the Corosync engine's state machine.
+"""The inputs (*events*) and outputs (*effects*) of the state machine in `core/corosync/machine`.
 
-The driver, which connects the machine to Corosync, must do the following:
+That state machine is the *engine*: it uses a Corosync process group (CPG) to give the *manager*, the node's main
+cluster process, an agreed membership and ordered messages. It does no I/O. The *driver*, which connects it to Corosync,
+must do the following:
 
 * Deliver the events of the process group (`TotemChanged`, `MembersChanged`, `GroupMessageReceived`) in Corosync's order, and then
   `GroupStreamDrained` when no more are waiting.
@@ -45,8 +47,8 @@ class CorosyncLost(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class TotemChanged(msgspec.Struct, frozen=True, kw_only=True):
-    """The event that Corosync has formed a new ring. It is part of the group's stream, and all later messages belong to
-    this ring.
+    """The event that Corosync has formed a new ring. It arrives in order with the group's messages, and all later
+    messages belong to this ring.
     """
 
     ring: RingId
@@ -56,8 +58,8 @@ class TotemChanged(msgspec.Struct, frozen=True, kw_only=True):
 class MembersChanged(msgspec.Struct, frozen=True, kw_only=True):
     """The event that the members of the process group have changed.
 
-    It is part of the group's stream, and names the nodes whose engine is in the group. A node in both `left` and
-    `joined` has restarted its engine.
+    It arrives in order with the group's messages, and names the nodes whose engine is in the group. A node in both
+    `left` and `joined` has restarted its engine.
     """
 
     members: tuple[int, ...]
@@ -66,20 +68,20 @@ class MembersChanged(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class GroupMessageReceived(msgspec.Struct, frozen=True, kw_only=True):
-    """The event that a message has arrived in the group's stream. This node's own messages arrive too."""
+    """The event that a message has arrived from the process group. This node's own messages arrive too."""
 
     node: int
     data: bytes
 
 
 class GroupStreamDrained(msgspec.Struct, frozen=True):
-    """The event that no more events of the group's stream are waiting."""
+    """The event that no more events of the process group are waiting."""
 
 
 class QuorumChanged(msgspec.Struct, frozen=True, kw_only=True):
     """The event that Corosync's quorum service reports its state.
 
-    It arrives on a separate stream, so it may come before or after the `TotemChanged` for the same ring.
+    It arrives on a separate connection, so it may come before or after the `TotemChanged` for the same ring.
     """
 
     ring: RingId

@@ -1,29 +1,21 @@
-"""The Corosync engine as a pure state machine. It turns CPG and quorum callbacks into the events of
-`model/engine/group`.
+"""Provides an agreed membership and ordered messages on top of Corosync, as a state machine without I/O.
 
-Terms:
-- manager: the node's main cluster process. Its *incarnation* is a number that identifies one run of it.
-- engine: the process that serves the manager with views and ordered messages. Each node has one, and all are in one
-  Corosync process group (CPG).
-- ring: one membership of Corosync itself.
-- view: a member list on which the engines have agreed. It is *frozen*, and delivers no messages, while they agree on
-  the next.
-- submission: a message that the manager wants delivered to all members. Its `token` identifies it to the manager, and
-  is unrelated to Corosync's token timeout (`token_ms`).
-- transitional: a member of a new view that comes from the same previous view as this node, and has delivered the same
-  messages.
+Each node runs one *engine* process with this state machine, and all engines join one Corosync process group (CPG). The
+engine serves the *manager*, the node's main cluster process. The manager hands it *submissions* (messages for all
+members), and gets back the delivered messages and *views* (member lists on which the engines have agreed). A *ring* is
+one membership of Corosync itself.
 
 Corosync provides an agreed order of messages and membership changes within a ring. This module adds the following:
 
 * Corosync's membership changes in steps, each node may see different steps, and the quorum service reports a ring on a
-separate stream. So the engines agree after every change. Each freezes its view, waits for the quorum callback of the
-same ring, and multicasts its state (`EngineState`). The new view begins, at the same point of the order for all, when
-every member has sent its state after the same change, with the same ring and members.
+separate stream. So the engines agree after every change. Each *freezes* its view (stops delivering messages), waits for
+the quorum callback of the same ring, and multicasts its state (`EngineState`). The new view begins, at the same point
+of the order for all, when every member has sent its state after the same change, with the same ring and members.
 * Every engine is in the group as long as it runs, and its state says whether it has a manager. So all engines know all
 views of a ring, and a view id (ring sequence, ring representative, number within the ring) is never reused.
-* A node that was paused may have missed messages, although Corosync lets it rejoin. So a node is `transitional` only
-with proof: the same previous view, and the same count and digest of delivered messages. All other nodes are
-synchronized again.
+* A node that was paused may have missed messages, although Corosync lets it rejoin. So a node counts as up to date
+(`transitional`) only with proof: the same previous view, and the same count and digest of delivered messages. All other
+nodes are synchronized again.
 * Corosync may deliver in a new ring what was queued in the previous one. So each message names its view and is valid
 only there.
 * An accepted multicast is only queued, so a submission is complete only when it is delivered back to its sender. If the
@@ -104,13 +96,14 @@ class CorosyncGroup:
         self._set_timeouts(token_ms)
         self._now = 0
         self._effects: list[Effect] = []
-        # after this process was paused, it waits until this time before it announces a ring that has lost nodes
+        # After a pause of this process, the other nodes may only seem lost. A smaller ring is not announced before
+        # this.
         self._pause_hold_until = 0
         self._startup_until = 0  # until then, the peers of a newly found Corosync may still join
         self._is_corosync_reachable = False
         self._quorum_ring: RingId | None = None
         self._quorate = False
-        self._incarnation = 0  # the incarnation of the manager that asked to join; 0 if there is none
+        self._incarnation = 0  # identifies the run of the manager that asked to join; 0 if there is none
         self._is_manager_stalled = False  # the manager was removed from the group because it stopped responding
         self._agreement_request_count = 0
         self._refused_multicasts = 0  # consecutive multicasts that Corosync did not accept
@@ -121,7 +114,7 @@ class CorosyncGroup:
         self._forget_manager()
 
     def _set_timeouts(self, token_ms: int) -> None:
-        self._pause_hold_ns = 3 * token_ms * MILLISECOND  # how long that wait lasts after a pause
+        self._pause_hold_ns = 3 * token_ms * MILLISECOND  # how far a pause sets `_pause_hold_until` ahead
         self._silence_limit_ns = max(2 * token_ms, 1000) * MILLISECOND
 
     def _forget_group(self) -> None:
@@ -232,9 +225,9 @@ class CorosyncGroup:
             case group.SubmitRequest(token=token, payload=payload):
                 self._submit(token, payload)
             case group.EngineStatusRequest():
-                pass  # the driver knows the links and answers
+                pass  # the I/O layer answers this, because it knows the links
             case group.ReconfigureRequest(settings=agreed):
-                if agreed.epoch >= self.epoch:  # the driver has changed Corosync
+                if agreed.epoch >= self.epoch:  # the I/O layer has already reconfigured Corosync
                     self.epoch = agreed.epoch
                     self._set_timeouts(agreed.token_ms)
                 self._notify_manager(group.ReconfigureReply(epoch=self.epoch, problem=""))
@@ -242,6 +235,7 @@ class CorosyncGroup:
                 assert_never(request)
 
     def _submit(self, token: int, payload: bytes) -> None:
+        """Queue a submission. `token` is the manager's id for it, and is unrelated to Corosync's token."""
         if not self._incarnation:
             self._refuse(token, "left")
         elif len(payload) > group.MESSAGE_BYTES_MAX:
@@ -301,8 +295,8 @@ class CorosyncGroup:
     def _on_ring(self, ring: RingId, nodes: tuple[int, ...]) -> None:
         if ring == self._ring:
             return
-        # After this node joins, Corosync reports its first ring. The other nodes saw only the join, so the ring must
-        # not count as a change here either.
+        # Right after this node joins the group, Corosync reports the current ring to it alone. All nodes must compute
+        # the same `_change_id`, so this report must not count as a change.
         is_first = self._ring is None and self._change_id != 0
         self._ring = ring
         self._ring_nodes = tuple(sorted(nodes))

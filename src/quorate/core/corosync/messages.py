@@ -1,4 +1,5 @@
-"""The packets that quorate's Corosync engines (one per node) exchange through Corosync's process group.
+"""The packets that quorate's engines (its membership and messaging processes, one per node) exchange through a Corosync
+process group.
 
 A submission is a payload that this node's manager (its main cluster process) wants delivered to all members of the view
 (the agreed membership). `send_queue` splits submissions into pieces.
@@ -27,28 +28,27 @@ class EngineState(msgspec.Struct, frozen=True, array_like=True, tag="s"):
     ring_node: int
     change_id: int = msgspec.field(name="mark")  # identifies the membership change that this message answers
     members: tuple[int, ...]
-    previous_view: ViewId = msgspec.field(
-        name="previous"
-    )  # the last view that the sender's manager was in; NO_VIEW if it has just joined
+    # the last view that the sender's manager was in; NO_VIEW if it has just joined
+    previous_view: ViewId = msgspec.field(name="previous")
     delivered_count: int = msgspec.field(name="delivered")  # number of messages delivered in `previous_view`
     digest: int  # checksum of those messages
     latest_view: ViewId = msgspec.field(name="latest")  # the newest view that the sender's engine knows
     first_number: int  # first view number to use in a ring without a known view
     quorate: bool
-    incarnation: int  # the incarnation of the sender's manager; 0 if it has none
+    incarnation: int  # identifies this run of the sender's manager; 0 if no manager is connected
 
 
 class AgreementRequest(msgspec.Struct, frozen=True, array_like=True, tag="n"):
-    """A request to agree on a view again, because something changed at the sender that the group's stream does not
-    show.
+    """A request to agree on a view again.
+
+    It is sent for changes that Corosync does not report, for example when the sender's manager joins or leaves.
     """
 
     ring_sequence: int
     ring_node: int
     serial: int
-    excluded_nodes: tuple[int, ...] = msgspec.field(
-        default=(), name="without"
-    )  # nodes that do not answer; they are excluded until they are heard again
+    # nodes that do not answer; they are excluded until they are heard again
+    excluded_nodes: tuple[int, ...] = msgspec.field(default=(), name="without")
 
 
 class SubmissionPiece(msgspec.Struct, frozen=True, array_like=True):

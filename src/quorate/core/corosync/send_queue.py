@@ -1,10 +1,12 @@
-"""The queue that sends the manager's submissions (payloads for all members) through Corosync's process group, in pieces
-and with flow control.
+"""The queue of messages that this node sends to all members through a Corosync process group.
+
+Each payload is a *submission*. Its `token` is an id that the submitter has chosen, and is unrelated to Corosync's
+token.
 
 The send queue holds each submission until its fate is known. It splits long submissions into pieces, batches small ones
-that are waiting, and limits the data in flight so that little is in doubt at a view change. It also decides what is
-sent again and what is lost. Being queued by Corosync proves nothing: a submission is complete only when it is delivered
-back to this node.
+that are waiting, and limits the data in flight so that few submissions can be lost when the membership changes. It also
+decides what is sent again and what is lost. Being queued by Corosync proves nothing: a submission is complete only when
+it is delivered back to this node.
 """
 
 from __future__ import annotations
@@ -28,7 +30,7 @@ class _Submission(msgspec.Struct):
 
 
 class SendQueue:
-    """The FIFO send queue of one manager session."""
+    """The FIFO send queue. A new one is created whenever the submitting process joins or leaves the group."""
 
     def __init__(self) -> None:
         self._last_number = 0
@@ -75,7 +77,7 @@ class SendQueue:
         return tuple(pieces)
 
     def on_own_message_delivered(self) -> None:
-        """Free the window slot of the oldest message in flight, which was delivered in the view in which it was sent."""
+        """Stop counting the oldest message as in flight, because Corosync has delivered it back to this node."""
         if self._in_flight_sizes:
             self._in_flight_bytes -= self._in_flight_sizes.popleft()
 
@@ -90,8 +92,9 @@ class SendQueue:
         return submission.token
 
     def requeue_in_flight(self) -> None:
-        """Queue all undelivered submissions again from their start. This is for a new view in the same ring, where no
-        node has received them.
+        """Queue all undelivered submissions again from their first byte.
+
+        This is for a membership change within the same Corosync ring, where no node can have received them.
         """
         self._waiting.extendleft(reversed(self._sent))
         self._sent.clear()

@@ -1,6 +1,7 @@
 """The rules of the split-brain detector: a pure function from observations of nodes and virtual IPs to findings.
 
-The probes that make the observations are in `host/detector`.
+The probes that make the observations are in `host/detector`. The *primary* is the node that should hold a virtual IP,
+and a *standby* is a node that should not (this is not Pacemaker's standby mode).
 
 | Code | State | When |
 |---|---|---|
@@ -53,12 +54,11 @@ class NodeObservation(msgspec.Struct, frozen=True, kw_only=True):
     alive: ProbeAnswer = ProbeAnswer.UNKNOWN
     macs: frozenset[str] = frozenset()
     services: Mapping[str, ProbeAnswer] = msgspec.field(default_factory=dict)  # whether each service answers, by name
-    has_virtual_ip_service: bool = msgspec.field(
-        default=False, name="has_shared"
-    )  # a service was probed at a virtual IP, where another node may have answered
+    # a service was probed at a virtual IP, so another node may have given the answer
+    has_virtual_ip_service: bool = msgspec.field(default=False, name="has_shared")
     # whether the node holds each address, by address, as reported by a command on the node
     held_addresses: Mapping[str, ProbeAnswer] = msgspec.field(name="holds", default_factory=dict)
-    # the node that it names as DC; "" for none, None if it was not asked or did not answer
+    # the DC according to this node; "" for none, None if it was not asked or did not answer
     dc: str | None = None
     # whether it reports that it holds each lock, by name
     locks: Mapping[str, ProbeAnswer] = msgspec.field(default_factory=dict)
@@ -69,9 +69,8 @@ class AddressObservation(msgspec.Struct, frozen=True, kw_only=True):
 
     address: str
     macs: frozenset[str] = frozenset()  # all MAC addresses that answered for it
-    was_probed: bool = msgspec.field(
-        default=True, name="could_ask"
-    )  # False if it could not be probed on its own network
+    # False if the address could not be probed on its own network
+    was_probed: bool = msgspec.field(default=True, name="could_ask")
     primary: str = ""  # the node that should hold it, if the roles do not determine that
 
 

@@ -2,8 +2,9 @@
 uses them; there is no I/O here.
 
 VRRP instances on two nodes belong together if they share a name or a virtual IP. They must then have the same
-virtual_router_id, VRRP version, authentication, advertisement interval and addresses. Their priorities must differ, or
-only one may be master. Each finding is a warning, because an actual split brain shows in the probes of the addresses.
+virtual_router_id, VRRP version, authentication, advertisement interval and addresses. They must not both start as
+MASTER with the same priority. Each finding is a warning, because a mismatch does not prove a split brain. The
+detector's probes of the virtual IPs do that.
 """
 
 from __future__ import annotations

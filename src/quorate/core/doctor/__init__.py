@@ -79,12 +79,12 @@ FINDING_CODES = (
     "cannot-run",  # `quorate check` finds an error
     "machine",  # `quorate check` has a warning about a machine
     live.DISK_FULL_CODE,
-    "no-service-groups",  # a node cannot create control groups
+    "no-service-groups",  # a node cannot create cgroups for its services
     "port-closed",
     "unconfined",  # a process is not confined by SELinux or AppArmor
     "denied",  # SELinux or AppArmor has denied access
     "watchdog-missing",
-    "watchdog-unfit",  # its driver does not support the configured timeout
+    "watchdog-unfit",  # the watchdog's driver does not support the configured timeout
     "no-fencing",
     "fencing-disabled",
     "no-watchdog",
@@ -122,7 +122,7 @@ FINDING_CODES = (
     *operation_timeouts.CODES,
     "address-twice",
     "needs-dlm",
-    *dependencies.CODES,  # `bonds` is the module `dependencies`
+    *dependencies.CODES,
     dependencies.LOCAL_DATA_CODE,
     "lock-guards-nothing",
     "lock-lease-short",

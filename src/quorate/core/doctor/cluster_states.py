@@ -1,7 +1,7 @@
 """The states of the nodes and services of a running cluster, and the causes that the CIB status shows.
 
-`summary.summarize_health` builds its summary of the cluster from these. A `VerdictPoint` is one statement of that summary, and its
-`step` is what the operator should do next. `LocalizedText` and `Sentence` are localized messages, and `say` builds one from its
+`summary.summarize_health` builds its summary of the cluster from these. A *point* (`VerdictPoint`) is one statement of
+that summary, and its `next_step` is what the operator should do. `say` builds a localized message (`Sentence`) from its
 code. `reply` is the status reply of the manager (a node's main cluster process), and `ws` is the scheduler's working
 set.
 """
@@ -40,7 +40,7 @@ from .resource_state import (
 )
 
 NodeState = Literal["online", "joining", "absent", "fencing", "off"]
-# By the node's `Presence`, as the manager reports it. Any other presence gives "absent".
+# Maps the membership state ("presence") that the manager reports to a `NodeState`. Any other value gives "absent".
 _STATE_BY_PRESENCE: dict[str, NodeState] = {
     "online": "online",
     "graced": "online",  # the node is up, and its manager has time to come back
@@ -59,7 +59,7 @@ def pending_fencings(reply: StatusReply) -> dict[str, FenceRecord]:
 def state_of_node(node: NodeInfo, fence_targets: dict[str, FenceRecord]) -> NodeState:
     if node.name in fence_targets:
         return "fencing"
-    if not node.presence and node.in_view:  # from a manager that does not report presence yet
+    if not node.presence and node.in_view:  # an older version of quorate reports no presence; `in_view`: is a member
         return "online" if node.has_manager and node.synced else "joining"
     return _STATE_BY_PRESENCE.get(node.presence, "absent")
 
@@ -199,8 +199,9 @@ def down_reason(cluster: ClusterStates, rsc: Resource) -> LocalizedText:
 
 
 def _failure_message(failures: Collection[Operation]) -> Sentence:
-    """Describe the last failure, with all nodes on which the same operation failed. Naming only one would suggest that
-    another node can run it.
+    """Describe the last failure, and name all nodes on which the same operation failed.
+
+    Naming only one node would suggest that the others can still run the service.
     """
     last_failure = max(failures, key=lambda operation: (operation.task == "stop", operation.last_change or 0))
     same_task_failures = sorted(
@@ -276,8 +277,9 @@ def timeout_advice(rsc: Resource) -> LocalizedText:
 
 
 def untried_nodes(cluster: ClusterStates, rsc: Resource) -> tuple[str, ...]:
-    """Return the nodes that are off, could run the service, and have no recorded failure of it. The result is empty if
-    it has not failed at all.
+    """Return the nodes that are off and might run a failed service if they were started.
+
+    These are the allowed nodes on which it has not failed. The result is empty if the service has not failed anywhere.
     """
     failed_nodes = {operation.node.name for part in primitives_of(rsc) for operation in part.failures}
     off_nodes = [
@@ -324,7 +326,8 @@ def _is_retried(rsc: Resource) -> bool:
     return any(1 < count < INFINITY for count in counts)
 
 
-# Services that run, or may be running, on two nodes at once. A service that must run only once then damages its data.
+# The following functions report services that run, or may be running, on two nodes at once, which can damage their
+# data.
 
 
 def multiple_active_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
@@ -346,7 +349,7 @@ def multiple_active_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
 
 
 def _multiple_active_step(rsc: Resource, primitive: Resource) -> Sentence:
-    """Return the message that says whether the cluster or the operator ends the duplicate.
+    """Return the next step for a multiply active resource: whether the cluster stops it, or the operator has to.
 
     A service that the cluster restarts may continue with damaged data, so the advice is to stop it until the data has
     been checked.
@@ -364,7 +367,7 @@ def possibly_active_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
     """Yield a point for services that run on one node and may also be running on a second.
 
     On the second node, the agent has returned nothing but errors since the boot, so no probe has shown the service's
-    state. The cluster has started nothing there, but the machine itself may have.
+    state. The cluster has not started the service there, but something else may have, for example at boot.
     """
     suspects = [
         suspect

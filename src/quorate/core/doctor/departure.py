@@ -1,9 +1,9 @@
 """The impact of nodes leaving or going into standby: lost quorum, and services that would then run nowhere.
 
-The objections to a reload and to an update are derived from this. Nothing is guessed: the quorum rules and the
-scheduler are both run on the cluster as it would be afterwards. A service that continues elsewhere, or keeps running
-because it is unmanaged, is not lost. Fence devices do not count as services. An arbiter is a tie-breaker outside the
-cluster, and may have votes.
+The `objection_to_...` functions use this to refuse a reload or an update of a node that the cluster cannot spare.
+Nothing is guessed: the quorum rules and the scheduler are both run on the cluster as it would be afterwards. A service
+that continues elsewhere, or keeps running because it is unmanaged, is not lost. Fence devices do not count as services.
+An arbiter is a tie-breaker outside the cluster, and may have votes.
 """
 
 from __future__ import annotations
@@ -43,8 +43,8 @@ class DepartureImpact(msgspec.Struct, frozen=True, kw_only=True):
     # quorum is kept only with these arbiters' votes, which the remaining nodes will request
     needed_arbiters: tuple[str, ...] = ()
     lost_services: tuple[str, ...] = ()  # services that run now and would run nowhere
-    # Nodes whose programs would lose the keys that they hold in quorate's two-node key-value store, such as a database
-    # primary's leader key.
+    # Leaving nodes that hold a leader key in quorate's key-value store. A database primary that loses its key is
+    # demoted.
     demoted_primaries: tuple[str, ...] = ()
 
     @property
@@ -162,8 +162,9 @@ def quorum_without(
 def _available_arbiter_votes(
     status: protocol.StatusReply, settings: Settings | None, silent_arbiters: Collection[str]
 ) -> dict[str, int]:
-    """Return the votes, by name, of the voting arbiters that have granted nothing yet and did not refuse the last
-    request.
+    """Return the votes that the remaining nodes could still get from arbiters, by arbiter name.
+
+    An arbiter is left out if its votes are already counted, or if it refused the last request.
     """
     weights = {arbiter.name: arbiter.quorum_votes for arbiter in settings.arbiters} if settings is not None else {}
     return {
@@ -179,14 +180,14 @@ def _available_arbiter_votes(
 def _keeps_quorum(
     cib: Cib, status: protocol.StatusReply, settings: Settings | None, remaining_nodes: Collection[str], now: int
 ) -> bool:
-    """Return whether the `remaining_nodes` nodes have quorum after the others have left."""
+    """Return whether the `remaining_nodes` have quorum after the others have left."""
     votes = {node.name: node.votes for node in status.nodes}
     arbiter_votes = max(0, status.votes - sum(votes[node.name] for node in status.nodes if node.has_manager))
     cluster_settings = agreed_settings(cib)
     if settings is None:
         is_pair = cluster_settings is not None and cluster_settings.quorum.two_node
         return is_pair or 2 * (sum(votes[name] for name in remaining_nodes) + arbiter_votes) > status.expected_votes
-    # imports the whole manager, which is needed only here
+    # imported here because it is a large import that nothing else in this module needs
     from quorate.core.manager.configuration import ManagerConfiguration
 
     effective_settings = settings if cluster_settings is None else cluster_settings.apply_to(settings)

@@ -33,8 +33,9 @@ class DeviceDependency(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class StartBeforeMount(msgspec.Struct, frozen=True, kw_only=True):
-    """A service that uses a `path` on the file system that the resource `mount_resource` mounts, but is not ordered after that
-    resource.
+    """A service that may start before its file system is mounted.
+
+    The service uses `path`, which `mount_resource` mounts, but no ordering makes it wait for that resource.
     """
 
     service: str
@@ -228,9 +229,11 @@ def local_data_findings(facts: DoctorFacts) -> Iterator[Finding]:
 
 
 def databases_with_local_data(cib: Cib, primitives: Iterable[Element]) -> tuple[str, ...]:
-    """Return the single-instance databases among `primitives` that depend on no resource that moves their data.
+    """Return the databases among `primitives` whose data would stay behind in a failover.
 
-    Clones and bundles have several instances, which replicate their data themselves.
+    Such a database does not depend on any storage resource, such as a Filesystem or DRBD resource.
+
+    Clones and bundles are skipped, because their instances replicate the data themselves.
     """
     uncloned_primitives = [
         primitive
@@ -260,7 +263,7 @@ def _is_non_replicating_database(cib: Cib, primitive: Element) -> bool:
 
 
 def _prerequisites(cib: Cib, name: str) -> set[str]:
-    """Return all resources that this one must run with or after, directly or indirectly, and the members of its group."""
+    """Return the group members of the resource `name`, and all that they must run with or after, even indirectly."""
     prerequisites = {name, *primitives_in(cib, top_level_id_of(cib, name))}
     pending = list(prerequisites)
     dependencies = [

@@ -1,8 +1,8 @@
-"""The input of the doctor, which checks the health of a cluster, and the split-brain protection that follows from that
-input.
+"""The facts that `quorate doctor`, the cluster's health check, examines, and a summary of the split-brain protection.
 
 Anything that could not be inspected keeps its default, and causes no finding. A "promise" is a node's guarantee to
-self-fence within a known time. An arbiter is a tie-breaker outside the cluster.
+self-fence within a known time. An arbiter is a tie-breaker outside the cluster. The manager is a node's main cluster
+process.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ class NetworkInterface(msgspec.Struct, frozen=True, kw_only=True):
 
     interface: str
     network: str
-    underlying_nic: str = msgspec.field(name="carrier")  # the NIC that carries it; for a VLAN, the underlying one
+    underlying_nic: str = msgspec.field(name="carrier")  # the interface itself or, for a VLAN, its parent
 
 
 class MachineFacts(msgspec.Struct, frozen=True, kw_only=True):
@@ -39,10 +39,9 @@ class MachineFacts(msgspec.Struct, frozen=True, kw_only=True):
     problems: tuple[MachineProblem, ...] = ()
     # network interfaces, by the node's own addresses
     interfaces: Mapping[str, NetworkInterface] = msgspec.field(name="cards", default_factory=dict)
-    zone: str = ""
-    utc_offsets: tuple[int, ...] = msgspec.field(
-        default=(), name="offsets"
-    )  # the time zone's offsets from UTC over the coming year
+    zone: str = ""  # the name of the time zone
+    # the time zone's offsets from UTC over the coming year
+    utc_offsets: tuple[int, ...] = msgspec.field(default=(), name="offsets")
     is_virtual: bool = False
     watchdog_identity: str = ""  # the name that the watchdog's driver reports
 
@@ -59,8 +58,8 @@ class PeerFacts(msgspec.Struct, frozen=True, kw_only=True):
     utc_offsets: tuple[int, ...] = ()
     is_virtual: bool = False
     watchdog_identity: str = ""
-    # The longest time for which that node, while running services, got no confirmation from a majority of the votes.
-    # Such a confirmation (a renewal) postpones its self-fencing. Measured since its watchdog-feeding process started.
+    # A node that runs services self-fences unless a majority of the votes keeps confirming it. This is the longest gap
+    # between two such confirmations (renewals) since the node's watchdog-feeding process started.
     renewal_gap_ms: int = 0
 
 
@@ -112,7 +111,7 @@ def planned_promises(settings: Settings, cib: Cib, options: ClusterOptions) -> t
     # the feeder is the process that feeds the watchdog and enforces a promise
     if not has_feeder(timing.watchdog_ms, timing.arbiters):
         return ()
-    # with `failover-time=compatible`, the nodes state no promises, and those of earlier versions of quorate are assumed
+    # With `failover-time=compatible`, the nodes publish no promises. They are assumed to behave like earlier versions.
     is_assumed = options.failover_time_ms == COMPATIBLE
     promise_for = assumed_promise if is_assumed else desired_promise
     promises = ((node.name, promise_for(cib, options, timing, node.name)) for node in settings.nodes)
@@ -140,7 +139,7 @@ class SplitBrainProtection(msgspec.Struct, frozen=True, kw_only=True):
     no_quorum_policy: str
     has_voting_arbiter: bool  # a voting arbiter decides between the partitions
     has_promises: bool  # the nodes promise to self-fence, so a failover needs no fence device
-    both_may_continue: bool  # each partition may have quorum, or continues without it
+    both_may_continue: bool  # after a split, both partitions may keep running (two_node, or policy "ignore")
 
     @property
     def can_fence(self) -> bool:

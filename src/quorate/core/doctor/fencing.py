@@ -4,6 +4,7 @@ what to do if not.
 A `SplitBrainProtection` summarizes the configured fencing and quorum settings. A *promise* is a node's guarantee to
 self-fence within a known time, and an *arbiter* is a tie-breaker outside the cluster. `say` builds a localized message
 from its code.
+from its code.
 """
 
 from __future__ import annotations
@@ -38,13 +39,10 @@ from .findings import CONFIGURATION_LOCATION, Finding, Severity, as_sentence, lo
 from .quorum import LOCK_ARBITER_EXAMPLE_LINES, SET_POLICY_STOP_COMMAND
 
 FENCING_TEST_AGE_DAYS_MAX = 180
-_PSEUDO_DEVICES = (
-    MANUAL_DEVICE,
-    WATCHDOG_DEVICE,
-    SELF_FENCING_DEVICE,
-)  # Names in the fencing history that stand for no real fence device.
-# tolerance between the times in the file of fencing attempts and in the cluster's history, which come from different
-# clocks
+# Names in the fencing history that stand for no real fence device.
+_PSEUDO_DEVICES = (MANUAL_DEVICE, WATCHDOG_DEVICE, SELF_FENCING_DEVICE)
+# A fencing is recorded both in a node's file and in the cluster's history, by different clocks. Records that are at
+# most this far apart are the same event.
 _SAME_EVENT_S = 60
 WATCHDOG_SETTINGS_LINES = ("[watchdog]", 'device = "/dev/watchdog"')
 ASSUMED_POWER_OFF_S = 5  # the time that a BMC is assumed to need to power off, if it was never measured
@@ -83,7 +81,7 @@ _BMC_AGENTS = SINGLE_HOST_BMC_AGENTS | {
     "fence_ilo_mp",
     "fence_irmc",
     "external/ipmi",
-}  # some of the added agents take a plug parameter
+}  # not in SINGLE_HOST_BMC_AGENTS, because some of these can control several machines
 
 
 def fencing_findings(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
@@ -289,8 +287,9 @@ def nodes_with_only_bmcs(facts: DoctorFacts, protection: SplitBrainProtection) -
 
 
 def is_single_target(device: FenceDevice) -> bool:
-    """Return whether a device controls the same machine whatever the target is, because its agent knows only one or the
-    outlet is fixed.
+    """Return whether a device always fences the same machine, whichever node is the target.
+
+    That is so if its agent talks to one machine's BMC, or if its configuration has a fixed `port` or `plug`.
     """
     if device.options.get("pcmk_host_argument", "none") != "none":
         return False
@@ -306,11 +305,10 @@ def _has_only_bmcs(facts: DoctorFacts, node: str, devices: Sequence[FenceDevice]
 
 
 def _stopped_devices(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
-    """Yield the findings for fence devices that are not started anywhere in a running cluster. Such a device fails its
-    monitor.
+    """Yield a finding for each fence device that is not started on any node, usually because its monitor fails.
 
-    A node cannot be fenced if each of its fencing levels includes a stopped device. The devices of such a node are
-    critical.
+    If each of a node's fencing levels includes a stopped device, the node cannot be fenced. Its devices are then
+    *critical*, and their findings are more severe.
     """
     if (
         facts.running_cluster is None
@@ -367,7 +365,7 @@ def _check_fence_history(
     history = _merge_cluster_history(facts, facts.fencing_attempts)
     nodes = facts.running_cluster.status.nodes if facts.running_cluster is not None else ()
     # In a degraded cluster no test is suggested, because too few nodes are left to take over.
-    is_degraded = not all(node.in_view for node in nodes)
+    is_degraded = not all(node.in_view for node in nodes)  # `in_view`: the node is in the current membership
     for node in (node.name for node in facts.settings.nodes):
         attempts = history.get(node, FencingAttempts())
         if attempts.failed_at > attempts.succeeded_at:
@@ -434,8 +432,9 @@ def _merge_cluster_history(
 
 
 def _has_booted_since(facts: DoctorFacts, node: str) -> bool:
-    """Return whether a node has booted since its last failed fencing, by the same test as `next_loss`. If so, the
-    fencing may have worked after all.
+    """Return whether a node has booted since its last failed fencing. If so, the fencing may have worked after all.
+
+    `next_loss.find_unfenceable_service_nodes` uses the same test.
     """
     reply = facts.running_cluster.status if facts.running_cluster is not None else None
     failed_fencings = (
@@ -474,9 +473,8 @@ def _check_fencing_delay(facts: DoctorFacts, protection: SplitBrainProtection) -
         if facts.fencing_attempts
         else []
     )
-    needed_s = max(
-        (attempt.took_s + 1 for attempt in attempts if attempt.succeeded_at), default=0
-    )  # measured in whole seconds
+    # `took_s` is measured in whole seconds, so one second is added
+    needed_s = max((attempt.took_s + 1 for attempt in attempts if attempt.succeeded_at), default=0)
     if lead_ms > needed_s * 1000:
         return
     delays = [(device.id, name) for device in protection.devices for name in DELAY_OPTIONS if name in device.options]

@@ -1,8 +1,8 @@
-"""The output of the doctor, which checks the health of a cluster: findings with their remedies, and the points of the
-verdict.
+"""The results of `quorate doctor`, the cluster's health check.
 
-The "verdict" is the summary of the cluster's current state, and a `VerdictPoint` is one statement in it. `LocalizedText` and `Sentence`
-are localized messages.
+A `Finding` is a problem with its remedy, such as a node without a fence device. The *verdict* is the summary of the
+cluster's current state, and a `VerdictPoint` is one statement in it, such as that a service is down. `LocalizedText`
+and `Sentence` are localized messages, and `say` builds one from its code.
 """
 
 from __future__ import annotations
@@ -70,7 +70,7 @@ def split_remedy(text: str, names: Collection[str] = (), separators: str = ";:")
     )
 
 
-# Steps that say when or where to run a point's commands.
+# The message codes of a `VerdictPoint.next_step` that says when or where to run the point's commands.
 _CONDITIONAL_STEP_CODES = ("cluster.if-over", "cluster.if-unwanted", "cluster.on-other-site")
 Level = Literal["ok", "notice", "warning", "error"]
 
@@ -90,16 +90,15 @@ class VerdictPoint(msgspec.Struct, frozen=True, kw_only=True):
     message: Sentence = msgspec.field(name="said")  # the statement itself
     rank: VerdictRank = VerdictRank.OUTAGE
     services: tuple[str, ...] = ()
-    reason: LocalizedText = msgspec.field(default="", name="why")  # the reason, for the first of `services`
+    reason: LocalizedText = msgspec.field(default="", name="why")  # why the first of `services` is affected
     since: int | None = None  # wall-clock seconds, or None if unknown
     commands: tuple[str, ...] = ()  # commands that fix the problem or show more
-    next_step: LocalizedText = msgspec.field(
-        default="", name="step"
-    )  # the action to take, in cases where a command alone could do harm
+    # advice for the operator, in cases where running a command blindly could do harm
+    next_step: LocalizedText = msgspec.field(default="", name="step")
 
     @property
     def command_line(self) -> str:
-        """The first command, or all of them if together they undo an operator's setting."""
+        """The command to show: all of `commands` if `next_step` introduces them, otherwise only the first."""
         return "; ".join(self.commands) if self.has_condition else next(iter(self.commands), "")
 
     @property

@@ -3,13 +3,11 @@
 This module reports missing nodes and network paths with their causes, nodes that differ from each other or are
 unhealthy, and problems of each machine.
 
-Terms:
-- points: the statements (`running_cluster_findings.VerdictPoint`) of the verdict, which is the summary of the cluster's current state.
-- wait: something that the manager (a node's main cluster process) is waiting for, as its status reports it. If
-  `blocks_all_starts` is true, no resource is started meanwhile.
-- `LocalizedText`: a localized message or a plain string. Fields named `said` hold one, and `say` builds one from its code.
-- network problem: a problem that this node has logged. Codes that begin with "wire-" are symptoms, and those with
-  "cause-" are their diagnosed causes.
+`points` are the statements of the cluster's health summary, such as that a service is down. A *wait* is something that
+the manager (a node's main cluster process) is waiting for, such as fencing. `say` builds a localized message from its
+code, and fields named `said` hold such messages. A node is `in_view` if it is in the current membership.
+
+Among the codes of network problems, "wire-..." is a symptom and "cause-..." is its diagnosed cause.
 """
 
 from __future__ import annotations
@@ -48,7 +46,7 @@ _REMEDIES = {  # by finding code, or by the problem's reason
 # Error texts as the operating system words them.
 _FILE_ERRORS = ("No such file or directory", "Permission denied", "Is a directory")
 _SEND_ERROR_CODE = "wire-send-error"
-_ONE_WAY_CODE = "wire-one-way"  # reported repeatedly while it lasts; the link is up on this node
+_ONE_WAY_CODE = "wire-one-way"  # traffic passes in one direction only, although this node sees the link as up
 _ONE_WAY_CAUSES = ("cause-one-way-blocked", "cause-one-way-loss")
 _LINK_NOT_OPEN_CODE = "wire-not-open"  # this link could not be opened
 _LARGE_PACKETS_LOST_CODE = "wire-large-lost"  # large packets are lost on a link
@@ -66,7 +64,7 @@ _NO_ANSWER_CODES = ("cause-peer-missing", "cause-no-answer")  # no answer, which
 def machine_findings(facts: DoctorFacts, points: Sequence[VerdictPoint] = ()) -> Iterator[Finding]:
     """Yield the problems that `quorate check` finds on this node and on the others.
 
-    If an arbiter (tie-breaker) does not answer, the risk that `points` states for it is added to the finding.
+    If an arbiter (tie-breaker) does not answer, `points` says what that puts at risk. This is added to its finding.
     """
     risks = {
         f"arbiter {name}": point.message.fields["risk"]
@@ -86,7 +84,7 @@ def machine_findings(facts: DoctorFacts, points: Sequence[VerdictPoint] = ()) ->
 def _problem_finding(problem: MachineProblem, node: str) -> Finding:
     description: LocalizedText
     remedy: LocalizedText
-    if isinstance(problem.said, str) and problem.said:  # a driver's own message ends with the remedy
+    if isinstance(problem.said, str) and problem.said:  # plain text in the form "problem; remedy"
         description, remedy = split_remedy(problem.said, separators=";")
     elif problem.said:
         description, remedy = unpack_remedy(problem.said)
@@ -168,15 +166,15 @@ def waiting_findings(facts: DoctorFacts, points: Sequence[VerdictPoint] = ()) ->
 
 
 def _awaited_node(wait: protocol.WaitReason) -> str:
-    """Return the lost node that a wait concerns, which is where the operator has to look, or ""."""
+    """Return the lost node that a wait concerns, or "". It becomes the location of the finding."""
     node = wait.said.fields.get("node") if wait.said is not None else ""
     return node if isinstance(node, str) else ""
 
 
 def _cut_links(running: RunningClusterFacts) -> tuple[str, ...]:
-    """Return the links on which this node cannot send, if it hears no peer at all.
+    """If this node hears no peer at all, return the links on which it cannot send. Otherwise return nothing.
 
-    The other nodes may then be running services, and nothing can safely be said about them.
+    Such a node is probably cut off by its own cables, and the other nodes may well be running the services.
     """
     if any(link.up for link in running.status.links):
         return ()
@@ -234,7 +232,7 @@ def _lost_change_findings(facts: DoctorFacts) -> Iterator[Finding]:
 
 
 def _left_running_findings(status: protocol.StatusReply) -> Iterator[Finding]:
-    """Yield a finding for each status warning about something that was left running on a node."""
+    """Yield a finding for each status warning that something of a service was left running on a node."""
     for message in left_running.select_messages(status.banner_messages):
         node = str(message.fields["node"])
         remedy = say("services.check-left-running", node=node)
@@ -244,8 +242,9 @@ def _left_running_findings(status: protocol.StatusReply) -> Iterator[Finding]:
 def _absent_nodes(
     status: protocol.StatusReply, points: Sequence[VerdictPoint], *, is_cut_off: bool
 ) -> Iterator[Finding]:
-    """Yield the finding about absent nodes. A node without quorum may itself be the one that is cut off, while the
-    others run the services.
+    """Yield the finding about absent nodes.
+
+    If this node has no quorum, it may itself be the one that is cut off, and the advice says so.
     """
     absent_nodes = tuple(node.name for node in status.nodes if not (node.in_view and node.has_manager))
     if not absent_nodes:
@@ -278,7 +277,7 @@ def _absent_nodes(
 
 
 def _link_faults(status: protocol.StatusReply) -> Iterator[Finding]:
-    """Yield the faults of links that any node has published."""
+    """Yield a finding for each link fault among the cluster's status warnings, whichever node has reported it."""
     for message in status.banner_messages:
         if message.code in _LINK_FAULT_CODES:
             description, remedy = problem_and_remedy(message)
@@ -293,7 +292,7 @@ def _link_faults(status: protocol.StatusReply) -> Iterator[Finding]:
 
 
 def _is_reported_as_link_fault(problem: protocol.NetworkProblem, status: protocol.StatusReply) -> bool:
-    """Return whether `_link_faults` reports this problem of the local node, or its cause."""
+    """Return whether `_link_faults` already reports this local network problem or its cause."""
     for message in status.banner_messages:
         if message.code not in _LINK_FAULT_CODES or message.fields["link"] != problem.link:
             continue
@@ -311,8 +310,9 @@ def _is_reported_as_link_fault(problem: protocol.NetworkProblem, status: protoco
 
 
 def _network_problems(running: RunningClusterFacts, names: list[str]) -> Iterator[Finding]:
-    """Yield the known causes of silent network paths, and a plain finding for each path that is down without a known
-    cause.
+    """Yield the findings about network paths. A path is the connection to one peer over one link.
+
+    A path that is down gets a finding for its diagnosed cause, or a generic one if no cause is known.
     """
     status = running.status
     up_paths = {(link.peer, link.link) for link in status.links if link.up}

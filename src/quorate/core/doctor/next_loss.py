@@ -1,4 +1,4 @@
-"""What the next node failure would take down, although everything runs now. The doctor and the health summary use this.
+"""Predicts which running services the next node failure would take down, for `quorate doctor` and the health summary.
 
 It finds services that no other node can run, nodes that nothing can fence, and nodes that would run out of memory.
 
@@ -63,7 +63,7 @@ class UnfenceableServiceNode(msgspec.Struct, frozen=True, kw_only=True):
     """A node that runs services and cannot be fenced."""
 
     node: str
-    # devices that could fence it but are not started; empty if its last fencing failed
+    # The devices that could fence it but are not started. If this is empty, the reason is that its last fencing failed.
     stopped_devices: tuple[str, ...] = ()
     has_booted: bool = False  # whether it has booted since that failure
 
@@ -82,7 +82,7 @@ def constrained_working_set(cib: Cib, now: int) -> WorkingSet:
 
 
 def find_pinned_service(ws: WorkingSet, rsc: Resource) -> PinnedService | None:
-    """Return why a serving resource can run on no other node, or None if it can. `ws` comes from
+    """Return why a running resource can run on no other node, or None if it can. `ws` comes from
     `constrained_working_set`.
     """
     serving_nodes = _serving_nodes(rsc)
@@ -183,9 +183,9 @@ def _all_node_indexes(ws: WorkingSet) -> set[int]:
 def _allowed_nodes(ws: WorkingSet, rsc: Resource, cache: dict[int, set[int]] | None) -> set[int]:
     """Return the indexes of the nodes that may run the resource now.
 
-    The result is limited to the nodes allowed for the resources that it must run with. `cache` holds their results so
-    far. While a resource's result is still being computed, its entry allows all nodes. If `cache` is None, those
-    resources are assumed to move with this one, and set no limit.
+    A mandatory colocation limits the result to the nodes that are allowed for the primary resource. `cache` holds the
+    results for primaries, by resource index. An entry allows all nodes while it is being computed, which breaks cycles.
+    If `cache` is None, the primaries set no limit.
     """
     if rsc.kind is ResourceVariant.PRIMITIVE:
         allowed = {
@@ -213,9 +213,7 @@ def _allowed_nodes(ws: WorkingSet, rsc: Resource, cache: dict[int, set[int]] | N
 
 
 def _pinned_by_promotion(ws: WorkingSet, rsc: Resource, node: Node) -> PinnedService | None:
-    """Return a `PinnedService` if the agents' promotion scores allow only the currently promoted instance, or else
-    None.
-    """
+    """Return a `PinnedService` if the promotion scores forbid promoting any other instance, or else None."""
     if rsc.kind is not ResourceVariant.CLONE or not rsc.promotable:
         return None
     scores = {
@@ -279,8 +277,9 @@ Placement = Mapping[str, frozenset[str]]
 
 
 class MemoryShortage(msgspec.Struct, frozen=True, kw_only=True):
-    """A node that would run out of memory after the loss of another. If `lost_node` fails, `node` gets these `services` and
-    then needs more memory than it has.
+    """A node that would run out of memory after the loss of another.
+
+    If `lost_node` fails, `services` move to `node`, which then needs more memory than it has.
     """
 
     lost_node: str = msgspec.field(name="lost")

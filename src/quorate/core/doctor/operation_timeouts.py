@@ -1,8 +1,8 @@
 """The findings of `quorate doctor` about timeouts that do not fit what the agents of this cluster really need.
 
 A timeout is too short if no run has ever finished in time. It is also too short if the longest successful run took more
-than half of it, because a busy disk easily doubles that time. A monitor that timed out while its other runs were quick
-has hung, so its timeout is not too short.
+than half of it, because a busy disk easily doubles that time. An occasional timeout among quick runs means that
+the agent hung, and does not make the timeout too short.
 
 A timeout is far too long if it is a hundred times the longest run, and long enough for users to notice the outage. The
 cluster waits that long when the agent hangs. A start or promotion may have to repair a database, so up to two hours are
@@ -68,7 +68,7 @@ class TimeoutMismatch(msgspec.Struct, frozen=True, kw_only=True):
 def timeout_mismatches(cib: Cib, durations: DurationsByAction) -> list[TimeoutMismatch]:
     """Return the timeouts that do not fit, in the order of the configuration.
 
-    Resources of one template share its timeouts, and the one that needs the longest decides.
+    Resources that use one template share its timeouts, so the advice for all of them fits the slowest.
     """
     measured_actions = list(_measured_actions(cib, durations))
     actions_by_path: dict[str, list[TimeoutMismatch]] = {}
@@ -95,7 +95,7 @@ def _measured_actions(cib: Cib, durations: DurationsByAction) -> Iterator[Timeou
     """Yield an entry for every action that was measured. `advised_s` is 0 if the timeout fits."""
     for primitive in all_primitives(cib) if durations else ():
         if agent_spec_of(cib, primitive)[0] == "stonith":
-            continue  # fence devices have their own options
+            continue  # fence devices have their own timeout options
         for owner_id, operation, interval, timeout_ms in _actions(cib, primitive):
             resource = primitive.get("id", "")
             stats = durations.get(

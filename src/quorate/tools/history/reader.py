@@ -47,6 +47,8 @@ from .incidents.entries import may_be_from_agent
 
 CLUSTER_CLIENT_NAME = "quorate-core"  # the client name on changes that the cluster makes by itself
 AUTOMATIC_CHANGE_LABEL, SETTINGS_CHANGE_LABEL = "the cluster by itself", "a change of the cluster's settings"
+# The descriptions of entries that no command has made. `UNREADABLE_NOTE` is for the first snapshot after a damaged
+# record.
 OFFLINE_NOTE = "changes made while this node was away"
 UNREADABLE_NOTE = "what came of the changes that cannot be read"
 OLDEST_NOTE = "the oldest configuration that is kept"
@@ -63,14 +65,14 @@ class HistoryEntry(msgspec.Struct, kw_only=True):
     user: str = ""
     command: str = ""
     note: str = ""  # A description, for an entry that was not made by a command.
-    fork: str = ""  # The name of the fork that this configuration replaced, if any.
+    fork: str = ""  # If this entry replaced a diverged local configuration: the name of that fork.
     problem: str = ""  # Why the configuration cannot be rebuilt.
     epoch: str = ""  # The CIB's epoch, preceded by its admin_epoch and a dot if that is not 0.
     compressed_cib: bytes = msgspec.field(default=b"", name="packed")  # b"" if the CIB cannot be rebuilt.
     compressed_previous_cib: bytes = msgspec.field(default=b"", name="before")  # b"" if the previous CIB is unknown.
     is_by_agent: bool = False  # A resource agent may have made the change, in which case `user` means nothing.
-    # The cluster made this change as a step of a node upgrade. It has a number, but changes nothing that users
-    # configured.
+    # The cluster made this change as a step of a node upgrade. The entry has its own epoch, but changes nothing that
+    # users configured.
     is_upgrade_step: bool = msgspec.field(default=False, name="is_step")
 
     @property
@@ -249,9 +251,9 @@ def _change_entry(data: bytes, position: Position, at: int) -> HistoryEntry:
         change = entries.decode_change(data)
     except msgspec.MsgspecError:
         return HistoryEntry(at=at, position=position, note="a change of a later release")
-    cluster_label = (
-        SETTINGS_CHANGE_LABEL if change.user else AUTOMATIC_CHANGE_LABEL
-    )  # both kinds of change have the cluster as their client
+    # Used if the cluster itself is the client. The change then has a user only if a user changed the cluster's
+    # settings.
+    cluster_label = SETTINGS_CHANGE_LABEL if change.user else AUTOMATIC_CHANGE_LABEL
     return HistoryEntry(
         at=change.at or at,
         position=position,
@@ -275,7 +277,10 @@ def _is_same_configuration(compressed_cib: bytes, other_compressed_cib: bytes) -
 
 
 def _link_files(last_entry: HistoryEntry, later_entries: list[HistoryEntry]) -> None:
-    """Link the first entry of a file to the last entry of the previous file, and drop it if it only repeats that one."""
+    """Make `last_entry`, the end of an older file, the predecessor of the first of `later_entries`.
+
+    That first entry is dropped if it only repeats the same configuration.
+    """
     first_entry = later_entries[0]
     first_entry.compressed_previous_cib = last_entry.compressed_cib
     if (

@@ -1,8 +1,8 @@
 """Builds the change that restores an earlier configuration, and previews what the cluster would do with it.
 
 `quorate history restore` uses this. The set of nodes does not change: only the attributes of nodes are restored. The
-cluster protects some elements from accidental removal (`core/replication/guard`). The change is tried on a copy of the
-CIB first, so the preview reflects that protection.
+cluster refuses to remove certain protected elements (`core/replication/guard`). The change is therefore tried on a copy
+of the CIB first, so that the preview shows what would really happen.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ Element = etree._Element
 class StagedChange(msgspec.Struct, frozen=True, kw_only=True):
     """A change of the configuration that has been tried on a copy of the CIB, and can be sent to the cluster."""
 
-    patch: bytes  # Valid for the current version only: any change in between invalidates it.
+    patch: bytes  # A patch set. It no longer applies once the configuration has changed again.
     diff_lines: list[str]  # The difference, for the user.
     new_cib: Cib  # The CIB that the cluster will have.
 

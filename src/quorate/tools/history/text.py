@@ -83,7 +83,7 @@ def format_update_run(run: UpdateRun) -> list[str]:
 
 
 def format_outage(step: DrillStep) -> str:
-    """Describe the outage of a drill step, or the step's duration if no client could measure the outage."""
+    """Describe how long the service was unreachable in one move of a drill or, if unmeasured, how long the move took."""
     if step.measured_ms >= 0:
         return f"{step.measured_ms / 1000:.1f} s without an answer"
     return f"in {step.took_ms / 1000:.1f} s"
@@ -96,8 +96,9 @@ def format_fork(fork: StoredFork) -> str:
 
 
 def format_timeline(entries: Sequence[HistoryEntry], forks: Sequence[StoredFork]) -> list[str]:
-    """Return the lines for entries and forks in time order. Forks that are older than the first entry appear only if
-    they are unseen.
+    """Return the lines for entries and forks in time order.
+
+    A fork that is older than the first entry appears only if no operator has viewed it yet.
     """
     since = entries[0].at if entries else 0
     remaining_forks = [fork for fork in forks if fork.is_unseen or fork.at >= since]

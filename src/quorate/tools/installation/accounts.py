@@ -2,8 +2,8 @@
 changed or deleted.
 
 haclient and hacluster are Pacemaker's accounts, with the same values as in its Debian package, so that both packages
-can be installed in either order. The other users are for processes that face a network: they own no files and may make
-no requests (docs/SECURITY.md).
+can be installed in either order. The other users are for processes that face a network: they own no files and may send
+no requests to the cluster (docs/SECURITY.md).
 """
 
 from __future__ import annotations
@@ -49,14 +49,17 @@ ACCOUNTS = (
     Account(ADMIN_GROUP, Path("/etc/group"), ("groupadd", "--system", ADMIN_GROUP)),
     _system_user(ADMIN_USER, "/var/lib/pacemaker", "--gid", ADMIN_GROUP),
     _system_user(CONSOLE, "/nonexistent", "--user-group"),
-    # the user of the process that receives answers to alerts
+    # the user of the process that receives operators' replies to alerts
     _system_user(ANSWERS, "/nonexistent", "--user-group"),
     _system_user(ETCD, "/nonexistent", "--user-group"),
 )
 
 
 def missing_accounts(root: Path = Path("/")) -> list[Account]:
-    """Return the accounts that the system lacks. An image without its own account files lacks none."""
+    """Return the accounts that the system under `root` lacks.
+
+    If `root` has no /etc/passwd or /etc/group (a partial image), the accounts of that file are skipped.
+    """
     return [
         account
         for account in ACCOUNTS
