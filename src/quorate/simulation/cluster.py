@@ -46,8 +46,8 @@ LINKS = ("net0", "net1")
 # The shortest and the longest time until a node boots after a fence device has switched it on.
 BOOT_DELAY_RANGE_NS = (4 * SECOND, 12 * SECOND)
 FENCE_DEVICE_ID = "power"  # The id of the fence device in the CIBs that the simulator generates.
-# The interval at which the kernel of a node without a listening engine tells its peers that their heartbeats were
-# refused. A real kernel refuses a few packets in a burst, and then one per second.
+# If a node's engine is not running, its kernel answers the peers' heartbeats with "port unreachable" at this interval.
+# A real kernel refuses a few packets in a burst, and then one per second.
 REFUSAL_INTERVAL_NS = 300 * MILLISECOND
 
 
@@ -73,7 +73,8 @@ def manager_configurations(settings: Settings) -> list[ManagerConfiguration]:
 
 
 class SimulatedCluster:
-    """A cluster in virtual time, which passes in `world`. Its nodes are off until their `boot` is called.
+    """A cluster in virtual time. `world` holds the clock and the event queue. The nodes are off until their `boot` is
+    called.
 
     `cib` is initially on every disk; with None the disks are empty. Call `on_network_changed` after changing `network`.
     """

@@ -1,5 +1,6 @@
-"""The containers of bundles in the simulator: guest nodes that are powered for as long as their container runs on any
-host.
+"""Simulates the containers of bundles.
+
+Each container is a guest node, which is powered on for as long as its container resource runs on some host.
 
 The remote daemon is the main process of its container, so if one exits so does the other, along with all services
 inside.

@@ -1,7 +1,7 @@
 """Computes what should run in a healthy cluster from the configuration alone, independently of the scheduler.
 
-It deliberately understands little: primitives, groups, clones and bundles, target roles, and bans from a node. It
-expects nothing of what it does not understand (rules, remote nodes, agents that always fail). A resource that needs a
+It deliberately understands little: primitives, groups, clones and bundles, target roles, and bans from a node. It makes
+no prediction about anything else, such as rules, remote nodes or agents that always fail. A resource that needs a
 ticket is expected to run only if the ticket is granted.
 """
 

@@ -25,7 +25,7 @@ from .world import World
 REACTION_DELAY_NS = 100 * MILLISECOND  # How long the feeder takes to notice a request for a different promise.
 UNARMED_REPORT_INTERVAL_NS = (
     10 * SECOND
-)  # How long until the manager's driver reports an unarmed watchdog (`host/manager/own_attributes`).
+)  # How long the node takes to report an unarmed watchdog (`host/manager/own_attributes`).
 
 
 class FeederHost(Protocol):

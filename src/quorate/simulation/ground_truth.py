@@ -3,6 +3,8 @@ cluster believes.
 
 Agents start and stop services, and a power loss kills them. The checkers read this state, not the CIB, to see whether a
 service runs twice.
+
+A node's *manager* is its main cluster process, and its *engine* provides membership (views) and messaging.
 """
 
 from __future__ import annotations
@@ -31,7 +33,7 @@ class SimulatedDisk(msgspec.Struct):
 
     promised_epoch: int = msgspec.field(
         default=0, name="promised"
-    )  # as in Paxos, the highest epoch of the replicated log that the node has promised
+    )  # as in Paxos, the node has promised to ignore epochs below this one
     position: Position = msgspec.field(default_factory=lambda: Position(0, 0))  # the log position of `cib`
     lineage: int = 0  # the lineage to which the stored state belongs
     is_dirty: bool = msgspec.field(
@@ -54,8 +56,8 @@ class SimulatedDisk(msgspec.Struct):
     switching_engines: tuple[str, ...] = msgspec.field(
         default=(), name="between"
     )  # the old and the new engine, while an engine switch is unfinished
-    is_full: bool = False  # the disk is full and its reserve is used up: writes fail
-    needs_reserve: bool = False  # the disk is full, but writes still fit into the reserve
+    is_full: bool = False  # writes fail, because even the space that the node has reserved for its state is used up
+    needs_reserve: bool = False  # the disk is full, but writes still fit into that reserved space
     delay_range_ns: tuple[int, int] = msgspec.field(default=DISK_DELAY_RANGE_NS, name="delay_ns")
     busy_until: int = 0  # the time at which the last queued write completes
 
@@ -98,7 +100,7 @@ class SimulatedMachine(msgspec.Struct):
     is_run_dir_full: bool = False  # the run directory is full, so `manager_run_state` cannot be updated
     powered_off_at: int = -1
     has_seen_all_nodes: bool = (
-        False  # since the start, it saw all nodes in a view, or an operator confirmed the missing ones off
+        False  # since its boot, it has seen each node as a member or confirmed off by an operator
     )
     is_falsely_fenced: bool = False  # a fence device falsely reported this boot as powered off
     paused_until: int = 0

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 
 def busy_reason(cluster: SimulatedCluster) -> str:
-    """Return what is still in progress among the nodes that have a manager, or "" if the cluster is idle."""
+    """Return what is still in progress, or "" if the cluster is idle. A `Manager` is a node's main cluster process."""
     dc: Manager | None = None
     log_positions = set()
     for name, node in cluster.nodes.items():

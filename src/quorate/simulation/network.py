@@ -63,7 +63,9 @@ class Network:
         self._recorded_datagrams.setdefault(node, deque(maxlen=RECORDED_MAX))
 
     def set_known_peers(self, node: int, peers: Iterable[int], engine: str = "") -> None:
-        """Limit a node to the peers that are in its settings and run the same `engine` ("" keeps the node's engine).
+        """Let a node reach only `peers`, and of those only the ones that run the same `engine`.
+
+        The engine is the messaging layer, such as "corosync". With "", the node keeps its current one.
 
         This is not a fault, and `heal` does not undo it.
         """

@@ -1,4 +1,4 @@
-"""The group communication engines that a simulated cluster can use, and the interface that it needs from them.
+"""The engines (membership and messaging layers) that a simulated cluster can use, and their common interface.
 
 | Engine | What runs |
 |---|---|

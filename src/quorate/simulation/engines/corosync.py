@@ -1,12 +1,15 @@
 """A model of Corosync as its clients see it, in virtual time: rings, closed process groups (CPG) and quorum, with their
 awkward cases.
 
+On each node, Corosync's only client is the *engine*, quorate's membership and messaging process.
+
 These behaviors are modeled:
 
 * A new ring forms one token timeout after a node is lost, and sooner after one is gained.
-* Nodes that move together from one ring to the next deliver the same remainder of the old ring. Other nodes do not.
-* A queued message may be sent in the new ring before the group is notified of that ring. It is not delivered where its
-  sender is unknown.
+* Nodes that move together from one ring to the next deliver the same last messages of the old ring. Other nodes may
+  deliver different ones.
+* A queued message may be sent in the new ring before the group is notified of that ring. A node that does not yet know
+  the sender as a group member drops it.
 * A frozen node misses what the others did, and returns either through a ring of its own or directly.
 * Group membership changes arrive stepwise, in a different order on each node.
 * The quorum callback arrives on a separate stream, early or late.

@@ -7,7 +7,7 @@ resource manager).
 
 Each can be killed or stopped separately. A stopped engine receives Corosync's events when it resumes. A stopped
 Corosync blocks the engine at its next call. A killed Corosync is restarted by the supervisor, and the engine connects
-to it again. A process's `run` number changes with each restart, so that stale events are dropped.
+to it again. A process's `run_id` changes with each restart, so that stale events are dropped.
 """
 
 from __future__ import annotations
@@ -189,7 +189,8 @@ class CorosyncSimulatedNode(SimulatedNode):
     def _start_engine(self) -> None:
         self._incarnation_count += 1
         super()._start_engine()
-        # An engine that restarts within one boot must number above its previous run, so it starts from the wall clock.
+        # A restarted engine must use higher numbers than its previous run in this boot, so it counts on from the wall
+        # clock.
         first_number = self.wall_time if self._last_engine_boot == self.machine.boot_count else 0
         self._last_engine_boot = self.machine.boot_count
         self.group = CorosyncGroup(NodeId(self.id), self._token_ms, first_number)

@@ -29,11 +29,11 @@ HEADER_BYTES = 24
 
 
 class ReducedHeartbeatConfiguration(EngineConfiguration, frozen=True):
-    """An engine configuration that sends four heartbeats per token timeout instead of ten. Heartbeats are a third of
-    the cost of a simulated run.
+    """An engine configuration that sends four heartbeats per token timeout instead of ten. This saves time, because
+    heartbeats take a third of a simulated run's CPU time.
 
-    The full rate is still used if the token timeout is adaptive (`token_min_ms`), and in the separate simulation of the
-    group layer.
+    The full rate is still used if the token timeout is adaptive (`token_min_ms`). The simulation that tests the engine
+    alone does not use this class.
     """
 
     @property

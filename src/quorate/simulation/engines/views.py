@@ -163,7 +163,7 @@ class ViewModel:
                 if any(peer_engine.agreed_settings != engine.agreed_settings for peer_engine in self._engines.values()):
                     self._update_views_after(
                         self._random_delay(VIEW_AGREEMENT_RANGE_NS)
-                    )  # It can now receive newer settings.
+                    )  # The manager that has joined can now be given newer settings.
                 self._enqueue(engine, _Entry("join", node, request.incarnation))
             case group.LeaveRequest():
                 self.on_manager_gone(node)
@@ -350,13 +350,13 @@ class ViewModel:
             if len(rings) == 1 and ring is not None and ring.nodes == nodes:
                 continue
             if any(self._engines[node].down_since is not None or self._is_cut_from_any(node, nodes) for node in nodes):
-                if not is_waiting:  # Only once for all groups, or the number of checks would double each time.
+                if not is_waiting:  # Schedule one retry for all groups. One per group would multiply the checks.
                     self._update_views_after(STALLED_POLL_NS)
                 is_waiting = True
                 continue
             surviving_nodes = tuple(node for node in nodes if self._engines[node].ring is not None)
             if self._has_restarted(nodes) and self._rng.random() < 0.5:
-                for node in surviving_nodes:  # First drop the previous incarnations of the others.
+                for node in surviving_nodes:  # First form a view without the restarted nodes.
                     for peer in nodes:
                         if peer not in surviving_nodes:
                             self._report_links_down(self._engines[node], peer, "the peer restarted")
@@ -401,8 +401,8 @@ class ViewModel:
     def _is_cut_from_any(self, node: int, nodes: tuple[int, ...]) -> bool:
         """Return whether the node cannot reach one of these nodes.
 
-        The caller passes nodes that have not timed out for each other yet. So no view can form with this node, but it
-        is not yet declared lost.
+        The caller passes only nodes whose links have not timed out. So True means a recent cut: no view can form yet,
+        and no node is declared lost yet either.
         """
         return self.network.has_cuts() and any(
             self.network.unreachable_since(node, other) is not None for other in nodes if other != node

@@ -37,7 +37,7 @@ class ViewsEngines(ViewModel):
 
 
 class ViewsNode(SimulatedNode):
-    """A node that notifies the model when its engine starts, stalls and exits.
+    """A node that notifies the model when its engine starts, stalls and exits. Its manager is its main cluster process.
 
     For speed, it passes requests to the engine without a delay, and does not copy the CIB for the scheduler.
     """

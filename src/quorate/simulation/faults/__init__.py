@@ -1,4 +1,4 @@
-"""The faults of a simulated cluster. Each is defined once, in `nodes` or `surroundings`, and has a row in `table`.
+"""The faults of a simulated cluster. Each is a class in the module `nodes` or `surroundings`, and is listed in `table`.
 
 A fault is an immutable value, such as a `PowerCut` with a node and a duration. Its `inject(cluster)` applies it.
 Campaigns (the kinds of runs of `quorate simulate`), `quorate prove`, `quorate what-if` and tests all inject these
@@ -18,7 +18,10 @@ from quorate.simulation.cluster import SimulatedCluster
 
 
 class Fault(msgspec.Struct, frozen=True, kw_only=True):
-    """The base class of faults. A fault ends by itself after `duration_ns`. If that is None, it lasts until `repair` is called."""
+    """The base class of faults.
+
+    A fault ends by itself after `duration_ns`. If that is None, it lasts until `repair` is called.
+    """
 
     duration_ns: int | None = msgspec.field(default=None, name="ns")
 

@@ -1,7 +1,8 @@
 """Simulated faults on the nodes themselves: of their machines, their processes, their services and Corosync.
 
 Each node runs a manager (the cluster resource manager), an engine (membership and messaging), and a supervisor that
-restarts them. `duration_ns` is the duration of a fault. See the base class `Fault` for the methods.
+restarts them. Each fault lasts for `duration_ns`: `begin` applies it and `end` undoes it. `draw` creates one at random,
+and `fenceable_nodes` names the nodes that the cluster may fence because of it.
 """
 
 from __future__ import annotations
@@ -62,7 +63,7 @@ class Blackout(Fault, frozen=True, kw_only=True):
 
 
 class DiskFull(NodeFault, frozen=True, kw_only=True):
-    """A disk refuses every write, so its node must not acknowledge anything."""
+    """A disk refuses every write, so its node must not acknowledge any change as stored."""
 
     def begin(self, cluster: SimulatedCluster) -> None:
         cluster.nodes[self.node].machine.disk.is_full = True
@@ -115,7 +116,7 @@ class MachinePause(NodeFault, frozen=True, kw_only=True):
         assert self.duration_ns is not None
         node = cluster.nodes[self.node]
         if node.is_paused or not all(process.is_alive for process in node.processes.values()):
-            return  # The supervisor would restart the missing process during the pause.
+            return  # Skip the pause, because a pending restart of a process would run in the middle of it.
         node.pause(self.duration_ns, with_watchdog=self.pauses_watchdog, with_clock=self.pauses_clock)
         cluster.notify(
             lambda observer: observer.on_paused(

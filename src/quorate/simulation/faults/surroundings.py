@@ -1,6 +1,7 @@
 """Simulated faults outside the nodes: of the network, the fence devices and the arbiters (external tie-breakers).
 
-`duration_ns` is the duration of a fault. See the base class `Fault` for the methods.
+Each fault lasts for `duration_ns`: `begin` applies it and `end` undoes it. `draw` creates one at random, and
+`fenceable_nodes` names the nodes that the cluster may fence because of it.
 """
 
 from __future__ import annotations
@@ -129,7 +130,8 @@ class CutLink(OneWayCut, frozen=True, kw_only=True):
 class LossyLinks(Fault, frozen=True, kw_only=True):
     """Links lose, duplicate and reorder packets, with the three probabilities in `probabilities`.
 
-    This has no effect on the fast engine model, which sends no packets.
+    This has no effect if membership and messaging are simulated by the fast model (`engines.views`), which sends no
+    packets.
     """
 
     probabilities: dict[str, tuple[float, float, float]] = msgspec.field(name="chances")
@@ -155,8 +157,8 @@ class LossyLinks(Fault, frozen=True, kw_only=True):
 
 
 class SlowLink(NodeFault, frozen=True, kw_only=True):
-    """A node's link is so slow that its manager's messages are delayed for `duration_ns`. This needs the fast engine
-    model.
+    """A node's link is so slow that its cluster messages are delayed for `duration_ns`. This needs the fast model of
+    messaging (`engines.views`).
     """
 
     def begin(self, cluster: SimulatedCluster) -> None:

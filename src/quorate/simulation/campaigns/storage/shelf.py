@@ -23,8 +23,7 @@ class DiskShelf:
 
     def __init__(self) -> None:
         self.owner = ""  # the controller whose writes the disks accept (a reservation)
-        # The controllers that have the volume active, including one that lost its reservation while it was frozen. The
-        # set is never iterated over.
+        # The controllers that have the volume active, including one that lost its reservation while it was frozen.
         self.active_controllers: set[str] = set()
         self.journal_copies = 2  # the number of good copies of the write journal
         self.blocks = [0] * BLOCK_COUNT  # the sequence number that each block holds

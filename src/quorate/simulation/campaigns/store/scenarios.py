@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from .node import Node
     from .run import Scenario, StorePair
 
-# a command may keep running under a claim for this long after its node has left (`tools/store/holding`)
+# After a node has left, its jobs may keep running under their claims for this long (`tools/store/holding`).
 COMMAND_GRACE_NS = 10 * SECOND
 
 
@@ -314,7 +314,7 @@ def found_disk(pair: StorePair, node: Node) -> str:
     _run_for_seconds(pair, 4)
     is_blank = (
         node.store is not None and not node.store.log.replica_set.disks
-    )  # a blank disk would begin a new store, which never joins the first one
+    )  # On an empty disk, accepting the loss would create a second store that could never merge with the peer's.
     if is_blank or not _try_accept_loss(pair, node):
         return "has lost nothing"
     _run_for_seconds(pair, 2)

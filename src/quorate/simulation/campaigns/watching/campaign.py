@@ -1,4 +1,9 @@
-"""The command `quorate simulate --services`: run the service disturbances for many seeds, and print a summary."""
+"""The command `quorate simulate --services`, which tests how the cluster reacts to a disturbed service.
+
+Each random seed restarts, upgrades or crashes a service, or fills its node's disk. The seed runs twice: once with
+kernel events that report the stop at once, and once with recurring monitors only. A "gap" is a period in which the
+service is down on purpose, as during a manual restart.
+"""
 
 from __future__ import annotations
 

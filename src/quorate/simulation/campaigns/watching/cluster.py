@@ -34,7 +34,7 @@ from .processes import HELPER_PID, OWN_PROGRAMS, ServerProcesses
 ACTION_DURATIONS_NS = {
     "monitor": 40 * MILLISECOND,
     "promote": 900 * MILLISECOND,
-    # Action durations are fixed, so that the two runs of a seed (with events, and with polling only) stay in phase.
+    # Action durations are fixed, so that the two runs of a seed (with and without events) have the same timing.
 }
 DEFAULT_ACTION_DURATION_NS = 200 * MILLISECOND
 
@@ -70,7 +70,7 @@ class ServiceEventCluster(SimulatedCluster, Observer):
         self.servers.pop(node, None)
 
     def deliver_event(self, node: str, event: ev.ServiceStopHint) -> None:
-        """Deliver one copy of the event after each of the plan's event delays."""
+        """Deliver a kernel event once for each delay in `plan.event_delays`, so it may be late, repeated or lost."""
         if not self.plan.knows_exits:
             event = msgspec.structs.replace(event, has_crashed=False, was_stopped=False)
         for delay in self.plan.event_delays:

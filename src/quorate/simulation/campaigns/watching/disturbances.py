@@ -71,7 +71,10 @@ def crash_and_fail_start(cluster: ServiceEventCluster, node: str) -> None:
 
 
 def recover_slowly(cluster: ServiceEventCluster, node: str) -> None:
-    """Kill the child of the supervisor. The new child has no pid file until its crash recovery is over."""
+    """Crash a server that has its own supervisor, such as mysqld_safe.
+
+    The supervisor starts a new process, which has no pid file until its crash recovery is over.
+    """
     server = cluster.servers[node]
     server.lose_pid_file(has_crashed_child=True)
     server.is_recovering = True
@@ -101,7 +104,10 @@ def move_unkillable(cluster: ServiceEventCluster, node: str) -> None:
 
 
 def fail_writes(cluster: ServiceEventCluster, node: str) -> None:
-    """Make the node's state directory and run directory full for a while."""
+    """Fill the node's state directory and run directory for a while.
+
+    If `plan.has_reserve` is set, the node can still write its state into disk space that it has set aside.
+    """
     machine = cluster.nodes[node].machine
 
     def set_full(is_full: bool) -> None:

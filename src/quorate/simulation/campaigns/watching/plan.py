@@ -43,17 +43,19 @@ PROCESS_LAYOUTS = ("daemon", "wrapper", "supervised", "interpreter")
 class Plan(msgspec.Struct, frozen=True, kw_only=True):
     """The random choices of one seed."""
 
-    act: str  # its name, from `SCENARIOS`
+    act: str  # the name of the disturbance, from `SCENARIOS`
     node_count: int = msgspec.field(name="size")
     process_layout: str = msgspec.field(name="shape")  # how the server's processes are arranged (see `processes.py`)
     has_helper: bool  # the server starts a helper process that other programs use too
-    interval_s: int
+    interval_s: int  # the monitor interval
     migration_threshold: int = msgspec.field(name="threshold")  # 0 means none
     on_fail: str
     is_sticky: bool  # the resources have a resource-stickiness of 100, instead of 0
     has_failed_before: bool  # the server has already crashed once
     knows_exits: bool  # the kernel reveals how a process has exited
-    event_delays: tuple[int, ...]  # one delay for each copy of an event; empty if events are lost
+    # A kernel event reports that the service has stopped. It arrives once after each of these delays, so never if there
+    # are none.
+    event_delays: tuple[int, ...]
     disturbance_delay_ns: int = msgspec.field(name="phase_ns")  # the time from the idle cluster to the disturbance
     gap_ns: int  # the duration of the disturbance
     disk_full_ns: int = msgspec.field(name="full_ns")  # how long the directories of the serving node are full

@@ -62,7 +62,7 @@ class ServerProcesses(msgspec.Struct, kw_only=True):
         self.processes[MAIN_PID] = replace(self.processes[MAIN_PID], has_pid_file=True, has_crashed_child=False)
 
     def kill(self, *pids: int) -> None:
-        """Kill these processes. The node remembers a main process that has exited, and its child becomes an orphan."""
+        """Kill these processes. A killed main process stays listed as exited, and its child becomes an orphan."""
         if CHILD_PID in pids and not self.is_unkillable:
             self.processes.pop(CHILD_PID, None)
         if HELPER_PID in pids:

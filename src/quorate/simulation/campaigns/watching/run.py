@@ -1,5 +1,7 @@
-"""Run one seed of `quorate simulate --services` twice, with kernel events and with polling only, and compare the
-results.
+"""Runs one seed of `quorate simulate --services` twice, and compares the results.
+
+In one run, kernel events tell the node at once that a service has stopped. The other has only recurring monitors
+(polling).
 
 Each run applies one disturbance, such as a manual restart or a crash, to a service. A "gap" is the period in which the
 disturbance keeps the service down. Reacting to events must never end worse than polling.
@@ -199,7 +201,7 @@ def compare_runs(plan: Plan, event_run: ServiceRun, polling_run: ServiceRun) -> 
     )
     allowed_damage = (
         Damage.FENCED if not plan.has_reserve else Damage.MOVED if may_move else Damage.NONE
-    )  # a node that cannot write its state must leave
+    )  # Without reserved disk space (`has_reserve`), a node with a full disk cannot write its state and may be fenced.
     if event_run.damage > max(polling_run.damage, allowed_damage):
         raise Violation(
             "worse-than-polling",
