@@ -1,15 +1,11 @@
 """Effects: the actions that the manager's state machines ask their driver to perform, in list order.
 
 The manager is a node's main cluster process, and the driver is the daemon or the simulator that runs it. Every effect
-that takes time is answered by an event of `core/events` with the same key. Only `SubmitEntry` does not go to the driver:
-`core/manager` turns it into traffic for the engine (the membership and messaging process).
+that takes time is answered by an event of `core/events` with the same key. Only `SubmitEntry` does not go to the
+driver: `core/manager` turns it into traffic for the engine (the membership and messaging process).
 
-Terms:
-- view: an agreed membership. Its *epoch* is a number that grows with each view.
-- promised epoch: the highest epoch that this node has agreed to take part in, as in Paxos.
-- lineage: the highest epoch whose starting state a majority has on disk. When separated nodes meet, the configuration
-  with the higher lineage wins.
-- fork: a configuration that has diverged from the cluster's.
+For example, a state machine returns `RunAgent`, the driver runs the resource agent, and `AgentExited` comes back.
+A *view* is an agreed cluster membership, and its *epoch* is a number that grows with each view.
 """
 
 from __future__ import annotations
@@ -33,7 +29,10 @@ if TYPE_CHECKING:
 
 
 class SetTimer(msgspec.Struct, frozen=True, kw_only=True):
-    """Fire `TimerFired(name)` at `at` (BOOTTIME ns), replacing any timer of the same name. A late firing does no harm."""
+    """Fire `TimerFired(name)` at `at` (BOOTTIME ns), replacing any timer of the same name.
+
+    A late firing does no harm.
+    """
 
     name: str
     at: int
@@ -47,7 +46,7 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     """A message that a user may see. Logs, alerts and explanations are all derived from reports."""
 
     severity: str  # debug, info, notice, warning, error or critical
-    code: str  # from the reporting machine's own list
+    code: str  # a message code; each state machine has its own
     fields: dict[str, str] = msgspec.field(default_factory=dict)  # values for the message text
 
 
@@ -62,15 +61,17 @@ class ToEngine(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SaveState(msgspec.Struct, frozen=True, kw_only=True):
-    """Store the promised epoch, and the configuration as a new generation (a complete stored copy), atomically and
-    durably. Answer: `Saved(key)`.
+    """Store a complete copy of the configuration and the promised epoch, atomically and durably.
+
+    The promised epoch is the highest one that this node has agreed to take part in, as in Paxos. Answer:
+    `SaveFinished(key)`.
     """
 
     key: int
     promised_epoch: int = msgspec.field(name="promised")
     position: entries.Position
     cib: Cib  # the driver serializes it before it returns, so the machine may go on changing it
-    lineages: Lineages = ()  # the lineages in this configuration's history
+    lineages: Lineages = ()  # the lineages in this configuration's history (see `SavePromisedEpoch`)
     # the encoded `entries.Change` that caused it, without its XML; b"" if it came from another node
     change: bytes = b""
 
@@ -81,7 +82,7 @@ class SaveState(msgspec.Struct, frozen=True, kw_only=True):
 
 class AppendJournal(msgspec.Struct, frozen=True, kw_only=True):
     """Append configuration entries (encoded `entries.Change`), each with the log position after it. Answer:
-    `Saved(key)` after fsync.
+    `SaveFinished(key)` after fsync.
     """
 
     key: int
@@ -89,8 +90,10 @@ class AppendJournal(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SavePromisedEpoch(msgspec.Struct, frozen=True, kw_only=True):
-    """Durably store the promised epoch, and the lineage that the stored state belongs to from now on. Answer:
-    `Saved(key)`.
+    """Durably store the promised epoch and the lineage of the stored state. Answer: `SaveFinished(key)`.
+
+    The lineage is the highest epoch whose starting state a majority has on disk. When separated nodes meet, the
+    configuration with the higher lineage wins.
 
     `is_dirty` and `fork_name` remain valid until the next `SavePromisedEpoch`.
     """
@@ -101,12 +104,13 @@ class SavePromisedEpoch(msgspec.Struct, frozen=True, kw_only=True):
     is_dirty: bool = msgspec.field(
         default=False, name="dirty"
     )  # the stored configuration holds changes that were never committed
-    fork_name: str = msgspec.field(default="", name="forked")  # set if the stored configuration is a fork; otherwise ""
+    # set if the stored configuration has diverged from the cluster's; otherwise ""
+    fork_name: str = msgspec.field(default="", name="forked")
 
 
 class SaveSelfFencePromises(msgspec.Struct, frozen=True, kw_only=True):
-    """Durably store the table of the nodes' promises to self-fence within a known time. Answer: `Saved(key)`. The next
-    start gets the table in `StoredState.self_fence_promises`.
+    """Durably store the table of the nodes' promises to self-fence within a known time. Answer: `SaveFinished(key)`.
+    The next start gets the table in `StoredState.self_fence_promises`.
     """
 
     key: int
@@ -122,7 +126,7 @@ class SaveFork(msgspec.Struct, frozen=True, kw_only=True):
 
     name: str
     cib: Cib
-    # it has changes that the cluster lacks, so operators are warned until one has reviewed it
+    # The saved configuration has changes that the cluster lacks. A warning is shown until an operator has reviewed it.
     has_lost_changes: bool = msgspec.field(default=False, name="lost")
     common_position: entries.Position | None = msgspec.field(
         default=None, name="base"
@@ -160,9 +164,9 @@ class SwitchEngine(msgspec.Struct, frozen=True, kw_only=True):
     at: int  # when to switch, in BOOTTIME ns
     rejoin_deadline: int = msgspec.field(
         default=0, name="meet_by"
-    )  # until then, no view that lacks one of the nodes is reported
-    # The old and the new engine, for `ManagerConfiguration.engine_change` at the next start. This is written to disk first;
-    # if that fails, the engine is not switched.
+    )  # until this time, the new engine waits for all nodes before it reports a view
+    # The old and the new engine, for `ManagerConfiguration.engine_change` at the next start. This is written to disk
+    # first; if that fails, the engine is not switched.
     engine_change: tuple[str, ...] = msgspec.field(default=(), name="between")
 
 
@@ -170,7 +174,7 @@ class RunAgent(msgspec.Struct, frozen=True, kw_only=True):
     """Run one action of a resource agent (ocf, lsb, systemd, service). Answer: exactly one `AgentExited(key)`.
 
     `key` is unique on this node for this run of the manager. Before it executes the agent, the driver records the
-    action in the ledger, by which a restarted manager finds agents that still run. The driver also builds the agent's
+    action on disk, so that a restarted manager can find agents that still run. The driver also builds the agent's
     environment (OCF_*), and kills the whole process group after `timeout_ms` (`AgentExited.timed_out`).
     """
 
@@ -241,10 +245,10 @@ class CallRemote(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     node: str
-    call: int  # `RemoteHeard` and `RemoteLost` repeat it
+    call: int  # identifies this connection in `RemoteHeard` and `RemoteLost`
     address: str
     port: int
-    is_of_machine: bool = False  # `address` may be the name of the node on which a container runs
+    is_of_machine: bool = False  # if true, `address` may be the name of the cluster node that hosts a container
 
 
 class ToRemote(msgspec.Struct, frozen=True, kw_only=True):
@@ -345,7 +349,7 @@ Effect = Union[
 
 
 class Effects(list[Effect]):
-    """The effects of one event, in order. A machine and its parts append to the same list."""
+    """The effects of one event, in order. A state machine and its components append to the same list."""
 
     def log(self, entry: entries.Entry) -> None:
         self.append(SubmitEntry(entry=entry))
@@ -377,5 +381,5 @@ def agent_reports(errors: str, *, failed: bool, **agent_fields: str) -> list[Rep
     ]
 
 
-# Everything that the manager's machines emit. `AgentExited` comes from a connection to a remote node.
+# Everything that the manager's state machines emit. `AgentExited` comes from a connection to a remote node.
 ManagerOutput = Effect | ev.InternalEvent | ev.AgentExited

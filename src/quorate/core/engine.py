@@ -1,7 +1,8 @@
 """The events and effects that the state machines of all engines share.
 
-An engine is the process that provides membership and ordered messages to the node's manager. These types are used by
-the heartbeat engine, the Corosync engine, and the application groups on top of them.
+An engine is the process that provides membership and ordered messages to the manager, the node's main cluster process.
+There are two engines: quorate's own heartbeat engine, and one that uses Corosync. Both use these types, as do
+application groups (the process groups that applications can join).
 """
 
 from __future__ import annotations
@@ -22,16 +23,15 @@ class ManagerRequest(msgspec.Struct, frozen=True):
 class ManagerGone(msgspec.Struct, frozen=True):
     """The event that this node's manager is gone: its connection closed, or it has shown no sign of life for too long.
 
-    The manager leaves the group and takes part in no application group. The node remains a member.
+    The manager is removed from the managers' process group and from all application groups. The node itself remains a
+    cluster member.
     """
 
     cause: str
 
 
 class ManagerRevived(msgspec.Struct, frozen=True):
-    """The event that a manager whose liveness timestamp had expired is alive again. It is sent `EngineDied` and must
-    join again.
-    """
+    """The event that a manager that seemed to hang is responding again. It is sent `EngineDied` and must rejoin."""
 
 
 class ToManager(msgspec.Struct, frozen=True):

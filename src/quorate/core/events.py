@@ -4,13 +4,8 @@
 Most come from the driver (daemon or simulator), often in answer to an effect of `core/effects`. The others arise inside
 the manager.
 
-Terms:
-- part: a component of the manager.
-- entry: an item of the replicated log.
-- engine: the process that provides membership and messaging.
-- view: an agreed membership. Its *epoch* is a number that grows with each view.
-- arbiter: an external tie-breaker. Its *grant* is a lease on its votes.
-- `LocalizedText`, `Sentence`: localized messages.
+The manager consists of components ("parts") that share a replicated log of *entries*. A separate process, the *engine*,
+orders the entries and reports *views* (agreed memberships). Each view has a growing number, its *epoch*.
 """
 
 from __future__ import annotations
@@ -41,7 +36,7 @@ class StoredState(msgspec.Struct, frozen=True, kw_only=True):
     damage_report: str = msgspec.field(default="", name="report")  # names a damaged file that was skipped
     # The changes since `cib`, as encoded `entries.Change`, each with the log position after it.
     journal: tuple[tuple[entries.Position, bytes], ...] = ()
-    # the lowest possible position if unknown
+    # the log position of `cib`; the lowest possible position if it is unknown
     cib_position: entries.Position = msgspec.field(default=entries.Position(0, 0), name="base")
     is_dirty: bool = msgspec.field(
         default=False, name="dirty"
@@ -123,7 +118,7 @@ class AgentExited(msgspec.Struct, frozen=True, kw_only=True):
     is_system_shutdown: bool = msgspec.field(
         default=False, name="system_stops"
     )  # the machine is shutting down, which may have stopped the service
-    is_polled: bool = False  # the service runs, and only a monitor would tell this node of its exit
+    is_polled: bool = False  # the service runs, but its exit would cause no event, so only a monitor can detect it
     # the reason as a localized message, if it comes from quorate and not the agent
     said: Sentence | None = None
     is_refused: bool = False  # the driver did not run the agent, for the reason in `said`
@@ -133,8 +128,8 @@ class AgentExited(msgspec.Struct, frozen=True, kw_only=True):
 class ServiceStopHint(msgspec.Struct, frozen=True, kw_only=True):
     """The kernel or systemd reports that a service on this node may have stopped.
 
-    Its processes have exited, its unit is no longer active, or an address or a mount is gone. This justifies running
-    its agent's monitor and nothing else, because these events may be lost, duplicated, late or false.
+    Its processes have exited, its unit is no longer active, or an address or a mount is gone. Such hints may be lost,
+    duplicated, late or false, so the only reaction is to run the service's monitor.
     """
 
     subject_kind: Literal["service", "address", "mount"] = msgspec.field(name="about")
@@ -238,8 +233,8 @@ class EntryApplied(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class EntryCommitted(msgspec.Struct, frozen=True, kw_only=True):
-    """An entry is committed. This comes once for each such entry, in order. Side effects may run now, if `PartitionRights`
-    allows them.
+    """An entry is committed. This comes once for each such entry, in order. Side effects may run now, if
+    `PartitionRights` allows them.
     """
 
     entry: entries.Entry
@@ -268,8 +263,8 @@ class PartitionRights(msgspec.Struct, frozen=True, kw_only=True):
     denial_reasons: tuple[tuple[str, str], ...] = msgspec.field(
         default=(), name="why"
     )  # (permission, reason code) for each missing permission
-    # Nothing is started or stopped for now: an arbiter's decision is awaited, the other nodes are ahead in an engine
-    # switch, or the nodes' settings files disagree on the voters.
+    # Nothing is started or stopped for now. Either an arbiter's decision is awaited, or the other nodes have already
+    # switched to another engine, or the nodes' settings files disagree on which nodes and arbiters vote.
     is_decision_pending: bool = msgspec.field(default=False, name="deliberating")
 
     @property
@@ -279,8 +274,8 @@ class PartitionRights(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ClusterSituation(msgspec.Struct, frozen=True, kw_only=True):
-    """The membership and permissions after a synchronization. Every machine of the manager receives it when any field
-    changes.
+    """The membership and permissions after a synchronization. Every state machine of the manager receives it when any
+    field changes.
 
     Node names are sorted. A "promise" is a node's guarantee to self-fence within a known time.
     """
@@ -296,8 +291,8 @@ class ClusterSituation(msgspec.Struct, frozen=True, kw_only=True):
     rights: PartitionRights
     boot_ids: tuple[tuple[str, str], ...]  # of every node ever seen in this cluster's life
     incarnation: int  # the random number that identifies this run of the manager
-    # No other partition can have permission to fence now. This takes a majority or an arbiter's grant; two_node and
-    # no-quorum-policy=ignore do not give it.
+    # No other partition can have permission to fence now. This requires a majority or the vote of an arbiter (an
+    # external tie-breaker). two_node and no-quorum-policy=ignore are not enough.
     has_exclusive_fencing: bool = msgspec.field(default=False, name="exclusive")
     # absent nodes against which nothing is done until a timeout or an operator's decision
     postponed_nodes: tuple[str, ...] = msgspec.field(default=(), name="postponed")
@@ -306,11 +301,11 @@ class ClusterSituation(msgspec.Struct, frozen=True, kw_only=True):
     self_fence_deadlines: tuple[tuple[str, int], ...] = msgspec.field(
         default=(), name="lapsed_at"
     )  # (lost node, BOOTTIME ns) at which that wait ends
-    # Lost nodes that do not count as stopped although fencing is disabled, because no self-fencing wait proves that
-    # they have stopped.
+    # Lost nodes that must still be assumed to run services, although fencing is disabled. Nothing proves yet that they
+    # have self-fenced.
     unproven_off_nodes: tuple[str, ...] = msgspec.field(default=(), name="unproven")
-    # In a cluster whose nodes self-fence: the lost nodes that count as stopped merely because `stonith-enabled=false`.
-    # Other lost nodes do not. None in other clusters.
+    # The lost nodes that are assumed to be off only because of `stonith-enabled=false`. This is None unless the
+    # cluster relies on self-fencing.
     presumed_off: tuple[str, ...] | None = None
     watchdog_nodes: tuple[str, ...] = msgspec.field(
         default=(), name="watchdogs"
@@ -340,8 +335,8 @@ class HeartbeatRefused(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SituationChanged(msgspec.Struct, frozen=True, kw_only=True):
-    """The situation has just changed. This is delivered immediately, whereas the `ClusterSituation` itself goes through the
-    manager's internal queue.
+    """The situation has just changed. This is delivered immediately, whereas the `ClusterSituation` itself goes through
+    the manager's internal queue.
     """
 
     before: ClusterSituation
@@ -365,8 +360,9 @@ class AnswersDue(msgspec.Struct, frozen=True):
 
 
 class DriverEventHandled(msgspec.Struct, frozen=True):
-    """Everything that follows from a driver event is done. A part may still set timers through `OutputCollector.emit`, but
-    returns nothing.
+    """A driver event and all the internal events that it caused have been handled.
+
+    A part may still set timers through `OutputCollector.emit`, but must not return effects.
     """
 
 

@@ -1,6 +1,8 @@
-"""Decides which of the processes that survive an agent's stop belong to the service, and which were left running on purpose.
+"""Decides which processes to kill when some are still alive after a resource agent's stop action.
 
-The host kills the former and reports the latter. It collects the facts (`host/services/survey.py`); nothing here does I/O.
+Processes of the service itself, such as orphaned database workers, are killed. Processes that were left running on
+purpose, such as the `rpcbind` that an NFS agent started, are only reported. The caller collects the facts
+(`host/services/survey.py`) and does the killing; nothing here does I/O.
 docs/decisions/0304-what-a-stop-kills.md gives the reasons for each rule.
 """
 
@@ -33,9 +35,9 @@ class ServiceProcess(msgspec.Struct, frozen=True, kw_only=True):
     program: str = ""  # the name of its executable, without the directory
     is_main: bool = False  # an action of the agent has left it running, and its parent is not part of the service
     has_exited: bool = False  # only for a main process
-    # it was seen as a descendant of a main process that has exited, or this stop has begun to kill it
+    # Known to belong to the service: it descends from a main process that exited, or this stop already signalled it.
     is_known_service_process: bool = False
-    was_left_running: bool = False  # it has already been left running on purpose
+    was_left_running: bool = False  # an earlier stop left it running on purpose
     has_pid_file: bool = False  # a pid file still names it
     has_own_pid_file: bool = False  # that file is named after the agent, or after a file in the resource's parameters
     has_crashed_child: bool = False  # one of its descendants has crashed, and no monitor has succeeded since

@@ -19,8 +19,8 @@ Rules:
   request without one counts as the lowest.
 * Stored times are meaningless after a restart. Every lease on disk is treated as just granted, and no new lease is
   granted until the longest of them has expired. Owners may renew or acquire again meanwhile.
-* The state is *in doubt* while the disk may hold outdated data. The recorded owner may have lost its lock since, so it
-  gets more time only if it presents the token of the lease that it still holds.
+* After a restart from a disk that may be outdated, the state is *in doubt* for a while. The recorded owner may not be
+  the real one, so it can extend its lease only by presenting the lease's token.
 * Time never goes backwards: a time earlier than the latest one seen is treated as the latest.
 """
 
@@ -173,8 +173,8 @@ def _remaining_ms(end: int, now: int) -> int:
 class LockTable:
     """All locks of one namespace.
 
-    The table holds at most `locks_max` locks. To make room for a new name, it evicts a free lock whose record would not
-    refuse any request. If there is no such lock, the reply is `FULL`.
+    The table holds at most `locks_max` locks. To make room for a new name, it evicts a free lock that has no epoch or
+    lineage to remember. If there is no such lock, the reply is `FULL`.
     """
 
     def __init__(

@@ -1,9 +1,9 @@
-"""The doctor's findings about the services of a running cluster: what is down, what the next node failure would take
-down, and what drills (trial failovers, `quorate drill`) have found.
+"""The findings of `quorate doctor` about the services of a running cluster.
 
-The findings about current and possible outages are converted from the points of `summarize_health`, the summary of the cluster's
-current state. A *point* is one statement of that summary. Its code names a message in
-`quorate.model.words.english.cluster`.
+They say what is down, what the next node failure would take down, and what trial failovers (`quorate drill`) found.
+
+The outage findings are converted from the cluster's health summary (`summarize_health`). A *point* (`VerdictPoint`) is
+one statement of that summary, such as "web is down". Its code names a message in `quorate.model.words.english.cluster`.
 """
 
 from __future__ import annotations
@@ -22,8 +22,8 @@ from .facts import DoctorFacts
 from .findings import Finding, Severity, VerdictPoint, VerdictRank, format_point
 from .summary import summarize_health
 
-# Finding codes, by the code of the verdict's point. Codes that begin with "next-" say what the next node failure would
-# take down. The other points have their own findings: nodes, links, arbiters, fencing, moves, and the manager's waits.
+# Finding codes, by the code of the summary's point. Codes that begin with "next-" say what the next node failure would
+# take down. Points that are not listed, such as those about nodes, links or fencing, are covered by other modules.
 _FINDING_CODE_BY_POINT: Mapping[str, str] = {
     "down": "service-down",
     "down-part": "service-down",  # a member of a group is down
@@ -80,7 +80,7 @@ _SEVERITIES: Mapping[str, Severity] = {"notice": Severity.ADVICE, "warning": Sev
 
 
 def verdict_points(facts: DoctorFacts) -> tuple[VerdictPoint, ...]:
-    """Return the verdict for a running cluster, or nothing for any other."""
+    """Return the health summary of a running cluster, or nothing if the cluster is stopped or only planned."""
     if facts.running_cluster is None or facts.cib is None or facts.is_planned:
         return ()
     return summarize_health(facts.cib, facts.now, facts.running_cluster.status)
@@ -129,7 +129,7 @@ def multiple_active_findings(facts: DoctorFacts, points: Sequence[VerdictPoint])
 
 
 def _is_step_informational(point: VerdictPoint) -> bool:
-    """Return whether a point's step only states a fact. The remedy then says what to do."""
+    """Return whether the point's `next_step` only states a fact, and so belongs in the finding's problem text."""
     return isinstance(point.next_step, Sentence) and point.next_step.code == "cluster.not-tried"
 
 
@@ -169,7 +169,7 @@ def _reason_code(point: VerdictPoint) -> str:
     reason = point.reason
     # this message wraps the reason of one service among several
     if isinstance(reason, Sentence) and reason.code == "cluster.of-one":
-        reason = reason.fields["why"]  # type: ignore[assignment]  # a sentence, too
+        reason = reason.fields["why"]  # type: ignore[assignment]  # this field is a Sentence
     return reason.code if isinstance(reason, Sentence) else ""
 
 
@@ -182,7 +182,7 @@ def _commands(code: str, point: VerdictPoint) -> tuple[str, ...]:
     if point.code == "perhaps-twice":
         return (f"crm resource cleanup {point.services[0]}",)
     if point.code == "found-twice":
-        # the cluster itself stops the duplicate instances
+        # "cluster.ended-twice" means that the cluster itself stops the duplicate instances
         is_resolved = isinstance(point.next_step, Sentence) and point.next_step.code == "cluster.ended-twice"
         return (f"crm resource stop {point.services[0]}",) if is_resolved else point.commands
     if code == "service-blocked":
@@ -202,9 +202,7 @@ _DAY_S = 86_400
 
 
 def drill_findings(facts: DoctorFacts) -> Iterator[Finding]:
-    """Yield the findings from checks and drills, for services that still exist. There are none if drills were never
-    used.
-    """
+    """Yield the findings from recorded drills and `quorate drill --check` runs, for services that still exist."""
     if facts.cib is None or facts.drills is None or facts.is_planned:
         return
     for check in facts.drills.checks:

@@ -1,8 +1,9 @@
 """The findings of `quorate doctor` about failover that relies on self-fencing instead of a fence device.
 
-A node *renews* each time a majority of the votes answers it. Its *promise* is a guarantee to self-fence within `off_ms`
-of its last renewal, after which the other nodes may start its services. An `off_ms` of 0 means no promise. The
-promise's `reason` says what determined the time.
+A node's *promise* is its guarantee to self-fence at most `off_ms` after a majority of the voters last answered it. Each
+such answer is a *renewal*. For example, with an `off_ms` of 10,000, the other nodes may start an isolated node's
+services once those 10 s have certainly passed. An `off_ms` of 0 means no promise. The promise's `reason` says what
+determined the time.
 
 In a running cluster, the promises are those that the nodes have stated. Otherwise they are derived from the options
 (`core/promises/choice`).
@@ -234,8 +235,9 @@ def _check_databases(cib: Cib, promises: Sequence[NodePromise]) -> Iterator[Find
 def _check_slow_failover(
     facts: DoctorFacts, cib: Cib, protection: SplitBrainProtection, promises: Sequence[NodePromise]
 ) -> Iterator[Finding]:
-    """Yield advice on a faster failover, if the cluster depends on the self-fencing wait and the operator has not
-    chosen its length.
+    """Yield advice on how to make failover faster.
+
+    This applies if failover has to wait for a lost node to self-fence, and the operator has not set `failover-time`.
     """
     slow_promises = [entry for entry in promises if entry.promise.reason == CLEAN_STOP]
     has_device = protection.is_fencing_enabled and any(device.agent != WATCHDOG_AGENT for device in protection.devices)
@@ -243,8 +245,8 @@ def _check_slow_failover(
     if not slow_promises or is_explicit or (has_device and not nodes_with_only_bmcs(facts, protection)):
         return
     timing = timing_of(facts.settings)
-    # The shortest default failover: `fresh_ms` is how long a renewal stays valid, and `DEFAULT_PROMISE_WATCHDOG_MS` the watchdog
-    # timeout.
+    # The shortest default failover: `fresh_ms` is how long a renewal stays valid, and `DEFAULT_PROMISE_WATCHDOG_MS` the
+    # watchdog timeout.
     shortest_failover_s = whole_seconds(
         failover_ms(timing.fresh_ms + DEFAULT_PROMISE_WATCHDOG_MS, timing.token_ms, timing.drift_ppm)
     )

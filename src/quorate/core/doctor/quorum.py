@@ -1,7 +1,8 @@
 """The findings of `quorate doctor` about which partition continues when the nodes lose contact.
 
 They cover quorum, no-quorum-policy, arbiters (external tie-breakers), quorate's two-node store, and single points of
-failure in the network. A `SplitBrainProtection` summarizes the configured fencing and quorum settings.
+failure in the network. The store holds keys and values for applications such as Patroni. A
+`SplitBrainProtection` summarizes the configured fencing and quorum settings.
 """
 
 from __future__ import annotations
@@ -183,7 +184,10 @@ def _guess_network(address: str) -> str:
 
 
 def _check_link_pairs(facts: DoctorFacts, links: list[NetworkLink]) -> Iterator[Finding]:
-    """Yield a finding for each pair of links that a single fault would take down. A serial line is an independent path."""
+    """Yield a finding for each pair of links that a single fault would take down.
+
+    A serial line is an independent path.
+    """
     for first, second in itertools.combinations(links, 2):
         first_interface, second_interface = _interface_on(facts, first), _interface_on(facts, second)
         if first_interface.network == second_interface.network:

@@ -1,9 +1,9 @@
-"""The overall state of each resource, and whether it is serving. The health summary, the doctor, the console and the
-metrics all use this.
+"""The overall state of each resource, and whether it is serving (up and usable). The health summary, the doctor, the
+console and the metrics all use this.
 
 A group is serving when all its members that should run are serving. A clone or a bundle is serving when one instance
-is; in a promotable clone that instance must be promoted. The scheduler decides how many instances there should be, so a
-clone is `partly` running only when an instance has failed.
+is; in a promotable clone that instance must be promoted. A clone with fewer instances than nodes may be just as
+intended, so it counts as `partly` running only when an instance has failed.
 """
 
 from __future__ import annotations
@@ -69,7 +69,10 @@ def enabled_members(group: Resource) -> list[Resource]:
 
 
 def state_of(rsc: Resource, failed_ids: Collection[str]) -> OverallState:
-    """Return the overall state of a resource. `failed_ids` is the result of `failed_resource_ids` for its working set."""
+    """Return the overall state of a resource.
+
+    `failed_ids` is the result of `failed_resource_ids` for its working set.
+    """
     if rsc.kind is ResourceVariant.PRIMITIVE:
         return _primitive_state(rsc, rsc.history_id in failed_ids)
     if rsc.kind is ResourceVariant.GROUP:

@@ -142,8 +142,9 @@ def _add_monitor_commands(cib: Cib, primitive: Element) -> Iterator[str]:
 
 
 def _has_unique_instance(primitive: Element) -> bool:
-    """Return whether a primitive is not one of many identical instances: it is not cloned, or its clone is globally
-    unique or promotable.
+    """Return whether no identical instance can stand in for this primitive.
+
+    That is so if it is not cloned, or if its clone is globally unique or promotable.
     """
     for clone in primitive.iterancestors(*_CLONE_AND_BUNDLE_TAGS):
         if clone.tag == "bundle":
@@ -199,7 +200,7 @@ def _check_lock(cib: Cib, lock: Element) -> Iterator[Finding]:
         return
     sets = ordered_sets(lock, "instance_attributes")
     configured_values = {
-        field: pair_value(sets, "notice_ms" if field == "reaction_ms" else field) or ""  # the agent's parameter name
+        field: pair_value(sets, "notice_ms" if field == "reaction_ms" else field) or ""  # named notice_ms in the agent
         for field in DEFAULT_LEASE_PLAN.__struct_fields__
     }
     plan = msgspec.structs.replace(
@@ -218,7 +219,7 @@ def _check_lock(cib: Cib, lock: Element) -> Iterator[Finding]:
             remedy_lines=(f"crm_resource --resource {name} --set-parameter lease_ms --parameter-value MILLISECONDS",),
         )
     if (pair_value(sets, "on_loss") or "nothing") != "nothing":
-        return  # on losing the lock, the node goes down together with any resource that has not stopped
+        return  # the node self-fences when it loses the lock, so a slow stop does no harm
     needed_ms = _longest_stop_ms(cib, successors, name)
     if needed_ms > plan.stop_ms:
         yield Finding(

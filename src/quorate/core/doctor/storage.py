@@ -3,9 +3,9 @@ data during one.
 
 Terms:
 - storage set: a RAID set with its volumes. Its *home* is its preferred controller node.
-- claim: the resource that takes over the disks of a dead controller.
-- front: the resource that exports a volume. During a takeover it holds back the clients' requests, for at most
-  `hold_limit`.
+- claim: a resource that holds one controller's disks. It moves to the partner when that controller dies.
+- export ("front" in message codes): the resource that exports a volume. During a takeover it holds back the clients'
+  requests, for at most `hold_limit`.
 """
 
 from __future__ import annotations

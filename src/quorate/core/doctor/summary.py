@@ -2,13 +2,13 @@
 
 The console, `crm_mon`, the doctor, the API and the metrics all show it. The order is: what is down, then what the next
 node failure would take down, then the rest. The first point is the overall answer, so it must be true on its own. A
-point's `step` is what the operator should do next.
+point's `next_step` is what the operator should do next.
 
 The summary is built from the CIB status and from `reply`, the status reply of the manager (a node's main cluster
 process). Problems that are already over are left out.
 
-`say` builds a localized message (`LocalizedText`, `Sentence`) from its code. The codes passed to `make_point` name messages in
-`quorate.model.words.english.cluster`.
+`say` builds a localized message (`LocalizedText`, `Sentence`) from its code. The codes passed to `make_point` name
+messages in `quorate.model.words.english.cluster`.
 """
 
 from __future__ import annotations
@@ -47,7 +47,8 @@ from .resource_state import (
 )
 
 _UNDO_STEP = say("cluster.if-over")  # introduces a command that undoes an operator's setting
-# These commands assert a fact about a node, and help only if it is true. They are never suggested on their own.
+# These commands tell the cluster that a node is off, which is dangerous if it is not. They are never suggested
+# without an explanation.
 _ASSERTING_COMMANDS = (
     "stonith_admin --confirm",
     "quorate takeover",
@@ -135,7 +136,7 @@ def _outage_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
     )
     if unknown_services:
         names = tuple(rsc.id for rsc in unknown_services)
-        # a question asks the operator whether to fail over from a lost node
+        # for these lost nodes, the cluster has asked the operator whether to fail over
         nodes_awaiting_decision = {question.node for question in reply.pending_decisions}
         is_being_fenced, awaits_decision = (
             {*unclean_nodes} <= {*cluster.nodes_in_states("fencing")},
@@ -226,7 +227,7 @@ def _failing_device(reply: StatusReply, nodes: Collection[str]) -> str:
 def _failover_fields(reply: StatusReply, names: tuple[str, ...], nodes: Collection[str]) -> dict[str, LocalizedText]:
     """Return the message fields that say why the services of lost nodes are not started elsewhere.
 
-    A partition without quorum cannot know what the other nodes do.
+    Without quorum, "waits" is left empty, because another partition may already have started the services.
     """
     failure_note: LocalizedText = say("cluster.and-fencing-fails") if _failing_device(reply, nodes) else ""
     return {"fails": failure_note, "waits": say("cluster.so-it-waits", names=names) if reply.quorate else ""}
@@ -279,8 +280,9 @@ def _stopped_point(
 
 
 def _with_details(cluster: ClusterStates, services: Sequence[Resource], point: VerdictPoint) -> VerdictPoint:
-    """Return the point with details added: the services, why the first of them with a known reason is down, and the
-    step to take.
+    """Return the point with the names of the services, a reason and the next step added.
+
+    The reason is that of the first service for which one is known.
     """
     reasons = (
         (rsc, reason) for rsc in services if (reason := down_reason(cluster, first_non_serving_member(rsc) or rsc))
@@ -337,14 +339,10 @@ def _risk_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
     if not reply.quorate and "fence" not in reply.rights:  # with no-quorum-policy=ignore, everything continues
         return
     yield from possibly_active_points(cluster)
-    yield from _unfenceable_points(
-        cluster
-        # this comes before the quorum risk, as in the doctor, because it remains after the offline nodes are back
-    )
-    if missing_nodes := _absent_nodes_risking_quorum(
-        reply
-        # With these nodes absent, any further node failure is an outage, whether or not that node is fenced.
-    ):
+    # Nodes that cannot be fenced come before the quorum risk, because they remain a risk when all nodes are back.
+    yield from _unfenceable_points(cluster)
+    # With these nodes absent, any further node failure is an outage, whether or not the failed node is fenced.
+    if missing_nodes := _absent_nodes_risking_quorum(reply):
         yield replace(
             make_point("warning", "next-quorum", nodes=missing_nodes),
             next_step=_bring_back_step(cluster, missing_nodes),
@@ -372,7 +370,10 @@ def _risk_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
 
 
 def _update_points(reply: StatusReply) -> Iterator[VerdictPoint]:
-    """Yield the points about a rolling update. They come first, because the update is why a node is offline or empty."""
+    """Yield the points about a rolling update.
+
+    They come first, because the update is why a node is offline or empty.
+    """
     for message in reply.banner_messages:
         if message.code.startswith("update."):
             description, step = problem_and_remedy(message)
@@ -388,8 +389,9 @@ def _update_points(reply: StatusReply) -> Iterator[VerdictPoint]:
 def _bring_back_step(cluster: ClusterStates, nodes: Collection[str]) -> LocalizedText:
     """Return the advice on bringing back nodes that are off, or "".
 
-    There is none for a lost node, which must be dealt with first, or for a node that an update brings back itself. If
-    quorum is ignored, a node that starts and sees no peer may continue alone too, so the advice differs.
+    There is no advice for a node that was lost unexpectedly, or for one that a rolling update will bring back. With
+    no-quorum-policy=ignore the advice differs, because a node that boots and sees no peer may start services on its
+    own.
     """
     if not {*nodes} <= {*cluster.nodes_in_states("off")} or any(
         node.is_drained_for_update and node.name in nodes for node in cluster.ws.nodes
@@ -407,7 +409,7 @@ def _running_node_names(primitive: Resource) -> Iterator[str]:
 
 
 def _absent_nodes_risking_quorum(reply: StatusReply) -> tuple[str, ...]:
-    """Return the absent nodes without which one more failure loses quorum."""
+    """Return the absent nodes if one more node failure would lose quorum, and otherwise nothing."""
     warning = next((message for message in reply.banner_messages if message.code == "manager.thin-quorum"), None)
     return () if warning is None else tuple(map(str, warning.fields["nodes"]))  # type: ignore[arg-type]  # names
 
@@ -615,11 +617,10 @@ def _other_points(cluster: ClusterStates, earlier_points: Sequence[VerdictPoint]
 
 
 def _needs_arbiter(cluster: ClusterStates, *, can_veto: bool) -> bool:
-    """Return whether the cluster depends on an arbiter (an external tie-breaker), because without its vote one more
-    node failure loses quorum.
+    """Return whether the cluster needs an arbiter (an external tie-breaker) to survive one more node failure.
 
-    If the arbiter `can_veto`, its silence counts as a veto as soon as a node is lost. The partition then loses all its
-    permissions, regardless of votes and policy.
+    If the arbiter `can_veto`, its silence counts as a veto as soon as a node is lost. The partition then may no longer
+    run services or fence, regardless of votes and policy.
     """
     reply = cluster.reply
     if not reply.quorate or _absent_nodes_risking_quorum(reply):

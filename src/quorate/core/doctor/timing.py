@@ -1,7 +1,7 @@
-"""The doctor's findings about inconsistent timing settings.
+"""The findings of `quorate doctor` about inconsistent timing settings.
 
-`model/settings` checks the times that depend on quorate.toml alone. An arbiter is an external tie-breaker, whose vote
-is granted as a lease.
+They concern arbiters: external tie-breakers, such as a quorum disk, that lease their vote to one partition. A failover
+may have to wait until that lease expires. Other checks of the times in quorate.toml are in `model/settings`.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ def _check_leases(settings: Settings) -> Iterator[Finding]:
             description = say("doctor.lease-long", arbiter=arbiter.name, lease_ms=lease_ms)
         else:
             continue
-        # the token timeout forces the long lease, so a shorter `lease_ms` would change nothing
+        # If `lease_ms` is already short, the lease was lengthened to fit the token timeout, which must then be reduced.
         is_set_by_token_timeout = arbiter.lease_ms <= advised_ms
         yield Finding(
             code="lease-long",

@@ -27,10 +27,11 @@ from .queue import ResourceKey
 
 # Permission is checked again when an action is about to run. Stops and monitors are always allowed. A start or a
 # promote needs the `may_take_over` permission, with three exceptions:
-# - `may_keep_services` is enough if the resource has been here since this node last had `may_take_over`, because no
+# - `may_keep_services` is enough for a resource that was already here when this node lost `may_take_over`, because no
 #   other node can be running it. This allows a restart in place under no-quorum-policy=freeze, or while a lost node
 #   is still to be fenced.
-# - A fence device may start with the permission to fence or to keep, because it is needed to obtain `may_take_over`.
+# - A fence device needs only `may_fence` or `may_keep_services`, because fencing is how a partition gets
+# `may_take_over`.
 # - A resource with `requires=quorum` or `requires=nothing` needs less (`model/cib/start_requirements`).
 
 STARTING_OPERATIONS = frozenset({"start", "migrate_from"})
@@ -312,7 +313,7 @@ class ResourceActivity:
         In that case the resource still runs with its start parameters, whereas the probe carries the new ones.
         """
         active_request = self._cleared_requests.pop(resource_key, None)
-        # `AS_STARTED` says that the configuration has changed since the cleanup
+        # the meta attribute `AS_STARTED` says that the configuration has changed since the cleanup
         if active_request is not None and probe.meta.get(AS_STARTED) == "true":
             for requests in (self.active, self._uncertain):
                 if resource_key in requests:
@@ -356,8 +357,10 @@ class ResourceActivity:
             records.pop(resource_key, None)
 
     def _mark_uncertain(self, resource_key: ResourceKey, request: ActionRequest) -> None:
-        """Record that the resource may be running here. That is a reason to stop it, but this node does not count as
-        holding it.
+        """Record that the resource may be running here.
+
+        It is then included when all resources are stopped, but gains no right to be restarted in place
+        (`HeldResources`).
         """
         if resource_key not in self.active:
             self._uncertain.setdefault(resource_key, request)

@@ -34,7 +34,7 @@ class EarlyMonitors:
     def __init__(self) -> None:
         self._run_times: dict[ResourceKey, deque[int]] = {}  # the times of each service's recent early monitors
         self._started_at: dict[ResourceKey, int] = {}
-        # running services for whose failure this node would get no event
+        # running services whose failure would cause no event, so that only their regular monitor can detect it
         self.polled_only_services: dict[ResourceKey, None] = {}
 
     def record_start(self, resource_key: ResourceKey, now: int) -> None:
@@ -110,7 +110,7 @@ def accept_result(monitor: RecurringMonitor, has_failed: bool, is_system_shutdow
     """
     check = monitor.early_check
     if check is not None and has_failed:
-        # the system is shutting down and stops services in its own order, so do not restart them
+        # During a system shutdown, systemd stops services itself. Reporting that as a failure would restart them.
         if is_system_shutdown:
             monitor.early_check = None
             return False

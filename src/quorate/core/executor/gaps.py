@@ -8,7 +8,7 @@ polling would. So from an event until the next regular monitor, the node:
   restarted in place;
 - probes the service before the recovery stops it, because it may have come back since it failed;
 - retries a stop or a start of the recovery if it fails;
-- keeps a failed start from *banning* the service from any node but this one, and has that failure cleared later;
+- limits the ban that a failed start causes to this node, and clears that failure later;
 - probes the service for a while after it was stopped here, because the person or script that stopped it may yet start
   it again.
 
@@ -41,7 +41,7 @@ from .activity import STARTING_OPERATIONS
 from .queue import RecurringMonitor
 
 INTENTIONAL_GAP_NS = 20 * SECOND  # the longest gap of an address or a mount that is treated as intentional
-# the same limit for a process that may have been stopped; its gap includes its start-up time
+# the same limit for a process that did not crash; it is longer because a restart includes the start-up time
 INTENTIONAL_RESTART_NS = 60 * SECOND
 RETRY_NS = SECOND  # between two attempts of a stop or a start
 RECOVERY_NS = 3 * SECOND  # the time that recovery after a regular monitor may need to reach its start action
@@ -71,7 +71,7 @@ class ServiceGap(msgspec.Struct, kw_only=True):
     last_event_at: int = msgspec.field(default=0, name="last_event")
     cause: Literal["unknown", "crash", "stop"] = "unknown"
     is_held: bool = False  # a failed monitor result is being held back from the log
-    # the failure counts only because the gap outlasted `intended_until`; no stop has followed yet
+    # The failure was reported only because the gap lasted beyond `intended_until`, and no stop has followed yet.
     is_overdue: bool = False
     has_come_back: bool = False  # a probe found the service running, and the log does not show that yet
     has_failed_start: bool = False
@@ -179,7 +179,8 @@ class ServiceGapTracker:
             gap.is_held = False
 
     def refutes_failure(self, resource: str, now: int) -> bool:
-        """Record a successful monitor result, and return whether it shows that an overdue gap has ended by itself.
+        """Record a successful monitor result, and return whether the service came back by itself after its failure was
+        reported.
 
         In that case the service's history is cleared instead of logging the result. Clearing cancels the monitor, so a
         logged result would describe a monitor that no longer runs.
@@ -237,8 +238,8 @@ class ServiceGapTracker:
     def take_pre_stop_probe(self, request: ActionRequest) -> ActionRequest | None:
         """Return the monitor with which to probe the service before this action, or None if no probe is needed.
 
-        A service whose gap lasted too long may have come back before the recovery stops it. After the stop, nothing
-        could show that, and the failure would count permanently.
+        A service whose gap lasted too long may have come back before the recovery stops it. The probe is the last
+        chance to notice that and to clear the failure.
         """
         gap = self._gaps.get(request.resource)
         if (

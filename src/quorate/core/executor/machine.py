@@ -67,8 +67,8 @@ class Executor(ManagerPart):
     The keys of its agent runs begin with "run-". It ignores the exits of other agents.
 
     - `stop_ms` returns a resource's configured stop timeout, for stops that no transition graph has requested.
-    - `outdated_members` returns the members whose older version would regard resources on remote nodes as stopped. While there
-      are any, no remote node is connected.
+    - `outdated_members` returns the members that run a quorate version without support for remote nodes. They would
+      regard resources on remote nodes as stopped, so no remote node is connected while there are any.
     - `tolerates_timeout` returns whether a monitor timeout of a resource is only reported, not treated as a failure, as
       long as the service answers its clients.
     - `predict_recovery` returns how the cluster would recover from a failure of a monitor.
@@ -188,8 +188,8 @@ class Executor(ManagerPart):
     def describe_delays(self) -> tuple[tuple[str, Sentence], ...]:
         """Return (resource, localized message) pairs for the current delays.
 
-        These are the services that are being given time to come back, and the slow operations in flight whose cause is
-        known.
+        A resource is listed if its failed monitor result is being held back, or if one of its actions is slow and the
+        cause is known.
         """
         jobs = [
             (resource_queue.current_job.request, resource_queue.current_job.diagnosis)
@@ -209,7 +209,9 @@ class Executor(ManagerPart):
         return self._activity.change_count
 
     def activating_requests(self) -> tuple[ActionRequest, ...]:
-        """Return the activating request of each resource that may be running here, in order of activation."""
+        """Return, for each resource that may be running here, the request that started it or found it running, oldest
+        first.
+        """
         return tuple(self._possibly_active().values())
 
     def _possibly_active(self) -> dict[ResourceKey, ActionRequest]:
@@ -231,7 +233,7 @@ class Executor(ManagerPart):
         self._activity.restore(requests)
 
     def resume(self, is_promoted_by_name: Mapping[str, bool], last_call_id: int) -> None:
-        """Adopt the cluster's knowledge about this node.
+        """After a restart of the manager, take over what the CIB status says about this node's resources.
 
         `is_promoted_by_name` has an entry for each resource that is certain to run here. Call IDs continue from
         `last_call_id`.
@@ -619,7 +621,8 @@ class Executor(ManagerPart):
                 return
             monitor.stderr_hash = stderr_hash
         if job.is_own_probe or job.failed_tries:
-            return  # these would repeat the same output; the last failure records it in the history
+            # Probes and retries would repeat the same output, and a final failure puts it into the history anyway.
+            return
         failed = is_failed_result(outcome[0], outcome[1], job.request.key)
         fields = {"resource": job.request.resource, "operation": job.request.operation}
         self._effects += fx.agent_reports(event.errors, failed=failed, **fields)
@@ -650,7 +653,10 @@ class Executor(ManagerPart):
         now: int,
         event: ev.AgentExited | None = None,
     ) -> None:
-        """Handle the outcome of a job: hold it back, retry the job, or log the result. `event` is None if no agent ran."""
+        """Handle the outcome of a job: hold it back, retry the job, or log the result.
+
+        `event` is None if no agent ran.
+        """
         if job.is_own_probe:
             self._on_own_probe_finished(resource_queue, job, outcome, now)
             return
@@ -776,7 +782,7 @@ class Executor(ManagerPart):
     def _accept_monitor_result(
         self, job: AgentJob, monitor: RecurringMonitor, outcome: results.ActionOutcome, event: ev.AgentExited, now: int
     ) -> bool:
-        """Pass a recurring monitor's result to the gap tracking, and return whether it counts for the log."""
+        """Pass a recurring monitor's result to the gap tracker. Return False if it must be held back or ignored."""
         request = monitor.request
         is_failure = is_failed_result(effective_rc(outcome[0]), outcome[1], request.key)
         is_early = (

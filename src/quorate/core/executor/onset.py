@@ -2,8 +2,8 @@
 
 A failed monitor only says that the service is down. Often the kernel or systemd has reported an *event* before, such as
 the exit of a process or the removal of an address or a mount. This module picks the event that belongs to the failure,
-and the monitor's result carries it to all nodes. Events can be false, so an event is discarded if a monitor that began
-after it finds the service healthy.
+and the monitor's result carries it to all nodes. Events can be false alarms, so an event is discarded if a monitor that
+began after it finds the service healthy.
 
 This module only observes. `early_monitors` decides when a monitor runs and which of its results are logged.
 """
@@ -60,7 +60,8 @@ class FailureOnsetTracker:
         operation = job.request.operation
         if operation == "notify" or (operation == "monitor" and not job.begun_at):
             return
-        if operation != "monitor" or (has_failed and _has_failed_before(job)):  # The events did not begin a failure.
+        # After a start or a stop, or if the service had already failed, the recorded events explain no new failure.
+        if operation != "monitor" or (has_failed and _has_failed_before(job)):
             self._pending.pop(resource_key, None)
             self._onsets.pop(resource_key, None)
         elif not has_failed:
@@ -87,7 +88,7 @@ class FailureOnsetTracker:
 
 
 def _has_failed_before(job: AgentJob) -> bool:
-    """Return whether the previous result of this monitor that counted was also a failure."""
+    """Return whether this monitor's last accepted result was also a failure."""
     last_result = job.recurring_monitor.last_result if job.recurring_monitor is not None else None
     return last_result is not None and status.is_failed_result(
         status.effective_rc(last_result[0]), last_result[1], job.request.key
@@ -95,8 +96,9 @@ def _has_failed_before(job: AgentJob) -> bool:
 
 
 def _choose_onset(pending: list[PendingEvent], job: AgentJob, *, timed_out: bool) -> FailureOnset | None:
-    """Choose the onset among the events before a failed result. A monitor that timed out confirms only an event that
-    triggered it.
+    """Choose the event that best explains a failed monitor result, preferably the one that triggered the monitor.
+
+    If the monitor timed out, only an event that triggered it is considered.
     """
     if timed_out:
         pending = [event for event in pending if job.queued_at - TRIGGER_WINDOW_NS <= event.at <= job.begun_at]

@@ -27,7 +27,7 @@ class EarlyMonitorRequest(msgspec.Struct, kw_only=True):
 
     at: int  # the earliest time to run, in ns
     is_supervised: bool  # a supervisor process may be restarting the service
-    ignored_failures: int = msgspec.field(default=0, name="answers")  # failed results that did not count
+    ignored_failures: int = msgspec.field(default=0, name="answers")  # failed results that were not logged
 
 
 class RecurringMonitor(msgspec.Struct, kw_only=True):
@@ -40,7 +40,7 @@ class RecurringMonitor(msgspec.Struct, kw_only=True):
     )  # the outcome that was last submitted to the log
     last_result: tuple[int, int] | None = msgspec.field(
         default=None, name="last"
-    )  # rc and op-status of the last result that counted
+    )  # rc and op-status of the last result that was not held back or ignored
     changed_at: int = 0  # wall-clock seconds at which `last_result` changed
     has_job: bool = msgspec.field(default=False, name="waiting")  # a job for this monitor is queued or running
     stderr_hash: int = msgspec.field(default=0, name="said")  # hash of the agent's standard error in the last run
@@ -53,7 +53,7 @@ class RecurringMonitor(msgspec.Struct, kw_only=True):
     )  # the early run for an event that arrived while the monitor was running
     tolerated_since: int = msgspec.field(
         default=0, name="told_since"
-    )  # since when (ns) its timeouts have been reported but tolerated; 0 if they are not
+    )  # since when (ns) it has timed out while the service still answers clients; otherwise 0
 
     @property
     def operation_key(self) -> tuple[str, int]:
@@ -77,7 +77,7 @@ class AgentJob(msgspec.Struct, kw_only=True):
     is_unkillable: bool = msgspec.field(
         default=False, name="survives"
     )  # the agent could not be killed and may still do its work
-    failed_tries: int = msgspec.field(default=0, name="tries")  # how often it has failed before (see `gaps`)
+    failed_tries: int = msgspec.field(default=0, name="tries")  # failed runs that were retried (see `gaps`)
     diagnosis: SlowDiagnosis | None = msgspec.field(
         default=None, name="slow"
     )  # set once its processes have been sampled to find out why it is slow
@@ -101,7 +101,7 @@ class ResourceQueue(msgspec.Struct, kw_only=True):
 
 
 # Slow actions: what this node stores and reports after sampling an action's processes. `core/slowness` works out what
-# they are waiting for. `AgentSlow` documents when a sample is taken.
+# they are waiting for. A sample is taken when an action has used most of its timeout.
 
 TIMEOUT_TOLERANCE_NS = 3600 * SECOND  # how long a monitor that keeps timing out is only reported, not failed
 _LISTED_PROCESSES_MAX = 5

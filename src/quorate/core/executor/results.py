@@ -1,6 +1,6 @@
 """Turns an agent's exit into a result for the resource history, with Pacemaker's op-status, digests and exit reason.
 
-The digests depend on the agent's metadata, so `MetadataWaitQueue` holds a result back while that is loading.
+The digests depend on the agent's metadata, so `MetadataWaitQueue` holds a result back while the metadata is loading.
 
 Source: Pacemaker Administration, "OCF return codes"; histories of 2.1.5 clusters.
 """
@@ -186,8 +186,8 @@ def with_failure_details(
 def _can_fall_back_to_restart(operation: str, rc: int) -> bool:
     """Return whether a stop and a start can achieve what the failed reload or migration did not.
 
-    The agent's code then says nothing about those actions. In particular, code 3 (unimplemented) would ban the resource
-    from the node.
+    The failure is then recorded as a generic error. The agent's own exit code could do harm: for example, code 3
+    (unimplemented) would ban the resource from the node.
     """
     return rc != OCF_OK and operation in _RELOADS or rc == OCF_UNIMPLEMENTED and operation in _MIGRATIONS
 
@@ -258,7 +258,7 @@ def action_result(action: FinishedAction, parameter_metadata: ParameterMetadata 
         else None,
         migrate_source=request.meta.get("migrate_source"),
         migrate_target=request.meta.get("migrate_target"),
-        # an agent may put a whole file into its reason
+        # the reason as a localized message, unless it is too long (an agent may print a whole file)
         said=localized_field(reason if len(text) <= REASON_CHARACTERS_MAX else text),
         event=action.onset_event or msgspec.UNSET,
     )

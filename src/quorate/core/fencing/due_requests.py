@@ -1,5 +1,7 @@
-"""Fencing requests that have yet to be put into the replicated log, their retry backoff, and manual confirmations that
-a node is off.
+"""Helpers for fencing requests that are needed but are not in the cluster's replicated log yet.
+
+They decide whether one request makes another unnecessary, and how long to wait before a retry. They also build the
+result for `stonith_admin --confirm`, by which an operator confirms that a node is off.
 """
 
 from __future__ import annotations
@@ -79,15 +81,15 @@ def manual_confirmation(
 ) -> entries.FenceResult:
     """Return the result entry for an operator's confirmation that a node is off.
 
-    The confirmation is rejected for an unknown node, and for a node whose manager is present. `open_request_id` is the
-    open fencing request that it answers, or "" if there is none.
+    The confirmation is rejected for an unknown node, and for a node whose manager (main cluster process) is running.
+    `open_request_id` is the open fencing request that it answers, or "" if there is none.
     """
     target = request.target
     presence = state.presence(target)
     refusal: LocalizedText = ""
     if target not in state.nodes:
         refusal = say("refusals.no-node", node=target)
-    # GRACED: the node is up, but its manager (main cluster process) is gone.
+    # In the grace period, the node is up but its manager is gone.
     elif is_present(presence) and presence is not Presence.IN_GRACE_PERIOD:
         refusal = say("refusals.alive-fence-it", node=target)
     reason = refusal or say("reasons.confirmed-by", user=client)
@@ -114,7 +116,7 @@ def recent_fencing(request: protocol.FenceNodeRequest, wall_time: int, state: Re
         return None
     for fence in reversed(state.fences.values()):
         result = fence.result
-        # A result is refuted if the target was seen to keep running.
+        # `is_refuted`: the device reported success, but the target was seen to keep running.
         if result is None or not result.confirmed or is_refuted(result) or result.target != request.target:
             continue
         if fence.request.action == request.action and result.at >= wall_time - -(-request.tolerance_ms // 1000):

@@ -1,8 +1,8 @@
 """Executes fencing requests: this node runs one job for each request that names it as the executor.
 
 A job tries the fencing levels in order. Each action of a level's device is a *step*. A *host check* first asks a
-device, by its `list` or `status` action, whether it can fence the target. A *virtual device* (one whose `wait_ms` is
-not 0) runs no agent, and only waits until the target has certainly self-fenced.
+device, by its `list` or `status` action, whether it can fence the target. A *virtual device* (the watchdog, for
+example) runs no agent, and only waits until the target has certainly self-fenced.
 
 A job continues only while the request is open, this node is permitted to fence, and the target has not rebooted. This
 is checked again before each agent run, also after a delay. While the nodes are agreeing on a new membership (a *view*),
@@ -63,7 +63,7 @@ JOB_TIMER = "fencing-job:"
 _STEP_MESSAGES = {"off": "reasons.step-off", "on": "reasons.step-on", "reboot": "reasons.step-reboot"}
 METADATA_WAIT_NS = 5 * SECOND  # After this, the agent is assumed to behave like a typical one.
 LIST_VALID_NS = 60 * SECOND  # How long a device's host list is cached, as in Pacemaker.
-# A member that is off has left the view after this many token timeouts plus this time.
+# A node that was really powered off drops out of the view within this many token timeouts plus this time.
 LEAVE_VIEW_TOKENS, LEAVE_VIEW_NS = 5, 5 * SECOND
 # While a retry waits for its turn, the device is asked at this interval whether the target is off.
 STATUS_POLL_NS = 10 * SECOND
@@ -117,8 +117,8 @@ class FenceJob(msgspec.Struct):
 
     @property
     def is_irrevocable(self) -> bool:
-        """Whether an agent is acting on the target, or has finished and its result is not submitted yet. That cannot be
-        undone.
+        """Whether it is too late to cancel: an agent is acting on the target, or has done so and no result is submitted
+        yet.
         """
         return not self.is_result_submitted and (
             bool(self.agent_key) and self.checked_device is None or bool(self.successful_device)
@@ -128,8 +128,8 @@ class FenceJob(msgspec.Struct):
 class FenceExecution:
     """Runs this node's fencing jobs.
 
-    `unapplied_results` holds the results that this node has submitted and that are not in the replicated log yet. They are
-    resubmitted if the log loses them.
+    `unapplied_results` holds the results that this node has submitted and that are not in the replicated log yet. They
+    are resubmitted if the log loses them.
     """
 
     def __init__(
@@ -390,8 +390,8 @@ class FenceExecution:
         self._wait(job, now + wait_ns)
 
     def _wait_for_turn_ns(self, job: FenceJob, now: int) -> int:
-        """Return how long to wait after a failed device command, so that the next one does not cross a command of the
-        other partition.
+        """Return how long to wait after a failed device command, so that both partitions of a fence race do not fence
+        at the same time.
         """
         request = job.request
         turns = self.turns_against(request.target, request.boot_id)
@@ -460,7 +460,7 @@ class FenceExecution:
         ends_at = self_fencing.ends_at(step.device)
         if not job.virtual_wait_until:
             self._report("notice", "fencing-waits", job, device=step.device.id, wait_ms=str(wait_ms))
-        job.virtual_wait_until = ends_at or now + SECOND  # A member must first self-fence and leave the view.
+        job.virtual_wait_until = ends_at or now + SECOND  # `ends_at` is 0 while the target is in the view.
         if now >= job.virtual_wait_until:
             self._on_step_done(job, now, state)
         else:
@@ -498,7 +498,7 @@ class FenceExecution:
         return cached_list if cached_list is not None and cached_list[2] == device else None
 
     def _on_list_failed(self, job: FenceJob, device: FenceDevice, event: ev.AgentExited) -> bool | None:
-        """Return whether the target is in the last host list of a device whose `list` action has failed.
+        """Handle a failed `list` action, and return whether the target is in the device's cached host list.
 
         Return None if the device never returned a list and can be asked for the target's status instead.
         """
@@ -669,9 +669,9 @@ class FenceExecution:
     def _verify_success(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
         """Submit the result after a device has reported success, once the target has had time to leave the view.
 
-        A node that is off leaves the view, so a target that stays proves the device wrong. If that target is an online
-        member, the success is submitted anyway, because the target self-fences when it receives the result. Any other
-        target would not receive the result, so the level fails.
+        A node that is off drops out of the view. If the target stays in it, the device has reported a false success. An
+        online target self-fences when it reads that it was fenced, so the success is submitted anyway. A target that is
+        not online would never read the result, so the level fails.
         """
         fence = state.fences.get(job.request.id)
         if self._is_missing_from_state(job, state) and now < job.deadline:
@@ -731,7 +731,7 @@ class FenceExecution:
         ):
             return False
         if not record.id or not stops_node_immediately(state.cib, job.successful_device):
-            # A remote node is in no view, and its connection host notices the loss in its own time.
+            # A remote node (id 0) is never in a view, so its loss cannot be checked here.
             return False
         view = situation.view if situation is not None else None
         return record.presence is Presence.ONLINE or (view is not None and record.id in view.nodes)

@@ -57,15 +57,15 @@ class FailoverTimeline(msgspec.Struct):
 
 
 class FailoverReporter:
-    """Tracks the failovers in progress. `handle` receives the fencer's events after the state has changed. Only the DC
-    emits reports.
+    """Tracks the failovers in progress. `handle` receives each event after the replicated state has been updated for
+    it. Only the DC emits reports.
     """
 
     def __init__(self, node: str) -> None:
         self.node = node
         self.timelines: dict[str, FailoverTimeline] = {}
         self._is_dc = False
-        self._sync_lost_at = 0  # When this node last lost synchronization.
+        self._sync_lost_at = 0  # When the last membership change began, in ns.
         self._was_synced = False
         self._online_nodes: tuple[str, ...] = ()
         self._link_down_at: dict[str, dict[str, int]] = {}  # Peer -> link -> when it went down, in ns.

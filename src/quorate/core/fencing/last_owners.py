@@ -6,7 +6,7 @@ and until then the replicated log advances in one partition, or differently in b
 both might wait or both might fence at once.
 
 Each partition therefore uses the newest state that every member of the view (the agreed membership) has acknowledged.
-If the two still differ, it is only by what was in flight at the moment of the split.
+The two partitions' states can then differ only by the log entries that were in flight at the moment of the split.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from quorate.model.fencing.devices import service_state, started_resources
 from quorate.model.store import won
 from quorate.model.values import parse_score
 
-SNAPSHOTS_MAX = 256  # A member that acknowledges nothing for this many load changes is about to be lost.
+SNAPSHOTS_MAX = 256  # This is enough, because a member that lags this far behind is about to be declared lost.
 
 # The sum of resource priorities, the number of promoted instances, and the number of instances.
 NodeLoad = tuple[int, int, int]
@@ -80,9 +80,7 @@ class _LoadSnapshot(msgspec.Struct, frozen=True):
 
 
 class _LoadCounter:
-    """The load of one node, kept per resource, so that a log entry about one resource needs only that one to be
-    recounted.
-    """
+    """The load of one node. It is kept per resource, so that a change to one resource does not require a full recount."""
 
     def __init__(self, cib: Cib, node: str) -> None:
         self._node = node
@@ -133,10 +131,10 @@ class SharedLoadTracker:
     """Keeps the load of each node in the last state that all members are known to share."""
 
     def __init__(self) -> None:
-        # The loads when a member was lost; None if none was lost, or a node has joined since.
+        # The loads just before a member was lost. None if no member was lost, or if a node has joined since.
         self.shared_loads: Mapping[str, NodeLoad] | None = None
         self.lost_members: frozenset[int] = frozenset()  # The ids of the members that were lost then.
-        # The ids of all nodes that have shared a view (membership) with this manager process.
+        # The ids of all nodes that have shared a view (membership) with this process.
         self.seen_members: frozenset[int] = frozenset()
         # The last shared view had a member with an older quorate version, whose fencing delay leaves no time for
         # retries.
@@ -163,8 +161,8 @@ class SharedLoadTracker:
     def record_loads(self, index: int, state: ReplicatedState, *, include_store_load: bool = True) -> None:
         """Record the load of each node after entry `index` of the view.
 
-        Everything is recounted unless `on_entry_applied` has reported what changed. `include_store_load` is true if all members
-        include `store_load`.
+        Everything is recounted unless `on_entry_applied` has reported what changed. `include_store_load` must be false
+        if any member's version does not count `store_load`.
         """
         version = state.cib.version
         cib_version = (version.admin_epoch, version.epoch, version.num_updates)

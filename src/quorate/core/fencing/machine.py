@@ -13,8 +13,8 @@ A needed fencing is never given up. Each failure doubles the backoff (1 s to 60 
 the target or an operator's confirmation ends the retries.
 
 A request names the target's boot id, so that a node that has since rebooted is not fenced because of its earlier boot.
-But a command that was already sent to a device cannot be revoked, and may hit the new boot. After such a *late
-command*, the node boots again and need not be fenced (`race`).
+But a command that was already sent to a device cannot be revoked, and may hit the new boot. A node that goes down
+because of such a *late command* is given time to boot again instead of being fenced (`race`).
 
 Source: docs/rules.md, "Rules of the log", rules 4 and 8.
 """
@@ -78,8 +78,8 @@ CONFIRMATION_TIMER = "fencing-word"
 class Fencer(ManagerPart):
     """Requests and executes fencing. Every node has one.
 
-    The DC's controller calls `request_fencing`, `retain_cluster_requests` and `drop_cluster_requests`. `on_operator_request` is
-    called on any node.
+    The DC's controller calls `request_fencing`, `retain_cluster_requests` and `drop_cluster_requests`.
+    `on_operator_request` is called on any node.
 
     The keys of its agent runs begin with "fence:"; it ignores the exits of other agents.
     """
@@ -115,7 +115,7 @@ class Fencer(ManagerPart):
         self._submitted_requests: dict[
             str, PendingFenceRequest
         ] = {}  # By request id: submitted to the log, but not applied yet.
-        # Operators' requests that have no result yet, by the id of the logged request that satisfies them.
+        # Operators' requests that have no result yet. The key is the id of the logged request whose result will answer.
         self._operator_requests: dict[str, PendingFenceRequest] = {}
         self._absent_nodes: tuple[str, ...] = ()  # The absent nodes in the last synchronized situation.
         # (target, boot id, whether the action is `on`) -> (number of failures, time of the last one in ns).
@@ -131,7 +131,7 @@ class Fencer(ManagerPart):
         # Send errors on this node's links, which lengthen its fencing delay.
         self._link_faults = LinkFaultTracker(node, token_ms)
         self.failover_reporter = FailoverReporter(node)
-        # Devices that reported a node as off although it kept running, as of the last report: device -> that node.
+        # Device -> a node that kept running although the device reported it as off. These have been logged already.
         self._refuted_devices: dict[str, str] = {}
         # The CIB's `configuration_changes` when the devices' agents were last read.
         self._configuration_changes = -1
@@ -332,7 +332,7 @@ class Fencer(ManagerPart):
         if result.target != self.node or not result.confirmed or result.void or result.action == "on":
             return
         if result.boot_id != state.boot_ids.get(self.node, "") or result.device == SELF_FENCING_DEVICE:
-            # The result is true: it concerns an earlier boot, or only says that this node's services have stopped.
+            # Nothing is wrong: the result concerns an earlier boot, or only says that this node's services stopped.
             return
         stop_mode = "off" if result.action == "off" and not result.by_hand else "reboot"
         self._report(
@@ -393,7 +393,7 @@ class Fencer(ManagerPart):
             self._effects.append(fx.SetTimer(name=DUE_TIMER, at=now))
 
     def _report_refuted_devices(self, state: ReplicatedState) -> None:
-        """Report each device that has newly been found to have reported a running node as off.
+        """Log an error, once, for each device that claimed to have fenced a node that kept running.
 
         Every node does this, because each keeps its own record of how well fencing works.
         """
@@ -416,7 +416,7 @@ class Fencer(ManagerPart):
                 self._expired_requests.discard(entry.id)
                 self._set_expiry_timer(now, state, at=now + LOST_RETRY_NS)
             elif entry.by_hand:
-                if event.cause not in NO_ROOM_CAUSES:  # It was in flight. The log queues it until it can be sent.
+                if event.cause not in NO_ROOM_CAUSES:  # It was lost in transit, so resubmit it at once.
                     self._effects.append(fx.SubmitEntry(entry=entry))
                 elif entry.id in self._confirmations:
                     self._effects.append(fx.SetTimer(name=CONFIRMATION_TIMER, at=now + LOST_RETRY_NS))
@@ -459,8 +459,8 @@ class Fencer(ManagerPart):
         """Request a fencing for the DC's transition graph.
 
         The request is submitted at once, or after the backoff for earlier failures. It is not submitted if an open
-        request brings the target into the same state. The outcome arrives as an `EntryApplied` event with a `FenceResult`
-        for the target.
+        request brings the target into the same state. The outcome arrives as an `EntryApplied` event with a
+        `FenceResult` for the target.
         """
         boot_id = state.boot_ids.get(target, "")
         count, last_failed_at = self._failures.get((target, boot_id, action == "on"), (0, 0))
@@ -554,7 +554,7 @@ class Fencer(ManagerPart):
                 del self._due_requests[required_state]  # The other request has the same effect.
                 continue
             if required_state[1] == "off" and self._find_open_fence((due_request.target, "down"), state) is not None:
-                continue  # Let the open request finish first: it would power the node on again.
+                continue  # Wait for the open reboot to finish, or it would power the node on after the "off".
             if due_request.action != "on" and state.boot_ids.get(due_request.target, "") != due_request.boot_id:
                 del self._due_requests[required_state]  # The target has rebooted, so no fencing is needed.
                 continue
@@ -626,7 +626,7 @@ class Fencer(ManagerPart):
             self._schedule_retry(due_request, now + SECOND)
             return
         if executor is None and due_request.by_operator:
-            # Execution will fail here, which gives a history entry and a reply.
+            # Submit it anyway. It fails on this node, so the operator gets a reply and the history gets an entry.
             executor, levels = self.node, ()
         if executor is None:
             self._failures[failure_key] = (attempt, now)
@@ -674,7 +674,7 @@ class Fencer(ManagerPart):
             self._execution.turns_by_target[due_request.target] = position.make_turns(
                 due_request.boot_id, now, is_first_attempt=attempt == 1
             )
-            # If this is a retry, another node has had the first turn.
+            # A retry without recorded turns means that another node made the first attempt, so skip one round.
             delay_ms = position.first_delay_ms + (2 * position.delay_ms if attempt > 1 else 0)
         if delay_ms == due_request.delay_ms:
             return due_request

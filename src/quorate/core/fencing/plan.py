@@ -5,8 +5,8 @@ step and of the whole request, the delays, and which node executes the request. 
 state and the request, so every node computes the same plan.
 
 A *virtual device* runs no agent, and only waits `self_fence_wait_ms` until the target has certainly self-fenced. One
-such device waits for the watchdog, and another for the expiry of the target's promise to self-fence. A device is
-*distrusted* if it has reported a node as off that kept running.
+such device waits for the watchdog, and another for the target's *promise*: its guarantee to self-fence within a known
+time of losing contact. A device is *distrusted* if it once claimed to have fenced a node that kept running.
 """
 
 from __future__ import annotations
@@ -73,11 +73,11 @@ def levels_for(
     """Return the fencing levels in the order in which they are tried. Without a topology, each suitable device is its
     own level.
 
-    * A device with a static host list must list the target, also within a topology level. Whether other devices can
-      fence it is only known once they are asked, so they come after all certain ones.
+    * A device with a static host list must list the target, also within a topology level. Devices that must first be
+      asked whether they can fence the target come after those that are known to.
     * If some devices require unfencing, `on` is run on all of those and on no others.
-    * Devices whose success would not prove that the node is stopped do not form a level on their own (`proof`). Neither
-      do `distrusted` devices.
+    * A level is skipped if its success would not prove that the node is stopped (`proof`), or if it has a `distrusted`
+      device.
     * The watchdog is used if a level names it, or if there is no other way.
     * Waiting for the target's self-fencing promise to expire comes last.
     """
@@ -238,9 +238,10 @@ def choose_executor(
 ) -> str | None:
     """Return the node that should execute the request, or None if no node can.
 
-    It is never the target, unless unfencing must run there. The candidates are the nodes that may run the devices of
-    the first level that any node may run. A node where the first device is started comes first, then the requesting
-    `node`, then the others. Each retry uses the next candidate.
+    The executor is never the target, unless unfencing must run there. Location constraints may ban devices from nodes,
+    so this takes the first level that some node is allowed to run. The nodes that are allowed to run it are the
+    candidates. A node where the level's first device is started comes first, then the requesting `node`, then the
+    others. Each retry uses the next candidate.
     """
 
     def candidates_for(devices: Sequence[FenceDevice]) -> list[str]:

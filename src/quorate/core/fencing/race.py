@@ -4,14 +4,14 @@ next boot.
 When nothing else prevents both partitions from fencing each other (two nodes without an arbiter as tie-breaker, or
 no-quorum-policy=ignore), one of them waits for a *fencing delay*. The partition that runs the services is *favored*,
 and should win unless it knows that it is unhealthy. Both agree on which is favored, because both have a record of the
-last state that they shared. Only a node itself knows the state of its links, so an unhealthy partition must wait longer
-than one that is merely not favored. After a failed attempt, the partitions retry in alternating time slots, their
-*turns*.
+last state that they shared. A partition cannot tell that the other one is unhealthy. So an unhealthy partition waits
+longer than any healthy one, favored or not. After a failed attempt, the partitions retry in alternating time slots,
+their *turns*.
 
-The delay is as long as the winner's fencing needs. It adds to the outage when the active one of two nodes has died,
-unless the device reports that the node is already off (`execution`). `priority-fencing-delay` sets a different delay,
-even if no resource has a priority, or disables it (0). If any device has `pcmk_delay_base` or `pcmk_delay_max`, that
-applies instead.
+The delay is as long as the winner's fencing needs. If the active node of a two-node cluster dies, the delay lengthens
+the outage, unless the device reports that the node is already off (`execution`). `priority-fencing-delay` sets a
+different delay, even if no resource has a priority, or disables it (0). If any device has `pcmk_delay_base` or
+`pcmk_delay_max`, that applies instead.
 
 Source: scenario S3 of docs/scenarios.md; Pacemaker Explained, priority-fencing-delay.
 """
@@ -41,15 +41,15 @@ from .last_owners import NodeLoad, SharedLoadTracker, load_of_node
 from .turns import FenceRaceTurns
 
 # Link faults. A node whose NIC has no carrier may be the one that is cut off, so it waits longer in a fence race. It
-# reports the fault while it still has a path to the other node, which then need not wait at all. The report usually
-# arrives in time, because cables are pulled one after the other. When the link recovers, the node withdraws its report.
-# If the other node misses the withdrawal, it still does not wait. So this node counts as faulty until the withdrawal
-# must have arrived, and never withdraws while the two are separated.
+# reports the fault in a node attribute over a remaining link, so that its peer knows that it need not wait. When the
+# link recovers, the node withdraws the report. A peer that misses the withdrawal would still fence without waiting. So
+# the node goes on treating itself as faulty until the withdrawal must have arrived, and it never withdraws the report
+# during a split.
 
 
 FAULTY_LINKS_ATTRIBUTE = "#faulty-links"  # A private attribute of the node that has the faulty links.
 TIMER = "fencing-links"
-# A link counts as faulty for this long after a send error. The engine repeats the error every 10 s.
+# A link counts as faulty for this long after a send error. A lasting error is reported again every 10 s.
 LINK_FAULT_DURATION_NS = 15 * SECOND
 RESUBMIT_NS = 2 * SECOND  # The delay before resubmitting an update that the log may have lost.
 WITHDRAWAL_HOLD_TOKENS = (
@@ -100,7 +100,7 @@ class LinkFaultTracker:
             link: at for link, at in self._last_error_at.items() if now - at <= LINK_FAULT_DURATION_NS
         }
         timer = fx.SetTimer(name=TIMER, at=now + RESUBMIT_NS)
-        # An absent node is not known to be stopped.
+        # The cluster may be split if some absent node is not known to be stopped.
         is_split = any(blocks_failover(state.presence(name)) for name in situation.absent)
         if (
             bool(self._last_error_at) is is_reported
@@ -125,13 +125,14 @@ class LinkFaultTracker:
 # The length of the fencing delay. The winner's fencing must have taken effect before the loser's begins. Each partition
 # counts from when it noticed the loss. So the delay covers the difference between those times, plus the time that a
 # device needs to power a node off. That time is taken from the fence history, per fence agent. Until an agent has been
-# seen to work, a typical BMC's time is assumed, plus an allowance for the time that the device's monitor takes, because
-# a slow login slows down both. Both partitions have the same history, so both compute the same delay.
+# seen to work, a typical BMC's time is assumed. Twice the duration of the device's monitor is added to that, as an
+# estimate of how slow the login is. Both partitions have the same history, so both compute the same delay.
 
 
 DETECTION_SKEW_TOKENS = 2  # After a one-way failure, one partition notices the loss this many token timeouts later.
 DEFAULT_POWER_OFF_MS = 5_000  # The longest time that a BMC normally needs once it has been reached.
-# The part of `DETECTION_SKEW_TOKENS` that a retry may use up. The observed difference has never exceeded 1.1 token timeouts.
+# The part of `DETECTION_SKEW_TOKENS` that a retry may use up. The observed difference has never exceeded 1.1 token
+# timeouts.
 RETRY_TOKENS = 0.9
 # Extra time for retries with a device that has never been seen to work, and may also be slow to fail.
 UNMEASURED_RETRIES_MS = 3_000
@@ -235,8 +236,8 @@ class RacePosition(msgspec.Struct, frozen=True, kw_only=True):
         return 0 if self.is_target_faulty else wait_ms
 
     def make_turns(self, boot_id: str, now: int, *, is_first_attempt: bool) -> FenceRaceTurns:
-        """Return the turns for a race that begins now. If another node made the first attempt, it is not known how long
-        the target still waits.
+        """Return the turns for a race that begins now. `is_first_attempt` is false if another node has already tried,
+        in which case the target's remaining delay is unknown.
         """
         # A faulty target waits longer, so this partition may retry freely until one fencing delay before the target's
         # first attempt.
@@ -357,9 +358,7 @@ def is_unhealthy(cib: Cib, node: str) -> bool:
 
 
 def node_id(state: ReplicatedState, name: str) -> int:
-    """Return the id of a node, or 0 if it is not a cluster member. No record is created for it, because the replicas
-    would then differ.
-    """
+    """Return the id of a node, or 0 if it is not a cluster member. This only reads the replicated state."""
     record = state.nodes.get(name)
     return 0 if record is None else record.id
 
@@ -377,7 +376,7 @@ class _LateCommand(msgspec.Struct):
 
     ended_at: int
     rejoin_deadline: int = msgspec.field(name="back_by")  # When the target should have rejoined.
-    boot_id: str | None = None  # The boot that was lost when the command ended; None if none was.
+    boot_id: str | None = None  # The boot id of the target if it was lost just as the command ended; otherwise None.
 
 
 class LateFenceCommands:
@@ -392,7 +391,7 @@ class LateFenceCommands:
         self._command_by_target[target] = _LateCommand(now, waits.late_order_boot_until(began_at, now))
 
     def rejoin_deadline(self, target: str, boot_id: str, now: int) -> int:
-        """Return until when this lost boot of the target need not be fenced, or 0 if no late command caused the loss."""
+        """Return until when to wait for a target that a late command took down, or 0 if none caused its loss."""
         command = self._command_by_target.get(target)
         if command is None:
             return 0

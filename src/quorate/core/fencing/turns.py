@@ -5,8 +5,8 @@ In such a *fence race*, one partition is *favored*, and the other waits for a fe
 device cannot be revoked, so two simultaneous retries could power off both partitions.
 
 The partitions therefore take *turns*, each counting from its own first request. With a fencing delay of 10 s, the turns
-of the favored partition begin at 0 s, 20 s, 40 s and so on, and those of the other at 10 s, 30 s and 50 s. A turn stays
-open for as long as a fencing that begins in it is certain to finish before the other partition's next turn.
+of the favored partition begin at 0 s, 20 s, 40 s and so on, and those of the other at 10 s, 30 s and 50 s. A fencing
+may begin only early in a turn, so that it is certain to finish before the other partition's next turn.
 
 Source: docs/decisions/0122-how-long-the-head-start-is.md.
 """

@@ -1,11 +1,11 @@
 """Fencing without a device: the target self-fences, and the other nodes wait until it must have done so.
 
-A *promise* is a node's guarantee that it runs no service a given time after it loses contact with a majority of the
-votes. `manager/watchdog_waits` decides when a promise expires.
+A *promise* is a node's guarantee that all its services are stopped within a given time of losing contact with a
+majority of the voters. `manager/watchdog_waits` decides when a promise expires.
 
-Two virtual devices represent the wait. The device "watchdog" (`stonith-watchdog-timeout`) confirms that the node was
-reset. The device "(lapse)" waits for the promise to expire. It comes after all other devices and confirms only that the
-node runs no service.
+The wait is modelled as a fence device that runs no agent, a *virtual device*. There are two. The device "watchdog"
+(`stonith-watchdog-timeout`) confirms that the node was reset. The device `SELF_FENCING_DEVICE`, shown as "(lapse)",
+waits for the promise to expire. It comes after all other devices and confirms only that the node runs no service.
 
 Source: Pacemaker Explained, "Fencing" (watchdog-based self-fencing); docs/decisions/0500-self-fencing-promises.md.
 """
@@ -33,7 +33,10 @@ WATCHDOG_UNARMED_ATTRIBUTE = "#watchdog-unarmed"
 
 
 class SelfFenceWaits(msgspec.Struct, frozen=True, kw_only=True):
-    """The waits after which a target has certainly self-fenced. A duration of 0 means that the method is not available."""
+    """The waits after which a target has certainly self-fenced.
+
+    A duration of 0 means that the method is not available.
+    """
 
     watchdog_ms: int = 0  # After this wait the watchdog has reset the target.
     promise_wait_ms: int = 0  # After this wait the target's promise has expired, and its services are stopped.

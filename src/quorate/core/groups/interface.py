@@ -1,6 +1,8 @@
 """The events that the application group layer (`machine.GroupLayer`) accepts, and the effects that it returns.
 
-The driver (the host or a test) creates the events and executes the effects in order.
+The layer lets local programs (*clients*) join process groups and exchange ordered messages, as Corosync's CPG does. It
+sits between the *engine*, which provides membership and messaging, and the *manager*, the node's main cluster process.
+The daemon or a test creates the events and executes the effects in order.
 """
 
 from __future__ import annotations
@@ -48,8 +50,8 @@ class ToClient(msgspec.Struct, frozen=True):
 
 
 class DisconnectClient(msgspec.Struct, frozen=True):
-    """Send `GroupMembershipEnded` with this cause as the final message, and close the connection. The layer has already forgotten
-    the client.
+    """Send `GroupMembershipEnded` with this cause as the final message, and close the connection. The layer has already
+    forgotten the client.
     """
 
     client: int

@@ -6,14 +6,13 @@ the engine and the manager (the node's main cluster process), and passes the man
 and how much of the engine's queue clients may use. The engine orders the messages, and the host handles sockets and
 slow readers.
 
-When a new view contains nodes that did not come from this node's previous view, every node sends a *roster*, the list
+When nodes join or partitions merge, every node sends a *roster*, the list
 of its local group members. The last roster is delivered at the same point of the total order on every node. The view is
 then *settled*, and the groups get their new views. If nodes have only left, no rosters are needed and the group views
 follow at once.
 
-Each message carries the ID of the view in which rosters were last exchanged. If rosters have been exchanged again by
-the time it is delivered, or are being exchanged, every node discards it. The sender submits it again once the view has
-settled.
+Each message carries the ID of the view in which rosters were last exchanged. If another exchange has begun by the time
+the message is delivered, every node discards the message. The sender submits it again once the view has settled.
 
 When the manager leaves the engine, the clients on that node are notified that their membership has ended, and may join
 again.
@@ -96,7 +95,7 @@ class GroupLayer:
         # the view in which rosters were last exchanged; None until the view has settled
         self._roster_view_id: applications.RosterViewId | None = None
         self._awaited_rosters: set[NodeId] = set()  # nodes whose roster has not been delivered yet
-        # nodes that have shared every view with this one since the view last settled
+        # nodes that have been in every view of this node since rosters were last exchanged
         self._transitional_nodes: set[NodeId] = set()
         self._rosters: dict[NodeId, dict[str, int]] = {}  # by node: the member ID in each group
         self._membership_changes = 0  # the joins and leaves so far in this view; part of a group view's ID
@@ -163,7 +162,7 @@ class GroupLayer:
                 self._effects.append(ToManager(event))
 
     def _on_view_changed(self, view: group.View) -> None:
-        transitional = set(view.transitional)  # the nodes that come from the same previous view as this one
+        transitional = set(view.transitional)  # the nodes that come from the same previous view as this node
         self._transitional_nodes = (self._transitional_nodes & transitional) | {self._node}
         self._view = view
         self._membership_changes = 0
@@ -187,7 +186,7 @@ class GroupLayer:
         try:
             message = applications.decode_enveloped(event.payload)
         except ValueError:
-            return  # sent by a newer version, in a form that this one does not understand
+            return  # sent by a newer quorate version, in an unknown format
         match message:
             case applications.WrappedManagerMessage(payload=payload):
                 inner = group.MessageDelivered(view=event.view, sender=event.sender, payload=payload, token=event.token)
@@ -321,7 +320,10 @@ class GroupLayer:
             del self._client_by_group[client.group_name]
 
     def _end_memberships(self, cause: str) -> None:
-        """End all memberships, because this node is no longer in a view. Clients that are waiting to join keep waiting."""
+        """End all memberships, because this node is no longer in a view.
+
+        Clients that are waiting to join keep waiting.
+        """
         self._view = self._roster_view_id = None
         self._awaited_rosters = set()
         self._transitional_nodes = set()

@@ -2,8 +2,8 @@
 
 An arbiter is something other than a node that helps to decide which partition may continue. Depending on its kind, it
 grants a vote for the time of a lease, objects to a node, or postpones a failover. `Arbitration.states` holds this
-node's state for each arbiter that is polled: `effective_verdict` is the answer in effect, and `last` is the result of
-the latest poll. A banner is a warning at the top of the status.
+node's state for each arbiter that is polled: `effective_verdict` is the answer in effect, and `last_answer` is the
+result of the latest poll. A banner is a warning at the top of the status.
 """
 
 from __future__ import annotations
@@ -81,7 +81,7 @@ def arbiters_report(cluster: ClusterKnowledge, arbitration: Arbitration, now: in
                 "kind": arbiter.kind,
                 "nature": arbiter.nature.value,
                 "votes": arbiter.quorum_votes,
-                "hold": arbiter.always_holds_grant,  # whether the grant is held permanently
+                "hold": arbiter.always_holds_grant,  # whether the vote is held even while no node is lost
                 "lease_ms": arbitration.lease_ms(arbiter),
                 "word": answer.verdict.value if answer is not None else "",  # the answer in effect
                 "counts": answer is not None and answer.is_in_force(now),

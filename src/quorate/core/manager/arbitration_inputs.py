@@ -8,9 +8,8 @@ computed.
 It also acts when an arbiter objects to this node: the node stops its services, or reboots if the arbiter has the option
 `reboot`. If the services do not stop in time, the process that feeds the watchdog resets the node (`core/promises`).
 
-The *engine* is the membership process, and a *view* is a membership that it has agreed. A lost node is *spared* if only
-its engine seems to have exited, so that it is expected back. A node is in its *grace period* if its manager has exited
-and still has time to come back.
+The *engine* is the membership process, and a *view* is a membership that it has agreed. If only a node's engine seems
+to have exited, the node is expected back and is *spared* from fencing for a while.
 """
 
 from __future__ import annotations
@@ -124,7 +123,8 @@ class ArbitrationInputs(ManagerPart):
         self._load_tracker = load_tracker
         self._last_man_standing = LastManStanding(cluster)
         self._may_keep_services = True  # whether this node was allowed to keep its services in the last situation
-        # The id of the current view, without the part that changes when only a manager joins or leaves.
+        # Identifies the current set of nodes, like Corosync's ring id. Unlike the view id, it stays the same when only
+        # a node's manager restarts.
         self.ring_id = (0, 0)
         self.engine_restarts = EngineRestarts()
         self._awaited_nodes: set[str] = set()  # lost nodes that were already reported as expected back
@@ -164,7 +164,7 @@ class ArbitrationInputs(ManagerPart):
         return (0, 0) if replica is None else (replica.epoch, self._cluster.state.position.lineage)
 
     def _is_active_member(self) -> bool:
-        """Return whether this node carries the most service weight, by the measure that also decides a fence race.
+        """Return whether this node runs the most services, weighted by priority and promotion (`partition_weight`).
 
         If no node runs a service, return whether this node is the DC.
         """
@@ -208,14 +208,14 @@ class ArbitrationInputs(ManagerPart):
         if (view.id.counter, view.id.coordinator) != self.ring_id:
             self.ring_id = (view.id.counter, view.id.coordinator)
             self._reset_loss_times(view)
-        # whether another partition may have had quorum meanwhile
+        # whether another partition may have had quorum, and changed the configuration, since this node last had it
         self._cluster.log.may_be_overtaken = self.arbitration.may_have_had_rival_quorum(now)
-        # for how long a new grant would still rule that out
+        # if an arbiter grants its vote within this time, no other partition can have had quorum in between
         self._cluster.log.continuity_ms = self.arbitration.continuity_ms(now)
         return self.arbitration.on_view_changed(now)
 
     def _reset_loss_times(self, view: group.View) -> None:
-        """Forget the loss times that the new view invalidates, so that the waits for those nodes restart.
+        """Restart the waits for lost nodes if the new view shows that they may have been active more recently.
 
         A loss counts from the last moment at which any node of this partition saw the lost node. A node that joins now
         may have been in a quorate partition with the lost node until now, so all loss times are dropped.
@@ -264,8 +264,8 @@ class ArbitrationInputs(ManagerPart):
     def release_grants(self, now: int, *, is_serving: bool) -> list[fx.Effect]:
         """Release the arbiters' grants when this node leaves the cluster.
 
-        A grant under which services keep running is left to expire instead, so that the next holder knows that time has
-        passed.
+        If services keep running here and depend on a grant, it is not released. Another node can then get the grant
+        only after the lease has expired.
         """
         return self.arbitration.leave(now, release_grants=not (is_serving and self.arbitration.needed_fencing_token))
 
@@ -320,8 +320,8 @@ class ArbitrationInputs(ManagerPart):
             and replica.plan is not None
             and replica.plan.source != cluster.node
         ):
-            # This node has adopted another member's state, so it also adopts what that member knows about the last
-            # quorum. A hello is a member's first message in a view.
+            # This node has copied another member's state. It also copies that member's `continuity_ms` (see
+            # `_on_view_changed`) from its hello, the first message that a member sends in a view.
             self.arbitration.adopt_continuity(replica.hellos[replica.plan.source].continuity_ms)
         voting_nodes = {name for name in electorate.names if presences.get(name) in _VOTING_PRESENCES}
         other_nodes = [name for name in electorate.names if name not in voting_nodes]
@@ -376,9 +376,7 @@ class ArbitrationInputs(ManagerPart):
     def _on_situation_changed(
         self, previous: ev.ClusterSituation, situation: ev.ClusterSituation, now: int
     ) -> list[ManagerOutput]:
-        """Advance last man standing, and stop the services or reboot if this node has just lost the permission to keep
-        them.
-        """
+        """Update the last-man-standing voters. Stop the services, or reboot, if this node may no longer run them."""
         rights = situation.rights
         self.arbitration.note_quorum(now, quorate=situation.synced and rights.quorate)
         outputs = self._last_man_standing.propose_voter_change(now)

@@ -1,8 +1,7 @@
-"""The state that the parts (component state machines) of one manager share: the cluster as this node currently knows
-it, and the outputs of the current event.
+"""The objects that all components (*parts*) of the manager share. The manager is a node's main cluster process.
 
-The manager is a node's main cluster process. This module makes no decisions. Each part of the manager gets the
-`ClusterKnowledge`, plus references to those other parts that it needs.
+`ClusterKnowledge` is the cluster as this node currently knows it. `OutputCollector` gathers what the parts produce
+while they handle one event. This module makes no decisions.
 """
 
 from __future__ import annotations
@@ -50,10 +49,9 @@ class ClusterKnowledge:
         self.wall_time = 0  # in seconds
         self.local_time = LocalTime(0, UTC)  # the same time with its time zone, for date rules
         self.promises = PromiseTable()  # each node's promise to self-fence when it is cut off
-        # Members that have not been released from their promise to self-fence yet, although the options no longer ask
-        # for it.
+        # Members that would still self-fence when cut off, although the cluster options no longer require it.
         self.unreleased_nodes: tuple[str, ...] = ()
-        self.unreleased_since_index = 0  # the index in this view's log since which `unreleased_nodes` is not empty
+        self.unreleased_since_index = 0  # the log index at which `unreleased_nodes` became non-empty
         # The last report of the feeder, the process that enforces the promise and feeds the watchdog.
         self.feeder_report: FeederReport | None = None
         self.optional_parts = OptionalParts()

@@ -19,10 +19,11 @@ from quorate.model.settings.agreed import AgreedSettings
 class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     """The settings that a manager uses. Times are in milliseconds.
 
-    Most values come from the settings that all nodes have agreed on. A change of these has two steps, and between them
-    both the former and the next settings count.
+    Most values come from the settings that all nodes have agreed on. The cluster changes those in two steps. Between
+    the steps, both the old and the new settings apply.
 
-    Recordings store these fields by name: none can be removed, and a new one needs a default.
+    Recorded runs, which are replayed for debugging, store these fields by name. So no field can be removed, and a new
+    one needs a default.
     """
 
     cluster: str
@@ -41,12 +42,12 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     # to `arbiters`.
     incoming_arbiters: tuple[Arbiter, ...] = msgspec.field(default=(), name="coming_arbiters")
     tie_breakers: tuple[str, ...] = ()  # node names, in order of precedence
-    last_man_standing_ms: int = -1  # -1 disables last man standing: no node stops being a voter
+    last_man_standing_ms: int = -1  # as Corosync's last_man_standing_window; -1 disables the feature
     token_ms: int = 1_000  # the silence after which a node is declared lost, as in Corosync
     feature_set: str = "3.16.1"
     version: str = "0.1.0"
     engine: str = "heartbeat"  # the membership and messaging layer: "heartbeat" or "corosync"
-    # The cluster-wide settings as this node's file has them. If None, the nodes do not agree on settings.
+    # The cluster-wide settings as this node's file has them. None turns off the cluster-wide agreement on settings.
     file_settings: AgreedSettings | None = msgspec.field(default=None, name="file")
     # Whether the cluster wrote the file. If so, it may lag behind the agreed settings, but nobody has edited it.
     is_file_generated: bool = msgspec.field(default=False, name="is_file_written")
@@ -116,8 +117,8 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def can_self_fence(self) -> bool:
-        """Whether the nodes run a feeder, the process that resets a node that is cut off, and so can promise to
-        self-fence.
+        """Whether the nodes can promise to self-fence. That needs the feeder process, which resets a node that is cut
+        off.
         """
         return has_feeder(self.watchdog_ms, (*self.arbiters, *self.incoming_arbiters))
 

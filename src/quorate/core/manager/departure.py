@@ -4,10 +4,10 @@ Normally the node logs a shutdown request, and the DC allows it to leave ("lets 
 If there can be no DC, the node stops its services and leaves on its own. Services that are unmanaged or in maintenance
 keep running. If the node is not let go within `shutdown-escalation`, it leaves anyway.
 
-A node may have *promised* to self-fence within a known time once it is cut off. The promise is either *stated* by the
-node in the replicated log, or *assumed* from the cluster options. It *binds* the node while other nodes may rely on it.
-A node whose services keep running must first be *released* from it, which happens when a majority of the votes has
-recorded that the promise no longer applies (rule 6 of docs/decisions/0500-self-fencing-promises.md).
+A node may have *promised* to self-fence within a known time once it is cut off. The other nodes then assume that a
+silent node runs no services. That would be wrong for a node that leaves with services still running. So such a node
+must first be *released* from its promise: a majority of the voters must record that it no longer applies (rule 6 of
+docs/decisions/0500-self-fencing-promises.md). Until then, the promise *binds* the node.
 """
 
 from __future__ import annotations
@@ -35,8 +35,8 @@ from .restart_facts import RestartFacts
 
 DEPARTURE_TIMER = "node-departure"
 PROMISE_RECORDING_TIMER = "node-departure-recording"
-# If this node's departure costs the other nodes their quorum, they extend their promised time so that they can stop
-# cleanly. They need this node's vote to record the new promise, so it stays for at most this long.
+# The remaining nodes may lose quorum when this node leaves. They then promise a longer self-fencing time, so that they
+# can stop their services cleanly. Recording that needs this node's vote, so this node stays for up to this long.
 PROMISE_RECORDING_WAIT_NS = 3_000 * MILLISECOND
 
 
@@ -137,8 +137,9 @@ class NodeDeparture(ManagerPart):
         )
 
     def _is_without_a_dc(self) -> bool:
-        """Return whether no DC can let this node go, because the nodes' settings files differ or its state belongs to
-        another cluster.
+        """Return whether there can be no DC to let this node go.
+
+        That is so if the nodes' settings files differ, or if this node's stored state belongs to another cluster.
         """
         # an outcast's state belongs to another cluster; `are_voters_disputed` means that the files differ
         return self._cluster.log.is_outcast or self._cluster.situation.rights.are_voters_disputed
@@ -206,8 +207,8 @@ class NodeDeparture(ManagerPart):
             self._outputs.enqueue([fx.SubmitEntry(entry=entry)])
 
     def _leave_when_recorded(self, now: int) -> None:
-        """Leave once the promises that this node waits for are recorded, or when `PROMISE_RECORDING_WAIT_NS` have passed since it
-        was let go.
+        """Leave once the promises that this node waits for are recorded, or when `PROMISE_RECORDING_WAIT_NS` have
+        passed since it was let go.
         """
         if self._leave_deadline is not None and (
             now >= self._leave_deadline
@@ -217,25 +218,27 @@ class NodeDeparture(ManagerPart):
             self._leave(now)
 
     def _awaits_departure_record(self, now: int) -> bool:
-        """Return whether an assumed promise still binds this node, because a majority of the votes has not recorded its
-        departure yet.
+        """Return whether this node must wait until a majority of the voters has recorded that it leaves.
 
-        An arbiter (a voting third party) records the departure by storing a new version (*lineage*) of the cluster's
-        state.
+        This applies only if the node never announced a promise, so that the others assume one from the cluster options.
+        The majority may include an arbiter (an external tie-breaker).
         """
         return not self._cluster.promises.is_stated and self._is_still_bound(now)
 
     def _is_still_bound(self, now: int) -> bool:
         """Return whether the promise still binds a node that has been let go.
 
-        An assumed promise no longer binds it if a majority of the votes knew of the shutdown request.
+        A promise that the node never announced ends with the shutdown request, unless the node leaves services running.
         """
         return (
             self._cluster.promises.is_stated or self._own_promise.is_leaving_with_services
         ) and self._own_promise.is_bound(now)
 
     def _leave(self, now: int) -> None:
-        """Leave the cluster. Reboot instead if services still run and the other nodes may rely on this node's promise."""
+        """Leave the cluster.
+
+        Reboot instead if services still run and the other nodes may rely on this node's promise.
+        """
         is_bound = self._is_still_bound(now)
         self._outputs.emit(
             *self._arbitration_inputs.release_grants(now, is_serving=bool(self._executor.active_services()))

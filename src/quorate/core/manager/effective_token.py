@@ -3,15 +3,16 @@
 As in Corosync, the token timeout is the time of silence after which a node is declared lost.
 
 After the timeout has been shortened, a node may use the former value for a while. Its engine (the membership process)
-learns of the change only after the log has it, and a node that was lost at that moment never learns of it. So the
-longer timeout stays in effect until all engines have switched, and for as long as a node that may still use it is lost.
+learns of the change only after the cluster has agreed on it, and a node that was lost at that moment never learns of
+it. So the longer timeout stays in effect until all engines have switched, and for as long as a node that may still use
+it is lost.
 """
 
 from __future__ import annotations
 
 from quorate.model.ids import SECOND
 
-TRANSITION_NS = 60 * SECOND  # by then each engine uses the agreed token, or has reported that it does not
+TRANSITION_NS = 60 * SECOND  # the time that all engines get to adopt a new token timeout or to report a failure
 
 
 class EffectiveTokenTimeout:
@@ -29,7 +30,7 @@ class EffectiveTokenTimeout:
         self.token_ms = max(self.token_ms, token_ms)
 
     def restore(self, token_ms: int, now: int) -> None:
-        """Restore the token that was in effect for a previous manager in this boot."""
+        """Restore the token timeout that was in effect before this process was restarted."""
         if token_ms > self.token_ms:
             self.token_ms, self._longer_token_until = token_ms, now + TRANSITION_NS
 

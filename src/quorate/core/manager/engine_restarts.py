@@ -1,14 +1,14 @@
 """Decides which lost nodes are expected back, because their machine is alive and only their engine has exited.
 
 The engine is the process that provides membership and messaging. A killed engine is restarted within moments, and its
-node is healthy, so the node is spared: it is neither fenced nor presumed off for a while. The signs of such a restart
-are a kernel that refuses heartbeats (no process receives them), a new run of the engine, and the old engine's goodbye
-message. A machine without power and a hung engine give no signs, and are not waited for.
+node is healthy, so the node is spared: it is neither fenced nor presumed off for a while. There are three *signs* of
+such a restart: the peer's kernel refuses heartbeats because no process receives them, a new engine process is heard, or
+the old one has announced its exit. A machine without power and a hung engine give no signs, and are not waited for.
 
-This module keeps the signs and the losses of each node's engine. The wait counts from the loss, and accumulates over
-further losses unless the node has been stable in between. A node whose engine is being changed for another kind is
-spared until the time set for that change, with or without signs (`settings/switching`). `arbitration/lost_node_waits`
-defines the length of both waits.
+This module keeps the signs and the losses of each node's engine. A node has a limited total time for restarts. Repeated
+losses use it up, and a period of stable uptime resets it. While the cluster switches engines, for example from Corosync
+to quorate's own, a node is spared until the deadline of the switch, with or without signs (`settings/switching`).
+`arbitration/lost_node_waits` defines the length of both waits.
 """
 
 from __future__ import annotations
@@ -73,7 +73,7 @@ class EngineRestarts:
     def expect_engine_change(self, node: str, until: int) -> None:
         """Expect the loss of a node, as `expect_restart` does, because all nodes change to another engine.
 
-        Until `until` the node may be without a membership and keep its services.
+        The node is spared up to the time `until`, even if it gives no signs.
         """
         self._history_by_node[node] = _EngineLossHistory(engine_change_until=until)
 

@@ -1,4 +1,4 @@
-"""Keeps the *feeder*, the real-time process that feeds the watchdog, informed of when it must let the node be reset.
+"""Tells the *feeder*, the real-time process that feeds the watchdog, when it must let the node be reset.
 
 A node *promises* to run no services once it has had no answer from a majority of the votes for `off_ms`, so that the
 other nodes can fail over after waiting that long. Each such answer is a *renewal*. An arbiter (an external tie-breaker)
@@ -8,8 +8,8 @@ main cluster process, hangs.
 The feeder knows nothing about the cluster, so the manager sends it instructions, the *terms*. They say:
 - whether services may be running here;
 - whose answers count as a renewal, and with how many votes;
-- the *owed* promise, on which the other nodes may rely;
-- the *requested* promise, which the feeder is asked to enforce. It is at least as strong as the owed one.
+- the promise that the other nodes currently rely on (`owed`);
+- the promise that the feeder should enforce (`requested`), which is at least as strong.
 
 The terms come first among the effects of an event, so the feeder knows of a start before the agent runs (rule 2 of
 docs/decisions/0500-self-fencing-promises.md).
@@ -54,8 +54,9 @@ def is_promise_covered_start(effect: fx.Effect) -> bool:
 def start_refusal_event(
     key: str, terms: FeederTerms, renewals: Renewals, feeder: FeederState | None, now: int
 ) -> ev.AgentExited | None:
-    """Return the event that the driver gives the manager instead of running the start with this key, or None if the
-    start may run.
+    """Check a resource start against the terms, and return None if it may run.
+
+    Otherwise, return an exit event for the agent run `key`, which reports the start as refused.
     """
     reason = start_refusal(terms, renewals, feeder, now)
     # `said` is the reason for the exit, as a localized message
@@ -83,8 +84,9 @@ class FeederLink(ManagerPart):
         self._arbitration = arbitration
         self._executor = executor
         self._settings = settings
-        # When services were found that the cluster did not start under the current promise, in BOOTTIME ns; 0 if none
-        # were. It is None until this run of the cluster software has sent the feeder any terms.
+        # Services may already be running when a promise takes effect, for example if a probe finds them. This is when
+        # that happened, in BOOTTIME ns. It is 0 if the cluster started them under the promise, and None until the
+        # feeder has been sent its first terms.
         self.services_found_at: int | None = None
         self.had_quorum = False  # this node has had quorum at least once
         self._terms: FeederTerms | None = None  # the terms that were sent last
@@ -183,7 +185,7 @@ class FeederLink(ManagerPart):
         return [fx.SubmitEntry(entry=self._ping_in_flight[0]), fx.SetTimer(name=PING_TIMER, at=now + PING_NS)]
 
     def _on_ping_returned(self, sent_at: int) -> None:
-        """Count the previous ping as answered by every node of the view.
+        """Count the previous ping as answered by every node of the current membership.
 
         A node can send only while it has Totem's token. So between two consecutive pings, the token has passed all
         other nodes.

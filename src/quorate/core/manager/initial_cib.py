@@ -22,17 +22,19 @@ def initial_cib(configuration: ManagerConfiguration) -> Cib:
     for name, value in (
         ("have-watchdog", "false"),
         ("dc-version", f"quorate-{configuration.version}"),
-        # Pacemaker's schema cannot name the embedded engine: "heartbeat" was the name of an old cluster stack.
+        # quorate's own membership layer is called "heartbeat" internally, but Pacemaker's tools would take that name
+        # for the old Heartbeat stack.
         ("cluster-infrastructure", "quorate" if configuration.engine == "heartbeat" else configuration.engine),
-        # Only a new cluster gets `failover-time=auto`. An upgraded, imported or restored configuration lacks this
-        # option, so its nodes still get enough time for a clean stop before they self-fence.
+        # `auto` gives fast failover, and is set only in new clusters. Upgraded, imported and restored configurations do
+        # not have the option. Their nodes keep the slower default, which allows a clean stop before self-fencing.
         (
             "failover-time",
             AUTO,
         ),
     ):
         etree.SubElement(options, "nvpair", {"id": f"cib-bootstrap-options-{name}", "name": name, "value": value})
-    # Only fencing would prevent split brain here, so add `two-nodes-without-defence=refused`.
+    # Some clusters, such as two nodes without a tie-breaker, need fencing to prevent split brain. They get the option
+    # `two-nodes-without-defence=refused`, so that they do not run unprotected unless the operator accepts the risk.
     if relies_on_fencing(configuration, "stop"):
         options.append(two_node_refusal_element()[0])
     nodes = cib.configuration.find("nodes")

@@ -1,7 +1,8 @@
-"""Keeps what the engine (the membership and messaging process) reports about its links and keys, for the cluster
-status.
+"""Keeps the state of the cluster's network links and encryption keys, for the cluster status.
 
-Link changes, diagnoses and view (membership) changes are also written to this node's system log.
+The engine, which is the membership and messaging process, reports that state.
+
+Link changes, network problems (`Diagnosis`) and view (membership) changes are also written to this node's system log.
 """
 
 from __future__ import annotations

@@ -1,8 +1,9 @@
 """Tracks the fencing requests and manual confirmations of this node's clients until their result is in the replicated
 log.
 
-This module decides whether a request is already fulfilled, whether its target is unknown, and whether the fencer has
-dropped it. `core/fencing` decides the fencing itself.
+This module decides whether a request is already fulfilled, whether its target is unknown, and whether it has been
+dropped. The fencing itself is done by the fencer (`core/fencing`). A manual confirmation is an operator's statement
+that a node is off (`stonith_admin --confirm`).
 """
 
 from __future__ import annotations
@@ -38,7 +39,10 @@ class ClientFenceRequests:
     def on_request(
         self, event: ev.Asked, request: protocol.FenceNodeRequest | protocol.ConfirmFencingRequest, now: int
     ) -> list[ManagerOutput]:
-        """Handle a request to fence a node or to confirm that it is off. Reply at once if the outcome is already known."""
+        """Handle a request to fence a node or to confirm that it is off.
+
+        Reply at once if the outcome is already known.
+        """
         if refusal := self._unknown_target_refusal(request):
             return [reply_to_request(event, rc=RC_NO_SUCH, message=refusal)]
         state, wall_time = self._cluster.state, self._cluster.wall_time
@@ -66,7 +70,7 @@ class ClientFenceRequests:
     ) -> LocalizedText:
         """Return the reason to refuse an unknown target, or "" if the target is known or a device can fence it."""
         state, target = self._cluster.state, request.target
-        # not all nodes are known before the sync
+        # until this node has synchronized its state with the cluster, it may not know all nodes
         if target in state.nodes or not self._cluster.situation.synced:
             return ""
         if isinstance(request, protocol.ConfirmFencingRequest):

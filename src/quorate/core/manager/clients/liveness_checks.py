@@ -24,8 +24,8 @@ from quorate.model.sentences import Sentence, say
 from ..cluster import ClusterKnowledge
 from ..settings import SettingsTracker
 
-# How long a request is held: two probes by `host/manager/absent_nodes`, plus the time for their results to pass through
-# the replicated log.
+# How long a request is held. This is enough to check the absent node twice (`host/manager/absent_nodes`) and to share
+# the results with the cluster.
 HOLD_NS = 6 * SECOND
 HELD_REQUESTS_MAX = 100  # if more requests are held, the oldest is refused
 
@@ -101,7 +101,8 @@ class LivenessChecks:
     def _removal_objection(self, name: str) -> Sentence | None:
         """Return the reason not to remove a node that is alive, or None.
 
-        A node whose services may still run cannot be removed even by force.
+        If the node's services may still run, the message says to fence it first, because even a forced removal would be
+        refused.
         """
         return self._message_if_alive(
             "refusals.alive-no-removal" if self._has_stopped(name) else "refusals.alive-fence-first", name
@@ -110,7 +111,7 @@ class LivenessChecks:
     def _replacement_objection(self, name: str) -> Sentence | None:
         """Return the reason not to replace or rename a node that is alive, or None.
 
-        Whatever ran on the node would count as stopped, as after a removal.
+        Like a removal, either change makes the cluster assume that the node's services are stopped.
         """
         return self._message_if_alive(
             "answers.alive-unless-forced" if self._has_stopped(name) else "answers.alive-unless-fenced", name

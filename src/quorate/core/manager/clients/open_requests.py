@@ -96,7 +96,7 @@ class OpenRequests:
         )
 
     def next_number(self) -> int:
-        """Return a number that is unique within this run of the manager."""
+        """Return a number that is unique for the lifetime of this process."""
         self._last_number += 1
         return self._last_number
 
@@ -163,7 +163,7 @@ class OpenRequests:
 # most `REQUEST_TIMEOUT_NS`, and is then refused with an explanation.
 
 
-# The delay before an entry is submitted again after the engine had no room for it or had left the group.
+# The delay before an entry is submitted again if the messaging layer refused it, for example because of a full queue.
 REFUSED_RETRY_NS = 50 * MILLISECOND
 
 
@@ -296,10 +296,10 @@ class LoggedRequests:
         )
 
     def _awaits_promise_release(self, open_request: OpenRequest) -> bool:
-        """Return whether this change should release nodes from their promise to self-fence when cut off, and some are
-        not released yet.
+        """Return whether the reply must wait until all nodes have stopped enforcing their self-fencing deadline.
 
-        An example is a change to maintenance mode.
+        Nodes promise to self-fence when they are cut off. Some changes, such as turning on maintenance mode, release
+        them from that promise. Such a change is complete only when every node has been released.
         """
         return (
             bool(self._cluster.unreleased_nodes)

@@ -1,8 +1,9 @@
 """Reports the nodes' self-fencing promises to clients, and refuses a failover time that the nodes cannot keep.
 
 A promise is a node's commitment to run no services once it has been cut off from the majority for `off_ms`
-(docs/decisions/0500-self-fencing-promises.md). A node that has stated none, such as one with an older quorate version,
-has an *assumed* promise. A banner is a warning at the top of the cluster status.
+(docs/decisions/0500-self-fencing-promises.md). Each node announces its promise to the cluster. If a node has not, for
+example because it runs an older quorate version, its promise is *assumed* from the cluster options. A banner is a
+warning at the top of the cluster status.
 """
 
 from __future__ import annotations
@@ -49,7 +50,7 @@ def fencing_off_banner(cluster: ClusterKnowledge) -> Sentence:
     The conditions are the same as in `WatchdogWaits.unproven_nodes`.
     """
     configuration, options = cluster.configuration, cluster.options
-    # the operator has accepted that the cluster lacks split-brain protection
+    # the operator has explicitly accepted running two nodes without split-brain protection
     is_accepted = options.two_nodes_without_defence == ACCEPTED and relies_on_fencing(
         configuration, options.effective_no_quorum_policy
     )

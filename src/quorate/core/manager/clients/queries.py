@@ -39,7 +39,7 @@ class ClientQueries:
         self._cluster = cluster
         self._attributes = attributes
         self._page = page
-        self.was_synced = False  # this manager has been a synced member at least once
+        self.was_synced = False  # this node has joined the cluster at least once since the process started
         # The deferred status requests, as (event, request, deadline in ns).
         self._deferred_status_requests: list[tuple[ev.Asked, protocol.StatusQuery, int]] = []
 

@@ -2,9 +2,10 @@
 
 There are two kinds of question:
 
-- "May the services of this lost node fail over?" It is open while the failover is postponed.
-- "Is this node certainly off?" It is asked only after the cluster has waited long enough to log a warning, because a
-  fence device usually answers it before then.
+- "May the services of this lost node fail over?" It is asked while the cluster is configured to postpone that failover.
+  The answers are "now" and "no".
+- "Is this node certainly off?" Fencing usually settles this, so it is asked only once the cluster has waited long
+  enough to log a warning.
 
 An answer is not offered if it would be refused because the node is alive, or if it would change nothing because this
 partition has too few votes.

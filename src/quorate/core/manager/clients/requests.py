@@ -226,7 +226,7 @@ class ClientRequestHandler(ManagerPart):
         if not remote:
             return request
         replica = self._cluster.replica
-        # `MEMBERS_PRIVACY` is a version of the log's rules, which every member must support
+        # since protocol version `MEMBERS_PRIVACY`, a remote node can mark an attribute private only for itself
         all_support_privacy = replica is not None and not replica.members_older_than(MEMBERS_PRIVACY)
         return rights.confine_request(
             remote, request, delayed_count=self._attributes.delayed_count(remote), has_own_privacy=all_support_privacy
@@ -335,7 +335,10 @@ class ClientRequestHandler(ManagerPart):
                 return [reply_to_request(event)]
 
     def _is_in_the_cluster(self) -> bool:
-        """Return whether this node has joined the cluster. That remains true during the short time between two views."""
+        """Return whether this node has joined the cluster.
+
+        That remains true during the short time between two views.
+        """
         replica = self._cluster.replica
         return self._queries.was_synced and replica is not None and replica.view is not None
 

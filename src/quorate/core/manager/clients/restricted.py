@@ -3,8 +3,8 @@ see.
 
 - Changes are checked when their log entry is applied. The entry carries the user's groups.
 - Root may send a request on behalf of another user, and is then treated as that user.
-- All users get the same status, except for the parts that need read permission: the CIB document, and the other fields
-  that name a node. A user who may read nothing gets no status.
+- In the status, the CIB document and the fields that name a node are filtered by the user's read permissions. The rest
+  is the same for all users. A user who may read nothing gets no status.
 - An untrusted remote node sees only what `core/remotes/rights` allows, whichever user asks there.
 """
 
@@ -66,7 +66,8 @@ def readable_cib(cluster: ClusterKnowledge, event: ev.Asked) -> Iterator[Cib | N
     """Provide the CIB as the sender may see it, without the cluster's internal property sets, or None if the sender may
     read nothing.
 
-    The manager's own CIB is reduced in place while the context is open. The manager handles no other request meanwhile.
+    The live CIB is filtered in place while the context is open, and restored afterwards. No other request is handled
+    meanwhile.
     """
     user = event.user if is_restricted(cluster, event) else None
     visible_part = rights.visible_cib(cluster.state.cib) if event.remote else nullcontext(cluster.state.cib)

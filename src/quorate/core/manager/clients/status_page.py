@@ -4,11 +4,8 @@ other clients.
 A *banner* is a warning at the top of the status. It is a localized message (`Sentence`), which `say` builds from its
 code. Fields named `said` hold such a message.
 
-The facts come from the components (*parts*) of the manager, the node's main state machine, and from the *engine*, the
-membership and messaging process. A *view* is a membership that the engine reports, and the *replica* is this node's
-copy of the replicated log. An *arbiter* is a tie-breaker that is not a node. A node is in its *grace period* if it is
-up, but its manager has exited and still has time to come back. A *promise* is a node's guarantee to self-fence within
-`off_ms` of being cut off.
+The facts come from the components (*parts*) of the manager, the node's main cluster process, and from the *engine*, the
+membership and messaging process.
 """
 
 from __future__ import annotations
@@ -78,7 +75,7 @@ def quorum_at_risk_banner(cluster: ClusterKnowledge, arbitration: Arbitration, n
         for arbiter_state in arbitration.states
         if arbiter_state.is_voter
     ):
-        # Assume that the arbiters grant their votes: they are asked as soon as a node is lost.
+        # All arbiters (external tie-breakers) are reachable, so assume that they would grant their votes.
         arbiter_verdicts = msgspec.structs.replace(arbiter_verdicts, granted_votes=electorate.arbiter_votes)
     online_nodes = [name for name in electorate.votes if presences.get(name) is Presence.ONLINE]
     if len(online_nodes) < 2 or all(
@@ -106,7 +103,7 @@ def _keeps_quorum_without(
 def untrusted_device_banners(state: ReplicatedState) -> Iterator[Sentence]:
     """Yield a banner for each fence device that is not used because its confirmation proves nothing.
 
-    Either its agent does not really fence a node, or it has reported a node as off that kept running.
+    Either its agent does not really fence a node, or it once claimed to have fenced a node that kept running.
     """
     devices = read_devices(state.cib)
     for device, _ in ineffective_devices(state.cib, devices):
@@ -118,12 +115,15 @@ def untrusted_device_banners(state: ReplicatedState) -> Iterator[Sentence]:
 
 
 # The status of quorate's two-node key-value store (docs/store.md). Each node publishes in a node attribute whether its
-# programs hold keys or claims there. A claim is a name that a program has reserved for its node. If the store stays
-# closed until an operator acts, the attribute also says why.
+# programs hold keys or claims there. A claim is a name that a program has reserved for its node. If the store is
+# *closed* (refuses requests) until an operator acts, the attribute also says why.
 
 
 def store_holdings(cib: Cib, presences: Mapping[str, Presence]) -> Iterator[tuple[str, won.WonKeysReport]]:
-    """Yield each node with what it holds in the store. A lost node keeps its holdings until it is known to be stopped."""
+    """Yield each node with what it holds in the store.
+
+    A lost node keeps its holdings until it is known to be stopped.
+    """
     for name, presence in sorted(presences.items()):
         if (
             stop_evidence(presence) is None
@@ -241,7 +241,7 @@ class StatusReplyBuilder:
             is_update_committed=is_update_committed,
             leader_keys_by_node=tuple(store_holdings(cluster.state.cib, cluster.state.presences)),
             promises=node_promises(cluster),
-            # the longest time without a renewal of this node's promise, as the watchdog-feeding process reports it
+            # the longest time for which this node heard no majority, and so was heading for self-fencing
             renewal_gap_ms=cluster.feeder_report.longest_gap_ms if cluster.feeder_report is not None else 0,
         )
 
@@ -261,8 +261,7 @@ class StatusReplyBuilder:
         cluster, situation = self._cluster, self._cluster.situation
         members = situation.view.members if situation.view is not None else ()
         view_node_ids = situation.view.nodes if situation.view is not None else ()
-        # Drills and handovers are features. `DRILLS` and `HANDOVERS` are the versions of the log's rules that
-        # introduced them.
+        # `DRILLS` and `HANDOVERS` are the protocol versions that introduced `quorate drill` and `quorate reload`.
         nodes_without_drills = cluster.replica.members_older_than(DRILLS) if cluster.replica is not None else ()
         nodes = []
         required_rules_version = min_rules_version_for_remotes(cluster.state.cib)
@@ -369,7 +368,7 @@ class StatusReplyBuilder:
         if cluster.state.fork_name:
             # the configuration has diverged from the cluster's
             yield say("manager.forked", where=cluster.state.fork_name)
-        # Corosync's quorum service reports no quorum
+        # vetoed: Corosync's own quorum service reports no quorum
         if situation.view is not None and situation.view.is_quorum_vetoed:
             yield say("manager.vetoed")
         if safety_banner := self._safety.banner(is_fencing_enabled=options.stonith_enabled):
@@ -422,7 +421,7 @@ class StatusReplyBuilder:
                 yield say("manager.run-directory-full", node=name, directory=directory)
             record = self._cluster.promises.records.get(name)
             if record is not None and record.promise.off_ms and not record.promise.has_watchdog:
-                continue  # the other nodes rely on its promise anyway, and `promise_banners` reports that
+                continue  # it promises to self-fence without a watchdog, which `promise_banners` reports
             if not may_be_armed(state.cib, name) or (record is not None and record.promise.reason == "unarmed"):
                 yield say("manager.watchdog-unarmed", node=name)
 

@@ -1,13 +1,13 @@
-"""Ticket commands, such as those of booth, in a partition without quorum.
+"""Handles commands that grant or revoke a ticket (from booth or `crm_ticket`) in a partition without quorum.
 
 Tickets are stored in the status section, which every partition of a split cluster may change. When the partitions
 merge, only one state is kept, so a confirmed command could be lost: the service of a granted ticket would run nowhere,
 and that of a revoked ticket would keep running at two sites.
 
-So a partition without quorum grants no ticket. It executes a command that revokes a ticket or puts it on standby,
-because services may still run there, but does not confirm it. It logs the command again as soon as there is quorum,
-unless the ticket has been granted again meanwhile. Booth numbers its commands (`term`), and that number decides which
-is later. Manual commands have no number, so the clocks of two nodes are compared.
+So a partition without quorum grants no ticket. A *withdrawal*, which revokes a ticket or puts it on standby, is
+executed so that the services in this partition stop, but the client gets an error. The command is repeated as soon as
+there is quorum, unless the ticket has been granted again meanwhile. Booth numbers its commands (`term`), and that
+number decides which is later. Manual commands have no number, so their timestamps are compared instead.
 """
 
 from __future__ import annotations
@@ -85,7 +85,10 @@ class TicketCommands:
         return [fx.SubmitEntry(entry=entry)], say("refusals.ticket-taken-here", ticket=next(iter(commands)))
 
     def repeat_withdrawals(self, situation: ev.ClusterSituation, epoch: int) -> list[ManagerOutput]:
-        """Log the withdrawals again that are not in effect, once per epoch, if the partition has quorum."""
+        """Once there is quorum, resubmit the withdrawals that the merge has undone.
+
+        This is done once per membership.
+        """
         if (
             not self._withdrawals
             or not (situation.synced and situation.rights.quorate)
@@ -122,8 +125,8 @@ def _must_repeat(state: Element | None, withdrawal: _TicketWithdrawal) -> bool:
     """Return whether the withdrawal must be repeated, because the ticket is still held and no later grant has
     superseded the command.
 
-    The clocks of two nodes are compared only if the other partition has granted the ticket since the split and no
-    `term` decides.
+    Timestamps come from different nodes' clocks, so they are a last resort. They are compared only if the ticket was
+    granted again since the split and the `term` numbers do not settle the order.
     """
     if state is None or _is_withdrawn(state):
         return False

@@ -24,7 +24,7 @@ from ..cluster import ClusterKnowledge
 from .answers import RC_TIMEOUT
 
 WAITS_MAX = 2_000
-# The delay before an entry is submitted again after the engine had no room for it or had left the group.
+# The delay before a lost announcement is submitted again.
 RETRY_NS = 50 * MILLISECOND
 TIMER = "request-waits"
 
@@ -110,7 +110,7 @@ class IdleWaits:
         """Finish all waits if this node is the DC and the cluster is idle. Otherwise announce those that this view does
         not know yet.
 
-        This is called when the manager has nothing else left to do for an event.
+        This is called after all other handling of an event is done.
         """
         replica = self._cluster.replica
         if replica is None or not self.has_waits:

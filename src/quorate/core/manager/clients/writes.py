@@ -43,8 +43,9 @@ from .promise_status import failover_time_refusal
 from .queries import ClientQueries
 
 # A change must not add a remote or guest node if a member has the same name, or if a member's quorate version does not
-# support such nodes. The containers of a bundle with a primitive inside are guest nodes too. Force overrides neither
-# refusal: an older member considers the resources on a remote node stopped, and it may be the DC.
+# support such nodes. The containers of a bundle with a primitive inside are guest nodes too. Neither refusal can be
+# overridden by force. An older member would consider the resources on a remote node stopped, and as DC it would start
+# them a second time.
 
 
 _REMOTE_NODE_KEYWORDS = (b"remote", b"bundle")  # a change that contains none of these adds no remote or guest node
@@ -101,8 +102,8 @@ _PROGRAM_NAME_PATTERN = lazy_pattern(r"[\w./+-]{1,64}(?: [\w-]{1,64})?", re.ASCI
 def client_name(client: str) -> str:
     """Return the sanitized name of a client program, such as `cibadmin` or `quorate doctor`, or "".
 
-    The status shows this name beside the user who made the last change, so it must not contain text that names another
-    user. No client may use the name of the cluster itself.
+    The status shows this name beside the user who made the last change, so a client must not be able to smuggle another
+    user's name into it. No client may use the name of the cluster itself.
     """
     match = _PROGRAM_NAME_PATTERN.match(client)
     return "" if match is None or match[0] == INTERNAL_CLIENT_NAME else match[0]
@@ -265,8 +266,8 @@ class ClientWrites:
         """Queue an attribute update. A repeated request is queued only once.
 
         An increment (`++`) is normally evaluated when the entry is applied, so that no increment from another node is
-        lost. Only one that is delayed, or that follows a pending update, is computed here from the last value set on
-        this node.
+        lost. But if the update is delayed, or follows a pending one, the increment is computed here from the last value
+        set on this node.
         """
         pending_update = self._attributes.pending_update(update.node, update.name, update.set_type)
         if pending_update is not None and pending_update.request == update.request:
@@ -287,7 +288,7 @@ class ClientWrites:
         """
         state = self._cluster.state
         if request.decision not in ("now", "no"):
-            # the decision is not a valid one
+            # "word" is the operator's decision
             return [reply_to_request(event, rc=RC_USAGE, message=say("refusals.no-word", word=request.decision))]
         if request.node not in state.nodes:
             return [reply_to_request(event, rc=RC_NO_SUCH, message=say("refusals.no-node", node=request.node))]
