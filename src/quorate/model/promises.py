@@ -163,8 +163,7 @@ class FeederTerms(msgspec.Struct, frozen=True, kw_only=True):
     needs_watchdog: bool  # the other nodes accept `requested` only if a watchdog enforces it
     fresh_ms: int  # the watchdog is always fed for this long after a renewal
     is_serving: bool  # a service may be running here
-    # When a probe found a service already running here, that is, one that was not started under this promise. 0 if none
-    # was found.
+    # The time at which this node was found to be running services that were not started under this promise, or 0.
     found_at: int = 0
     rules: tuple[VoteRule, ...] = ()  # Normally one rule. During a settings change, the old and the new one.
     # the manager's view; set if the engine receives the answers and reports them in `Renewals`

@@ -13,16 +13,19 @@ import msgspec
 
 
 class SharedKey(msgspec.Struct, frozen=True, kw_only=True):
-    """The declaration of a shared setting. The field itself gives the name, the default and the type: int, bool or str."""
+    """The declaration of a shared setting.
+
+    The field itself gives the name, the default and the type: int, bool or str.
+    """
 
     text: str  # for the reference page
-    # The version of the replicated log's rules (see `model.entries`) that introduced this setting. The setting keeps
+    # The version of the replication protocol (see `model.entries`) that introduced this setting. The setting keeps
     # its default until all members support that version.
     rules: int
     minimum: int | None = None
     maximum: int | None = None
     values: tuple[Any, ...] = ()  # empty: any value is allowed
-    # Computes the value that applies while some nodes may still use the former one.
+    # Takes the new and the old value, and returns the value to use while the change is still reaching the nodes.
     during_change: Callable[[Any, Any], Any] = lambda new, former: new
 
 
@@ -34,8 +37,9 @@ def longer_or_off(first_ms: int, second_ms: int) -> int:
 class SharedSettings(msgspec.Struct, frozen=True, kw_only=True):
     """The shared settings that not every release supports.
 
-    A setting at its default appears in no digest or message, and the node behaves like earlier releases. The field
-    order is that of the stored text, so add a new field last.
+    A setting at its default is left out of the settings digest and of messages between nodes. That keeps the node
+    compatible with releases that do not know the setting. The field order is that of the stored text, so add a new
+    field last.
     """
 
     token_min_ms: Annotated[

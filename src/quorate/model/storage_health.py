@@ -25,6 +25,7 @@ def degraded_reason(root: Element, resource: str, node_id: str = "") -> str | No
     if not results:
         return None
     latest_result = max(results, key=_recency_key)
+    # The fallback text "is not whole" means that the resource is degraded.
     return (
         ""
         if latest_result.get("rc-code") in HEALTHY_CODES

@@ -52,7 +52,7 @@ class AgreedSettings(SharedSettings, frozen=True, omit_defaults=True):
     # third parties, such as a quorum device, that help to decide which partition may continue
     arbiters: tuple[Arbiter, ...] = ()
     watchdog_ms: int = 0  # 0: the nodes have no watchdog
-    epoch: int = 0  # increases with each change; 0: read from a file and never agreed
+    epoch: int = 0  # increases with each change; 0 if the settings come straight from quorate.toml
     cluster_id: str = msgspec.field(default="", name="identity")  # a random id that the cluster keeps for life
     # The previous settings, while a change is in progress. Quorum then needs a majority under both, and the longer of
     # each timeout applies.

@@ -80,8 +80,8 @@ class SettingsReader(ArbiterReaderMixin):
         self.key_lines = key_line_numbers(text)
 
     def settings(self, build_settings: Callable[..., SettingsT]) -> SettingsT:
-        """Parse and validate the whole file, and return the result of calling `build_settings` with all values as keyword
-        arguments.
+        """Parse and validate the whole file, and return the result of calling `build_settings` with all values as
+        keyword arguments.
         """
         raw = self._load()
         self._check_unknown_keys(raw)
@@ -287,7 +287,7 @@ class SettingsReader(ArbiterReaderMixin):
             if engine == "corosync" and link["kind"] in ("multicast", "broadcast"):
                 self._add_error(
                     ("links", number, "kind"),
-                    # only the heartbeat engine supports this kind
+                    # Corosync cannot use this kind of link; only quorate's own membership layer can.
                     say("mistakes.link-of-heartbeat", kind=link["kind"]),
                     say("mistakes.write-udp"),
                 )
@@ -377,8 +377,8 @@ class SettingsReader(ArbiterReaderMixin):
             self._add_error(key_path, say("mistakes.no-address", value=text, node=node), say("mistakes.write-numeric"))
             return None
         if address.is_unspecified or address.is_multicast or text == "255.255.255.255":
+            # The address does not belong to a single host.
             self._add_error(
-                # not the address of a single host
                 key_path,
                 say("mistakes.not-of-one", address=text, node=node),
                 say("mistakes.nodes-own-address"),
@@ -421,8 +421,8 @@ class SettingsReader(ArbiterReaderMixin):
     def _check_broadcast(self, path: KeyPath, text: str, ip_version: int | None) -> None:
         key_path = (*path, "broadcast")
         if ip_version == 6:
+            # IPv6 has no broadcast.
             self._add_error(
-                # IPv6 has no broadcast
                 (*path, "addresses"),
                 say("mistakes.no-broadcast-of-six"),
                 say("mistakes.use-kind-multicast"),

@@ -44,7 +44,10 @@ class UdpLink(msgspec.Struct, frozen=True, kw_only=True, tag_field="kind", tag="
 
 
 class MulticastLink(msgspec.Struct, frozen=True, kw_only=True, tag_field="kind", tag="multicast"):
-    """A multicast link. One datagram to `group` reaches all nodes. Each node sends from its own address in `addresses`."""
+    """A multicast link.
+
+    One datagram to `group` reaches all nodes. Each node sends from its own address in `addresses`.
+    """
 
     name: str
     port: int
@@ -91,7 +94,10 @@ class Quorum(msgspec.Struct, frozen=True, kw_only=True):
     auto_tie_breaker_node: str = "lowest"  # "lowest", "highest", or node names separated by spaces
 
     def tie_breakers(self, nodes: Sequence[ConfiguredNode]) -> tuple[str, ...]:
-        """Return the node names in tie-breaking order, or () if there is no tie breaker. `nodes` may be in any order."""
+        """Return the node names in tie-breaking order, or () if there is no tie breaker.
+
+        `nodes` may be in any order.
+        """
         if not self.auto_tie_breaker:
             return ()
         if self.auto_tie_breaker_node in ("lowest", "highest"):
@@ -107,11 +113,12 @@ class WatchdogSettings(msgspec.Struct, frozen=True, kw_only=True):
     timeout_ms: int = 15_000
 
 
-# [alerts] sets the user that alert agents run as, and the address at which this node receives people's answers to
-# alerts. Alerts and their recipients are in the CIB. This table has only the settings that a user who can write the CIB
-# must not control. [console] sets where this node serves the web console and its API. Both tables may differ between
-# nodes. [store] names the two nodes that hold the cluster's small key-value store, and where etcd clients reach it
-# (docs/store.md).
+# The rest of this file reads three tables:
+# - [alerts]: the user that runs alert agents, and the address at which operators can answer alerts. These are not in
+#   the CIB, because a user who may write the CIB must not control them.
+# - [console]: where this node serves the web console and its API.
+# - [store]: the two nodes that hold the cluster's key-value store, and where etcd clients reach it (docs/store.md).
+# [alerts] and [console] may differ between nodes.
 
 
 ErrorReporter = Callable[
@@ -304,8 +311,8 @@ def read_store_table(table: Mapping[str, Any], add_error: ErrorReporter) -> Stor
 
 
 def _store_address(text: str, add_error: ErrorReporter) -> tuple[str, int] | None:
-    """Return the address and port on which the store listens. It must be loopback, where the kernel can identify the
-    client.
+    """Return the address and port on which the store listens. It must be a loopback address, because only there can the
+    kernel tell which user is connecting.
     """
     if not text:
         return None

@@ -1,10 +1,9 @@
-"""Reads the heartbeat addresses from quorate.toml for a process that still runs an earlier release. Nothing else uses
-this module.
+"""A compatibility module that reads only the heartbeat addresses from quorate.toml. Current code does not use it.
 
-That process is the volume export supervisor, which oversees the export of a storage volume. `quorate reload` does not
-replace it. When it dies, its long-lived parent forks a new supervisor, which still runs the earlier release's code. The
-new supervisor imports this module from the installed files when it first needs the addresses. It cannot use `parser`,
-because that is not compatible with the older modules that it has already loaded.
+The process that supervises exported storage volumes keeps running across a package upgrade, with the old release's
+modules loaded. When it first needs the addresses, it imports this module by name from the newly installed files. The
+full `parser` would not work with the old modules in that process, so this small reader stands in for it.
+
 """
 
 from __future__ import annotations
@@ -38,7 +37,7 @@ class Reader:
         self._text, self._source = text, source
 
     def settings(self, whole: type) -> NetworkLinks:
-        """Return the network links. `whole` is unused. Raises SettingsError."""
+        """Return the network links. Old callers pass `whole`, which is ignored. Raises SettingsError."""
         try:
             tables = msgspec.convert(values_of(self._text).get("links", []), list[_LinkTable])
             return NetworkLinks(tuple(_link(table) for table in tables if table.addresses))

@@ -107,9 +107,7 @@ def _is_subtable(name: str, block: _Block) -> bool:
 
 
 def _trailing_comments(text: str) -> str:
-    """Return the comments to keep when a table is removed. Comments after the table and an empty line are kept, because
-    they are not about the table.
-    """
+    """Return the comments to keep when a table is removed: those that follow it after an empty line."""
     lines = text.splitlines(keepends=True)
     last = max(
         (index for index, line in enumerate(lines) if line.strip() and not line.lstrip().startswith("#")), default=-1
@@ -196,7 +194,10 @@ def _set_values(
     values: RawTable,
     optional_keys: Sequence[str] = (),
 ) -> None:
-    """Set values in a block, touching only those that differ. Keys in `optional_keys` are not added if they are absent."""
+    """Set values in a block, touching only those that differ.
+
+    Keys in `optional_keys` are not added if they are absent.
+    """
     import tomlkit
 
     document = tomlkit.parse(block.text)
@@ -214,7 +215,7 @@ def _set_values(
         table[key] = tomlkit.value(_format_value(value))
         is_changed = True
     for key in [existing for existing in table if table_name in _ROW_ID_KEYS and existing not in values]:
-        del table[key]  # the key belongs to the row's previous kind
+        del table[key]  # the row's `kind` has changed, and the new kind has no such key
         is_changed = True
     if is_changed:
         block.text = tomlkit.dumps(document)

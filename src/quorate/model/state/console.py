@@ -1,12 +1,11 @@
 """The web console's credentials: API tokens, session revocations and keys.
 
-They are stored like secret resource parameters (`model.secrets`), under the names of pseudo-resources. The peer RPC
-service replicates them together with the secrets of real resources. Of two values, the one with the higher version
-wins. The names of the pseudo-resources contain ":", which no CIB resource id can. So no real resource can access these
-secrets.
+They are stored like secret resource parameters (`model.secrets`), under the names of pseudo-resources. They are
+therefore replicated to all nodes together with the secrets of real resources. The names of the pseudo-resources contain
+":", which no CIB resource id can. So no real resource can access these secrets.
 
-A node's console process receives the credentials as a `Book`. It has the token hashes and the session signing key, but
-never the key of the certificate authority.
+A node's console process receives the credentials as a registry, the class `Book`. The registry has the token hashes and
+the session signing key, but never the key of the certificate authority.
 """
 
 from __future__ import annotations
@@ -30,7 +29,8 @@ SESSION_KEY_PARAMETER: Final = "sessions"  # the key that signs sessions, hexade
 REGISTRY_FILE, CERTIFICATE_FILE, AUTHORITY_FILE = "book", "tls.pem", "authority.pem"  # file names in RUN_DIR/console
 TOKEN_NAME_PATTERN: Final = lazy_pattern(r"[A-Za-z0-9][A-Za-z0-9_-]{0,62}")
 DAY: Final = 86_400
-# the purpose (see `model.signed`) with which the links in alerts are signed
+# Alerts contain a signed link for the on-call operator (`Duty`). This label goes into its signature, so that the
+# signature is valid for nothing else (see `model.signed`).
 DUTY: Final = "duty"
 
 TokenScope = Literal["read", "operate", "configure"]
@@ -56,9 +56,9 @@ class ApiToken(msgspec.Struct, frozen=True, kw_only=True):
 class SessionRevocation(msgspec.Struct, frozen=True, kw_only=True):
     """A revocation of all sessions of `user`.
 
-    `revoked_at` increases with each revocation. Each session stores the value that was current when it started, and becomes
-    invalid when that value changes. Sessions from earlier releases store no such value. They are invalid if they
-    started at or before `revoked_at`, read as wall-clock seconds.
+    `revoked_at` increases with each revocation. Each session stores the value that was current when it started, and
+    becomes invalid when that value changes. Sessions from earlier releases store no such value. They are invalid if
+    they started at or before `revoked_at`, read as wall-clock seconds.
     """
 
     user: str

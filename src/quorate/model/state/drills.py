@@ -31,7 +31,10 @@ class ReadinessProblem(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ServiceReadinessCheck(msgspec.Struct, frozen=True, kw_only=True):
-    """The last readiness check of the primitive `service`. It ran on `nodes` at the time `checked_at` (wall-clock seconds)."""
+    """The last readiness check of the primitive `service`.
+
+    It ran on `nodes` at the time `checked_at` (wall-clock seconds).
+    """
 
     service: str
     checked_at: int = msgspec.field(name="at")
@@ -75,7 +78,8 @@ class DrillRecord(msgspec.Struct, frozen=True, kw_only=True):
     def with_updates(self, updates: DrillRecord) -> DrillRecord:
         """Return the record with `updates` merged in.
 
-        They replace the check of the same service and the drill with the same id, regardless of timestamps.
+        A new check replaces the old one of the same service, and a new drill the old one with the same id, regardless
+        of timestamps.
         """
         updated_services = {check.service for check in updates.checks}
         checks = {
@@ -90,7 +94,7 @@ class DrillRecord(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class StoreDrillRecordRequest(msgspec.Struct, frozen=True, kw_only=True, tag="keep-drills"):
-    """A peer RPC request that makes each node merge `updates` into its file. The reply is True."""
+    """A request to other nodes to merge `updates` into its file. The reply is True."""
 
     updates: DrillRecord = msgspec.field(name="news")
 

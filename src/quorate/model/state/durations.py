@@ -1,8 +1,7 @@
 """How long the actions of each resource have taken on this node, kept in a small file in the state directory.
 
 Judging a timeout takes months of data: the longest run, and how often the action timed out. The CIB status keeps only
-the last run of each action, and quorate's recording of its inputs covers only a few days. So every node keeps this file
-of its own.
+the last run of each action, so every node keeps these statistics itself.
 """
 
 from __future__ import annotations
@@ -37,8 +36,8 @@ _decoder = msgspec.json.Decoder(dict[str, ActionStats])
 def action_key(resource: str, operation: str, interval_ms: int = 0) -> str:
     """Return the key under which an action's durations are stored.
 
-    All instances of a clone share one key. Monitors are distinguished by their interval, which stands in for their
-    check depth.
+    All instances of a clone share one key. Monitors with different intervals get different keys, because they often
+    check to different depths.
     """
     return f"{resource.partition(':')[0]} {operation} {interval_ms}"
 

@@ -74,7 +74,8 @@ def with_outcome(
 ) -> dict[str, FencingAttempts]:
     """Return the record with a fencing that has just finished.
 
-    It always counts as the latest. If the clock was set back, older timestamps are moved to just before it.
+    That fencing always counts as the latest. If the clock was set back, recorded times may lie in the future; they are
+    moved to one second before it.
     """
     previous, now = record.get(target, FencingAttempts()), max(outcome.succeeded_at, outcome.failed_at)
     succeeded_at, failed_at = (at if at <= now else now - 1 for at in (previous.succeeded_at, previous.failed_at))

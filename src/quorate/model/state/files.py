@@ -1,11 +1,11 @@
 """Encodes and decodes the files that hold the replicated state: `cib-N.xml`, `journal-N` and `promise`.
 
-`cib-N.xml` is a snapshot of the CIB, called *generation* N. `journal-N` has the log records since that snapshot.
+The CIB is replicated through a log, much as in Raft. `cib-N.xml` is a snapshot of the CIB, called *generation* N.
+`journal-N` has the log records since that snapshot.
 
 Each agreed membership has a number, its *epoch*. If that membership may change the configuration, its epoch is also
 called a *lineage*, which is comparable to a Raft term. A position in the log consists of a lineage and an index. The
-file `promise` holds the epoch that the node has promised in the replication protocol. It is unrelated to self-fencing
-promises.
+file `promise` holds the highest epoch that the node has promised to follow, like a Paxos acceptor's promise.
 
 `host/manager/storage` writes the files and handles corruption. `quorate doctor` reads them when the manager (quorate's
 main daemon) is not running. This module does no I/O. A file without a valid checksum is rejected.

@@ -1,11 +1,9 @@
-"""The storage format of the configuration history: records, their frames, notes about forks, and lineage tracking.
+"""The storage format of the configuration history, the list of all changes to the CIB's configuration.
 
-Terms:
-- epoch: the number of an agreed membership.
-- lineage: a stretch of the replicated log, comparable to a Raft term. Its number is the epoch in which it began. A
-  `Position` is a lineage and an index in it.
-- fork: a saved copy of a node's configuration. The node makes it when its configuration has diverged and is replaced by
-  the cluster's.
+Changes are replicated through a log, much as in Raft. A *lineage* corresponds to a Raft term, and a `Position` is a
+lineage and an index in it. After a split, a node's configuration may have diverged from the cluster's. The node then
+adopts the cluster's, and saves its own as a *fork* for the operator to review.
+
 
 `host/manager/history` writes the history and `tools/history` reads it. This module does no I/O. A file is a sequence of
 frames. Each has its own checksum, and starts with a marker by which the next frame is found after corruption. The first
@@ -30,7 +28,7 @@ from quorate.model.untrusted import decode_json
 
 # `Lineages` summarizes which changes a configuration contains, by recording how far it got in each lineage. A position
 # alone does not show whether the newer of two configurations contains the older one. For example, two nodes may each
-# run alone, one after the other. Both count from the same epoch, so they can use the same lineage number for different
+# run alone, one after the other. Both continue from the same number, so they can use one lineage number for different
 # changes. Each lineage is therefore also identified by a digest of its first change. Only the last `LINEAGES_MAX`
 # lineages with changes are kept, and nothing is known about older ones.
 
@@ -206,7 +204,7 @@ def _decode_record(payload: bytes) -> HistoryRecord | UnreadableRecord:
         return decoded(_decoder, text)
     except zlib.error:
         return UnreadableRecord(say("history.damaged"))
-    except msgspec.MsgspecError:  # the checksum is valid, so it was written this way
+    except msgspec.MsgspecError:  # the checksum is valid, so a newer release must have written it
         return UnreadableRecord(say("history.later-release"))
 
 
@@ -223,7 +221,10 @@ class LostChangesNote(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class FetchForkRequest(msgspec.Struct, frozen=True, kw_only=True, tag="take-fork"):
-    """A peer RPC request for the fork `name`, which `reviewer` is reviewing. The reply is `ForkContents` or None."""
+    """A request to another node for its fork `name`, which `reviewer` is reviewing.
+
+    The reply is `ForkContents` or None.
+    """
 
     name: str
     reviewer: str = msgspec.field(name="by")

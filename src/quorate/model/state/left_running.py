@@ -1,7 +1,7 @@
 """The private node attribute in which a node reports the processes that stop actions have left running.
 
-Earlier releases replicate the attribute like any other and do not read it. A remote node may be untrusted, so the
-numbers and lengths of the names are limited on reading too.
+Earlier releases replicate the attribute like any other and do not read it. The number and the length of the names are
+limited both on writing and on reading, because the value may come from an untrusted remote node.
 """
 
 from __future__ import annotations

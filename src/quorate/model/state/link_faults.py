@@ -10,13 +10,13 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.untrusted import decode_attribute
 
 ATTRIBUTE = "#link-faults"
-SMALL_MTU = "small-mtu"  # the node has measured a limit on the path to the peer
+SMALL_MTU = "small-mtu"  # the path to the peer has a smaller MTU than expected
 LARGE_PACKETS_LOST = "large-lost"  # the peer's large heartbeats do not reach the node
 LINK_NOT_OPEN = "not-open"  # the node cannot open its end of the link
-# the same codes as in the diagnoses of the engine (the heartbeat layer)
+# The heartbeat layer (the engine) uses the same codes when it diagnoses a link.
 FAULT_CODES = (SMALL_MTU, LARGE_PACKETS_LOST, LINK_NOT_OPEN)
 PATHS_SHOWN_MAX = 6
-FAULTS_MAX = 1_000  # per node; more than it has paths to its peers
+FAULTS_MAX = 1_000  # a sanity limit per node, far above any real count
 _PACKET_BYTES_MAX = 1 << 20
 
 
@@ -28,7 +28,7 @@ class KnownLinkFault(msgspec.Struct, frozen=True, array_like=True, order=True):
     peer: str = ""
     # with SMALL_MTU: the size of the packets that the node sends; 0 if it cannot make them small enough
     limit_bytes: int = 0
-    cause: str = ""  # with NOT_OPEN
+    cause: str = ""  # with LINK_NOT_OPEN: why the link cannot be opened
 
 
 def fault_from_diagnosis(code: str, link: str, peer: str, fields: Mapping[str, str]) -> KnownLinkFault:

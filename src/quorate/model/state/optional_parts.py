@@ -1,4 +1,8 @@
-"""The parts of a node that its services can run without, and the private node attribute that lists the disabled ones."""
+"""The optional features of the cluster daemon, and the private node attribute that lists the disabled ones.
+
+If such a feature ("part"), for example alerts, hits an internal error, the daemon disables it instead of crashing. The
+node's services keep running.
+"""
 
 from __future__ import annotations
 
@@ -12,6 +16,7 @@ OPTIONAL_PARTS: tuple[OptionalPart, ...] = get_args(OptionalPart)
 ATTRIBUTE = "#disabled-parts"
 LOG_CODE = "part-disabled"  # the code in the log; its fields are `part` and `error`
 ERROR_CHARACTERS_MAX = 200
+# For each part, a translatable message that says what stops working without it.
 _EFFECTS: dict[OptionalPart, Sentence] = {
     "updates": say("manager.without-updates"),
     "usage": say("manager.without-usage"),
@@ -39,7 +44,10 @@ def format_parts(node: str, parts: Iterable[OptionalPart]) -> Iterator[Sentence]
 
 
 def format_error(error: BaseException) -> str:
-    """Return one line of ASCII that says what was raised, and where. The message is left out, because it can quote a password."""
+    """Return one line of ASCII that says what was raised, and where.
+
+    The message is left out, because it can quote a password.
+    """
     trace = error.__traceback__
     while trace is not None and trace.tb_next is not None:
         trace = trace.tb_next

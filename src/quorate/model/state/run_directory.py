@@ -10,7 +10,7 @@ FREE_INODES_MIN = 100
 def is_nearly_full(free_bytes: int, total_bytes: int, free_inodes: int, total_inodes: int) -> bool:
     """Return whether a file system is about to run out of space or inodes.
 
-    A small one, as in a container, counts as nearly full only in its last tenth. A total of 0 means that there is no
-    limit.
+    For a small file system, as in a container, the thresholds are lowered to a tenth of its size. A total of 0 means
+    that there is no limit.
     """
     return free_bytes < min(FREE_BYTES_MIN, total_bytes // 10) or free_inodes < min(FREE_INODES_MIN, total_inodes // 10)

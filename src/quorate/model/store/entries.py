@@ -18,7 +18,7 @@ import msgspec
 from quorate.model.decoding import decoded
 
 ENTRY_FORMAT_VERSION = 1  # the newest entry format that this release supports
-# A request must fit into one message of the engine (the cluster's messaging layer).
+# A request must fit into one message of the cluster's messaging layer.
 REQUEST_BYTES_MAX = 60 * 1024
 KEYS_MAX, LEASES_MAX = 10_000, 1_000
 BYTES_MAX = 4 * 1024 * 1024  # the most bytes that all keys and values may have together
@@ -90,7 +90,10 @@ TransactionStep = Union[Put, Delete, Transaction]
 
 
 def is_too_complex(transaction: Transaction) -> bool:
-    """Return whether a transaction has too many operations or levels. Comparisons, both branches and nested transactions all count."""
+    """Return whether a transaction has too many operations or levels.
+
+    Comparisons, both branches and nested transactions all count.
+    """
     level, operations = [transaction], 0
     for _ in range(NESTING_MAX):
         steps = [step for nested in level for step in (*nested.then, *nested.otherwise)]
@@ -111,8 +114,8 @@ class TransactionEntry(msgspec.Struct, frozen=True, array_like=True, tag="change
 class LeasesEnded(msgspec.Struct, frozen=True, array_like=True, tag="ended"):
     """An entry that ends leases and deletes their keys.
 
-    It ends the leases in `numbers`. If `node` and `boot_id` are set, that boot is known to be powered off, and all its
-    leases end.
+    It ends the leases in `numbers`. If `node` and `boot_id` are set, that node is known to have been powered off, and
+    all leases that it granted under that boot id end too.
     """
 
     numbers: tuple[int, ...] = ()
@@ -184,7 +187,7 @@ class StoreSnapshot(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ContinuityMarker(msgspec.Struct, frozen=True, kw_only=True):
-    """A marker that, in this boot, this node has had the whole state and a replica set of both disks.
+    """A marker file which says that this node has been fully in sync with the other node since it last booted.
 
     Such a node is called *unbroken*: it knows that the other node has not continued without it. The marker is in the
     run directory, so that a reboot removes it. It is valid only for this boot and generation.
@@ -192,10 +195,10 @@ class ContinuityMarker(msgspec.Struct, frozen=True, kw_only=True):
 
     boot_id: str = msgspec.field(name="boot")
     generation: int
-    # the boot of the other node that this node last synchronized with
+    # the boot id of the other node that this node last synchronized with
     peer_boot: str = msgspec.field(default="", name="met")
-    is_peer_gone: bool = msgspec.field(default=False, name="is_gone")  # that boot has since withdrawn, or is off
-    is_peer_off: bool = msgspec.field(default=False, name="is_off")  # that boot is known to be powered off or reset
+    is_peer_gone: bool = msgspec.field(default=False, name="is_gone")  # that node has since left the store, or is off
+    is_peer_off: bool = msgspec.field(default=False, name="is_off")  # that node was powered off or reset
 
 
 class EntryRecord(msgspec.Struct, frozen=True, array_like=True, tag="entry"):

@@ -1,13 +1,12 @@
 """The messages between the key-value store's processes on its two nodes.
 
-Terms:
-- engine: the membership and messaging layer. It delivers these messages in total order.
-- view: one membership. Each message names the view in which it was sent. If the engine delivers it in the next view, it
-  is ignored.
-- source, joiner: when the nodes connect, the source sends its state to the joiner.
-- replica set: the in-sync disks, which must have every acknowledged change.
-- boot: one run of a node's machine, identified by its boot id.
-- claim: a named lock (`quorate claim`) that only one holder can have at a time.
+The cluster's messaging layer delivers them in total order. A *view* is one membership. Each message names the view in
+which it was sent, and is ignored if it arrives in a later one.
+
+When the nodes connect, each sends a `StoreHello`. The node with the newer state (the *source*) sends that state to the
+other (the *joiner*). Both then save the *replica set*, the list of disks that must have every acknowledged change.
+From then on, each write is an `EntryProposal` that both nodes acknowledge.
+
 """
 
 from __future__ import annotations
@@ -35,10 +34,10 @@ class StoreHello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     replica_set: ReplicaSet = msgspec.field(name="crew")
     log_length: int = msgspec.field(name="length")
     digest: int  # covers all entries of its log
-    is_unbroken: bool  # in this boot, the node has had the whole state and a replica set of both disks
+    is_unbroken: bool  # the node has been fully in sync at some point since it last booted
     presumed_off_boot: str = msgspec.field(
         default="", name="held_for_off"
-    )  # a boot of the other node that this node considers to be powered off
+    )  # the other node's boot id, if that node was reported as powered off
     is_withdrawn: bool = msgspec.field(default=False, name="is_aside")  # the node's files are unusable
     entry_format_version: int = msgspec.field(default=1, name="rules")  # the newest entry format that the node supports
     new_store_id: int = msgspec.field(default=0, name="fresh")  # a random number, used if a new store is created
@@ -82,14 +81,17 @@ class EntriesAck(msgspec.Struct, frozen=True, kw_only=True, tag="up-to"):
 
 
 class Withdrawal(msgspec.Struct, frozen=True, kw_only=True, tag="aside"):
-    """The sender withdraws and no longer counts as in sync. The other node may continue alone until the two meet again."""
+    """The sender withdraws and no longer counts as in sync.
+
+    The other node may continue alone until the two meet again.
+    """
 
     view: View
 
 
 class ReleaseClaim(msgspec.Struct, frozen=True, kw_only=True, tag="release"):
-    """A node whose store is disabled asks the other node to delete the sender's claim. Earlier releases ignore this,
-    and keep the claim.
+    """A node whose store is disabled asks the other node to release a claim (a named lock) for it. Earlier releases
+    ignore this, and keep the claim.
     """
 
     view: View

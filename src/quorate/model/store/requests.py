@@ -1,14 +1,11 @@
 """The client protocol of the key-value store: the requests of local programs, and the replies.
 
-`RUN_DIR/store.sock` carries frames with one msgpack value each. Each reply has the number of its request, so a
-connection may have several requests in flight.
+The store is replicated between two nodes, and has etcd's keys, leases, transactions and watches. The socket
+`RUN_DIR/store.sock` carries length-prefixed msgpack messages. Each reply has the number of its request, so a connection
+may have several requests in flight.
 
-Terms:
-- claim: a named lock that only one holder can have at a time.
-- boot: one run of a node's machine.
-- generation: the number of the current in-sync replica set, which consists of the disks that have every acknowledged
-  change.
-- manager: quorate's main daemon.
+A *claim* is a named lock that only one holder can have at a time. The *generation* is a counter that grows whenever the
+set of in-sync disks changes. The *manager* is quorate's main daemon.
 """
 
 from __future__ import annotations
@@ -69,7 +66,7 @@ class ClaimRequest(msgspec.Struct, frozen=True, tag="claim"):
     """A request to claim a name for this node."""
 
     name: str
-    ttl_ms: int = 0  # 0: until the claim is released or this boot ends
+    ttl_ms: int = 0  # 0: until the claim is released or the node reboots
     holder: str = ""  # distinguishes holders on this node, which exclude each other
 
 
@@ -177,7 +174,7 @@ class ClaimStatus(msgspec.Struct, frozen=True, tag="claimed"):
     node: str  # the node that has the claim; "" if none
     is_held_by_requester: bool = msgspec.field(
         name="is_mine"
-    )  # in a `ClaimList`: the claim is held by this boot of this node
+    )  # In a `ClaimList` this means that any program on this node holds it.
 
 
 class ClaimList(msgspec.Struct, frozen=True, tag="held"):
@@ -212,7 +209,7 @@ class StoreState(msgspec.Struct, frozen=True, kw_only=True, tag="looks"):
     claims: int
     bytes: int = 0
     is_released: bool = False  # this node has left the store, and the other continues without it
-    kept: tuple[str, ...] = ()
+    kept: tuple[str, ...] = ()  # backup files of values that the store had to discard
     because: Sentence | None = None  # what the manager is waiting for
 
 
@@ -246,8 +243,8 @@ class NumberedRequest(msgspec.Struct, frozen=True, array_like=True):
 
 
 class NumberedReply(msgspec.Struct, frozen=True, array_like=True):
-    """A reply, with the number of its request. `store_id`, `generation` and `revision` describe the store at the time of
-    the reply.
+    """A reply, with the number of its request. `store_id`, `generation` and `revision` describe the store at the time
+    of the reply.
     """
 
     number: int
@@ -316,8 +313,8 @@ def prefix_end(prefix: bytes) -> bytes:
 def is_disabled(reply: UnavailableReply) -> bool:
     """Return whether the reply comes from a store that is disabled after an internal error.
 
-    Such a store usually replies with the code `DISABLED`. To the process that guards a claim it replies "leaving"
-    instead, so `because` is checked too.
+    Such a store usually replies with the code `DISABLED`. But a program that runs a command under a claim gets the code
+    "leaving", which makes it stop the command. The real cause is then in `because`.
     """
     return reply.code == DISABLED or (reply.because is not None and reply.because.code == f"store.{DISABLED}")
 

@@ -1,5 +1,6 @@
-"""The private node attribute in which a node's key-value store reports its state to the managers (quorate's main
-daemons): how many keys it has won, and why it is closed (accepts no changes).
+"""The private node attribute in which a node's key-value store reports its state to the cluster.
+
+The attribute says how many leader keys and locks the node holds, and why the store is closed (accepts no changes).
 
 A key is *won* if it has a lease and was created by a transaction that required it to be absent. That is how a primary,
 such as Patroni's, takes its leader key. A *claim* is a named lock from `quorate claim`.
@@ -13,17 +14,18 @@ from __future__ import annotations
 import msgspec
 
 ATTRIBUTE = "#store"
-FAULT_ATTRIBUTE = "#store-fault"  # the error that has disabled the store; it counts only while `why` is `DISABLED`
+# The error that has disabled the store; valid only while `closed_reason` is `DISABLED`.
+FAULT_ATTRIBUTE = "#store-fault"
 DISABLED = "disabled"
 COUNT_MAX = 1000
 _NAME_CHARACTERS_MAX = 255
 # The reasons for being closed that persist until an operator acts. They are codes in the message table `store`.
 PERSISTENT_REASONS = (
-    "may-be-old",
+    "may-be-old",  # the other node may have newer data
     "missing-disk",
     "new-disk",
     "other-store",
-    "held-for-off",
+    "held-for-off",  # this node was reported as powered off, so the other has continued alone
     "disk",
     "disk-full",
     "disk-slow",
