@@ -9,8 +9,8 @@ Terms:
 - run, incarnation: numbers that identify one run of a process, so that events for an earlier run are dropped.
 - feeder: the process that feeds the watchdog. It does so while peers answer this node's heartbeats. Those answers are
   the renewals.
-- promise: in `SaveSelfFencePromises`, a node's commitment to self-fence when it is cut off. In `SavePromisedEpoch`, the
-  highest epoch of the replicated log that the node has promised.
+- promise: in `SaveSelfFencePromises`, a node's commitment to self-fence when it is cut off. In `SavePromisedEpoch`, a
+  Paxos promise to ignore earlier epochs of the replicated log.
 - lineage: a stretch of the replicated log, comparable to a Raft term. An epoch is its number.
 - arbiter: an external tie-breaker.
 
@@ -121,7 +121,7 @@ class SimulatedNode(SimulatedSupervisor):
         self.environment.world.after(self.reset_ns, self.boot)
 
     def report_unarmed(self) -> None:
-        """Report to the cluster that the watchdog is not armed, as the manager's driver does."""
+        """Report to the cluster that the watchdog is not armed, as the real daemon does."""
         if (
             self.manager is not None
             and self.manager.situation.synced
@@ -235,7 +235,7 @@ class SimulatedNode(SimulatedSupervisor):
         self.deliver(ev.StopRequested())
 
     def poll_settings_file(self) -> None:
-        """Read quorate.toml, as the manager's driver does every few seconds (`host/manager/settings_follower`)."""
+        """Read quorate.toml, as the real daemon does every few seconds (`host/manager/settings_follower`)."""
         if self.manager_configuration.file_settings is not None:
             self.deliver(ev.SettingsFileChanged(file_settings=self.manager_configuration.file_settings))
 

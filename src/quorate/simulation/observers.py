@@ -1,7 +1,7 @@
 """The base class for observers of a simulated cluster: checkers, the trace, and measurements.
 
-An observer is notified of what really happens, and raises `Violation` if a rule is broken. The nodes learn nothing from
-it.
+An observer is notified of what really happens, and raises `Violation` if a rule is broken. It never influences the
+nodes. A node's *manager* is its main cluster process.
 """
 
 from __future__ import annotations
@@ -75,7 +75,7 @@ class Observer:
 
 
 class TraceObserver(Observer):
-    """Writes reports, agent actions and failures to the trace of the world."""
+    """Writes reports, agent actions and failures to the trace, the log of the simulated run."""
 
     def __init__(self, world: World) -> None:
         self._note = world.note

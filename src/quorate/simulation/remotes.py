@@ -1,5 +1,7 @@
-"""Simulated remote nodes: a machine that runs `quorate remote`, and the connections over which the members' managers
-control it.
+"""Simulated remote nodes, as with Pacemaker Remote.
+
+A remote node is a machine that runs `quorate remote`. The manager (the main cluster process) of one member controls it
+over a connection.
 
 This module makes no cluster decisions. `SimulatedRemote` drives `core/remotes/node` as the daemon does, with the agents
 of the simulated cluster. `RemoteConnections` carries the messages of both ends, in order and with a delay, as long as
@@ -45,7 +47,7 @@ class RemoteEnvironment(NodeEnvironment, Protocol):
 
 
 class SimulatedRemote(SimulatedNode):
-    """A remote node. It has no engine, and `daemon` takes the place of the manager."""
+    """A remote node. It runs no membership layer, and `daemon` takes the place of the manager."""
 
     def __init__(self, machine: SimulatedMachine, cluster: RemoteEnvironment) -> None:
         self.machine = machine
@@ -54,14 +56,12 @@ class SimulatedRemote(SimulatedNode):
         self.manager = None
         self.feeder = SimulatedFeeder(
             cluster.world, self, watchdog_ms=0
-        )  # The watchdog feeder never receives instructions here, so it refuses no start.
+        )  # The process that feeds the watchdog is inactive on a remote node, so it never blocks a start.
         self.engine_process, self.manager_process = SimulatedProcess(), SimulatedProcess()
         self.has_departed = self.has_given_up = False
         self.daemon: RemoteNode | None = None
         self.is_network_connected = True
-        self._off_ns: int | None = (
-            0  # how long it stays off once the cluster has released it; None: only the daemon exits
-        )
+        self._off_ns: int | None = 0  # how long it stays off after a clean shutdown; None: only the daemon exits
         self._daemon_start_count = 0
         self._last_reported_wall_time = 0
 
@@ -196,8 +196,8 @@ class RemoteConnection(msgspec.Struct, eq=False):
     number: int
     manager_run: int = msgspec.field(
         name="run"
-    )  # the run of the caller's manager; a later run knows nothing of this connection
-    daemon_run: int  # the run of the remote daemon, likewise
+    )  # the `run_id` of the caller's manager; after a restart, the connection is void
+    daemon_run: int  # the same for the remote daemon
     is_session: bool = False  # this is the connection over which the remote node is controlled
     is_closed: bool = msgspec.field(default=False, name="is_over")
 

@@ -77,7 +77,7 @@ AGENT_KINDS: dict[str, AgentKind] = {
     "Counter": AgentKind(attribute_writes="new"),
     "remote": AgentKind(
         always_failing_actions=frozenset({"start", "stop", "monitor"})
-    ),  # the stock agent, which is not meant to be called
+    ),  # ocf:pacemaker:remote; the cluster handles its actions itself and must never call it
 }
 
 
@@ -109,7 +109,7 @@ class SimulatedAgents:
         self._random_between = random_between
         # returns an action's duration in nanoseconds, or None for the default
         self.duration_override: Callable[[str, fx.RunAgent], int | None] = lambda node, effect: None
-        # (node, resource, operation); used for membership tests only
+        # the actions that are made to fail or hang, as (node, resource, operation)
         self.failing_actions: set[tuple[str, str, str]] = set()
         self.hanging_actions: set[tuple[str, str, str]] = set()
 

@@ -1,4 +1,4 @@
-"""Check that the simulated cluster never stalls: a member that cannot receive messages must soon leave the view (the
+"""Checks that the simulated cluster never stalls: a member that cannot receive messages must soon leave the view (the
 agreed membership).
 
 The check polls from outside. It fails if a node has messages to send, to receive or to commit, and makes no progress

@@ -38,7 +38,7 @@ class SimulatedSupervisor:
 
     is_unplugged = False  # the power cord is out, so the machine does not boot
     _manager_incarnation = 0  # the number with which the current manager process joins the engine
-    _stalled_run = 0  # the manager run that the engine considers absent because its liveness timestamp is stale
+    _stalled_run = 0  # the `run_id` of a hung manager that the engine has reported as absent, or 0
 
     def __init__(
         self, machine: SimulatedMachine, environment: SupervisorEnvironment, manager: ManagerConfiguration
@@ -243,7 +243,7 @@ class SimulatedSupervisor:
                 action()
 
     def _switch_engine(self, request: fx.SwitchEngine, run: int) -> None:
-        """Switch to the requested engine. In the simulation that is the same program under another name.
+        """Switch between Corosync and quorate's own engine. The simulation just restarts its engine under the new name.
 
         Only the latest request counts, and a request is void once the manager that made it (`run`) has exited.
         """

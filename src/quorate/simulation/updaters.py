@@ -1,5 +1,6 @@
-"""The software updaters of a simulated cluster: `core/update/updater` with simulated tasks, driven as `host/update`
-drives it.
+"""Simulates the updater, the process that installs package updates on each machine.
+
+The real state machine (`core/update/updater`) runs here, but its tasks are only simulated.
 
 In a rolling update, each machine's updater works through the tasks of a job, such as listing the available packages
 (the survey), leaving the cluster, installing and rebooting. This module makes no decisions about that. A machine's job
@@ -35,7 +36,6 @@ class UpdateTaskModel:
         return 10 * SECOND if task in (UpdaterTask.INSTALL, UpdaterTask.REBOOT) else POLL_NS
 
     def result(self, node: str, task: UpdaterTask, job: UpdateJob) -> TaskResult:
-        # `manager` is the package manager.
         return (
             TaskResult(survey=PackageSurvey(package_manager="simulated", count=1))
             if task is UpdaterTask.SURVEY
@@ -63,7 +63,10 @@ class SimulatedUpdater:
         self.updater = None
 
     def _find_manager(self) -> tuple[SimulatedNode, Manager] | None:
-        """Return the manager that serves this machine, with its node, or None if none responds."""
+        """Return the cluster node and the manager (its main cluster process) that this updater talks to.
+
+        For a remote node, that is the node that holds its connection. Return None if no manager responds.
+        """
         node: SimulatedNode | None = self._node
         if isinstance(node, SimulatedRemote):
             node = (
@@ -182,6 +185,6 @@ class SimulatedUpdater:
 
 
 def cluster_updates(cluster: SimulatedCluster) -> Updates | None:
-    """Return the state of the updates from a member that may act on them."""
+    """Return the state of the rolling update, from any member whose copy of it is committed."""
     managers = (node.manager for node in cluster.nodes.values() if node.manager is not None)
     return next((manager.updating.updates for manager in managers if manager.updating.is_actionable), None)

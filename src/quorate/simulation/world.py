@@ -23,7 +23,7 @@ BACKLOG_MAX = 400  # the number of datagrams that the socket buffers of a paused
 class Violation(AssertionError):
     """A broken invariant. `code` names the rule, and `detail` says what happened.
 
-    The checkers of the group layer pass one sentence instead of both.
+    Some checkers pass a whole sentence as `code`, and no `detail`.
     """
 
     def __init__(self, code: str, detail: str = "") -> None:
@@ -50,11 +50,12 @@ class World:
         self.step_count = 0
         self.digest = 0
         self.trace: deque[str] = deque(maxlen=TRACE_LINES)
-        # random incarnation id -> the `boot_count` of its computer when it was issued
+        # Each start of a simulated process gets a random id. This maps the id to its computer's `boot_count` at that
+        # time.
         self.incarnation_boots: dict[int, int] = {}
         self._queue: list[tuple[int, int, Action]] = []
         self._sequence = 0
-        self._cancelled: set[int] = set()  # used for membership tests only
+        self._cancelled: set[int] = set()  # the handles of cancelled actions that are still in the queue
         self._streams: list[tuple[str, random.Random]] = []
 
     def random_stream(self, name: str) -> random.Random:

@@ -1,4 +1,4 @@
-"""Track whether ACLs restrict the members of the group haclient. Only the manager (the cluster resource manager) knows
+"""Tracks whether ACLs restrict the members of the group haclient. Only the manager (the cluster resource manager) knows
 that, so the key-value store asks it.
 
 The store asks again for each request from such a member, so a change of `enable-acl` takes effect at once. While the
@@ -88,7 +88,7 @@ class AclState:
             await asyncio.sleep(RETRY_SECONDS)
 
     async def _refresh(self) -> None:
-        """Ask the manager, unless a query that began after this call has been answered meanwhile."""
+        """Ask the manager whether ACLs are enabled. Concurrent callers share one query if it began after their call."""
         called_at = clock.now()
         async with self._lock:
             if self._last_query_at > called_at:

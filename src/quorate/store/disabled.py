@@ -1,8 +1,9 @@
 """The stand-in that runs in place of the replicated key-value store after an unexpected exception (a *fault*) has
 disabled it on this node.
 
-The stand-in serves no data. Its state machine (`core/store/disabled`) asks the other node to continue alone, and has
-the local jobs stopped that run under the store's locks. This module also reports the fault to the cluster manager.
+The stand-in serves no data. Its state machine (`core/store/disabled`) asks the other node to serve the data alone. It
+also makes sure that local jobs stop if they run under one of the store's locks. This module also reports the fault to
+the cluster manager.
 
 It opens none of the store's files and never exits by itself. The bug may be in code that it shares with the working
 store, so each task is retried separately while the others keep running.
@@ -51,7 +52,7 @@ class DisabledStoreService(StoreService):
         acls = AclState(
             self._paths.manager_socket,
             self._paths.run,
-            # The ACL state is queried for each request. Its `run` is not needed, because there are no watches to close.
+            # `acls.run` is not started. It serves to close watches when ACLs are enabled, and there are none here.
         )
         self._client_server = ClientServer(
             self._store, self._peer, self._dispatch, self._handle_locally, acls.role_of_member

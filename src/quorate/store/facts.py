@@ -1,9 +1,9 @@
 """Connects the two-node replicated key-value store to the manager (the cluster resource manager) of its node.
 
-The store may continue on one node only when the other one certainly cannot. So it follows the manager's status to learn
-which boot of the other node is off, and whether this partition may fail over. "Off" means that a fence device or an
-operator has confirmed a power cut or a reset. A device that only takes away a disk or a network port says nothing about
-the node's memory, and does not count. Neither does the expiry of a watchdog wait.
+The store may serve from one node alone only when the other node is certain not to serve. So it follows the manager's
+status, to learn whether the other node is off and whether this partition may fail over. "Off" means that a fence device
+or an operator has confirmed a power cut or a reset. A device that only takes away a disk or a network port says nothing
+about the node's memory, and does not count. Neither does the expiry of a watchdog wait.
 
 In the other direction, the store reports this node's *holdings*, which help to decide which node fences first when the
 two lose contact. They are its claims (named locks) and its *won* keys. A won (or contested) key has a lease and was
@@ -57,8 +57,8 @@ SetAttribute = Callable[[str, str | None], Awaitable[bool]]  # returns whether i
 def local_holdings(store: Store) -> tuple[won.WonKeysReport, list[bytes]] | None:
     """Return the report for the managers, and the keys that this node's programs have won.
 
-    The report has this node's holdings, or the reason why its store stays closed (does not serve requests). Return None
-    if neither is known yet. The last report to the managers then remains valid.
+    The report lists this node's holdings, or says why its store does not serve requests. Return None if neither is
+    known yet. The last report to the managers then remains valid.
     """
     reason, table = store.reason_to_refuse_writes(), store.log.table
     if not store.is_readable and not store.closed_reason:
@@ -78,8 +78,8 @@ def local_holdings(store: Store) -> tuple[won.WonKeysReport, list[bytes]] | None
 def attribute_names(keys: Iterable[bytes]) -> frozenset[str]:
     """Return the attribute names for these keys.
 
-    Only keys with at least two parts are published, because an attribute such as `standby` is an instruction to the
-    cluster. If there are too many, the leader keys come first.
+    Only keys with at least two path segments are published. Otherwise a key such as `/standby` would become the
+    attribute `standby`, which the cluster would obey. If there are too many, the leader keys come first.
     """
     split_keys = (
         [part for part in key.split(b"/") if part]
@@ -100,7 +100,7 @@ class PublishedKeys:
         self._published_names: frozenset[str] | None = None
 
     def forget(self) -> None:
-        """Forget which attributes exist, because a new manager may know more or fewer of them."""
+        """Forget which attributes are published, so that they are read again from a restarted manager."""
         self._published_names = None
 
     async def publish(self, get_attribute: GetAttribute, set_attribute: SetAttribute) -> None:
@@ -447,7 +447,10 @@ class ManagerStatusFollower:
 
 
 class FaultReporter(ManagerStatusFollower):
-    """Reports to each manager of this node that its store is disabled and has won nothing, and raises one alert."""
+    """Tells the local manager that the store is disabled and holds no keys, and raises one alert.
+
+    The report is repeated whenever the manager restarts.
+    """
 
     def __init__(self, socket: Path, node: str, peer: str, cause: str) -> None:
         super().__init__(socket, peer, lambda event: None)

@@ -1,8 +1,8 @@
-"""Read and write the store's files in `STATE_DIR/store`: an image of all values, a journal of later changes, and the
-disk's identity.
+"""Reads and writes the key-value store's files in `STATE_DIR/store`: an image (a snapshot) of all values, a journal of
+later changes, and the disk's identity.
 
 `image-N` and `journal-N` belong together, and the highest N is current. A new image is written next to the old one and
-replaces it atomically, so a write that hangs can only land in an old file.
+replaces it atomically, so a hung write that completes late can only affect an obsolete file.
 
 A torn last record was never acknowledged, and is truncated. After any other damage the disk counts as new and empty,
 and the old files are moved aside. The other node's data is then authoritative.
@@ -175,7 +175,7 @@ class StoreFileWriter:
     def replace(self, image: StoreSnapshot, number: int) -> None:
         """Write a new image in place of the previous image and its journal.
 
-        `number` must be higher than all earlier ones, including that of a writer that hangs.
+        `number` must be higher than that of every earlier image, including one that a hung thread is still writing.
         """
         body = encode(image)
         (self._directory / f"journal-{number}").unlink(missing_ok=True)

@@ -1,5 +1,5 @@
-"""The entry point of the process that runs the replicated key-value store. If the previous process has failed, it runs
-a disabled store instead.
+"""The entry point of the process that runs the replicated key-value store. If the previous process crashed with an
+unexpected exception, this one runs a stand-in that serves no data.
 """
 
 from __future__ import annotations
@@ -16,7 +16,8 @@ from .disabled import DisabledStoreService
 from .faults import take_fault
 from .service import EXIT_DISABLED, StoreService
 
-# Logs from earlier software releases may hold transactions nested as deeply as Python's default limit of 1000 allowed.
+# Earlier releases accepted transactions nested up to Python's default recursion limit of 1000. Their journals must
+# still be readable, so the limit is raised.
 RECURSION_LIMIT = 2000
 
 

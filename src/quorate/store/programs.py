@@ -49,13 +49,13 @@ Answer = requests.StoreReply | requests.StoreState | requests.WatchStarted | req
 ClientRequest = (
     requests.StoreRequest | requests.StoreStateRequest | requests.AcceptLossRequest | requests.LeaveStoreRequest
 )
-# It returns None if the state machine must reply instead.
+# Answers a request without the store's state machine, or returns None if the state machine must handle it.
 LocalHandler = Callable[[ClientRequest, asyncio.StreamWriter], requests.StoreReply | requests.StoreState | None]
 MemberRoleLookup = Callable[[int], Awaitable[Role | None]]
 
 
 async def _unknown_role(uid: int) -> None:
-    """Return no role. Without a manager to ask, no member's role is known."""
+    """Return None, meaning that the role is unknown. This is the default for `role_of_member`."""
 
 
 def _raise(error: Exception) -> None:
@@ -95,7 +95,7 @@ class ClientServer:
         # uid -> the number of its connections that wait for their rejection
         self._pending_rejections: Counter[int] = Counter()
         self._quotas = UserQuotas(store, clock.now())
-        self.waiting_reason: Sentence | None = None  # what the manager is waiting for
+        self.waiting_reason: Sentence | None = None  # why the cluster keeps the store waiting; sent with refusals
         self._change_feed = ChangeFeed(store.log.table)
         self._next_slice_timer: asyncio.TimerHandle | None = None
         self._bytes_after_events: dict[
@@ -172,7 +172,7 @@ class ClientServer:
             share = STORE.share(request)
             if share is Share.ALL or (share is Share.OWN and self._quotas.is_own_command(uid, request)):
                 return None
-            # the guardian of a claimed job must learn that its node is leaving
+            # The process that guards a job must always learn that the store has stopped serving, whatever the ACLs say.
             if isinstance(request, requests.ClaimRequest) and self._store.closed_reason:
                 return requests.UnavailableReply(self._store.closed_reason)
             return requests.UnavailableReply("acls-unknown") if role is None else RefusedReply(code="not-permitted")
@@ -205,11 +205,11 @@ class ClientServer:
             self._schedule_slice()
 
     def _has_room(self, writer: asyncio.StreamWriter) -> bool:
-        """Return whether a connection may get more events, which is when the kernel has accepted the last ones.
+        """Return whether a connection may get more events. It may once the previous events have left its write buffer.
 
-        Until then, further events wait in the history, so that replies never queue behind many events. Replies that
-        were written after the last events may still be buffered. They are ignored here, because the gateway's users may
-        produce replies endlessly.
+        Until then, new events wait in the change feed, so that replies never queue behind many events. Buffered replies
+        that were written after the previous events do not count. Otherwise a steady stream of replies on the gateway's
+        connection would block its watches for ever.
         """
         later_bytes = self._bytes_after_events.get(writer)
         return not writer.transport.is_closing() and (

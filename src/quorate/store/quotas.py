@@ -1,4 +1,4 @@
-"""Enforce the store's per-user limits, before a request reaches its replicated log.
+"""Enforces the key-value store's per-user limits, before a request reaches its replicated log.
 
 The limits come from the authorization table (`access.STORE`). Each has three values: `root`, `each` for a single
 non-root user, and `others` for all non-root users together. Root is bound only by the limits of the whole store, and
@@ -25,7 +25,7 @@ from quorate.model.store.requests import RefusedReply, UnavailableReply
 _STORE_LIMITS = access.STORE.limits
 _ROW_OVERHEAD_BYTES = 64  # the overhead that the table counts for a row, besides its key and value
 _CLAIM_OVERHEAD_BYTES = 512  # an upper bound on the size of a claim's row, besides its name and holder
-# `TransactionRequest` runs a transaction, `ReleaseClaimRequest` frees a claim, and `RevokeLeaseRequest` ends a lease.
+# The requests that count as changes for the rate limit.
 _CHANGE_REQUESTS = (
     requests.TransactionRequest
     | requests.ClaimRequest

@@ -63,11 +63,11 @@ GROUP_PREFIX = "quorate.store"
 UNBROKEN_MARK_FILE = "store.mark"  # records in the run directory that this node has missed no change in this boot
 DISCARDED_VALUES_FILE_PREFIX = "store-fork-"
 REJOIN_DELAY_SECONDS = 0.3
-# after a failed send: if no new view has come by then, the message was lost within the view
+# How long to wait for a new view after a failed send. If none comes, this node leaves the group to force one.
 VIEW_CHANGE_WAIT_SECONDS = 1.0
 STALL_TIMEOUT_NS = 3 * SECOND  # the process exits after this long without progress
 STALL_POLL_SECONDS = 0.5
-# The CPU time from which a stall counts as a busy loop. With less, the process was frozen or starved.
+# A stall that used at least this much CPU time counts as a busy loop. With less, the process was frozen or starved.
 BUSY_LOOP_CPU_SECONDS = 0.5
 EXIT_DISABLED = 70
 REOPEN_INTERVAL_SECONDS = 15.0  # the interval between attempts to open files that could not be read
@@ -205,9 +205,9 @@ class StoreService:
     def _exit_on_stall(self) -> None:
         """Exit if the process stalls, because it would block the other node.
 
-        Committing entries counts as progress, however long the journal is. Exiting then would not help, because the
-        next process would start from the first entry again. If several processes in a row stall in a busy loop, the
-        store is disabled.
+        Committing entries counts as progress, even if a long journal blocks the event loop. Exiting would not help
+        then, because the next process would start from the first entry again. If several processes in a row stall in a
+        busy loop, the store is disabled.
         """
         progress, progress_at, cpu_seconds = (
             (self._store.log.committed_count, self._ticked_at),
@@ -230,7 +230,7 @@ class StoreService:
 
     async def _run_group(self) -> None:
         while True:
-            with contextlib.suppress(group.Ended):  # the manager or the engine is restarting
+            with contextlib.suppress(group.Ended):  # the cluster software is restarting
                 async with await group.join(
                     group_name(self._node, self._peer), config=self._config_path
                 ) as self._group:

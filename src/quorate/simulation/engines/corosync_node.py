@@ -189,8 +189,8 @@ class CorosyncSimulatedNode(SimulatedNode):
     def _start_engine(self) -> None:
         self._incarnation_count += 1
         super()._start_engine()
-        # A restarted engine must use higher numbers than its previous run in this boot, so it counts on from the wall
-        # clock.
+        # A restarted engine must use higher view numbers than its previous run in this boot, so it counts on from the
+        # wall clock.
         first_number = self.wall_time if self._last_engine_boot == self.machine.boot_count else 0
         self._last_engine_boot = self.machine.boot_count
         self.group = CorosyncGroup(NodeId(self.id), self._token_ms, first_number)

@@ -146,7 +146,7 @@ class EtcdApplication:
             await _send_json(send, refusal.status, refusal.to_json())
         except _Disconnected:
             return
-        except TimeoutError:  # the client does not read, so it would not read a clean end either
+        except TimeoutError:  # the client has stopped reading, so there is no point in closing the response cleanly
             abort_connection(scope)
 
     async def _serve(self, scope: Scope, receive: Receive, send: Send) -> None:

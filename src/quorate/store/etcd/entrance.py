@@ -17,8 +17,8 @@ from quorate.host.web.entrance import LimitedListener
 from quorate.model.access.table import CONNECTIONS, GATEWAY
 
 _CONNECTION_LIMIT = GATEWAY.limits[CONNECTIONS]
-# All users who are not in the gateway's `allow` setting share this uid and its quota. Otherwise one person with
-# subordinate uids would get thousands of quotas.
+# All users who are not in the gateway's `allow` setting share this uid and its quota. Otherwise a user with a range of
+# subordinate uids (/etc/subuid) would get a quota for each of them.
 _OTHER_UID = -1
 
 

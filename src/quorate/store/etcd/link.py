@@ -4,9 +4,9 @@ serves etcd's API) share it.
 The connection is reopened when the store process is replaced. A request that is safe to repeat is then sent again, but
 a change that was in flight may or may not have been applied. Watches end, and their clients read everything again.
 
-Only one batch of events is read per iteration of the event loop, so the store keeps the events that this process cannot
-forward yet. Unread events are limited for all watches together. Beyond that limit, the watch with the largest backlog
-is cancelled.
+The gateway reads only one batch of watch events per iteration of the event loop, and the rest waits in the store.
+Events that clients have not read yet may take up `UNREAD_BYTES_MAX` in total. Beyond that, the watch with the largest
+backlog is cancelled.
 """
 
 from __future__ import annotations

@@ -130,7 +130,6 @@ def range_request(fields: JsonMessage) -> requests.ReadRequest:
 
 
 def put_request(fields: JsonMessage) -> requests.TransactionRequest:
-    # `TransactionRequest` is the store's request to run a transaction.
     return requests.TransactionRequest(Transaction(then=(_parse_put(fields),)))
 
 
