@@ -1,6 +1,7 @@
 """`Invocation` describes one call of a command: its arguments, working directory, environment and streams.
 
-Commands never use `sys` or `os.environ` directly, because the tool server runs many calls at once, each with its
+Commands never use `sys` or `os.environ` directly, because they normally run in the *tool server*, a resident process
+that serves many calls at once, each with its
 caller's directory and environment. Relative file names are resolved against the caller's directory.
 """
 
@@ -42,8 +43,8 @@ class TextSink(Protocol):
 
 
 class TerminalSink(msgspec.Struct, frozen=True):
-    """An output stream to a terminal. It escapes all text, even documents for programs, so that none can control the
-    terminal.
+    """An output stream to a terminal. It escapes control characters in all output, even in XML or JSON, so that no text
+    can control the terminal.
     """
 
     sink: TextSink
@@ -71,14 +72,11 @@ class Invocation(msgspec.Struct, kw_only=True):
     stdin_is_tty: bool = False
     interactive: bool = False  # runs in the caller's own process, so it may refresh the screen and prompt
     wall_clock: Callable[[], float] = msgspec.field(default=time.time, name="wall")
-    manager_transport: ManagerTransport | None = msgspec.field(
-        default=None, name="wire"
-    )  # the connection to a manager that is not reached through its socket
-    may_run_agents: bool = (
-        # Whether agents may be run to get their metadata. False if the configuration is untrusted, because nothing that
-        # it names may be executed.
-        msgspec.field(default=True, name="asks_agents")
-    )
+    # The connection to the manager (the node's cluster daemon). None means that its Unix socket is used.
+    manager_transport: ManagerTransport | None = msgspec.field(default=None, name="wire")
+    # Whether agents may be run to get their metadata. False for an untrusted configuration, which could name any
+    # program.
+    may_run_agents: bool = msgspec.field(default=True, name="asks_agents")
 
     def now(self) -> LocalTime:
         """Return the wall-clock time in seconds with the caller's time zone, for date-based rules."""
@@ -93,9 +91,9 @@ class Invocation(msgspec.Struct, kw_only=True):
 
     @property
     def default_attribute_node(self) -> str | None:
-        """Return the node whose attributes an agent means if it names none.
+        """Return the node to use when a resource agent reads or sets an attribute without naming a node.
 
-        That is the node on which it runs, or the host of its container (`container-attribute-target`).
+        That is the node on which the agent runs. With `container-attribute-target=host`, it is the container's host.
         """
         is_for_host = self.environ.get("OCF_RESKEY_CRM_meta_container_attribute_target") == "host"
         host = self.environ.get("OCF_RESKEY_CRM_meta_physical_host") if is_for_host else None
@@ -139,8 +137,9 @@ class Invocation(msgspec.Struct, kw_only=True):
     def for_command(
         self, name: str, args: list[str], *, out: TextSink | None = None, err: TextSink | None = None
     ) -> Invocation:
-        """Return an invocation of another command by the same caller (crm_standby is crm_attribute with other
-        arguments).
+        """Return an invocation of another command by the same caller.
+
+        For example, crm_standby uses this to run crm_attribute.
         """
         return Invocation(
             name=name,
@@ -160,9 +159,8 @@ class Invocation(msgspec.Struct, kw_only=True):
         )
 
 
-CommandExecutor = Callable[
-    [Invocation], int
-]  # runs a command by its name and returns the exit code; implemented by `pacemaker_commands.execute`
+# Runs a command by its name and returns the exit code. `pacemaker_commands.execute` implements this.
+CommandExecutor = Callable[[Invocation], int]
 
 
 def read_bounded(file: BinaryIO, name: str) -> bytes:
@@ -188,8 +186,9 @@ def write_private_file(path: str, data: str | bytes) -> None:
 def private_opener(path: str, flags: int) -> int:
     """Open a file that only its owner may read; for use as the `opener` of `open`.
 
-    Root's shadow configurations are in a directory that hacluster owns, so that user could put a link there.
-    `open_file` guards against this: it refuses to follow another user's link to a file that this user does not own.
+    Root writes shadow CIBs into a directory that hacluster owns. hacluster could put a symbolic link there, to make
+    root overwrite some other file. `open_file` therefore follows another user's link only if that user also owns its
+    target.
     """
     from quorate.checks.links import open_file  # imported late, because most commands write no file
 

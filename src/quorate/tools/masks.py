@@ -100,9 +100,8 @@ class SecretMasker:
         return etree.tostring(tree, encoding="utf-8", xml_declaration=False, pretty_print=True)
 
     def _mask_element(self, element: etree._Element) -> None:
-        if (
-            element.text is not None and not element.text.isspace()
-        ):  # this includes comments, where people leave old fence devices
+        # This includes XML comments, which may hold a commented-out fence device with its password.
+        if element.text is not None and not element.text.isspace():
             element.text = self.mask_text(element.text)
         if element.tail is not None and not element.tail.isspace():
             element.tail = self.mask_text(element.tail)
@@ -111,9 +110,8 @@ class SecretMasker:
             value_name = name if attribute == "value" and self.is_secret(name) else attribute.rpartition("}")[2]
             if self.is_secret(value_name):
                 element.set(attribute, self._mask_value(value_name, value))
-            elif (
-                "=" in value or " " in value or "://" in value
-            ):  # not an id or a reference, but perhaps a URL or several options in one string
+            # The value may be a URL, or several options in one string, with a secret inside.
+            elif "=" in value or " " in value or "://" in value:
                 element.set(attribute, self.mask_text(value))
 
     def mask_text(self, text: str) -> str:
@@ -194,8 +192,8 @@ COMMAND_LINE_CHARACTERS_MAX = 1_000
 def mask_command_line(name: str, args: Sequence[str]) -> str:
     """Return a command line with its secrets masked.
 
-    If an argument is itself the name of a secret, the value is somewhere among the other arguments, so all of them are
-    dropped.
+    Sometimes the name and the value are separate arguments, as in `crm_resource -p passwd -v VALUE`. It is then not
+    known which argument is the value, so all arguments are dropped.
     """
     masker, program = SecretMasker(), os.path.basename(name)
     # file names need not be UTF-8, but the history must be

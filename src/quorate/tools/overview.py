@@ -21,9 +21,10 @@ from quorate.model.promise_summary import summarize_promises
 
 from .client import Connection, run_dir
 
-# what a partition may do; "keep" means keep its resources running
+# What a partition may do: keep its resources running, fence, change the CIB, and take over a lost node's resources.
 PARTITION_RIGHTS = ("keep", "fence", "write", "take-over")
-POLLED_SERVICES_SHOWN_MAX = 10  # A service is polled if only its next monitor notices that it has exited.
+# The exit of most services is noticed at once. For a "polled" service, only its next monitor operation notices it.
+POLLED_SERVICES_SHOWN_MAX = 10
 
 
 def query_status(environ: dict[str, str], *, cib: bool = False) -> protocol.StatusReply:

@@ -83,7 +83,7 @@ def format_update_run(run: UpdateRun) -> list[str]:
 
 
 def format_outage(step: DrillStep) -> str:
-    """Describe how long the service was unreachable in one move of a drill or, if unmeasured, how long the move took."""
+    """Describe the outage that one move of a drill caused or, if it was not measured, how long the move took."""
     if step.measured_ms >= 0:
         return f"{step.measured_ms / 1000:.1f} s without an answer"
     return f"in {step.took_ms / 1000:.1f} s"

@@ -22,18 +22,13 @@ OWN_COMMANDS = ("quorate", "quorate-arbiter", "quorate-witness")
 SBIN = Path("/usr/sbin")  # agents call commands here by absolute path, and fence agents are searched here
 OCF_AGENTS_DIR = Path("/usr/lib/ocf/resource.d")
 OWN_PROVIDER = "quorate"
-DEBIAN_DAEMON_DIR, DEFAULT_DAEMON_DIR = (
-    Path("/usr/lib/pacemaker"),
-    Path("/usr/libexec/pacemaker"),
-)  # where pcs and crmsh call Pacemaker's daemons
+# where pcs and crmsh call Pacemaker's daemons
+DEBIAN_DAEMON_DIR, DEFAULT_DAEMON_DIR = (Path("/usr/lib/pacemaker"), Path("/usr/libexec/pacemaker"))
 LOCAL_UNIT_DIR = Path("/etc/systemd/system")
-NEEDRESTART_DIR = Path(
-    "/etc/needrestart/restart.d"
-)  # scripts that needrestart runs instead of `systemctl restart`, named after the unit
-PACKAGE_UNIT_DIRS = (
-    Path("/lib/systemd/system"),
-    Path("/usr/lib/systemd/system"),
-)  # a unit of the same name in LOCAL_UNIT_DIR would override these
+# needrestart runs the script in this directory that is named after a unit, instead of `systemctl restart`
+NEEDRESTART_DIR = Path("/etc/needrestart/restart.d")
+# where packages install units; a unit of the same name in LOCAL_UNIT_DIR overrides them
+PACKAGE_UNIT_DIRS = (Path("/lib/systemd/system"), Path("/usr/lib/systemd/system"))
 PACEMAKER_UNIT_ALIAS = "pacemaker.service"
 SHARED_DIRS = (
     "share/man/man8",

@@ -51,9 +51,8 @@ from . import old_cluster
 # NAME.old, and `undo_import` restores them.
 
 
-INITIAL_POSITION = Position(
-    0, 1
-)  # a log position after the empty state, and before anything that a cluster has written
+# The imported CIB's position in the replicated log: after the empty state, and before anything that a cluster writes.
+INITIAL_POSITION = Position(0, 1)
 _IMPORTED_CIB_FILE = "imported.xml"  # Pacemaker's CIB as it was read, in the state directory
 
 
@@ -158,7 +157,7 @@ def _backup_path(path: Path) -> Path:
 
 
 def _archive_cluster_state(state_dir: Path) -> None:
-    """Rename the state that belongs to one cluster: its configuration with all changes, and the copy of its settings.
+    """Move a previous cluster's state aside, by renaming `cib`, `settings` and `history` to NAME.oldN.
 
     An imported configuration that was never started is deleted instead.
     """
@@ -176,8 +175,8 @@ def _archive_cluster_state(state_dir: Path) -> None:
 def _is_empty_or_freshly_imported(directory: Path) -> bool:
     """Return whether a directory holds no stored state, except perhaps what an import wrote.
 
-    A manager stores the highest membership epoch that it has accepted in the file "promise", and in the field
-    `promised` of each generation. An import writes 0 there.
+    A manager that has joined a cluster leaves traces: further generations, a journal, the file "promise", or a
+    `promised_epoch` (the highest membership number that it has accepted) above 0. An import writes only cib-1.xml.
     """
     names = [path.name for path in directory.iterdir()] if directory.exists() else []
     state_files = [

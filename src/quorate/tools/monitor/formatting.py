@@ -185,7 +185,7 @@ def newest_first(records: Iterable[protocol.FenceRecord]) -> list[protocol.Fence
 
 
 def format_resolved_suffix(record: protocol.FenceRecord, records: Sequence[protocol.FenceRecord]) -> str:
-    """Return the suffix that says what later resolved a failed fencing, or "" if nothing has.
+    """Return a suffix for a failed fencing if a later attempt succeeded or an operator confirmed it, else "".
 
     `records` is the fencing history, newest first.
     """

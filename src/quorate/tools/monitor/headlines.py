@@ -5,11 +5,10 @@ The lines have two sources:
 
 - Banners are the warnings of the manager (the node's cluster daemon), including what it is waiting for. They arrive in
   its `StatusReply`.
-- Headlines show the findings of the health check, which `summarize_health` returns as `VerdictPoint` objects. Each has
-  a rank: `OUTAGE` for a current outage, `RISK` for one that the next node failure would cause, and `OTHER` for anything
-  else.
+- Headlines show the findings of the health check, called *points* (`VerdictPoint`, from `summarize_health`). Each has a
+  rank: `OUTAGE` for a current outage, `RISK` for one that the next node failure would cause, and `OTHER` for the rest.
 
-A finding gets no headline if a banner covers it in more detail.
+A point gets no headline if a banner covers it in more detail.
 """
 
 from __future__ import annotations

@@ -66,9 +66,8 @@ class DisplayOptions(msgspec.Struct, kw_only=True):
     show_timing: bool = msgspec.field(default=False, name="timing")  # show the times of operations
     fence_level: int = 1  # 0: none, 1: failed and pending, 2: also successful, 3: all
     ban_prefix: str = ""  # show only bans whose id begins with this
-    show_descriptions: bool = msgspec.field(
-        default=False, name="description"
-    )  # show the descriptions of resources everywhere, not only in the list by node
+    # show the descriptions of resources everywhere, not only in the list by node
+    show_descriptions: bool = msgspec.field(default=False, name="description")
     only_node: str | None = None  # a name or a tag
     only_resource: str | None = None  # a name or a tag
 

@@ -18,9 +18,7 @@ FENCING_VERSION = 42  # `fencing-enabled` and `fencing-timeout-ms`, next to the 
 
 
 def installed_schema_supports(required_version: int, *, by_default: bool = False) -> bool:
-    """Return whether the newest installed schema has at least this version. If none is installed, nothing is validated,
-    and `by_default` is returned.
-    """
+    """Return whether the newest installed schema has at least this version, or `by_default` if none is installed."""
     try:
         newest_version = _newest_version(SCHEMA_DIRECTORY, os.stat(SCHEMA_DIRECTORY).st_mtime_ns)
     except OSError:

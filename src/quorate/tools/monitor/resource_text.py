@@ -114,7 +114,7 @@ class ResourceListWriter:
         if name_filter is not None and not self._matches_filter(rsc, name_filter):
             return
         if rsc.kind is ResourceVariant.PRIMITIVE:
-            # internal resources are implied by the configured ones
+            # resources that the cluster creates implicitly are shown only with --show-detail
             if rsc.meta.get("internal") != "true" or self.options.detail:
                 self._write_primitive(rsc)
         elif rsc.kind is ResourceVariant.GROUP:
@@ -256,9 +256,8 @@ class ResourceListWriter:
                 for part in replica_parts(replica)
                 if child_filter is None or self._matches_filter(part, child_filter)
             ]
-            if self.options.detail or (
-                child_filter is not None and parts
-            ):  # show the parts that match the filter, not the whole replica
+            # with a filter, show only the parts that match it, not the whole replica
+            if self.options.detail or (child_filter is not None and parts):
                 self._write_replica_detail(replica, len(bundle.replicas), parts)
             elif parts:
                 self._write_replica(replica)

@@ -246,7 +246,7 @@ def description_text(rsc: Resource) -> str:
 
 def collective_remarks(rsc: Resource) -> list[str]:
     labels: list[str] = []
-    # for a bundle, the replicas carry this remark
+    # for a bundle, "disabled" is shown on each replica instead
     if rsc.kind is not ResourceVariant.BUNDLE and is_disabled(rsc):
         labels.append("disabled")
     if rsc.maintenance:

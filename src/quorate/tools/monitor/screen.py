@@ -39,7 +39,7 @@ class Screen:
                 termios.tcsetattr(self._input_fd, termios.TCSADRAIN, self._saved_settings)
 
     def show(self, text: str) -> None:
-        """Draw a page over the previous one. A page that is too long keeps its top, where the banners are."""
+        """Draw a page over the previous one. A page that is too long keeps its top, where the warnings are."""
         columns, rows = shutil.get_terminal_size()
         lines = truncate_to_screen(text.rstrip("\n").split("\n"), columns, rows - 1)
         sys.stdout.write(_CURSOR_HOME + "".join(f"{line}{_CLEAR_LINE}\n" for line in lines) + _CLEAR_BELOW)
@@ -53,17 +53,17 @@ class Screen:
             time.sleep(1 if timeout_seconds is None else timeout_seconds)
             return None
         try:
-            tty.setcbreak(
-                self._input_fd, termios.TCSANOW
-            )  # set on every call: the shell may have changed the mode during a suspend (Ctrl+Z)
+            # set on every call: the shell may have changed the mode during a suspend (Ctrl+Z)
+            tty.setcbreak(self._input_fd, termios.TCSANOW)
             ready, _, _ = select.select([self._input_fd], [], [], timeout_seconds)
             return os.read(self._input_fd, 1).decode(errors="replace") if ready else None
         except (OSError, termios.error):  # the terminal is closed
             return TERMINAL_CLOSED
 
     def _is_in_foreground(self) -> bool:
-        """Return whether this process is in the foreground. A background process that changes the terminal settings is
-        stopped.
+        """Return whether this process is in the foreground.
+
+        In the background it must not change the terminal settings, because the kernel would stop it with SIGTTOU.
         """
         try:
             return os.tcgetpgrp(self._input_fd) == os.getpgrp()

@@ -37,7 +37,7 @@ HIDDEN_ATTRIBUTE_PREFIXES = ("fail-count-", "last-failure-", "shutdown", "termin
 class ClusterStatus(msgspec.Struct, kw_only=True):
     """The state of a cluster, together with the selection of what to show."""
 
-    ws: WorkingSet
+    ws: WorkingSet  # the CIB as the scheduler has unpacked it
     now: int  # wall-clock time of the snapshot, in seconds
     reply: protocol.StatusReply | None = None  # None if the CIB does not come from a live cluster
     options: DisplayOptions
@@ -71,7 +71,7 @@ class ClusterStatus(msgspec.Struct, kw_only=True):
 
     @property
     def headlines(self) -> tuple[str, ...]:
-        """The headlines of a live cluster: what is down, and what one more failure would take down."""
+        """The health warnings of a live cluster: what is down, and what one more failure would take down."""
         return () if self.reply is None else headlines(self.cib, self.now, self.reply)
 
     @property
@@ -81,7 +81,7 @@ class ClusterStatus(msgspec.Struct, kw_only=True):
 
     @property
     def banners(self) -> tuple[str, ...]:
-        """The warning banners of a live cluster. Problems in a CIB file are left to crm_verify."""
+        """The manager's warnings, and those about invalid values. A CIB file gets none; crm_verify checks it."""
         if self.reply is None:
             return ()
         return (*self.reply.banners, *self._invalid_value_banners)
@@ -258,8 +258,9 @@ def attributes_of(node: Node) -> list[tuple[str, str]]:
 
 
 def expected_ping_value(status: ClusterStatus, node: Node, name: str) -> int | None:
-    """Return the value that a ping or pingd resource gives the attribute `name` at full connectivity, or None if none
-    sets it.
+    """Return the value that the ping attribute `name` has when all hosts answer.
+
+    Return None if no ping or pingd resource on the node sets this attribute.
     """
     for rsc in status.ws.all_resources:
         if rsc.kind is not ResourceVariant.PRIMITIVE or rsc.agent_type not in ("ping", "pingd"):
@@ -523,9 +524,8 @@ def location_scores(ws: WorkingSet, location: etree._Element) -> Iterator[tuple[
         weight = parse_score(rule.get("score"), 0) or 0
         is_promoted_rule = (rule.get("role") or "").lower() in ("master", "promoted")
         nodes = sorted_nodes(ws)
-        for node in (
-            reversed(nodes) if (rule.get("boolean-op") or "").lower() == "or" else nodes
-        ):  # the same order as Pacemaker
+        # Pacemaker lists the nodes of an "or" rule in reverse
+        for node in reversed(nodes) if (rule.get("boolean-op") or "").lower() == "or" else nodes:
             if evaluate_rule(rule, RuleInput(now=ws.now, node_attributes=_rule_attributes(node))):
                 yield rule.get("id", ""), node, weight, is_promoted_rule
 

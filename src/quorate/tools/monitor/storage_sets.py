@@ -35,9 +35,9 @@ class StorageSetLocation(enum.Enum):
 
 
 class CacheMode(enum.Enum):
-    """The write cache mode, which determines what the acknowledgement of a client's write means.
+    """The write cache mode: whether a write is acknowledged once it is cached (write-back) or on disk (write-through).
 
-    The agent switches to write-through whenever the mirror or the RAID is degraded.
+    The set's resource agent switches to write-through whenever the cache mirror or the RAID is degraded.
     """
 
     NONE = "none"
@@ -66,7 +66,7 @@ class StorageSetState(msgspec.Struct, frozen=True, kw_only=True):
     paths: Mapping[str, tuple[VolumePath, ...]] = {}  # by volume name
     # by NFS share name: the resources that clients need and that are not running
     missing_resources: Mapping[str, tuple[str, ...]] = {}
-    # volumes that clients may still reach through a lost, unfenced controller
+    # volumes and NFS shares that clients may still reach through a lost, unfenced controller
     uncertain_volumes: frozenset[str] = frozenset()
     # why the running set is degraded, from the last monitor; "" if healthy, None if there is no result yet
     degraded_reason: str | None = None
@@ -215,8 +215,8 @@ def _instances(ws: WorkingSet, export_id: str) -> list[Resource]:
 def _is_reachability_unknown(ws: WorkingSet, export_id: str, paths: tuple[VolumePath, ...]) -> bool:
     """Return whether clients may still reach a volume through a lost controller.
 
-    This is not the case if an online controller has the direct path, because the other controller forwards all I/O to
-    that one.
+    If an online controller has the direct path, the answer is no: all I/O ends up at that controller, so the volume's
+    state is known.
     """
     return not any(path.is_direct for path in paths) and any(
         _may_run_on_lost_controller(ws, rsc) for rsc in _instances(ws, export_id)

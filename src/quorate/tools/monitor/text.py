@@ -382,7 +382,7 @@ def format_failure_detail(failure: ShownFailure) -> str:
 def _is_recent_failure_fencing(record: protocol.FenceRecord, now: int) -> bool:
     """Return whether a completed fencing is recent and was caused by a failed resource.
 
-    Such a fencing is still worth showing: the operator who is called out would otherwise find only a healthy cluster.
+    Such a fencing is shown by default. Otherwise an operator who was paged for it would see only a healthy cluster.
     """
     return record.ended_at > now - RECENT_FENCING_S and bool(failed_resource(record.cause_message))
 

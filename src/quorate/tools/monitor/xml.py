@@ -68,7 +68,8 @@ def add_status_sections(root: Element, status: ClusterStatus) -> None:
     if options.has_section("bans"):
         _add_bans(root, status)
     # `top_lines` are quorate's banners, the warnings at the top of the status. They are XML comments because the schema
-    # has no element for them. They come last because agents pass the output to printf, which stops at a stray "%".
+    # has no element for them. They come last because some resource agents use this output as a printf format,
+    # which cuts it off at the first "%" in a banner.
     for banner in status.top_lines:
         root.append(etree.Comment(f" {banner.replace('--', '- -')} "))
 
@@ -262,8 +263,8 @@ def add_resource_element(
 def _set_managed(element: Element, rsc: Resource) -> None:
     """Set the `managed` and `maintenance` attributes.
 
-    Schema 2.28 added `maintenance` as optional. It is left out when possible, so that older programs get a document
-    that they know.
+    Schema 2.28 added `maintenance` as optional. It is set only if it is true, so that the output usually
+    validates against older schemas too.
     """
     if rsc.maintenance and installed_schema_supports(MAINTENANCE_VERSION, by_default=True):
         element.set("maintenance", "true")

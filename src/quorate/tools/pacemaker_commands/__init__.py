@@ -42,7 +42,7 @@ WATCH_OPTIONS = {"corosync-quorumtool": "m", "corosync-cmapctl": "tT"}
 
 
 def command_module(name: str) -> ModuleType:
-    """Import and return the module that implements one of the COMMANDS or DAEMONS."""
+    """Import and return the module that implements one of `COMPAT_COMMANDS` or `PACEMAKER_DAEMONS`."""
     return importlib.import_module(
         f"{__name__}.{'pacemaker_daemon' if name in PACEMAKER_DAEMONS else name.replace('-', '_')}"
     )
@@ -53,9 +53,9 @@ def execute(call: Invocation) -> int:
     code.
     """
     code = _execute(call)
-    if (
-        call.name != "crm" and (code or call.stdin_is_tty) and (hint := format_invisible_warning(call.args))
-    ):  # the crm shell treats such invisible characters as spaces
+    # Warn about invisible characters in the arguments, such as a pasted no-break space. The crm shell needs no
+    # warning, because it treats them as spaces.
+    if call.name != "crm" and (code or call.stdin_is_tty) and (hint := format_invisible_warning(call.args)):
         call.print_error(f"{call.name}: {hint}")
     return code
 
@@ -98,7 +98,7 @@ def needs_caller_process(name: str, args: list[str], stdout_tty: bool) -> bool:
     if name == "crm_standby":
         # at a terminal, it may ask for confirmation
         return stdout_tty and _has_any_option(args, ("update", "attr-value"), "v")
-    # everything except a query of the live cluster (the CPU-heavy case) uses the caller's files
+    # crm_simulate uses the caller's files, unless it only simulates the live cluster (which `is_cpu_heavy` detects)
     if name == "crm_simulate":
         return not is_cpu_heavy(name, args)
     if WATCH_OPTIONS.get(name) and _has_any_option(args, (), WATCH_OPTIONS[name]):

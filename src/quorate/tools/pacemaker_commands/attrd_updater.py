@@ -89,8 +89,8 @@ def main(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
         if action == "refresh" or action == "update-delay":
             if not backend.live:
                 raise CommandFailed(Exit.DISCONNECT, "This needs a running cluster; CIB_file or CIB_shadow is set")
-            # Values live only in the cluster's replicated log, so there is nothing to flush to the CIB. Only check that
-            # the cluster answers.
+            # Unlike Pacemaker, quorate has no attribute daemon with its own copy of the values, so there is nothing to
+            # flush to the CIB. Only check that the cluster answers.
             backend.status(cib=False)
             return 0
         if not name and action != "delete":

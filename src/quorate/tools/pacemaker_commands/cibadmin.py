@@ -38,7 +38,7 @@ _NAMESPACE_PREFIX = "http://clusterlabs.org/ns/pacemaker/access/"
 
 
 def _format_access(subtree: etree._Element, permissions: Permissions, access_format: str) -> str:
-    """Format the subtree `subtree` with annotations that show a user's access to each part. `access_format` is color, text or
+    """Format `subtree` with annotations that show a user's access to each part. `access_format` is color, text or
     namespace.
     """
     if access_format == "namespace":

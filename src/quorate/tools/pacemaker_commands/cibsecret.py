@@ -183,9 +183,8 @@ def _sync(call: Invocation) -> int:
     if answer.problem:
         raise CommandFailed(Exit.ERROR, answer.problem)
     local_secrets = decode_msgpack(answer.data, list[Secret])
-    resource_secrets = [
-        secret for secret in local_secrets if ":" not in secret.resource
-    ]  # the cluster's own secrets (with ":" in the resource name) are not synced by this command
+    # the cluster's own secrets (with ":" in the resource name) are not synced by this command
+    resource_secrets = [secret for secret in local_secrets if ":" not in secret.resource]
     return _replicate_secrets(call, resource_secrets)
 
 

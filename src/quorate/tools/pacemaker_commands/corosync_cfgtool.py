@@ -1,7 +1,7 @@
 """Emulate `corosync-cfgtool -s`, `-n` and `-a` in the output format of Corosync 3.1.7.
 
 The emulation is for clusters that use the embedded engine, quorate's own membership and messaging layer. If the cluster
-uses Corosync, the real command runs instead. `group_facts` makes that choice and supplies the data.
+uses Corosync, the real command runs instead. The module `group_facts` makes that choice and supplies the data.
 """
 
 from __future__ import annotations

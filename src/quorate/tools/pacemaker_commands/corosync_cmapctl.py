@@ -1,8 +1,8 @@
 """Emulate the read-only part of `corosync-cmapctl` in the output format of Corosync 3.1.7.
 
 The emulation is for clusters that use the embedded engine, quorate's own membership and messaging layer. If the cluster
-uses Corosync, the real command runs instead. `group_facts` makes that choice and supplies the entries, which map each
-key to (type, value).
+uses Corosync, the real command runs instead. The module `group_facts` makes that choice and supplies the entries, which
+map each key to (type, value).
 """
 
 from __future__ import annotations

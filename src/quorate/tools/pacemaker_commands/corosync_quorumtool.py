@@ -1,7 +1,7 @@
 """Emulate `corosync-quorumtool` in the output format of Corosync 3.1.7.
 
 The emulation is for clusters that use the embedded engine, quorate's own membership and messaging layer. If the cluster
-uses Corosync, the real command runs instead. `group_facts` makes that choice and supplies the data.
+uses Corosync, the real command runs instead. The module `group_facts` makes that choice and supplies the data.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ corosync-quorumtool <options>
   This is quorate's version for its embedded engine; with Corosync the real command runs.
   Votes and expected votes are set in quorate.toml and cannot be changed (-v, -n, -e, -f) or monitored (-m; use crm_mon) here.
 
-"""  # noqa: W291 - as the real one
+"""  # noqa: W291 - the real command prints this trailing space too
 _UNSUPPORTED_OPTIONS = "-vnefm"
 
 

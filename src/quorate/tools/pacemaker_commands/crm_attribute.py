@@ -132,7 +132,7 @@ def main(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
 def _warn_about_cluster_option(call: Invocation, backend: Backend, name: str, value: str, set_id: str | None) -> None:
     """Warn about a suspicious name or value of a cluster option.
 
-    As with Pacemaker, a script may set any value, so the warning only says how it will be interpreted. An unknown name
+    As in Pacemaker, any value is accepted, so this only prints how the cluster will interpret it. An unknown name
     is checked only in the default property set, because other programs keep their own names in other sets.
     """
     from quorate.model.cib.nvpairs import BOOTSTRAP_SET_ID
