@@ -1,8 +1,8 @@
 """Keeps a process punctual: real-time scheduling, locked memory and no garbage collection. Each step that is refused is
 reported once.
 
-Measured (ENGINE notes in docs): with both cores busy, a dedicated process under SCHED_RR, with locked memory and
-without garbage collection, sends heartbeats with a 99th-percentile gap of 20.05 ms for a 20 ms interval.
+In a measurement with both CPU cores busy, such a process sent heartbeats at a 20 ms interval with a 99th-percentile gap
+of 20.05 ms.
 
 The module also has small process controls: the OOM score, the process name, and exiting with the parent.
 """
@@ -21,12 +21,6 @@ from quorate.base import kernel
 
 from . import memory
 
-# Locking memory, so that a process keeps running while the disk hangs, even in code that runs for the first time.
-# Everything that is loaded is locked, whether it was used or not. The exception is the large cryptographic libraries,
-# of which a process uses only a small part. A process can pass a `warm_up` function that exercises this part. Of those
-# libraries, only the pages that the function touches are then locked.
-
-
 _MCL_CURRENT, _MCL_FUTURE, _MCL_ONFAULT = 1, 2, 4  # man 2 mlock
 _MADV_DONTNEED = 4  # man 2 madvise
 _GAP_PERMISSIONS = "---p"  # some linkers leave this gap between a library's code and data; it cannot be locked
@@ -34,7 +28,12 @@ _LARGE_LIBRARIES = ("_rust.abi3.so", "libcrypto.so", "libssl.so")
 
 
 def _lock_memory(warm_up: Callable[[], None] | None = None) -> list[str]:
-    """Lock this process's memory. Return a message for each step that was refused."""
+    """Lock this process's memory, so that it keeps running while the disk hangs. Return a message if that was refused.
+
+    Everything that is loaded is locked, even code that has not run yet. The cryptographic libraries are an exception if
+    `warm_up` is given, because they are large and little of them is used. Only the pages that `warm_up` touches are
+    then locked.
+    """
     libc = ctypes.CDLL(None, use_errno=True)
     if warm_up is not None and _lock_used_pages(libc, warm_up):
         return []

@@ -51,8 +51,8 @@ OCF_BINARIES_FILE = "/usr/lib/ocf/lib/heartbeat/ocf-binaries"
 def collect_readiness(request: Look) -> Readiness:
     """Collect the facts about the request's candidates.
 
-    A follow-up request lists individual (kind, name) items per service in `request.also`. In that case, collect only
-    the facts about those items.
+    If `request.also` is set, this is a follow-up request. It lists individual (kind, name) items per service, such as
+    ("user", "postgres"), and only those are examined.
     """
     started_at = time.clock_gettime(time.CLOCK_BOOTTIME)
     # `marks` are the node's own names and addresses, which are expected to differ between nodes
@@ -155,6 +155,7 @@ def _service_report(
         test_results += sandboxed_tests.validation_facts(request, candidate, path_finder, (*programs, *libraries))
     service_facts += (result for result in test_results if isinstance(result, ReadinessFact))
     skipped_checks += (result for result in test_results if not isinstance(result, ReadinessFact))
+    # an "on-disk" fact says that the service has files on this cluster-managed file system
     service_facts += (
         ReadinessFact("on-disk", disk, "present")
         for disk in disks
@@ -179,7 +180,7 @@ def _encodable_facts(raw_facts: Iterable[ReadinessFact]) -> tuple[ReadinessFact,
 
 
 def _cgroup_pids(candidate: Candidate) -> set[int]:
-    """Return the PIDs in a service's control group."""
+    """Return the PIDs in a service's cgroup, whose directory is `candidate.group`."""
     if not candidate.is_active or not candidate.group:
         return set()
     try:

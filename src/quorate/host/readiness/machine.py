@@ -78,9 +78,8 @@ def unmanaged_mount_facts(parameters: Mapping[str, str], is_active: bool) -> Ite
     """Yield a fact if the machine mounts a cluster-managed disk outside the cluster, either at boot or now."""
     directory = parameters.get("directory", "").rstrip("/")
     device = parameters.get("device", "")
-    identifiers = {device if device.startswith(("/dev/", "UUID=", "LABEL=")) else "", directory} - {
-        ""
-    }  # a network share is not matched by its source, because it may be mounted elsewhere too
+    # A network share is not matched by its source, because it may be mounted elsewhere too.
+    identifiers = {device if device.startswith(("/dev/", "UUID=", "LABEL=")) else "", directory} - {""}
     for table, kind in (("/etc/fstab", "in-fstab"), ("/proc/mounts", "mounted")):
         try:
             rows = [
@@ -125,9 +124,9 @@ def kernel_module_facts(parameters: Mapping[str, str]) -> Iterator[ReadinessFact
 
 
 def directories_written_by_service(facts: Iterable[ReadinessFact]) -> list[str]:
-    """Return the directories in which a service may write.
+    """Return the directories below /var and /run that the "path" facts name. The service may write there.
 
-    On a node where it has never run, only its log directory exists, which may be a separate file system.
+    Only existing paths count. On a node where the service has never run, that may be just its log directory.
     """
     existing_paths = [
         fact for fact in facts if fact.kind == "path" and fact.value and fact.name.startswith(("/var/", "/run/"))

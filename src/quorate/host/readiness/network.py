@@ -20,9 +20,8 @@ from quorate.model.readiness import ReadinessFact
 from quorate.model.untrusted import decode_json
 
 _SOCKET_OWNER = re.compile(r'\("([^"]+)",pid=(\d+)')
-_INTERPRETERS = re.compile(
-    r"/(?:python|perl|ruby|php|node|java|bash|dash|sh)[\d.]*$"
-)  # an interpreter's other scripts listen on ports too
+# An interpreter does not identify a service, because unrelated scripts that it runs may listen on ports too.
+_INTERPRETERS = re.compile(r"/(?:python|perl|ruby|php|node|java|bash|dash|sh)[\d.]*$")
 _COMMAND_LINES_MAX = 20
 ADDRESS_AGENTS = ("IPaddr2", "IPaddr", "SharedAddress", "IPsrcaddr")
 HOSTS_FILE = "/etc/hosts"

@@ -24,11 +24,6 @@ import msgspec
 from quorate.model.readiness import PATHS_MAX, ReadinessFact
 from quorate.model.secrets import names_a_secret
 
-# Finding the paths that a service needs: those that its parameters name, those that these files name, and so on. No
-# knowledge of the service is used. A word counts as a path if it is absolute, is a glob pattern, or names a file next
-# to the file that mentions it.
-
-
 DEPTH_MAX = 5
 FILE_BYTES_MAX = 1024 * 1024
 DIRECTORY_ENTRIES_MAX = 100
@@ -81,7 +76,12 @@ def read_text_file(path: str) -> str | None:
 
 
 class ServicePathFinder:
-    """Finds the files that a service needs, starting from its parameters and following the files that they name."""
+    """Finds the files that a service needs, without any knowledge of the service.
+
+    It starts with the paths in the resource's parameters, such as /etc/nginx/nginx.conf. It reads those files, adds the
+    paths that they name, and so on. A word counts as a path if it is absolute, is a glob pattern, or names a file
+    beside the file that mentions it.
+    """
 
     def __init__(self) -> None:
         self.paths: dict[str, PathOrigin] = {}  # in the order of discovery

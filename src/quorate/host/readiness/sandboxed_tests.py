@@ -1,9 +1,11 @@
 """Decides which programs the readiness check (could this node start a service?) runs, and as which user: `ldd`, the
 agent's `validate-all`, and the service's own configuration test.
 
-All of them run in a sandbox, never directly on the machine. The candidate is the service to check. Each result is a
-`ReadinessFact`, an observation that is compared between nodes. A check that cannot be run safely yields a message
-(`LocalizedText`) instead.
+All of them run in a sandbox. A `Candidate` is a service to check, and a `Look` is the whole request. Each result is a
+`ReadinessFact`, an observation that is compared between nodes.
+
+`run` is given the files that a program loads (`loads`), and raises `NotChecked` if it is not safe to run the program
+with them. The check then yields a message (`LocalizedText`) that says why it was skipped.
 """
 
 from __future__ import annotations
@@ -164,9 +166,8 @@ def library_facts(
             ldd_output = run(
                 ["ldd", program], loads=(program,), sandbox=Sandbox(user=service_user(candidate) or "nobody")
             ).out
-            if _MISSING_LIBRARY.search(ldd_output) or not _FOUND_LIBRARY.search(
-                ldd_output
-            ):  # perhaps only root can read it
+            # A failure may only mean that the unprivileged user cannot read the program or a library.
+            if _MISSING_LIBRARY.search(ldd_output) or not _FOUND_LIBRARY.search(ldd_output):
                 ldd_output = _ldd_as_root(candidate, program, ldd_output)
         except NotChecked as refusal:
             yield refusal.reason
