@@ -26,10 +26,8 @@ from quorate.model.words import SaidError
 from quorate.model.zones import Zone
 
 Element = etree._Element
-Index = dict[
-    str, dict[Element, None]
-    # An ordered set of elements for each ID. Thousands may refer to one ID, and each can be removed in constant time.
-]
+# Maps an ID to an ordered set of elements. Thousands of elements may refer to one ID, so removal must be fast.
+Index = dict[str, dict[Element, None]]
 
 BYTES_MAX = 256 * 1024 * 1024
 VERSION_MAX = 2**31 - 1
@@ -188,14 +186,10 @@ class Cib:
         self._text_cache: tuple[int, bytes] | None = None
         # A cache for the `status` module: the element in which the history of (node, resource) was last found.
         self.history_cache: dict[tuple[str, str], Element] = {}
-        self.options_cache: tuple[int, tuple[int, Zone], ParsedOptions] | None = (
-            # A cache for `parsed_options_at`, keyed by the change counter, the wall-clock second and the time zone.
-            None
-        )
-        self.derived_cache: dict[
-            str, tuple[int, object]
-            # Values that other modules derive from the configuration, each with the change counter for which it is valid.
-        ] = {}
+        # A cache for `parsed_options_at`: (change counter, (wall-clock second, time zone), options).
+        self.options_cache: tuple[int, tuple[int, Zone], ParsedOptions] | None = None
+        # Values that other modules derive from the configuration, each with the change counter for which it is valid.
+        self.derived_cache: dict[str, tuple[int, object]] = {}
 
     @classmethod
     def parse(cls, data: bytes, *, recover: bool = False) -> Cib:
@@ -345,9 +339,8 @@ class Cib:
     def _build_index(self) -> None:
         self._ids = {}
         self._references = {}
-        for configuration in self._root.findall("configuration")[
-            :1
-        ]:  # Do not create a missing section here, because validation may be about to report it.
+        # Avoid `self.configuration`, which would create a missing section before validation can report it.
+        for configuration in self._root.findall("configuration")[:1]:
             self.index_subtree(configuration)
 
     def index_subtree(self, top: Element) -> None:

@@ -78,8 +78,8 @@ class Edit:
     def __init__(self, cib: Cib, *, attributes_max: int | None = None) -> None:
         """Begin a change of `cib`.
 
-        Adding an attribute to an element that already has `attributes_max` raises CibError. None means no limit,
-        however slow that is.
+        Adding an attribute to an element that already has `attributes_max` attributes raises CibError. The limit exists
+        because lxml is slow with thousands of attributes. None means no limit.
         """
         self.cib = cib
         self._attributes_max = attributes_max
@@ -396,9 +396,8 @@ class _DocumentPositions:
             parent, previous_sibling = element.getparent(), element.getprevious()
             if parent is None:
                 key = ()
-            elif (
-                previous_sibling is not None and previous_sibling in self._keys
-            ):  # This avoids counting all earlier siblings.
+            # Reuse the previous sibling's key, to avoid counting all earlier siblings.
+            elif previous_sibling is not None and previous_sibling in self._keys:
                 key = (*self._keys[previous_sibling][:-1], self._keys[previous_sibling][-1] + 1)
             else:
                 key = (*self.sort_key(parent), parent.index(element))

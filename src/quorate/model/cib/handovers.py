@@ -2,11 +2,12 @@
 running.
 
 A private node attribute marks the node during the reload. The new manager (quorate's main daemon on the node) takes
-over what the previous one ran, so the node's history stays valid, with two exceptions:
-- No service is monitored until its monitor is requested again.
-- A resource is probed, as after any start of a manager, if the history does not show its state clearly. It is also
-  probed if the node itself remembers another state, because the node may have stopped or started the resource while it
-  was cut off.
+over the running resources, so the node's history stays valid. There are three exceptions:
+
+- Recurring monitors are removed from the history, so that the scheduler starts them again.
+- A resource is probed if the history does not show its state clearly.
+- A resource is probed if the previous manager's own record disagrees with the history. The node may have stopped or
+  started the resource while it was cut off from the cluster.
 """
 
 from __future__ import annotations
@@ -40,9 +41,10 @@ def is_reloading(cib: Cib, node: str) -> bool:
 def hand_over_history(cib: Cib, node: str, active_resources: Collection[str], *, trust_migrations: bool = True) -> None:
     """Update a node's history when its new manager has joined, in the same boot.
 
-    `active_resources` lists the resources that may run there, according to what the previous manager left behind. With
-    `trust_migrations`, the state of a resource that arrived by live migration also counts as unambiguous. Nodes of an
-    earlier release probe such a resource instead.
+    `active_resources` are the resources that may be running there, according to the previous manager's own record.
+
+    With `trust_migrations`, a successful `migrate_from` counts as a clear state. Without it, the migrated resource is
+    probed, as earlier releases of quorate do.
     """
     suffixes = ("_last_0", "_migrate_from_0") if trust_migrations else ("_last_0",)
     unambiguous_histories = [history for history in _histories(cib, node) if _is_unambiguous(history, suffixes)]
@@ -91,8 +93,8 @@ def _is_unambiguous(history: Element, suffixes: tuple[str, ...]) -> bool:
         record for record in history.iterchildren("lrm_rsc_op") if record.get("interval", "0") == "0"
     ]
     is_pending = any(number_in(record, "op-status") == status.PENDING for record in non_recurring_records)
-    # A resource that is marked as sought is waiting for a probe. One with `ARRIVING_FROM_ATTRIBUTE` is being migrated
-    # to this node.
+    # `is_sought` means that the resource is waiting for a probe. `ARRIVING_FROM_ATTRIBUTE` means that it is being
+    # migrated to this node.
     if is_pending or is_sought(history) or ARRIVING_FROM_ATTRIBUTE in history.attrib:
         return False
     state = _resource_state(_latest_record(history, suffixes))

@@ -5,9 +5,9 @@ Tickets are part of the CIB status, which is not stored on disk. After the resta
 find its ticket lost, and be stopped or have its node fenced. So the last node to leave records the granted tickets in
 one of its transient attributes. Only the last node does so, because any other could miss a revocation.
 
-The attribute survives because that node is marked as a *holder*: a node that has left the cluster while services may
-still run on it (see `holdings`). A holder's `node_state` is stored on disk and reported, and is dropped when the node
-reboots. When the cluster starts again, the DC restores the tickets from the attribute (`core/controller/tickets`).
+Transient attributes are normally lost too. The last node is therefore marked as a *holder*, which means that it has
+left while services may still run. A holder's `node_state` is stored on disk until that node reboots. When the cluster
+starts again, the DC restores the tickets from the attribute (`core/controller/tickets`).
 """
 
 from __future__ import annotations
