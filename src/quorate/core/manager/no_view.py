@@ -23,9 +23,7 @@ NO_VIEW_TIMER = "node-no-view"
 
 
 class NoViewTimeout(ManagerPart):
-    """The part of the manager that times how long this node has had no view, and stops its services when that is too
-    long.
-    """
+    """The part of the manager (the node's main cluster process) that enforces this timeout."""
 
     EVENTS = (ev.ManagerStarted, group.ViewChanged, group.EngineDied, ev.DriverEventHandled)
     TIMERS = (NO_VIEW_TIMER,)

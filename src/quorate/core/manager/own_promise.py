@@ -50,9 +50,7 @@ RETRY_NS = 200 * MILLISECOND  # the delay before a statement that the log has lo
 
 
 class OwnPromise(ManagerPart):
-    """The part of the manager that decides which promise binds this node (`PromiseTable.owed`), and which one the
-    feeder must enforce.
-    """
+    """Decides which promise binds this node (`PromiseTable.owed`), and which one the feeder must enforce."""
 
     EVENTS = (ev.FeederReported, ev.EntryApplied, ev.EntryLost, ev.QueueDrained, group.ViewChanged, group.EngineDied)
     TIMERS = (RETRY_TIMER,)

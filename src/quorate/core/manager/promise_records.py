@@ -49,7 +49,7 @@ from .cluster import ClusterKnowledge
 
 
 class PromiseRecords(ManagerPart):
-    """The part of the manager that maintains `ClusterKnowledge.promises`."""
+    """The part of the manager (the node's main cluster process) that maintains `ClusterKnowledge.promises`."""
 
     EVENTS = (
         ev.ManagerStarted,

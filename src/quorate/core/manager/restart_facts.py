@@ -10,6 +10,7 @@ Terms:
 - engine: the membership and messaging process. A view is one membership that it reports.
 - promise: a node's guarantee to self-fence within a known time after it is cut off.
 - feeder: the process that feeds the watchdog, and so enforces this node's promise.
+- effect: an I/O request, such as "save these facts", that the manager returns to its event loop.
 - activity: an action request that shows that a service may be running on this node.
 """
 

@@ -181,7 +181,7 @@ class Sequencer:
 # The submission queue holds each message from the manager until its outcome is known. It numbers the submissions, packs
 # or splits them into blocks, and determines what is resent and what is lost at a view change. With few packets in
 # flight, a block is sent at once; otherwise it waits until it is full. A submission leaves the queue when this node
-# delivers it, or when its outcome can no longer be determined. Submission numbers increase throughout the engine's run;
+# delivers it, or when its outcome can no longer be determined. Submission numbers increase until this process restarts;
 # fragmentation restarts in each view.
 
 

@@ -146,7 +146,7 @@ class SettingsRequests:
         if agreed is None:
             return RC_CONFIGURATION, self._no_agreement_reason()
         if not (situation.rights.quorate and situation.rights.may_write):
-            # The obstacle is temporary if an arbiter or a disk has just not answered yet.
+            # The obstacle is temporary if an arbiter (an external tie-breaker) or a disk has just not answered yet.
             is_temporary = situation.rights.quorate or situation.rights.is_decision_pending
             return (RC_DISCONNECTED if is_temporary else RC_QUORUM), say("refusals.settings-no-quorum")
         if request.next.epoch != agreed.epoch:

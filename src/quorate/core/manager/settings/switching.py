@@ -164,7 +164,7 @@ class EngineSearch:
         if situation.rights.may_fence and self.is_alone and engine != agreed.engine and not is_file_edited:
             # This node has quorum alone, so it returns to the agreed engine, where the others will look for it.
             return self._view_began_at + VISIT_NS if self._is_visiting else now
-        if situation.rights.is_decision_pending:  # the partition waits for a decision, such as an arbiter's
+        if situation.rights.is_decision_pending:  # quorum is undecided, as while a tie-breaker has not answered
             return None
         is_active = situation.rights.may_fence or bool(self._executor.active_services())
         if is_active and not (
