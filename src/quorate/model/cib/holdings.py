@@ -1,12 +1,11 @@
 """Determine from a node's operation history which resources may be running there.
 
-Whether a resource is certainly inactive is decided from the newest record of its history alone. This module also
-decides whether there has ever been a reason to think that a resource is active. `core/replication/apply` and
-`core/scheduler` act on the results.
+The cluster uses this when a node leaves, when its history is cleaned up, and when its manager (quorate's main daemon)
+restarts. In each case it must not forget a resource that may still be running. Two marks in the status section record
+such knowledge:
 
-A *holder* is a node that has left the cluster while resources may still run on it. A resource is marked as *sought* on
-a node if it may be running there and must be probed, because nothing else is known (see `status_marks`). A node's
-*manager* is its main quorate daemon.
+- A node is a *holder* if it has left the cluster while resources may still run on it, as in maintenance mode.
+- A resource is *sought* on a node if its history there was cleared while it may have been running. It must be probed.
 """
 
 from __future__ import annotations
@@ -22,7 +21,7 @@ from .status_marks import is_sought, mark_sought
 
 HOLDING_ATTRIBUTE = "holding"  # An attribute of a holder's node_state. Its value is the boot ID.
 UNKNOWN_BOOT = "unknown"
-# An attribute of a holder's node_state, which only the scheduler reads: the node may be about to rejoin.
+# An attribute of a holder's node_state. It tells the scheduler that the node may be about to rejoin.
 RETURN_AWAITED_ATTRIBUTE = "return-awaited"
 # An attribute of an `lrm_resource`: the source node of a live migration to this node (`migrations`).
 ARRIVING_FROM_ATTRIBUTE = "arriving-from"
@@ -33,11 +32,8 @@ NEVER_STARTED_ATTRIBUTE = "never-begun"
 # The OCF exit codes of a monitor that found the resource active.
 ACTIVE_MONITOR_RCS = frozenset({0, 8, 9, 190, 191})
 RC_INVALID, RC_NOT_INSTALLED, RC_NOT_RUNNING = 2, 5, 7
-_REFUSAL_CODES = frozenset(
-    {2, 3, 4, 5, 6}
-    # The exit codes with which an agent refuses to do anything: bad arguments, missing privileges, or something not
-    # installed.
-)
+# The OCF exit codes with which an agent refuses to do anything, such as bad arguments or "not installed".
+_REFUSAL_CODES = frozenset({2, 3, 4, 5, 6})
 _REMOTE_CONNECTION_AGENT = ("ocf", "pacemaker", "remote")  # The agent of a connection to a remote node.
 _ACTIVATING_OPERATIONS = frozenset({"start", "promote", "demote", "migrate_from", "migrate_to"})
 
@@ -45,7 +41,7 @@ _ACTIVATING_OPERATIONS = frozenset({"start", "promote", "demote", "migrate_from"
 def possibly_active_resources(cib: Cib, node: str) -> tuple[str, ...]:
     """Return the resources that may be active on the node, in document order. Fence devices do not count.
 
-    If the node has left, its sought resources count too, because they cannot be probed.
+    A sought resource counts only if it cannot be probed: the node has left, or the resource is no longer configured.
     """
     state = find_node_state(cib, node)
     histories = state.findall("lrm/lrm_resources/lrm_resource") if state is not None else []
@@ -105,7 +101,7 @@ def holder_boot_ids(cib: Cib) -> dict[str, str]:
 
 
 def forget_all_but_holders(cib: Cib) -> None:
-    """Clear the status section, which is volatile, except for the states of holders, which cannot be discovered again."""
+    """Clear the status section, except for the states of holders. Those nodes are offline and cannot be probed."""
     for child in list(cib.status):
         if child.get(HOLDING_ATTRIBUTE) is None:
             cib.status.remove(child)
@@ -136,11 +132,8 @@ def reset_history_for_probing(cib: Cib, node: str, kept_resources: Collection[st
         if parent is not None and (history.get("class") == "stonith" or not may_be_running(history)):
             parent.remove(history)
             continue
-        is_connection = (
-            history.get("class"),
-            history.get("provider"),
-            history.get("type"),
-        ) == _REMOTE_CONNECTION_AGENT  # The new manager has re-established the connection.
+        # A connection to a remote node needs no probe, because the new manager re-establishes it.
+        is_connection = (history.get("class"), history.get("provider"), history.get("type")) == _REMOTE_CONNECTION_AGENT
         if not is_connection and _is_configured_instance(cib, id):
             mark_sought(history)
             continue
@@ -225,7 +218,8 @@ def is_stop_of_never_started(cib: Cib, node: str, resource: str, operation: str)
     """Return whether this operation stops a resource that was never known to be active there: no start was tried, and
     no probe found it.
 
-    Call this before the operation is recorded. If nothing is known at all, the resource may be running.
+    Call this before the operation is recorded. The result is False if there is no history, because the resource may
+    then be running.
     """
     if operation != "stop":
         return False
@@ -238,8 +232,8 @@ def is_stop_of_never_started(cib: Cib, node: str, resource: str, operation: str)
 def mark_never_started(cib: Cib, node: str, resource: str) -> None:
     """Mark the stop of a resource that was never started on the node.
 
-    The stop's record replaces the earlier records, which showed that the resource never started. So the mark is put on
-    the stop's record.
+    Only the earlier records showed that the resource never started, and the stop's record replaces them. The mark
+    preserves that fact.
     """
     history = _history(cib, node, resource)
     for record in history.iterchildren("lrm_rsc_op") if history is not None else ():

@@ -114,8 +114,9 @@ def _migration_record(history: Element | None, operation: str, peer_node: str) -
 
 
 def assume_migrations_arrived(cib: Cib, node: str) -> None:
-    """Record that all resources that were migrating to a node have arrived. This is for a node that has left the
-    cluster and cannot be asked.
+    """Record that all resources that were migrating to `node` have arrived.
+
+    This is for a node that has left the cluster before it reported the result. Assuming arrival is the safe choice.
     """
     state = find_node_state(cib, node)
     for history in (
@@ -125,7 +126,7 @@ def assume_migrations_arrived(cib: Cib, node: str) -> None:
         departure = _migration_record(find_history(cib, source, resource), "migrate_to", node)
         del history.attrib[ARRIVING_FROM_ATTRIBUTE]
         if departure is None or any(record.get("op-status") == str(PENDING) for record in history):
-            continue  # The node's own record is sufficient.
+            continue  # There is no `migrate_to` record to copy, or a pending operation already shows possible activity.
         for old_record in history.findall("lrm_rsc_op[@operation='migrate_from']"):
             history.remove(old_record)
         highest_call = max((parse_integer(record.get("call-id", "")) or 0 for record in history), default=0)

@@ -43,9 +43,7 @@ class NodeReference(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def node_references(cib: Cib, name: str) -> tuple[NodeReference, ...]:
-    """Return the references that would be left if a node were removed or renamed, without duplicates and in document
-    order.
-    """
+    """Return the places where the configuration refers to a node, in document order and without duplicates."""
     return tuple(dict.fromkeys(_iter_references(cib, name)))
 
 

@@ -509,9 +509,8 @@ class _DeletionFinder:
     def __init__(self, cib: Cib, scope: Element, *, has_single_pattern: bool) -> None:
         self._cib, self._scope, self._has_single_pattern = cib, scope, has_single_pattern
         self._remaining: dict[tuple[str, frozenset[tuple[str, str]]], Iterator[Element]] = {}
-        self._by_attribute: dict[
-            str, dict[tuple[str, str] | None, list[Element]]
-        ] = {}  # By tag, and then by attribute. The key None lists all elements with the tag.
+        # tag -> (attribute, value) -> elements. The inner key None lists all elements with the tag.
+        self._by_attribute: dict[str, dict[tuple[str, str] | None, list[Element]]] = {}
 
     def find_next(self, pattern: Element) -> Element | None:
         attributes = attributes_of(pattern)
@@ -521,9 +520,9 @@ class _DeletionFinder:
             and "id" not in pattern.attrib
             and _has_attributes(self._scope, attributes)
         ):
-            # Return the section although it is already deleted, so that the second deletion is refused. This behaviour
-            # must not change: nodes that run different quorate versions apply the same operation, and must get the same
-            # result.
+            # A quirk: the request names the section again after deleting it. Returning the deleted section makes the
+            # operation fail. This must not change, because nodes with different quorate versions apply the same
+            # operation and must get the same result.
             return self._scope
         key = (str(pattern.tag), frozenset(attributes))
         if key not in self._remaining:

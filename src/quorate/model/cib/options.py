@@ -11,7 +11,7 @@ from .document import Cib
 def options_at(cib: Cib, now: int, zone: Zone = UTC) -> ClusterOptions:
     """Return the cluster options at the wall-clock second `now`.
 
-    When a log entry is applied, pass the entry's time, so that every replica reads the same values.
+    When applying a replicated change, pass the time recorded in it, so that every node reads the same values.
     """
     return parsed_options_at(cib, now, zone).options
 
@@ -21,10 +21,8 @@ def parsed_options_at(cib: Cib, now: int, zone: Zone = UTC) -> ParsedOptions:
 
     The cache matters because a daemon calls this a dozen times after every change.
     """
-    cached, zone = (
-        cib.options_cache,
-        zone_of(now) if isinstance(now, LocalTime) else zone,
-    )  # The zone is part of the key, because times of different zones compare equal as numbers.
+    # The zone is part of the cache key, because the same second is a different local time in another zone.
+    cached, zone = cib.options_cache, zone_of(now) if isinstance(now, LocalTime) else zone
     if cached is None or cached[0] != cib.configuration_changes or (cached[2].has_rules and cached[1] != (now, zone)):
         cached = cib.options_cache = (cib.configuration_changes, (now, zone), read_options(cib.root, now, zone))
     return cached[2]

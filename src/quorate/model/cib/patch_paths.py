@@ -166,10 +166,10 @@ T = TypeVar("T", bound=Hashable)
 
 
 def displaced_siblings(candidates: Iterable[T], before: Sequence[T], after: Sequence[T]) -> list[T]:
-    """Return those of `candidates` whose position differs, examining them in order.
+    """Return the `candidates` that a patch set must list as moved, given the sibling order `before` and `after`.
 
-    Once a sibling is found to have moved to the front, its old position no longer counts for the others. For one that
-    moved to the back, its new position no longer counts.
+    One move shifts the siblings in between, and those must not be listed too. So each sibling that is found to have
+    moved is removed from the list in which it has the later position, before the next one is compared.
     """
     if before == after:
         return []
