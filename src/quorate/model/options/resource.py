@@ -28,7 +28,7 @@ PRIMITIVE_OPTIONS: tuple[Option, ...] = (
         kind=_BOOLEAN,
         default="true",
         fallback="false",
-        summary="If the resource must leave a node after too many failures: whether the resources that it is colocated with also move",
+        summary="Whether resources that this one is colocated with move too when it reaches its migration-threshold",
     ),
     Option(
         name="target-role",
@@ -75,7 +75,7 @@ PRIMITIVE_OPTIONS: tuple[Option, ...] = (
         kind=_SCORE,
         default="INFINITY",
         summary="After how many failures on a node the resource may no longer run there",
-        description="0 means that failures never forbid it.",
+        description="0 disables the threshold.",
     ),
     Option(
         name="monitor-on-event",
@@ -349,10 +349,10 @@ FENCING_OPTIONS: tuple[Option, ...] = (
         default=None,
         values=("dynamic-list", "static-list", "status", "none"),
         summary="How the cluster finds out which nodes the device can fence",
-        description="dynamic-list: the agent's action list names them. static-list: pcmk_host_list or pcmk_host_map "
-        "names them. status: the "
-        "agent's action status is asked for each node. none: the device can fence all nodes. The default is static-list if pcmk_host_list "
-        "or pcmk_host_map is set. Otherwise it depends on what the agent supports.",
+        description="dynamic-list: the agent's `list` action returns them. static-list: pcmk_host_list or "
+        "pcmk_host_map names them. status: the agent's `status` action is called for each node. none: the device "
+        "can fence all nodes. The default is static-list if pcmk_host_list or pcmk_host_map is set. Otherwise it "
+        "depends on what the agent supports.",
     ),
     Option(
         name="pcmk_host_argument",
@@ -391,7 +391,7 @@ FENCING_OPTIONS: tuple[Option, ...] = (
         kind=_STRING,
         default=None,
         deprecated=True,
-        summary="With the value unfencing, nodes need the device's action on before they run resources",
+        summary="If set to unfencing, this device must unfence a node (action `on`) before the node runs resources",
         description="The cluster reads this from the agent's metadata. The option exists only for old configurations.",
     ),
     *_action_options("reboot"),

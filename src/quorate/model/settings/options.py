@@ -195,9 +195,9 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         name="last_man_standing",
         kind=SettingType.BOOLEAN,
         default=False,
-        description="Nodes that stay away no longer count for quorum, so the remaining nodes keep a majority. The "
-        "remaining nodes agree on each "
-        "such node, one after the other. A node counts again when it is back. This needs at least three nodes, and no arbiter that votes.",
+        description="Nodes that stay offline no longer count for quorum, so the remaining nodes keep a majority. "
+        "Offline nodes are dropped one at a time, by agreement of the others. A node counts again when it is "
+        "back. This needs at least three nodes, and no arbiter that votes.",
     ),
     SettingsKey(
         table="quorum",
@@ -206,7 +206,7 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         default=10_000,
         minimum=0,
         maximum=600_000,
-        description="For last_man_standing: how long a node must be away before it no longer counts for quorum.",
+        description="For last_man_standing: how long a node must be offline before it no longer counts for quorum.",
     ),
     SettingsKey(
         table="quorum",
@@ -223,8 +223,8 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         kind=SettingType.TEXT,
         default="lowest",
         description="For auto_tie_breaker: which node is the tie-breaking node. `lowest` or `highest` node id, or a "
-        "list of node names separated "
-        "by spaces. In a list, it is the first node that counts for quorum.",
+        "list of node names separated by spaces. With a list, the tie-breaker is the first listed node that "
+        "still counts for quorum.",
     ),
     SettingsKey(
         table="watchdog",
@@ -251,7 +251,7 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         name="name",
         kind=SettingType.NAME,
         required=True,
-        description="Name of the arbiter, for messages and commands.",
+        description="Name of the arbiter (an external tie-breaker, such as a quorum disk), for messages and commands.",
     ),
     SettingsKey(
         table="arbiters",
@@ -269,7 +269,8 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         default=1,
         minimum=1,
         maximum=VOTES_MAX,
-        description="Only for kinds that vote: how many votes the arbiter gives to the partition that holds its grant.",
+        description="Only for kinds that vote: how many votes the arbiter gives to the partition that holds its "
+        "grant (a lease).",
     ),
     SettingsKey(
         table="arbiters",
@@ -279,9 +280,8 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         minimum=1_000,
         maximum=600_000,
         description="How long a grant is valid if it is not renewed. The same time applies to an answer without an "
-        "objection. Must be more than "
-        "interval_ms plus two times timeout_ms. With three nodes or more, token_ms must fit in, too: if it does not, quorate asks for a "
-        "longer lease.",
+        "objection. Must be more than interval_ms plus two times timeout_ms. With three nodes or more, the lease "
+        "must also cover token_ms; quorate requests a longer lease if necessary.",
     ),
     SettingsKey(
         table="arbiters",
@@ -290,9 +290,8 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         default=TIMEOUT_MS_DEFAULT,
         minimum=100,
         maximum=60_000,
-        description="An answer that takes longer does not count. If a node has lost another one and waits for the "
-        "answer, it keeps its services "
-        "running for at most twice this time.",
+        description="An answer that takes longer does not count. After losing a peer, a node keeps its services "
+        "running for at most twice this time while it waits for the arbiter.",
     ),
     SettingsKey(
         table="arbiters",
@@ -301,7 +300,7 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         default=2_000,
         minimum=100,
         maximum=60_000,
-        description="Time between two questions to the arbiter.",
+        description="How often the arbiter is polled.",
     ),
     SettingsKey(
         table="arbiters",
@@ -327,7 +326,8 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         table="arbiters",
         name="options",
         kind=SettingType.VALUE_BY_NAME,
-        description="The keys that this kind has, see below. Write them as a table `[arbiters.options]`, or in braces.",
+        description="Options specific to the arbiter's kind, see below. Write them as a table `[arbiters.options]`, "
+        "or in braces.",
     ),
     SettingsKey(
         table="alerts",
@@ -351,15 +351,16 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         kind=SettingType.TEXT,
         default="",
         default_description="from answer_listen",
-        description="First part of the link in an alert: the address under which people reach this node's receiver, "
-        "for example through a proxy.",
+        description="Base URL of the answer links in alerts: the URL at which operators reach answer_listen, for "
+        "example through a proxy.",
     ),
     SettingsKey(
         table="alerts",
         name="answer_certificate",
         kind=SettingType.TEXT,
         default="",
-        description="TLS certificate of the receiver of answers (PEM, with its chain). Empty: plain HTTP, for use behind a proxy.",
+        description="TLS certificate of the web server at answer_listen (PEM, with its chain). Empty: plain HTTP, "
+        "for use behind a proxy.",
     ),
     SettingsKey(
         table="alerts",
@@ -382,7 +383,7 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         name="names",
         kind=SettingType.TEXT_LIST,
         default=None,
-        default_description="only those that the node knows itself",
+        default_description="the node's own names and addresses",
         description='More names and addresses under which people reach this node\'s console, such as `["db1.example.org"]`. '
         "Links begin with the first one. Requests for other names are refused.",
     ),
@@ -434,8 +435,8 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         kind=SettingType.VALUE_BY_NAME,
         default=None,
         default_description='`{postgres = "/service/"}`',
-        description="Who may use the store at `listen`: users of this node, and how the names of their keys begin. "
-        "root may use all these keys.",
+        description="Who may use the store at `listen`: a table that maps each local user to the key prefix that "
+        "the user may access. root may use all these keys.",
     ),
     SettingsKey(
         table="doctor",
@@ -493,8 +494,8 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         default_description="its place in the file, from 0",
         minimum=0,
         maximum=255,
-        description="The link's number in packets. It must stay the same while the link exists. The commands that "
-        "remove links write it here.",
+        description="The link's number in packets. It must stay the same while the link exists. Commands that "
+        "remove a link set this key on the other links, so that their numbers stay.",
     ),
     SettingsKey(
         table="links",
