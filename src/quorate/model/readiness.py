@@ -31,7 +31,7 @@ class CouldStart(msgspec.Struct, frozen=True, kw_only=True, tag="could-start"):
     """A request for a node's facts about the primitives in `services`. The reply is `Readiness`."""
 
     services: tuple[str, ...]
-    salt: bytes  # random, used only for the digests of this request
+    salt: bytes  # random; it salts the digests by which the nodes' files are compared
     # For a follow-up request: by service, the (kind, name) of the facts that only other nodes reported the first time.
     # The receiver then reports just these facts.
     also: dict[str, tuple[tuple[str, str], ...]] = {}
@@ -85,7 +85,11 @@ class Candidate(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Look(msgspec.Struct, frozen=True, kw_only=True):
-    """A description of what to inspect on a node. `salt`, `also` and `with_agents` are as in `CouldStart`."""
+    """The input of one node's readiness check: what to inspect there.
+
+    `salt`, `also` and `with_agents` are as in `CouldStart`. With `with_agents`, the OCF agents' own validation runs
+    too.
+    """
 
     node: str
     candidates: tuple[Candidate, ...]

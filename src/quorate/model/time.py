@@ -160,8 +160,9 @@ def parse_moment_with_zone(text: str, now: int | None = None, zone: Zone | None 
 
 
 def parse_rule_time(text: str, now: LocalTime) -> LocalTime:
-    """Parse a time at which a user wants rules to be evaluated. Its local time is the one in the text. Raises
-    ValueError.
+    """Parse the time at which a user wants rules to be evaluated, as for `crm_simulate`. Raises ValueError.
+
+    If the text has a UTC offset, calendar fields such as the hour are read in that offset.
     """
     moment, text_zone = parse_moment_with_zone(text, now)
     return LocalTime(moment, now.zone, text_zone)

@@ -1,7 +1,7 @@
 """Decodes untrusted data into values of a given type, within bounds. The only error is `msgspec.DecodeError`.
 
-After an upgrade, a process of an earlier release may import this file while it still has its own `decoding` module
-loaded. So this file must import nothing from there that is newer than `decoded`.
+Import only `decoded` from the module `decoding`. A process that keeps running across an upgrade may load this file
+while it still has the old `decoding` in memory, which lacks newer names.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ def decode_bounded(decoder: Decoder[_T], data: bytes | memoryview) -> _T:
     """
     try:
         value = decoded(decoder, data)
-    # five bytes can announce four billion items, and early versions of msgspec allocate space for them
+    # a five-byte msgpack header can announce four billion items, and early versions of msgspec allocate space for them
     except MemoryError:
         raise msgspec.DecodeError("the message announces more than fits into memory") from None
     level: list[object] = [value]

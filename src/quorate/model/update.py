@@ -1,12 +1,10 @@
 """The data types of a rolling update of the nodes: the replicated run, and the reports of each node's updater
 (docs/update.md).
 
-Terms:
-- run: one update of the whole cluster.
-- turn: one node's part in a run.
-- step: a phase of a run (`UpdateStep`).
-- order: the instruction that a step gives the nodes, such as to download or install.
-- updater: the process on each node that executes the orders.
+A *run* updates the whole cluster, one node after another, and one node's part is its *turn*. The run goes through
+*steps* (`UpdateStep`). A step may give the nodes an *order*, such as to download or install, which the *updater*
+process on each node executes.
+
 
 `Updates` is replicated state: one line of JSON in a property set that the cluster owns (`model/cib/update_marks`). A
 node reports the `OrderResult` in a private attribute. The attribute is lost when the node leaves, and the updater then
@@ -37,7 +35,10 @@ RebootPolicy = Literal["never", "when-needed", "always"]
 
 
 class UpdateStep(enum.Enum):
-    """The steps of an update. Those from `AWAITING_CLEARANCE` to `WATCHING` concern one node, and are repeated for each node."""
+    """The steps of an update.
+
+    Those from `AWAITING_CLEARANCE` to `WATCHING` concern one node, and are repeated for each node.
+    """
 
     SURVEYING = "surveying"  # each node finds out what it would install
     PLANNED = "planned"  # an operator reviews the plan
@@ -128,8 +129,8 @@ class UpdateRun(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     step_began_at: int = msgspec.field(default=0, name="step_at")
     node: str = ""  # the node whose turn it is
     drained_node: str = msgspec.field(default="", name="emptied")  # the node that accepts no services
-    # The boot ids of all nodes when the turn began. For the node whose turn it is, this is the boot id that its order
-    # refers to.
+    # The boot ids of all nodes when the turn began, to detect unexpected reboots. The entry of the node whose turn it
+    # is gets updated after its planned reboot.
     boot_ids: dict[str, str] = msgspec.field(default={}, name="boots")
     running_primitives: tuple[str, ...] = msgspec.field(
         default=(), name="serving"
@@ -144,7 +145,7 @@ class UpdateRun(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     )  # the run was abandoned while a node was offline
     has_completed_node: bool = msgspec.field(
         default=False, name="has_begun"
-    )  # a node was completed since the start or the last `resume`
+    )  # a node's turn has begun since the start or the last `resume`
     stop_reasons: tuple[LocalizedText, ...] = msgspec.field(
         default=(), name="stops"
     )  # the reasons for which the run stopped; the last is the current one
@@ -173,7 +174,7 @@ class UpdateRun(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class RebootPermit(msgspec.Struct, frozen=True, kw_only=True):
-    """A node whose operating system has requested a reboot, and that is allowed to reboot during the boot `boot_id`."""
+    """The permission for a node to reboot, which its operating system has requested. It is valid only for `boot_id`."""
 
     node: str
     boot_id: str

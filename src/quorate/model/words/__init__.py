@@ -10,8 +10,8 @@ A template names its fields as for `str.format`. The format spec after the colon
 - a singular and a plural form, as in `{names:is|are}`;
 - anything that `format` accepts.
 
-A line break in a template marks the start of the remedy. `problem_and_remedy` splits the message there, and otherwise
-the text continues on the same line. `reports` formats the entries of a node's log.
+A line break in a template marks the start of the remedy. `problem_and_remedy` splits the message there. When the
+message is shown whole, the line break is dropped. The entries of a node's log are formatted elsewhere, in `reports`.
 """
 
 from __future__ import annotations
@@ -103,8 +103,9 @@ def message_or_fallback(message: object, text: str) -> LocalizedText:
     return message
 
 
-# An alias that must keep this name. A running manager of an earlier release may load the current `model.entries` late,
-# and that module must then import the function by the name that the earlier release has.
+# The old name of `message_or_fallback`, which must stay. A daemon that keeps running across an upgrade has the old
+# version of this module in memory, and may then load the new `model.entries`. So `model.entries` uses the name that
+# both versions have.
 readable = message_or_fallback
 
 

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 SENTENCES: Mapping[str, str] = {
     "one-node": "there is only one node, so nothing can fail over",
     "add-nodes": "add the others under [[nodes]]",
-    # a "path" is a heartbeat link
+    # In the keys, "path" means a heartbeat link.
     "one-path": "there is only one heartbeat link, so one cable fault can split the cluster",
     "add-path": "add a second [[links]] over another NIC and switch, or a serial cable, on all nodes",
     "addresses-crossed": "the addresses of {node} on {first} and {second} are each in the network of the other link",
@@ -23,7 +23,7 @@ SENTENCES: Mapping[str, str] = {
         "their votes no longer count"
     ),
     "set-wait-for-all": "set wait_for_all = true under [quorum]",
-    "grace-short": (
+    "grace-short": (  # The manager is quorate's main daemon.
         "manager_grace_ms ({grace_ms}) is shorter than token_ms ({token_ms}): a restart of the manager may get the "
         "node fenced"
     ),

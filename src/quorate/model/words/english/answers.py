@@ -14,7 +14,7 @@ SENTENCES: Mapping[str, str] = {
     "other-version": "this token was made by another version; nothing is done",
     "foreign": "this token is an answer to the cluster {cluster}; nothing is done",
     "late": "this answer about {node} came too late: the token has expired; nothing is done",
-    # The operator's reply must contain exactly one token.
+    # This and the next: an operator's reply message must contain exactly one token.
     "none-written": "your message contains no token: send back one, and nothing else",
     "several-written": "your message contains more than one token: send back one, and nothing else",
     "no-key": "this node has no key to check answers with; ask another node",

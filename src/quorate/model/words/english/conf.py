@@ -74,6 +74,7 @@ SENTENCES: Mapping[str, str] = {
     "other-address": "ring{number}_addr is {here}, and {address} on link {link} of quorate.toml",
     "address-missing": "ring{number}_addr is missing, and {address} on link {link} of quorate.toml",
     "no-provider": "without it, Corosync does not report its ring membership",
+    # The next three are about two_node. Corosync's quorum can only veto: a node needs both Corosync's and quorate's.
     "two-node-here": "is 1, and false in quorate.toml: Corosync's quorum acts only as a veto",
     "two-node-there": "is 0, and true in quorate.toml: Corosync's quorum acts only as a veto",
     "two-node-decided": "is not 1: when one node is lost, votequorum stops the other one too, whatever the arbiter or the tie-breaker says",

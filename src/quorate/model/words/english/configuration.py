@@ -2,8 +2,9 @@
 remedy.
 
 The replicated log records the text of a refusal, so most of these texts are stored and must never change
-(tests/golden/messages/stored.txt). Some begin with Pacemaker's wording, such as "No such device or address" for an
-element that does not exist. Format specs such as {names:row} are explained in `model.words`.
+(tests/golden/messages/stored.txt). In them, "stand in" means "appear inside", and "beside" means "together with". Some
+begin with Pacemaker's wording, such as "No such device or address" for an element that does not exist. Format specs
+such as {names:row} are explained in `model.words`.
 """
 
 from __future__ import annotations
@@ -58,7 +59,7 @@ SENTENCES: Mapping[str, str] = {
     "acl-restricts": "user {user!r} would change whom the access lists restrict",
     # the change would give the user more rights
     "acl-more": "user {user!r} would have more rights than before, on this element",
-    # remedy: names the users who may make such a change
+    # remedy: only root, hacluster and users with write access to all of <acls> may make such a change
     "acl-governors": "only root, hacluster and who may write all of <acls> can do that",
     "slow-list": (  # an ACL's XPath is too expensive
         "{xpath!r} in an ACL may be slow on every node, so it is not evaluated: a grant with it grants nothing, "
@@ -91,7 +92,7 @@ SENTENCES: Mapping[str, str] = {
     "attribute": "attribute {name}={value!r} is not known here",
     "known-attributes": "remove it; known are: {names:row}",
     "known-none": "remove it; known are: none",
-    "crowded": "has more than {most} attributes",  # too many attributes
+    "crowded": "has more than {most} attributes",  # too many attributes; "leave-out" is the remedy
     "leave-out": "leave out what the cluster does not know",
     "attribute-missing": "attribute {name} is missing",
     "add-attribute": "add {name}",
@@ -155,7 +156,7 @@ SENTENCES: Mapping[str, str] = {
     "permission-attribute": "may have attribute only beside object-type",
     "old-acl": "needs tag, ref or xpath",
     "id-and-ref": "has both id and id-ref; keep one of them",
-    # an element with id-ref has other content
+    # an element with id-ref may have no other content, because the referenced element supplies it
     "more-than-ref": "has more than id-ref; what it refers to says the rest",
     "needs": "needs {name}",
     "needs-id": "needs id or id-ref",

@@ -1,4 +1,4 @@
-"""What a partition does after it has lost a node. These are the cells of `quorate arbiters --table`."""
+"""What a partition does after it has lost a node. `quorate arbiters --table` shows one of these texts per scenario."""
 
 from __future__ import annotations
 

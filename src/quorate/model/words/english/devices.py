@@ -27,7 +27,7 @@ SENTENCES: Mapping[str, str] = {
     "ends-nobody": "{devices:row} can confirm a fencing, but does not stop the node",
     "give-one-that-ends": "give {node} a device that powers it off",
     "of-device": "{device}: {what}",  # prefixes a problem with its device
-    "letter-unread": (  # an agent that writes a poison pill ("letter") that nothing reads
+    "letter-unread": (  # the agent writes an SBD poison pill, but this cluster runs no SBD daemon to read it
         "{agent} writes to a disk that only an SBD daemon reads, and none belongs to this cluster. The node would "
         "keep running, so the device is not used; use stonith:fence_quorate_disk with an arbiter of kind disk "
         "(docs/quorum-disk.md)"

@@ -6,7 +6,8 @@ who keeps it by regularly writing a new *claim*. The *manager* is quorate's main
 
 Arbiter answers and fencing results go into the replicated log, so most of these texts are stored and must never change
 (tests/golden/messages/stored.txt). They use some words of their own: a "letter" is a poison pill, a "box" is a node's
-mailbox for it, to "stand" is to be a candidate for a term, to "lapse" is to expire, and "started anew" means rebooted.
+mailbox for it, to "stand" is to be a candidate for a term, to "lapse" is to expire, "started anew" means rebooted, and
+to "make anew" is to reinitialize.
 """
 
 from __future__ import annotations
@@ -81,6 +82,7 @@ SENTENCES: Mapping[str, str] = {
     # reading back a write failed
     "not-found-again": "what was written to this node's slot was not found there: it {fault}",
     "box": "the letter box of this node {fault}",
+    # This and the next: an I/O request has not completed.
     "write-hangs": "the disk has not ended a write for {since_ms} ms",
     "read-hangs": "the disk has not ended a read for {since_ms} ms",
     "too-slow": "the disk is too slow for the arbiter's timeout_ms",
@@ -115,7 +117,7 @@ SENTENCES: Mapping[str, str] = {
     "peer-lives": "{node} lives on the disk although its heartbeats are gone; {manager}",
     # this and the next two are inserted into "peer-lives" as {manager}
     "manager-silent": "its manager is silent",
-    "sees": "sees {nodes:spaced}",
+    "sees": "sees {nodes:spaced}",  # the members of the peer's partition
     "sees-nobody": "sees nobody",
     # This and the next three say why this node self-fences ("is being ended").
     "being-ended": "this node is being ended by a letter on the disk",
@@ -124,13 +126,16 @@ SENTENCES: Mapping[str, str] = {
     "no-cause": "no cause given",
     # Outcomes of fencing by poison pill, which these stored texts call a letter.
     "never-written": "{node} has never written to this disk: it would not read a letter; fence it in another way",
+    # The target has acknowledged the pill and stopped writing, so the fencing has succeeded.
     "answered": "{node} has answered and writes no more",
     # the target has rebooted since
     "boot-over": "{node} was started anew: the boot that was meant is over",
+    # The target has rebooted or has only just begun to use the disk, so the pill did not apply to it.
     "another-boot": "{node} was started anew, or has come to this disk only now; fence it again if it is still to be off",
     # the pill was overwritten
     "letter-gone": "the letter to {node} does not stay in its box: who else writes to this disk?",
     "silent-long": "{node} has been silent for the {wait_ms} ms that its watchdog needs",
+    # The target keeps writing to the disk and ignores the pill.
     "disobeys": "{node} writes on and does not obey its letter; fence it in another way",
     # the target keeps writing to the disk
     "writes-on": "{node} writes on; fence it in another way, and configure [watchdog] on it",

@@ -1,4 +1,4 @@
-"""The console's preview of an action and the report of its result.
+"""The web console's preview of what an operator's action would cause, and the report of its result.
 
 The "verb-" entries describe one planned action on a resource. {names} are services. An entry that ends in "-seen" is
 for a user from whom ACLs hide part of the cluster.

@@ -1,4 +1,7 @@
-"""Errors in an invitation code, or in the settings file that comes with it."""
+"""Errors while a new node joins the cluster with the one-time code that `quorate invite` prints.
+
+The first two are about the code as typed. The others are about the quorate.toml that the new node receives.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""The console's login pages, the pages behind an alert's link, and its replies to invalid HTTP requests."""
+"""Texts of the web console: its login pages, the pages that links in alerts open, and its HTTP errors.
+
+An "answer" is an operator's decision, such as "Fail over now", sent through a link in an alert. The manager is
+quorate's main daemon.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Reasons why a node has not answered a request of the peer RPC service (`peer_requests`). "It" is that node."""
+"""Reasons why another node has not answered a request that this node sent to it (see `peer_requests`).
+
+In the texts, "it" is the other node.
+"""
 
 from __future__ import annotations
 
