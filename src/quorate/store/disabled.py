@@ -2,8 +2,8 @@
 disabled it on this node.
 
 The stand-in serves no data. Its state machine (`core/store/disabled`) asks the other node to serve the data alone. It
-also makes sure that local jobs stop if they run under one of the store's locks. This module also reports the fault to
-the cluster manager.
+makes sure that local jobs stop if they run under one of the store's locks. This module also reports the fault to the
+cluster manager.
 
 It opens none of the store's files and never exits by itself. The bug may be in code that it shares with the working
 store, so each task is retried separately while the others keep running.

@@ -4,7 +4,7 @@ It connects the state machine of `core/store` to the disk, the cluster manager, 
 process group provides ordered messaging between the two nodes, and a view is one membership of it. The process rejoins
 the group when its membership has ended. Meanwhile, a node that serves alone keeps serving.
 
-An exception in the state machine, in one of its effects (the I/O that it requests), in a task or the disk thread
+An exception in the state machine, in one of its effects (the I/O that it requests), in a task or in the disk thread
 disables the store. The process then records the fault and exits at once, because its memory may hold a half-applied
 entry. An exception in the handler of one connection only closes that connection.
 

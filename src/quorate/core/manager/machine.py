@@ -242,8 +242,8 @@ class Manager:
     def _with_feeder_terms(self, effects: list[fx.Effect], now: int) -> list[fx.Effect]:
         """Prepend the effects that update the feeder's instructions ("terms") and save the restart facts.
 
-        If `effects` start a service, the feeder must learn of it before the agent runs. So must the restart facts,
-        which the next manager reads if this one crashes.
+        If `effects` start a service, the feeder must learn of it before the agent runs. The restart facts are saved
+        first too, because the next manager needs them if this one crashes.
         """
         # `services_found_at` is when this node found services that were not started under its current promise
         previous_found_at = self.feeder_link.services_found_at

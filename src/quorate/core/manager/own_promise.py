@@ -138,7 +138,7 @@ class OwnPromise(ManagerPart):
         return False
 
     def _is_last_before_quorum_loss(self, node: str) -> bool:
-        """Return whether other nodes' shutdowns are about to cost `node` its quorum.
+        """Return whether so many nodes are shutting down that quorum now depends on `node`.
 
         Three conditions must hold. `node` has no quorum alone. Some other nodes have shut down or are about to. The
         rest of the cluster, without those nodes and without `node`, has no quorum.
