@@ -1,4 +1,6 @@
-"""Client for the local peer RPC service, through which commands send requests to other nodes.
+"""Lets a command send a request to the cluster's nodes, for example to collect their logs or to store a secret.
+
+The request goes over a Unix socket to this node's *peer RPC service*, which forwards it to the other nodes.
 
 Each call sends one request and waits for one reply, with a timeout. The reply holds one answer for each node. A `nodes`
 argument of None means all nodes.
@@ -104,7 +106,7 @@ def _find_refusals(
             change.value
         ]:
             refusals[node] = peer_requests.refusal_answer(
-                # SUPERSEDED is the message code for a change that a node has not accepted
+                # the message says that the node kept another value
                 say(SUPERSEDED, parameter=change.parameter, resource=change.resource)
             )
     return refusals

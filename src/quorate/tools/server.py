@@ -41,8 +41,7 @@ from .failure import CommandFailed, Exit
 from .invocation import INPUT_BYTES_MAX, Invocation, TerminalSink
 from .workers import WorkerPool
 
-# The most concurrent calls; further ones wait to be accepted. `TOOLS` is this socket's entry in the authorization
-# table.
+# The most concurrent calls; further ones wait to be accepted. `TOOLS` holds this socket's access rules and limits.
 CALLS_MAX = TOOLS.limits[CONNECTIONS].root
 CALL_BYTES_MAX = 4 * 1024 * 1024
 OUTPUT_BYTES_MAX = 128 * 1024 * 1024
@@ -52,7 +51,7 @@ UMASK = 0o022  # this process's umask; a caller with a different one writes its 
 # Time for running calls to finish at shutdown. The supervisor (the process that starts and restarts this server) waits
 # five seconds.
 SHUTDOWN_GRACE_SECONDS = 4.0
-FRAME_TIMEOUT_SECONDS = 30.0  # time limit for receiving one frame; for the call frame it counts from the connection
+FRAME_TIMEOUT_SECONDS = 30.0  # time limit for receiving one frame; for the first frame it starts at the accept
 SOCKET_NAME = "tools.sock"
 _CREDENTIALS = struct.Struct("iII")
 
@@ -70,11 +69,9 @@ def installed_code_fingerprint() -> tuple[int, int]:
 
 
 _FINGERPRINT_FILE = os.path.join(_build.installed_directory(), "__init__.py")
-_LOADED_CODE_FINGERPRINT = (
-    installed_code_fingerprint()
-    # The fingerprint of the code that is loaded. The supervisor imports this module at startup, and a restarted server
-    # is a fork of the supervisor, so the value also holds after a restart.
-)
+# The fingerprint of the code that is loaded. The supervisor imports this module at startup, and a restarted server is a
+# fork of the supervisor, so the value also holds after a restart.
+_LOADED_CODE_FINGERPRINT = installed_code_fingerprint()
 
 
 class CallerDisconnected(Exception):
@@ -276,7 +273,7 @@ class ToolServer:
             os.unlink(temporary_path)
         except FileNotFoundError:
             pass
-        old_umask = os.umask(0o177)  # users who would not be served must not occupy connection slots
+        old_umask = os.umask(0o177)  # mode 0600: only root is served, so other users must not use up connections
         try:
             listener.bind(temporary_path)
         finally:

@@ -345,7 +345,7 @@ def _interval_ms(parsed: ParsedArgs) -> int:
 
 def _replace_file(path: str, text: str) -> None:
     """Replace a file atomically, so that a reader never sees a partial page."""
-    # `is_masked`: the umask applies to the mode
+    # `is_masked=True` applies the umask to the mode 0o666
     atomic_file.write(Path(path), text.encode(errors="surrogateescape"), 0o666, durable=False, is_masked=True)
 
 

@@ -109,7 +109,8 @@ def _run(
             return _report_error(output, failure.message, failure.code)
     else:
         nodes.remove_node(backend, value, forced="force" in parsed)
-        if any(member.name == value for member in nodes.list_members(backend)):  # a remote node is never a member
+        # A cluster node is still a voter in quorate.toml after it is removed from the CIB. A remote node never was one.
+        if any(member.name == value for member in nodes.list_members(backend)):
             call.print_error(f"{value} still has its vote; to remove it permanently: quorate node remove {value}")
     return 0
 

@@ -217,7 +217,7 @@ def main(call: Invocation, parsed: ParsedArgs) -> int:
     return 0
 
 
-# The parts of a report that are still collected with -M (no node logs).
+# The file name prefixes of the parts that are still collected with -M (no node logs).
 _PARTS_WITHOUT_LOGS = (
     "changes",
     "cib",

@@ -53,11 +53,11 @@ _OPERATIONS_WITHOUT_RESOURCE = frozenset(
         "validate",
     }
 )
-# The operations that accept NAME=VALUE arguments. `AGENT_ACTION_BY_OPTION` holds those that run an agent action by hand.
+# The operations that accept NAME=VALUE arguments. `AGENT_ACTION_BY_OPTION` holds --validate and the --force-* options.
 _OPERATIONS_WITH_OVERRIDES = frozenset({"digests", *AGENT_ACTION_BY_OPTION})
 _AGENT_OPTIONS = ("class", "provider", "agent")  # options that describe a resource on the command line
 DEFAULT_TIMEOUT_MS = 3_600_000
-# Option spellings that old articles use and that current Pacemaker rejects. They work here, with a note that gives the
+# Option spellings from old tutorials, which current Pacemaker rejects. They work here, with a note that gives the
 # current spelling.
 _OLD_SPELLINGS = {
     "--un-move": "--clear",

@@ -69,7 +69,7 @@ def _load_cib(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> et
         return Cib(parse_fragment(data)).root
     except CibError as error:
         source = "from STDIN" if text == "-" else "string"
-        if output.is_xml:  # the XML has the message that scripts expect; the error's position goes to stderr
+        if output.is_xml:  # the XML gets Pacemaker's exact message, and the parser's details go to stderr
             call.print_error(f"{call.name}: {error}")
             input_suffix = "" if text == "-" else f": {text}"
             raise CommandFailed(Exit.DATAERR, f"Couldn't parse input {source}{input_suffix}") from None
@@ -135,7 +135,7 @@ def _position_in_range(operation: str, limits: tuple[int | None, int | None], no
 
 
 def _position_in_spec(date_expression: etree._Element, now: LocalTime) -> int:
-    """Like `_position_in_range`, for a date_spec. One without `years` recurs forever, so the result is 0."""
+    """Like `_position_in_range`, for a date_spec. The result is 0 without `years`, because it then recurs forever."""
     spec = date_expression.find("date_spec")
     if spec is None or spec.get("years") is None:
         return 0

@@ -140,7 +140,7 @@ def main(call: Invocation, parsed: ParsedArgs) -> int:
     if parsed.get("profile") is not None:
         return _profile(call, parsed)
     if call.interactive:
-        # the process exits after this call, and cycle detection over a million objects takes a fifth of its time
+        # This process runs only this one call. Garbage collection would take a fifth of the time of a large simulation.
         gc.disable()
     return run_with_output(call, parsed, lambda output: _load_and_run(call, parsed, output))
 

@@ -67,7 +67,8 @@ def main(call: Invocation, parsed: ParsedArgs) -> int:
 def _may_be_set_until_reboot(call: Invocation, node: str) -> bool:
     """Return whether the node may have a transient standby attribute to delete.
 
-    A live cluster is queried first, because ACLs may allow the user to change only the permanent attribute.
+    ACLs may allow the user to change only the permanent attribute, and a needless deletion would then fail. So a live
+    cluster is first asked whether the transient attribute exists.
     """
     with closing(open_backend(call)) as backend:
         return not backend.live or bool(backend.attributes("standby", node=node))

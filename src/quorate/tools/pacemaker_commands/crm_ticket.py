@@ -307,7 +307,7 @@ def _ticket_constraints(backend: Backend, ticket: str | None) -> list[etree._Ele
 def _change_ticket(
     backend: Backend, ticket: str, values: Mapping[str, str], deleted_names: Sequence[str], now: float
 ) -> None:
-    """Apply all changes in one CIB update, so that a ticket is never granted with the term of the previous grant.
+    """Apply all changes in one CIB update, so that a new grant never appears with the previous grant's attributes.
 
     A new grant also sets `last-granted`.
     """

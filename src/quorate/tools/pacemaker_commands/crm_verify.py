@@ -142,8 +142,9 @@ def verify_cib(data: bytes, now: float) -> tuple[list[str], list[str], list[str]
 
 
 def _invisible_character_notices(cib: Cib) -> Iterator[str]:
-    """Yield a notice for each value with invisible characters, which an agent would treat as part of an address or a
-    path.
+    """Yield a notice for each value that contains invisible characters, such as a pasted zero-width space.
+
+    An agent would treat such a character as part of an address or a path.
     """
     for pair in cib.configuration.iter("nvpair"):
         if names := invisible_character_names(pair.get("value") or ""):

@@ -16,7 +16,7 @@ from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedAr
 from .output import CommandOutput, run_with_output
 from .times import check_duration_options
 
-IDLE_PROBE_MS = 300  # an idle DC confirms that it is idle within this time
+IDLE_PROBE_MS = 300  # a DC that does not confirm within this time that it is idle counts as busy
 _COMMAND_GROUP, _ADDITIONAL_GROUP = "Command Options", "Additional Options"
 TABLE = OptionTable(
     "crmadmin",
@@ -155,9 +155,8 @@ def _print_nodes(parsed: ParsedArgs, output: CommandOutput, backend: Backend, ki
         raise CommandFailed(
             Exit.USAGE, f"'{sorted(unknown_kinds)[0]}' is not a type of node: all, cluster, guest, remote"
         )
-    entries = sorted(
-        (n for n in nodes.list_nodes(backend) if n.kind in selected_kinds), key=lambda n: n.kind
-    )  # cluster, guest, remote
+    # sorted by kind: cluster, guest, remote
+    entries = sorted((n for n in nodes.list_nodes(backend) if n.kind in selected_kinds), key=lambda n: n.kind)
     parent = output.add_element("nodes") if output.is_xml else None
     if not entries and parent is None:
         output.print_line("No nodes configured")

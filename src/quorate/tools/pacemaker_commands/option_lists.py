@@ -1,8 +1,8 @@
 """Implement --list-options of crm_attribute and crm_resource from the tables in `model.options`.
 
-Cluster shells validate their users' input against the XML output. It therefore also lists, as deprecated, the Pacemaker
-options that have no effect in quorate, because scripts set them. Text output omits advanced and deprecated options
-unless `--all` is given.
+Cluster shells validate their users' input against the XML output. Some Pacemaker options have no effect in quorate, but
+existing scripts still set them, so they are listed too, as deprecated. Text output omits advanced and deprecated
+options unless `--all` is given.
 """
 
 from __future__ import annotations
@@ -29,8 +29,9 @@ class _OptionList(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def with_newer_names(options: Iterable[Option]) -> tuple[Option, ...]:
-    """Return the options plus a separate entry for each newer name of an option, so that cluster shells accept that
-    name.
+    """Return the options, plus a separate entry for each newer name of an option.
+
+    For example, `stonith-enabled` is also listed as `fencing-enabled`, so that cluster shells accept both.
     """
     return tuple(
         row

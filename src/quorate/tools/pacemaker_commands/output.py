@@ -130,7 +130,10 @@ def run_with_output(
 def with_output(
     table: OptionTable,
 ) -> Callable[[Callable[[Invocation, ParsedArgs, CommandOutput], int]], Callable[[Invocation], int]]:
-    """Like `with_options`, for a function that also takes an `CommandOutput`. The function runs under `run_with_output`."""
+    """Return a decorator that turns a function into a command's `main`.
+
+    The function gets the invocation, the options parsed with `table`, and a `CommandOutput` from `run_with_output`.
+    """
     return lambda run: with_options(table)(
         lambda call, parsed: run_with_output(call, parsed, lambda output: run(call, parsed, output))
     )

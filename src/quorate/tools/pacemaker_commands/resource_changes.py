@@ -219,9 +219,9 @@ def clear_moves_and_bans(context: OperationContext) -> int:
 
 
 # Clearing failures (crm_resource --cleanup). As in Pacemaker, a resource that is still failing loses its whole history
-# on that node. It is then probed again, and the cluster decides from its actual state. If only its failures were
-# cleared, the failing recurring monitor would be recorded again at once, with all its consequences: a resource with
-# `on-fail=block` would be blocked again.
+# on that node. It is then probed again, and the cluster decides from its actual state. Clearing only its failures
+# would not be enough: its recurring monitor is still failing and would be recorded again at once. For example, a
+# resource with `on-fail=block` would be blocked again.
 
 
 def clear_all_history(

@@ -202,8 +202,9 @@ def show_xml(output: CommandOutput, ws: WorkingSet, backend: Backend, name: str,
 
 
 def _order_template_attributes(element: etree._Element, ws: WorkingSet) -> None:
-    """Reorder the attributes of a templated resource, the template's first and then its own, and drop the `template`
-    reference.
+    """Reorder the XML attributes of a resource that uses a template, and drop its `template` attribute.
+
+    The attributes that the template has come first, followed by the resource's own.
     """
     own_attributes = dict(element.attrib.items())
     template = next(
@@ -374,7 +375,7 @@ def show_state_reasons(output: CommandOutput, ws: WorkingSet, name: str, node: s
         raise NotFound(f"Node '{node}' not found")
     selected_resources = [resources.require_resource(ws, name)] if name else list(ws.resources)
     # Two nodes with neither fencing nor an arbiter (a quorum tie-breaker) could both run a resource after losing
-    # contact, so the scheduler refuses to start it. `ws.lacks_split_brain_protection` is set for such a cluster.
+    # contact, so the scheduler refuses to start it.
     refused_ids = resources_refused_without_protection(ws.cib, int(ws.now)) if ws.lacks_split_brain_protection else ()
     parent = output.add_element("reason") if output.is_xml else None
     container = etree.SubElement(parent, "resources") if parent is not None and not name else parent
@@ -399,7 +400,7 @@ def show_state_reasons(output: CommandOutput, ws: WorkingSet, name: str, node: s
         if rsc.top_with_bundle.id in refused_ids and not is_running:
             output.print_line(
                 f"Cluster does not start '{rsc.id}': two nodes without fencing and without an arbiter would both run it "
-                # OPTION is the cluster option that controls this refusal
+                # name the cluster option that controls this refusal
                 f"({TWO_NODE_DEFENCE_OPTION}={REFUSED}; `quorate explain {rsc.id}` gives details)"
             )
     return 0

@@ -308,8 +308,9 @@ class OperationContext(msgspec.Struct, kw_only=True):
 
 
 def _load_narrowed(backend: Backend, name: str, now: int) -> WorkingSet:
-    """Return a reduced working set in which the resource `name` looks as it does in the full working set. If `name` is
-    unknown, return the full working set.
+    """Return a working set with only the resource `name` and what affects its state.
+
+    If `name` is unknown, return the full working set.
     """
     root = backend.cib().root
     narrow_cib(root, name)

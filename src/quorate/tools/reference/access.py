@@ -3,8 +3,9 @@ the limits.
 
 `make docs` writes each table between its two marker comments. A test checks that the tables are up to date.
 
-A listener is a socket on which quorate listens; `MANAGER` is that of the node's cluster daemon. The role `RESTRICTED`
-is a member of the group haclient while ACLs are on, and a rule's `share` says how far that role may use the request.
+A listener is a socket on which quorate listens; `MANAGER` is that of the node's cluster daemon. Each request has a
+`Rule` with the roles that may send it. The role `RESTRICTED` is a member of the Unix group haclient while ACLs are on.
+That role may have only partial access, which `Rule.share` describes.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from quorate.model.messages.permissions import REQUEST_RIGHTS, format_grants
 _COLUMN_TITLES = (
     "Request",
     "root, hacluster",
-    "member of haclient, lists off",  # that is, with ACLs off
+    "member of haclient, lists off",  # "lists" are ACLs
     "reader",
     "limited operator",
     "other user",

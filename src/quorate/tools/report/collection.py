@@ -164,7 +164,7 @@ def _query_cib(node: _LocalNode, execute: CommandExecutor) -> str:
 
 def _format_changes(node: _LocalNode, request: peer_requests.CollectFilesRequest) -> str:
     """Return the configuration changes in the requested period, with their authors."""
-    # `book` is the module that reads the configuration history
+    # `book` is the reader of the configuration history
     from quorate.tools.history import reader as book
     from quorate.tools.history import text
 

@@ -39,7 +39,7 @@ from quorate.model.untrusted import decode_json, decode_msgpack
 from quorate.tools.masks import HIDDEN, SecretMasker
 
 RECORDINGS_BYTES_MAX = 4 * 1024 * 1024  # total size of the recordings in a report, compressed
-EVENTS_MAX = 30_000  # total events in files with secrets; masking takes about a millisecond per event
+EVENTS_MAX = 30_000  # the most events that are masked for one report; each takes about a millisecond
 _TOO_MANY_NOTE = b"This period has more recordings than fit into a report. Choose a shorter period (--from, --to); they are on the node.\n"
 _EVENTS_PER_FRAME = 5_000
 _COMMAND_OR_URL_FIELD = lazy_pattern(r"""("(?:command|url)":)("(?:[^"\\]|\\.)*")""")  # a command or URL field in JSON
@@ -52,14 +52,14 @@ class PlaceholderMasker(SecretMasker):
     """A masker that gives each secret value its own placeholder, so that a password change is still visible as a
     change.
 
-    A placeholder has the same length as the value has in XML. This matters for replay, because message lengths decide
-    when a node fragments a message or rewrites its journal.
+    A placeholder has the same length as the value has in XML. Otherwise the replay could differ from the original run,
+    because sizes determine when a node splits a message into pieces or compacts its journal.
     """
 
     def __init__(self, names: tuple[str, ...] = ()) -> None:
         super().__init__(names)
         self._placeholders: dict[str, str] = {}  # secret value -> its placeholder
-        self._issued_placeholders: set[str] = set()  # used only for membership tests
+        self._issued_placeholders: set[str] = set()  # the values of `_placeholders`, for fast lookup
 
     def mask_secret(self, name: str, value: str) -> str:
         """Return the placeholder for the value of the secret `name`."""
@@ -176,7 +176,7 @@ def _recordings_in_period(directory: Path, since: int, until: int) -> Iterator[t
 
 
 def _mask_recording(data: bytes, header: RecordingHeader, masker: PlaceholderMasker) -> tuple[bytes, int]:
-    """Return the recording with its secrets masked, and the number of events that had to be replayed to do so."""
+    """Return the recording with its secrets masked, and its number of events (0 if it has no secrets)."""
     recorded_events, trailer = _decode_events(data)
     masked_recording = mask_recording(header.checkpoint, recorded_events, masker)
     if masked_recording is None:
@@ -196,7 +196,7 @@ def _mask_recording(data: bytes, header: RecordingHeader, masker: PlaceholderMas
 
 
 def _decode_events(data: bytes) -> tuple[list[RecordedEvent], bytes]:
-    """Decode a recording's events up to the first corrupt frame, and return them with a trailer.
+    """Decode a recording's events up to the first corrupt frame (batch of events), and return them with a trailer.
 
     The trailer is appended to the masked copy. It is empty for an intact recording. For a corrupt recording it consists
     of invalid bytes, so that a reader of the copy still notices the corruption.

@@ -104,7 +104,7 @@ def _examine_accounts(settings: Settings) -> Iterator[MachineProblem]:
     """
     required_accounts = {accounts.ADMIN_GROUP, accounts.ADMIN_USER}
     required_accounts |= {CONSOLE} if settings.console.is_enabled else set()
-    # the account of the process that receives answers to alerts
+    # the account of the process that receives operators' replies to alerts
     required_accounts |= {ANSWERS} if settings.alerts.listen else set()
     required_accounts |= {ETCD} if settings.store.listen else set()
     if names := tuple(account.name for account in accounts.missing_accounts() if account.name in required_accounts):
@@ -129,11 +129,8 @@ def describe_other_writers(path: Path) -> LocalizedText:
         file_stat = os.stat(path)
     except OSError:
         return ""
-    if file_stat.st_uid not in (
-        0,
-        os.geteuid(),
-        os.stat("/").st_uid,
-    ):  # the owner of / is the host's root as seen from a user namespace
+    # Inside a user namespace, the host's root has another UID. It is recognized as the owner of /.
+    if file_stat.st_uid not in (0, os.geteuid(), os.stat("/").st_uid):
         return say("machine.of-user", user=_account_name(pwd.getpwuid, file_stat.st_uid))
     # sticky, like /tmp: users cannot replace each other's files
     if stat.S_ISDIR(file_stat.st_mode) and file_stat.st_mode & stat.S_ISVTX:
@@ -244,9 +241,7 @@ def _bind_error_message(error: OSError, address: str, port: int) -> LocalizedTex
 
 
 def _examine_broadcast(location: str, link: BroadcastLink) -> Iterator[MachineProblem]:
-    """Check a link's broadcast address. Only a broadcast address of one of this machine's networks can be bound and
-    sent to.
-    """
+    """Check that a link's broadcast address belongs to one of this machine's networks, by trying to bind to it."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
         try:
@@ -306,7 +301,7 @@ def _examine_directories(settings: Settings) -> Iterator[MachineProblem]:
             problem = with_remedy(say("machine.directory-refused", path=str(existing_ancestor)), say("machine.be-root"))
             yield MachineProblem(is_fatal=True, place=location, said=problem, is_refused=True)
         else:
-            # root executes a program from the run directory: `keeper.py`, the wrapper that runs resource agent actions
+            # Only root may be able to write here. For example, root runs the wrapper for resource agents from run_dir.
             for path in _path_and_ancestors(Path(name).absolute()):
                 if writers := describe_other_writers(path):
                     # other users can write to the directory
@@ -406,7 +401,8 @@ def _examine_arbiters(settings: Settings) -> Iterator[MachineProblem]:
 def faulty_arbiters(settings: Settings) -> dict[str, LocalizedText]:
     """Test the arbiters, and return the problem of each one that does not work for this node, by name.
 
-    The test runs in a subprocess, because only the daemon's package knows how to contact an arbiter.
+    The test runs `quorate arbiters --try` in a subprocess, because the code that contacts arbiters is in the daemon's
+    package, which this one does not import.
     """
     # an arbiter that can only postpone the actions against a lost node is not tested
     arbiters = [arbiter for arbiter in settings.arbiters if arbiter.nature is not Nature.POSTPONE]

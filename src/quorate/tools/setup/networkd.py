@@ -1,7 +1,8 @@
 """Check whether systemd-networkd would remove virtual IPs (floating IPs).
 
-When networkd starts, it deletes all addresses that are not in its own files. needrestart and `netplan apply` also
-restart it. `KeepConfiguration=static` preserves the addresses.
+When networkd starts, it deletes all addresses that are not in its own files. That includes the addresses that the
+cluster has added, and it can happen at any time, because needrestart and `netplan apply` restart networkd.
+`KeepConfiguration=static` preserves the addresses.
 
 Sources: systemd.network(5), and networkd's state files, which name the network file of each interface.
 """
@@ -54,8 +55,8 @@ def _network_file_name(link_state_file: Path) -> str:
 def _keeps_foreign_addresses(name: str) -> bool:
     """Return whether a network file tells networkd to keep addresses that other programs added.
 
-    The file and its drop-ins are read in order, and the last setting wins. A drop-in masks those with the same name in
-    later directories.
+    The file and its drop-ins are read in order, and the last setting wins. A drop-in overrides those with the same name
+    in later directories.
     """
     main_file = next((path for directory in _NETWORK_FILE_DIRS if (path := ROOT / directory / name).exists()), None)
     drop_ins: dict[str, Path] = {}

@@ -22,7 +22,7 @@ def deprecation_notes(tokens: Sequence[str]) -> Iterator[str]:
     command = tokens[0] if tokens else ""
     if command in ("ms", "master"):
         arguments = list(tokens[1:])
-        if "meta" not in arguments:  # insert it before the first meta attribute that was written as a parameter
+        if "meta" not in arguments:  # insert the keyword "meta" before the first meta attribute
             position = next(
                 (
                     index

@@ -27,7 +27,7 @@ class ConfigFinding(msgspec.Struct, frozen=True, kw_only=True):
     is_error: bool
     text: str
     source_id: str = ""  # the id that identifies the offending input line, if any (see `checks.source_id_of`)
-    is_note: bool = False  # advice that crmsh does not give
+    is_note: bool = False  # extra advice, which crmsh would not print
     is_misspelt: bool = False  # a warning about an unknown name that is probably a typo
 
 
@@ -55,11 +55,9 @@ _ACTIONS_WITH_CHECKED_DEFAULT_TIMEOUT = ("start", "stop")
 # Options of an operation. A typo in one of these names would go unnoticed, because it becomes a parameter for the
 # agent.
 _OPERATION_OPTIONS = ("interval", "timeout", "start-delay", "on-fail")
-_OPTIONAL_ACTIONS = frozenset(
-    {"reload", "reload-agent", "status", "validate-all", "meta-data"}
-    # If the agent lacks an operation with one of these names, that is a warning rather than an error. pcs writes such
-    # operations into the configuration, and they remain after a newer agent has dropped them.
-)
+# If the agent lacks an operation with one of these names, that is a warning rather than an error. pcs writes such
+# operations into the configuration, and they remain after a newer agent has dropped them.
+_OPTIONAL_ACTIONS = frozenset({"reload", "reload-agent", "status", "validate-all", "meta-data"})
 _OPERATION_NAMES = frozenset({"monitor", "start", "stop", "promote", "demote", "notify", "migrate_to", "migrate_from"})
 
 

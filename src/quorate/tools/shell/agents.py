@@ -21,7 +21,8 @@ STANDARDS = ("ocf", "lsb", "systemd", "service", "stonith", "upstart", "nagios",
 class AgentRegistry:
     """The installed agents, with a cache of their metadata.
 
-    `environ` locates the agents (OCF_ROOT). With `never_runs_agents`, no metadata is available.
+    `environ` locates the agents (OCF_ROOT). Getting an agent's metadata means running the agent, so none is available
+    with `never_runs_agents`.
     """
 
     def __init__(self, environ: Mapping[str, str], *, never_runs_agents: bool = False) -> None:
@@ -38,7 +39,7 @@ class AgentRegistry:
         Raises LanguageError if the name is malformed.
         """
         parts = spec.split(":")
-        # ocf::heartbeat:x, as written in early articles
+        # ocf::heartbeat:x, as written in old tutorials
         if len(parts) == 4 and parts[1] == "" and parts[0] == "ocf":
             self.deprecation_notes.append(f"{spec} is written ocf:{parts[2]}:{parts[3]} today")
             parts = [parts[0], parts[2], parts[3]]
