@@ -2,10 +2,10 @@
 
 The operator clicks a link in the alert, which sends a signed token to a small web server, the receiver
 (`host/alerts/receiver`). The receiver faces the network and has no privileges. So it passes the token to the socket in
-this module, which the peer RPC service serves.
+this module, which is served by the peer RPC service (a root process next to the manager).
 
-This module decides nothing. It forwards the token and drops whatever else the receiver sends, and the manager does only
-what the cluster has signed. Each connection carries one request and one reply, as frames (`frames`).
+This module decides nothing. It forwards only the token, and the manager checks the token's signature. Each connection
+carries one request and one reply, each prefixed with its length.
 """
 
 from __future__ import annotations

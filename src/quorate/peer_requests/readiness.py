@@ -1,8 +1,8 @@
 """Answers the question of `quorate drill` (a failover rehearsal): could this node start these services?
 
 The question arrives as a `CouldStart` request. For each primitive, this module assembles the parameters and the
-environment that its agent would get (a `Candidate`). It passes them, together in a `Look`, to a separate program that
-runs the checks (`host/readiness/look`), and returns that program's `Readiness` report.
+environment that its agent would get (a `Candidate`). It bundles the candidates into a `Look`, the description of what
+to inspect. A separate program (`host/readiness/look`) runs the checks and returns a `Readiness` report.
 """
 
 from __future__ import annotations
@@ -47,8 +47,9 @@ def could_start(request: CouldStart, settings: Settings, store: SecretStore) -> 
         status = connection.ask(protocol.StatusQuery(serial=connection.next_serial()), protocol.StatusReply)
     cib_xml = status.cib or b""
     own_identifiers = _node_identifiers(settings, cib_xml.decode(errors="replace"))
-    # In a follow-up request, `also` lists facts that another node has reported and this one has not. Only those are
-    # checked. `marks` has the names and addresses of this node.
+    # The drill compares facts about each service across the nodes. If another node reported a fact that this node did
+    # not, a follow-up request lists it in `also`, and only those facts are checked. `marks` has this node's own names
+    # and addresses, which are expected to differ between nodes.
     if request.also:
         return _run_check(
             Look(node=settings.node, candidates=(), salt=request.salt, also=request.also, marks=own_identifiers)

@@ -5,9 +5,9 @@ It is a member of a cluster-wide process group, whose current membership is call
 root on a local socket, executes other nodes' requests in threads, and authenticates the web console's users (the
 package `visitors`).
 
-It rejoins the group when its membership ends because the manager (the main daemon) or the engine (the membership layer)
-was restarted. When partitions merge, one node of each sends an *offer* with the secret resource parameters that it has.
-A node that was offline thus gets them before it needs them.
+A restart of the manager (the main daemon) or the engine (the membership layer) drops this process from the group, and
+it then rejoins. It also replicates secret resource parameters. When partitions merge, one node from each sends its
+secrets to all (an *offer*), so a node that was offline gets them before it needs them.
 """
 
 from __future__ import annotations
@@ -303,8 +303,8 @@ class PeerRpcService:
     def _should_make_keys(self) -> bool:
         """Return whether this node should create the console keys.
 
-        The member with the lowest name does so once all nodes have had time to offer existing keys. The others wait
-        longer, in case that node has no console.
+        Another node may already have keys, so every node first waits for offers. The member with the lowest name waits
+        the shortest time. The others step in later, in case that member has no console.
         """
         if self._group is None or not self._open_requests.members:
             return False

@@ -1,5 +1,6 @@
-"""Executes the requests that reach this node through the peer RPC service. An error is returned as a one-sentence
-problem.
+"""Executes the requests that other nodes send to this one, such as storing a secret or collecting files for a report.
+
+They arrive through the peer RPC service (`service`). If a request fails, the answer's `problem` field says why.
 """
 
 from __future__ import annotations

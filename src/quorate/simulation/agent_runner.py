@@ -64,11 +64,11 @@ class SimulatedAgentRunner:
     """The agents of one node. Their results and durations come from `SimulatedAgents`."""
 
     def __init__(self, node: AgentNode, cluster: AgentCluster) -> None:
-        self._node, self._around = node, cluster
+        self._node, self._cluster = node, cluster
         self._machine, self._node_name = node.machine, node.machine.name
 
     def run(self, effect: fx.RunAgent) -> None:
-        cluster, machine = self._around, self._machine
+        cluster, machine = self._cluster, self._machine
         outcome = cluster.agents.outcome(self._node_name, effect, machine.services.get(effect.resource))
         action = self._begin(effect)
         cluster.notify(lambda observer: observer.on_action_started(self._node_name, effect))
@@ -94,7 +94,7 @@ class SimulatedAgentRunner:
             self._interrupt(action)
 
     def _begin(self, effect: fx.RunAgent) -> RunningAction:
-        now, manager_run = self._around.world.now, self._node.manager_process.run_id
+        now, manager_run = self._cluster.world.now, self._node.manager_process.run_id
         action = RunningAction(
             key=effect.key, resource=effect.resource, operation=effect.operation, began_at=now, manager_run=manager_run
         )
@@ -121,7 +121,7 @@ class SimulatedAgentRunner:
         rc = 1 if timed_out else outcome.rc
         if rc == 0 and effect.operation in MIGRATION_OPERATIONS and effect.resource not in self._machine.services:
             rc = 0 if effect.operation == "migrate_to" else 1
-        self._around.notify(lambda observer: observer.on_action_finished(self._node_name, effect, rc))
+        self._cluster.notify(lambda observer: observer.on_action_finished(self._node_name, effect, rc))
         self._report_end(action, rc, timed_out)
 
     def _report_end(self, action: RunningAction, rc: int, timed_out: bool) -> None:
@@ -130,7 +130,7 @@ class SimulatedAgentRunner:
             self._node.deliver(self._exit_event(action, rc, timed_out))
 
     def _exit_event(self, action: RunningAction, rc: int, timed_out: bool) -> ev.AgentExited:
-        execution_ms = (self._around.world.now - action.began_at) // MILLISECOND
+        execution_ms = (self._cluster.world.now - action.began_at) // MILLISECOND
         return ev.AgentExited(
             key=action.key, rc=rc, timed_out=timed_out, started_at=self._node.wall_time, execution_ms=execution_ms
         )
@@ -142,21 +142,21 @@ class SimulatedAgentRunner:
         match effect.operation:
             case "stop":
                 if services.pop(resource, None) is not None:
-                    self._around.notify(lambda observer: observer.on_service_stopped(self._node_name, resource))
-                    if service is not None and self._around.agents.kind(resource, service.agent).is_promotable:
+                    self._cluster.notify(lambda observer: observer.on_service_stopped(self._node_name, resource))
+                    if service is not None and self._cluster.agents.kind(resource, service.agent).is_promotable:
                         self._node.set_promotion_score(effect, None)
                 return
             case "migrate_to":
-                self._around.migrate_service(self._node_name, effect.meta.get("migrate_target", ""), resource)
+                self._cluster.migrate_service(self._node_name, effect.meta.get("migrate_target", ""), resource)
                 return
         if service is None:
             return
-        kind = self._around.agents.kind(resource, service.agent)
+        kind = self._cluster.agents.kind(resource, service.agent)
         match effect.operation:
             case "start":
                 service.is_fully_started = True
                 if kind.is_flaky:
-                    self._around.crash_service(self._node_name, resource)
+                    self._cluster.crash_service(self._node_name, resource)
                     return
             case "demote":
                 service.is_promoted = False
@@ -174,11 +174,11 @@ class SimulatedAgentRunner:
         """Kill an action midway. Whether it has done its work is decided at random."""
         self._machine.running_actions.pop(action.key, None)
         service = self._machine.services.get(action.resource)
-        if service is None or not self._around.draw_with_probability(0.5):
+        if service is None or not self._cluster.draw_with_probability(0.5):
             return
         if action.operation in ("start", "stop"):
             del self._machine.services[action.resource]
-            self._around.notify(lambda observer: observer.on_service_stopped(self._node_name, action.resource))
+            self._cluster.notify(lambda observer: observer.on_service_stopped(self._node_name, action.resource))
         elif action.operation in ("promote", "demote"):
             service.is_promoted = False
 

@@ -1,16 +1,17 @@
 """The simulator's models of arbiters (external tie-breakers that decide which partition may continue), with faults.
 
 A voting arbiter leases its votes to one node at a time. Such a lease is a *grant*, and each new grant has a higher
-number, its *token*. The arbiter durably records the holder, the token, the holder's configuration version (lineage and
-epoch), and the end of the lease by its own clock, which may run 1 % fast or slow. It refuses a request with an older
-configuration version as stale. The real kinds (lock service, disk and witness) differ in how they are reached, not in
-what they guarantee, so one model serves for all.
+number, its *token*. The arbiter durably records the holder, the token and the end of the lease. It times the lease by
+its own clock, which may run 1 % fast or slow. It also records the version of the holder's configuration, as the pair
+(`lineage`, `epoch`). It refuses a request with an older configuration version as stale. The real kinds (lock service,
+disk and witness) differ in how they are reached, not in what they guarantee, so one model serves for all.
 
 A vetoing arbiter gives each node a separate verdict, which a fault can make wrong.
 
-Each location of an arbiter has its own model, so the old and the new location of a moved arbiter can vote for different
-partitions. Requests and replies take time. A slow arbiter still executes a request after the sender has timed out. A
-restarted one grants nothing until every lease that may be outstanding has expired.
+An administrator can move an arbiter to another address, or *location*. Each location has its own model, so during a
+move the old and the new one can vote for different partitions. Requests and replies take time. A slow arbiter still
+executes a request after the sender has timed out. A restarted one grants nothing until every lease that may be
+outstanding has expired.
 """
 
 from __future__ import annotations
@@ -113,7 +114,7 @@ class SimulatedArbiters:
         self._world = world
         self._rng = world.random_stream("arbiters")
         self._on_granted = on_granted
-        # By name. A later location of an arbiter has a number appended to the name.
+        # The models by arbiter name. If an arbiter is moved, its new model gets a name such as "lock-2".
         self.models: dict[str, ArbiterModel] = {}
         self.shares_tokens = False  # Other clusters draw tokens from the same counter, so the tokens jump.
         self.grant_count = 0
@@ -145,7 +146,7 @@ class SimulatedArbiters:
         """Return the model at the arbiter's location. A location that was never asked before starts with an empty
         record.
         """
-        # the suffix marks an arbiter that is asked before the settings that add it are in force
+        # the suffix `COMING` marks an arbiter that is still being added to the settings
         name = arbiter.name.removesuffix(COMING)
         for model in (self.models.get(name), *self.models.values()):
             if model is not None and model.arbiter.is_same_party(arbiter):

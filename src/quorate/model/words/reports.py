@@ -1,4 +1,4 @@
-"""Formats the reports in a node's log, and the problems and alerts that are derived from them.
+"""Turns a report (a structured log event) into a sentence for the log, the status display or an alert.
 
 A report consists of a code and named fields. A code may have several templates, and the first one whose fields are all
 present is used. Fields that the template does not use are appended. If a code has no template, only the fields are

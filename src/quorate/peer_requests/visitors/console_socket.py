@@ -1,12 +1,13 @@
 """The socket for the web console's requests. Each is forwarded to the manager (quorate's main daemon) in the name of an
 authenticated user, or refused.
 
-The manager lets root act in any user's name, and the peer RPC service, in which this module runs, runs as root. The
-permissions of the socket's directory keep everyone but the console out. A `proof` is the user's credential (a session
-cookie or an API token), and its *scope* (read, operate or configure) limits what the user may request.
+This module runs as root, inside the peer RPC service (a helper daemon). The manager lets root act in any user's name,
+so this module must check each user first. The permissions of the socket's directory keep everyone but the console out.
+A `proof` is the user's credential (a session cookie or an API token), and its *scope* (read, operate or configure)
+limits what the user may request.
 
 Users cannot starve each other: each may have `REQUESTS_MAX` requests of each type in flight, each on its own connection
-to the manager. So programs that wait for the cluster do not block a fencing request, even of the same user.
+to the manager. For example, many pending "wait until idle" requests do not block the same user's fencing request.
 """
 
 from __future__ import annotations
@@ -42,8 +43,8 @@ from .judge import Authenticator, ConsoleRequestRefused
 # Scope checks. A console user may ask the manager only for what the scope of their session or token permits. The
 # manager enforces ACLs in addition. The scope `read` may only query the status. The scope `operate` may do what the
 # console's buttons do: its configuration changes are checked against `OPERATE_XPATHS`, by the same functions that
-# enforce ACLs. For itself, the console may read the status without the configuration's secrets, and forward signed
-# answers to alerts.
+# enforce ACLs. Without a user, the console may only read the status without the configuration's secrets, and forward
+# signed answers to alerts.
 
 
 _FOLLOW_UP_REQUESTS: Final = (protocol.Fate, protocol.WaitIdle)  # These only ask about requests that were already made.

@@ -1,7 +1,7 @@
 """Authenticates web console users by the credential that their browser or program sends: an API token, a session, or
 the signed link in an alert.
 
-It runs in the peer RPC service as root, where `console_socket` and `login_socket` use it. A session starts from a
+It runs as root in a helper daemon (the peer RPC service), not in the unprivileged console. A session starts from a
 one-time login link or from an alert's link. In the second case, it may see only that alert's incident.
 
 API tokens, session revocations and the key that signs alert links are read from a file, the credential registry.
@@ -223,9 +223,11 @@ class Authenticator:
     def _is_valid(self, session: Session) -> bool:
         """Return whether a session has neither expired nor been revoked.
 
-        All sessions of a user can be revoked at once, and the registry holds the time at which that last happened. A
-        session stores this time when it begins, and is revoked once the registry holds another. A session from an
-        earlier quorate release does not store it, and is valid only if it began after that time.
+        All sessions of a user can be revoked at once. The registry holds the time of each user's last revocation, and a
+        new session stores a copy of it. If the two differ, the user's sessions have been revoked since.
+
+        A session from an earlier quorate release has no such copy. It is valid only if it began after the last
+        revocation.
         """
         revoked_at = self.registry().revocations.get(session.user, 0)
         is_current = (
@@ -245,7 +247,7 @@ class Authenticator:
                 return f"session {session.id}"
         if request.code and self._login_codes.peek(request.code, self.now()) is not None:
             return f"link {token_hash(request.code)}"
-        # a mark is a short signature of the link
+        # `mark` computes a short signature of the link
         has_valid_mark = secrets.compare_digest(mark(request.link, key).encode(), request.link_signature.encode())
         is_authentic = bool(key and request.link) and (
             has_valid_mark or signed.verify_and_decode(request.link, Duty, key, DUTY) is not None
@@ -341,8 +343,9 @@ class Authenticator:
         return self._session_key
 
     def registry(self) -> Book:
-        """Return the console's current registry of keys, tokens and revocations. If it cannot be read, an empty one
-        admits nobody.
+        """Return the current credential registry (`Book`), which holds the signing key, the tokens and the revocations.
+
+        If the file cannot be read, the registry is empty and nobody can log in.
         """
         path = self._paths.console_dir / REGISTRY_FILE
         try:

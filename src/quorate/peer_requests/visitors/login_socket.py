@@ -1,8 +1,8 @@
-"""The socket on which `quorate console open` requests a login link.
+"""The socket on which `quorate console open` requests a one-time login link for the web console.
 
 Root may request one for any user, and members of haclient only for themselves. Each connection carries one request and
-one reply, as frames (`frames`). Each user has their own connection quota, so a user who keeps connections open locks
-nobody else out.
+one reply, each prefixed with its length. Each user has their own connection quota, so a user who keeps connections open
+locks nobody else out.
 """
 
 from __future__ import annotations

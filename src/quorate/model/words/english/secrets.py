@@ -14,10 +14,10 @@ SENTENCES: Mapping[str, str] = {
     "unread": "the secret {parameter} of {resource} cannot be read: {error}",
     "altered": "the secret {parameter} of {resource} on this node is not what was set (its digest differs)",
     "set-again": "set it again, or run `cibsecret sync` on a node that has it",
-    "superseded": "the change of {parameter} of {resource} did not take effect, because the node has a later one; run the command again",
+    "superseded": "the change of {parameter} of {resource} did not take effect, because the node has a newer value; run the command again",
     "too-many": "there are {most} secrets already",
     "delete-some": "delete some in {directory}",
     "unkept": "the secret {parameter} of {resource} cannot be stored: {error}",  # a write failed
-    # the node has no storage for secrets
+    # {parameter} is a secret, but this node has nowhere to store secrets
     "no-place": "there is no place for secrets, and {parameter} of {resource} is one",
 }

@@ -1,8 +1,8 @@
 """Messages that say what the processes of a slow operation were waiting for. `core/slowness` chooses among them.
 
-Most entries are *causes*: clauses that are appended to "did not complete within 20s:", and are therefore in the past
-tense. A cause becomes part of the operation's exit reason, so these texts are stored and must never change
-(tests/golden/messages/stored.txt).
+Most entries are *causes*: clauses in the past tense that follow "did not complete within 20s:". An example is "mysqld
+(PID 812) waited for the disk sda (/var/lib/mysql/ibdata1)". A cause becomes part of the operation's exit reason, so
+these texts are stored and must never change (tests/golden/messages/stored.txt).
 
 {process} is a process, formatted by the entry "process", or by "nameless" if its name is unknown. {point} is a mount
 point, and {peer} is the other end of a network connection.
@@ -13,13 +13,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
+    # a warning about an operation that is still running; {limit} is its timeout, and {why} is a cause
     "takes-long": "The {operation} of {resource} has taken more than {time} of its {limit}: {why}",
     # the monitor timed out, but the service works
     "told": "The monitor did not complete within {time}, but the service answers its clients",
     "process": "{name} (PID {pid})",
     "nameless": "PID {pid}",
     "behind": "{what}; {why}",  # joins two causes: {why} explains {what}
-    # appends a full file system to another cause
+    # adds to the cause {what} that the file systems {places} were full
     "and-full": "{what}; users other than root had no room left on {places}",
     "stopped": "{process} was stopped by a signal, such as SIGSTOP",
     "traced": "{process} was held by {tracer}, as a debugger does",

@@ -9,7 +9,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    "files-stay": (  # Open NFS files block a failover. {group} is the resource group that exports them.
+    # A file that an NFS client has open keeps the volume from being unmounted. {group} is a resource group.
+    "files-stay": (
         "{group} exports files over NFS. While a client has one open, the set cannot leave its controller, which "
         "is then fenced"
     ),

@@ -1,8 +1,9 @@
 """Messages of the two-node key-value store: refusals, log entries, and findings of `quorate doctor`.
 
-The store keeps its data on the disks of two nodes, and offers the part of the etcd API that Patroni uses. One node may
-continue alone only when the other has left or is known to be off. The store is *closed* when its data may lack
-acknowledged changes. A *claim* is a named lock, taken with `quorate claim`. The manager is quorate's main daemon.
+The store lets Patroni run on two nodes without an etcd cluster. It implements the part of the etcd API that Patroni
+uses, and keeps its data on both nodes' disks. One node may continue alone only when the other has left or is known to
+be off. If a node's data may lack acknowledged changes, the store is *closed* and serves nothing. A *claim* is a named
+lock in the store, taken with `quorate claim`.
 
 The first group of entries says why the store refuses a request or cannot serve it now. Their keys are the codes in its
 replies. {node} is the store's other node, unless a comment says otherwise.
@@ -14,9 +15,9 @@ from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
     "not-off": "the store waits until {node} is known to be off. Reads and leases work. See `crm_mon -1`",
-    # this partition has no right to fail over
+    # for example, because it lacks quorum
     "no-right": "{node} is off, but this partition may not fail over yet. See `quorate status`",
-    # {because} is what the manager is waiting for
+    # {because} is a sentence that says what the cluster is waiting for
     "not-off-because": "the store waits until {node} is known to be off. Reads and leases work. {because}",
     "unfenced-in-maintenance": (  # This and the next two explain why the other node is not known to be off.
         "The cluster is in maintenance mode, so it does not fence {node}. End maintenance mode, or run: "
@@ -54,7 +55,7 @@ SENTENCES: Mapping[str, str] = {
         "{node} has the data of another store. On the node whose data is not wanted: quorate stop, then quorate "
         "store forget, and start it again"
     ),
-    # the other node takes this one for powered off
+    # the other node believes that the local node is powered off
     "held-for-off": "{node} was told that this node is off, and has continued alone. Reboot this node",
     "leaving": "this node is leaving the cluster",
     "left-store": (
@@ -88,10 +89,11 @@ SENTENCES: Mapping[str, str] = {
     "not-root": "only root may do this",
     # a command named a node that is not the store's other node
     "other-name": "the other node of the store is {node}",
+    # the store's other node is offline or has left
     "other-away": "{node} is not in the store now, so no other node has the data",
     # here {node} is the name of a key or claim that is in use
     "in-use": "programs on this node still use the store ({node}). Stop them first; a claim ends with quorate claim NAME --release",
-    # Here {node} is the name of the claim. The claim is released when the command exits.
+    # The reply to releasing a claim that a running command holds. Here {node} is the name of the claim.
     "held-by-command": (
         "a command on this node runs under the claim {node}, which ends with it. Stop the command instead"
     ),
@@ -100,7 +102,7 @@ SENTENCES: Mapping[str, str] = {
     "many-leases": "there are too many leases on this node",
     "many-claims": "there are too many claims; release some",
     "not-permitted": "ACLs restrict this user, and the store is only for root and for members of haclient without restrictions",
-    "acls-unknown": "the manager of this node has not said yet whether ACLs restrict this user; try again in a moment",
+    "acls-unknown": "this node does not know yet whether ACLs restrict this user; try again in a moment",
     "many-watches": "there are too many watches on this node",
     "not-allowed": "the user {user} may not use these keys: see `allow` in the table [store] of quorate.toml",
     "unknown-user": "the local user who sent the request is unknown",
@@ -125,10 +127,10 @@ SENTENCES: Mapping[str, str] = {
     "not-now": "the store of this node does not answer; see `quorate store status`",
     # Log entries.
     "alone": "The store continues with this node alone: {node} is off or has left",
-    # the other node is not let back in
+    # the other node was believed to be powered off, so it may not rejoin without a reboot
     "shunned": "{node} is assumed to be off and wants to join the store: it must be rebooted first",
     "closed": "The store is closed: {why}",
-    # this node steps aside: it no longer counts as in sync
+    # the local copy stops taking part, and no longer counts as in sync
     "aside": "The store of this node withdraws: {why}. {node} may continue alone",
     "disk-error": "The store's files cannot be written: {cause}. They are rewritten",
     "refused-user": (
@@ -138,7 +140,7 @@ SENTENCES: Mapping[str, str] = {
     # {kept} is where the damaged files were saved
     "damaged": "The store's files were damaged and are in {kept} now. This node gets the data of {node}",
     "no-files": "The store's files cannot be used: {cause}. {node} may continue alone",
-    "fork": (  # a fork is this node's data after it has diverged and been replaced
+    "fork": (  # the two copies had diverged, and the local one lost
         "This node's store data was superseded by that of {node}. It is saved in {path}: check whether anything is "
         "missing, then delete the file"
     ),
@@ -153,8 +155,7 @@ SENTENCES: Mapping[str, str] = {
         "that has the newest data"
     ),
     "set-wait-for-all": "Remove wait_for_all = false from the table [quorum]",
-    # {scope} is the name of a Patroni cluster
-    # the timeout is too short
+    # Patroni's timeout is too short for the pause that a reload causes. {scope} is the name of the Patroni cluster.
     "impatient": "Patroni's retry_timeout for {scope} is {seconds} s. So `quorate reload` can demote its primary",
     "be-patient": "Set it to {seconds} or more: patronictl edit-config -s retry_timeout={seconds}",
     "silent": "The store of this node does not answer",

@@ -19,6 +19,7 @@ SENTENCES: Mapping[str, str] = {
     "planned": "{by} is reviewing the plan",
     "fetching": "the nodes are downloading their packages",
     "waiting": "it is waiting until the cluster is idle",
+    # a check that stopping {node} would cost neither quorum nor a service
     "clearing": "{node} checks that the cluster can do without it",
     "emptying": "services are moving off {node}",
     "installing": "{node} leaves the cluster, installs, and comes back",
@@ -27,12 +28,14 @@ SENTENCES: Mapping[str, str] = {
     "watching": "the services on {node} are being observed",
     "finishing": "the services are moving to their configured nodes",
     "and-then-ends": "{doing}; the run ends when {node} is back",  # wraps {doing} if the run is ending
+    # {window} is the configured maintenance window
     "awaits-window": "An update waits for its window, {window}",
+    # some nodes run a quorate version that is too old for this update
     "awaits-release": (
         "An update waits, because the release of {nodes:listed} is too old for it. \nUpgrade there, or run "
         "`quorate update abandon`"
     ),
-    "is-held": (  # paused
+    "is-held": (
         "An update is paused after {done} of {count} nodes. \nWhen you have checked them, run `quorate update resume`"
     ),
     "is-stopped": (
@@ -55,8 +58,9 @@ SENTENCES: Mapping[str, str] = {
     "silent": "the updater of {node} does not answer (on {node}: `systemctl start quorate-updater`)",
     "told": "{node}: {problem}",  # a problem that the node has reported
     "slow": "{node} has not completed its step within {seconds} s",
+    # the maintenance window would end before {node} is done
     "window-over": "the window is too short for {node}",
-    "restless": "the cluster has not become idle within {seconds} s",  # the cluster stays busy
+    "restless": "the cluster has not become idle within {seconds} s",
     # drained services found no other node
     "no-place": "{services:several} did not start on any node other than {node}",
     "not-empty": "{node} still ran services after {seconds} s",
@@ -74,7 +78,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "reboots": "{node} is rebooting; start when it is back",
     "no-node": "There is no node {node} to update; there {nodes:is|are} {nodes:several}",
-    "not-well": "The cluster is not healthy enough for an update: {cause}",  # the cluster is unhealthy
+    "not-well": "The cluster is not healthy enough for an update: {cause}",
     "too-old": "The release of {nodes:listed} is too old for this update; upgrade quorate there by hand first",
     "overtaken": "The update has just changed; try again",  # a concurrent change came first
     "unmanaged": (

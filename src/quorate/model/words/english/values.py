@@ -24,7 +24,8 @@ SENTENCES: Mapping[str, str] = {
     # a number with trailing text
     "half-read": "{name}={value!r} counts as {counts}: everything after the leading digits is ignored",
     "no-date": "'{text}' is not a date; write {instead}",
-    # {text} has only a year and a month, and {first} is the first day of that month
+    # A date such as 2026-03 is ambiguous. quorate reads it as the first day of the month ({first}), and Pacemaker as
+    # the third day of the year.
     "month-or-day": "{text} is {first} here, and for Pacemaker a day in the beginning of the year; write the whole date",
     "beyond-calendar": "a date beyond the year 9999",
     "empty-date": "an empty date",

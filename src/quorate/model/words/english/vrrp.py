@@ -8,14 +8,14 @@ SENTENCES: Mapping[str, str] = {
     "file-of": "{file} of {node}",  # where a problem was found
     "correct-it": "correct it",
     "no-utf8": "this is UTF-16, which keepalived cannot read: save the file as UTF-8",
-    # invisible characters
+    # {characters} are invisible ones, such as a no-break space
     "unseen": "this line contains {characters:row}, which keepalived treats as a letter: type the line again",
     # an invalid ~SEQ or ~LST loop
     "no-sequence": "{text!r} cannot be parsed: ~SEQ needs (NAME, START, STEP, END), ~LST (NAME, VALUE, ...)",
     "marked": (  # a byte order mark
         "it begins with a byte order mark, so keepalived does not recognize the line: save the file as UTF-8 without it"
     ),
-    "too-long": "with its definitions and what it includes it is longer than {most} bytes: the rest is not read",
+    "too-long": "with its definitions and includes expanded, the file is longer than {most} bytes: the rest is not read",
     "includes-itself": "{file} is nested too deeply: does a file include itself?",
     # a missing include file
     "not-here": "{file} is missing: copy it, or replace the include with its content",
@@ -37,7 +37,7 @@ SENTENCES: Mapping[str, str] = {
     "add-instance": "name the right file, or add the instance",  # the remedy for "no-instance"
     # From here on, each problem is followed by its remedy. {one} and {other} are two instances or two nodes.
     "router-id-twice": "on {node} the instances {one} and {other} share virtual_router_id {id} on {interface}",
-    "own-router-id": "give each instance of a network its own",
+    "own-router-id": "give each instance on a network its own virtual_router_id",
     "router-id-clash": (
         "{one} on {one_node} and {other} on {other_node} have the same virtual_router_id {id} on {interface}, but different addresses"
     ),

@@ -50,14 +50,14 @@ SENTENCES: Mapping[str, str] = {
     "on-fail": "'{value}' is not a valid value for on-fail (resource {resource}, {operation})",
     "on-fail-fence": "on-fail=fence of {resource} needs fencing; it stops instead",
     "on-fail-stop": "on-fail={value} makes no sense for the stop of {resource}",
-    "on-fail-demote": "on-fail=demote is for promote and recurring monitors of promoted ones ({resource}, {operation})",
+    "on-fail-demote": "on-fail=demote is only valid for promote and for recurring monitors of the Promoted role ({resource}, {operation})",
     "unplaced-action": "{action} has no node",
     "without-id": "a <{element}> without an id",
     "resource-twice": "there is more than one resource '{resource}'; the later one is ignored",
     "no-template": "'{resource}' uses template '{template}', which does not exist",
     "meta-value": "'{value}' is not a valid value for {name} (resource {resource})",
     "meta-number": "'{value}' is not a number: {name} of {resource} counts as 0",
-    "threshold": "migration-threshold of {resource} must not be negative",  # a negative migration-threshold
+    "threshold": "migration-threshold of {resource} must not be negative",
     "requires": "'{value}' is not a valid value for requires (resource {resource}); using {instead}",
     "requires-fencing": "{resource} requires fencing, but fencing is disabled",
     "unfencing-of-device": "requires=unfencing of {resource}: a fence device cannot have that; using quorum",
@@ -65,6 +65,7 @@ SENTENCES: Mapping[str, str] = {
     "clone-empty": "{clone} has nothing to clone",
     "clone-promotable": "{clone} is ignored: only OCF agents can be promoted",
     "clone-unique": "{clone} cannot be globally unique: only OCF agents tell instances apart",
+    # {wanted} instances are configured, which is more than the limit {most}
     "instances-max": "{resource} has {most} instances, and not {wanted}: no cluster can run more",
     "clone-node-max": "clone-node-max of the anonymous clone {clone} is treated as 1",
     "bundle-container": "bundle {bundle} needs a container with an image",
@@ -100,6 +101,7 @@ SENTENCES: Mapping[str, str] = {
     "order-instance": "order constraint '{name}': {resource} is not a clone",
     "order-inverse": "order constraint '{name}' has no inverse",
     "order-symmetrical": "order constraint '{name}' cannot be symmetrical with kind Serialize",
+    # {resource} runs inside the guest node that the resource {guest} provides
     "guest-ordering": "{resource} runs in a guest of {guest}: it cannot be ordered with it",
     "no-ticket": "ticket constraint '{name}' names no ticket",
     "loss-policy": "ticket constraint '{name}': '{policy}' is not one of {policies:row}",

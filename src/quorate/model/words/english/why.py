@@ -1,7 +1,7 @@
 """Why a resource runs where it does, and what would change that, for `quorate explain` and the console.
 
-`tools/explain/text` builds each message from one cause of the scheduler's decision. The placeholders are the fields of
-that cause:
+Each message describes one cause of the scheduler's decision, for example "location constraint prefer-n1 (+100)".
+`tools/explain/text` fills in the placeholders from the fields of that cause:
 - {subject}: what is responsible, such as the id of a constraint, or the name of an option, attribute or operation.
 - {resource}, {node}: the resource and the node that the cause involves. "It" is the resource that is being explained.
 - {points}: the score in parentheses, such as " (+100)", or nothing.
@@ -19,7 +19,7 @@ SENTENCES: Mapping[str, str] = {
     # {detail} describes the node attribute that the constraint's rule tests
     "attribute": "{detail} on {node}: location constraint {subject}{points}",
     # stands for {value} in "health" if the node has no health attribute
-    "no-attribute": "no attribute of its own",
+    "no-attribute": "no health attribute",
     "health": "the health of {node}: {value} (node-health-strategy={subject}){points}",
     "location": "location constraint {subject}{points}",
     "together": "colocated with {resource}{points}",
@@ -49,6 +49,7 @@ SENTENCES: Mapping[str, str] = {
     "forbidden": "constraints keep {resource} from every node that is available: {subject}",
     "on-fail": "{subject} keeps {resource} stopped after its failure",
     "reconnect": "the connection to {resource} has failed, and is tried again after its {subject}",
+    # the cluster is waiting for something, such as a fencing, which the end of the output names
     "waiting": "the cluster waits, and starts it only afterwards (see the last lines)",
     "unsupported": "resources inside rkt bundles are not supported",
     "node-offline": "node {node} is offline",
@@ -57,7 +58,7 @@ SENTENCES: Mapping[str, str] = {
     "standby": "node {node} is in standby ({subject})",
     "node-maintenance": "node {node} is in maintenance",
     "maintenance": "the cluster is in maintenance ({subject})",
-    "shutdown-lock": "locked to {node} while that is down (shutdown-lock)",
+    "shutdown-lock": "locked to {node} while that node is down (shutdown-lock)",
     "it": "it",  # stands for {resource} if the cause names none
     "unmanaged": "{subject} keeps the cluster from acting on {resource}{points}",
     "on": " on {node}",  # inserted into "by-failed" as {where}
@@ -68,7 +69,7 @@ SENTENCES: Mapping[str, str] = {
     "clone-min": "order constraint {subject} needs {count} instances of {resource} first (clone-min): {detail}",
     "ordering": "order constraint {subject}: {resource} must come first and cannot",
     "clone-max": "{resource} has as many instances as clone-max allows ({count})",
-    # the clone's instances are all on other nodes, or this node has one already
+    # why a clone gets no further instance on a node: all are placed elsewhere, or the node already has one
     "clone-limit": "{resource} has its instances elsewhere, or one there already",
     # {detail} describes the promotion score, which the node attribute {subject} holds
     "not-promoted": "{detail} for {resource} (attribute {subject}); its agent sets it: see the log",
@@ -77,7 +78,8 @@ SENTENCES: Mapping[str, str] = {
     "other": "{text}",  # a cause that has no message of its own
     # Conditions under which the resource would run on a node. {subject} is what would have to change.
     "if-no-constraint": "if the constraint {subject} were removed",
-    "if-attribute": "if that were different: {subject} on {node}",  # {subject} describes a node attribute
+    # the node attribute that {subject} describes would have to change
+    "if-attribute": "if that were different: {subject} on {node}",
     "if-ticket": "if this site had the ticket {subject}",
     "if-device": "if there were a fence device",
     "if-set": "if {subject} were set",

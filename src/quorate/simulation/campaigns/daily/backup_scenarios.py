@@ -1,4 +1,5 @@
-"""Daily-campaign scenarios that restore a complete saved CIB, including its old status, while the cluster is working.
+"""Simulation scenarios (`quorate simulate --daily`) that restore a complete saved CIB, including its old status, while
+the cluster is working.
 
 A `SimulatedDay` is one simulated run with its cluster and helpers. Each scenario returns a description of what it did,
 or "" if it could not run.

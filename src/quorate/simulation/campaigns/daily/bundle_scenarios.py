@@ -1,7 +1,7 @@
-"""Daily-campaign scenarios for a bundle that contains a database.
+"""Simulation scenarios (`quorate simulate --daily`) for a bundle that contains a database.
 
-A `SimulatedDay` (one simulated run) has such a bundle if one of these scenarios is requested, possibly along with
-others. Each scenario returns a description of what it did, or "" if it could not run.
+A `SimulatedDay` is one simulated run. It gets such a bundle only if one of these scenarios is requested. Each scenario
+returns a description of what it did, or "" if it could not run.
 """
 
 from __future__ import annotations

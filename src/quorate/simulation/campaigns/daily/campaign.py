@@ -125,6 +125,7 @@ def main(arguments: Sequence[str], shell: Shell, mutants: Mapping[str, ScenarioM
     if options.mutants:
         return run_mutants(mutants, seeds, lambda mutant: find_catching_seed(mutant, seeds, shell, options.jobs))
     mutant = mutants.get(options.mutant)
+    # a mutant's `acts` are the names of the scenarios that expose it
     scenario_names = scenario_names or (mutant.acts if mutant is not None else ())
     required_pieces = mutant.pieces if mutant is not None else ()
     simulate_seed = functools.partial(

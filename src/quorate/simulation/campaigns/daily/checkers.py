@@ -1,7 +1,8 @@
-"""The invariants of the daily campaign, checked against the ground truth of the simulated machines.
+"""The invariants of `quorate simulate --daily`, checked against what really runs on the simulated machines.
 
 Each checker is an observer of the simulated cluster, and raises `Violation` when its invariant is broken. The manager
-is a node's main daemon. Sets that are marked "never iterated" cannot make a run depend on hash order.
+is a node's main daemon. Runs must be reproducible, so a comment notes where a set is never iterated and its order
+cannot matter.
 """
 
 from __future__ import annotations
@@ -102,7 +103,7 @@ class OrderChecker(Observer):
             manager.state.cib.configuration, effect.resource
         ):
             for name, simulated_node in self._cluster.all_nodes.items():
-                # LAPSED: lost, and counted as off without fencing
+                # `PRESUMED_OFF`: lost, and counted as off without fencing
                 if (is_same_node and name != node) or manager.state.presence(name) is Presence.PRESUMED_OFF:
                     continue
                 for running_action in simulated_node.machine.running_actions.values():
@@ -160,7 +161,7 @@ class FencingChecker(Observer):
         self._cluster = cluster
         self._excused_nodes: set[str] = set()  # Never iterated.
         self._last_fault_at = -FAULT_DETECTION_NS
-        # Nodes that left cleanly, but whose departure no member remembers, because all nodes that saw it have left too.
+        # Nodes that left cleanly, after which all other nodes left too. Nobody remembers that their exit was clean.
         # Never iterated.
         self._forgotten_nodes: set[str] = set()
 

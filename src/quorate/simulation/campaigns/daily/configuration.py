@@ -1,4 +1,5 @@
-"""Random but realistic configurations for the daily campaign: a few services of different kinds, drawn from the seed.
+"""Random but realistic CIB configurations for `quorate simulate --daily`: a few services of different kinds, drawn from
+the seed.
 
 Each function in `PIECE_BUILDERS` returns one piece: a top-level element of the resources section, with its constraints.
 Pieces are requested by the names of these functions.

@@ -92,7 +92,7 @@ def device_fails(day: SimulatedDay) -> str:
         # the failover did not wait for fencing
         day.fail(f"{owner} is lost and could not be fenced", f"{resource} is active on {new_owners[0]}", "not-awaited")
     fault.repair(day.cluster)
-    # Each pause between two attempts is as long as all earlier ones together.
+    # The pause between fencing attempts keeps doubling, so the next attempt may be up to `broken_s` away.
     check_recovers(
         day,
         resource,
@@ -150,8 +150,8 @@ def remove_sbd_device(day: SimulatedDay) -> None:
 def dies_meanwhile(day: SimulatedDay) -> str:
     """Crash a service while the fencing of an unrelated lost node hangs. Its recovery must not wait for that fencing."""
     if (
-        # With a remote node, the service may belong there. The node that takes over that remote node's connection must
-        # wait for the fencing.
+        # Skip clusters with a remote node. The service may prefer that node, and reconnecting to it does have to wait
+        # for the fencing.
         day.cluster.remotes or not day.wait_healthy()
     ):
         return ""
@@ -178,7 +178,7 @@ def dies_meanwhile(day: SimulatedDay) -> str:
 
 
 def without_defence(day: SimulatedDay) -> str:
-    """Disable fencing and quorum, as a widely copied article recommends, and cut a node off.
+    """Disable fencing and quorum, as many tutorials recommend, and cut a node off.
 
     Nothing may run twice, unless the operator has explicitly accepted that risk.
     """

@@ -1,5 +1,5 @@
-"""A daily-campaign scenario in which a drill (a failover rehearsal) is abandoned by the node that leads it, possibly
-while something else fails.
+"""A simulation scenario (`quorate simulate --daily`) in which a drill (a failover rehearsal) is abandoned by the node
+that leads it, possibly while something else fails.
 
 A drill moves a service from its original ("home") node to a target node and back, by a constraint with date rules. The
 service must return home even if the drill is abandoned. The scenario writes the same constraint as `quorate drill`
@@ -26,7 +26,8 @@ TIME_ON_TARGET_RANGE_S, RETURN_PHASE_S = (20, 60), 90
 LATE_MARGIN_S = 45  # Time for the cluster to check the wall clock, and for the move itself.
 EARLY_MARGIN_S = 2  # The nodes' wall clocks do not tick over at the same instant.
 HARD_DRILL_EXTRA_S = 60  # The extra time of a hard drill, in which the home node is fenced and boots.
-MARKER_ATTRIBUTE = "drill-simulated"  # The transient attribute that the home node loses when its power is cut.
+# A transient attribute of the home node. It vanishes with the power cut, which triggers a hard drill's move.
+MARKER_ATTRIBUTE = "drill-simulated"
 DISTURBING_SCENARIO_NAMES = ("restart-manager", "restart-engine", "power", "service-dies")
 
 
@@ -42,7 +43,7 @@ def abandon_drill(day: SimulatedDay) -> str:
     started_at = day.world.now
     is_hard = (
         random.Random(f"{day.seed}/drill/{started_at}").random() < 1 / 3
-    )  # A separate random stream, so that other days are unchanged.
+    )  # A separate random stream, so that this draw does not shift the seed's other random choices.
     return_at = (
         day.cluster.nodes[home].wall_time + day.rng.randint(*TIME_ON_TARGET_RANGE_S) + HARD_DRILL_EXTRA_S * is_hard
     )

@@ -1,4 +1,4 @@
-"""Daily-campaign scenarios in which programs other than the crm shell write to the cluster.
+"""Simulation scenarios (`quorate simulate --daily`) in which programs other than the crm shell write to the cluster.
 
 Booth writes tickets, agents write attributes, and other programs or old files write constraints that the shell would
 have spelled differently.
@@ -78,7 +78,7 @@ def upgrade_with_ticket(day: SimulatedDay) -> str:
         and day.wait_idle()
         and not day.cluster.owners("branch")
     ):
-        # the code means an unnecessary stop
+        # "stopped-in-vain" is the violation code for an unnecessary stop
         day.fail(f"all nodes were upgraded while {TICKET} was granted", "branch was stopped", "stopped-in-vain")
     return f"all nodes are upgraded together while {TICKET} is granted"
 
@@ -89,7 +89,7 @@ def _add_ticket_service(day: SimulatedDay) -> bool:
         return False
     policy = day.rng.choice(("stop", "stop", "fence"))
     if policy == "fence":
-        # A node that has already started `branch` is running it without the ticket.
+        # `branch` may already run without the ticket, so its node may be fenced.
         day.fencing_checker.allow_fencing()
     return day.crm(f"-F configure rsc_ticket branch-needs-it {TICKET}: branch loss-policy={policy}") == 0
 

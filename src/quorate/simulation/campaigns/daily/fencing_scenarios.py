@@ -115,7 +115,7 @@ def lose_node_without_fencing(day: SimulatedDay) -> str:
     description = "" if day.crm("resource meta light set requires quorum") else _lose_owner_unfenced(day)
     day.crm(
         "resource meta light delete requires"
-    )  # Otherwise the faults of other scenarios could legitimately make it run twice.
+    )  # Restore the default. With `requires=quorum`, a later scenario could make "light" run twice.
     return description
 
 

@@ -1,5 +1,5 @@
-"""Daily-campaign scenarios in which a node boots before something that its agents need (a daemon, a mount, a name
-server) is ready.
+"""Simulation scenarios (`quorate simulate --daily`) in which a node boots before something that its agents need (a
+daemon, a mount, a name server) is ready.
 
 The probes on that node fail or hang. A `SimulatedDay` is one simulated run with its cluster and helpers. Resource ids
 such as "one", "vip" and "mail" come from the module `configuration`. Each scenario returns a description of what it

@@ -1,11 +1,12 @@
-"""Mutants for the simulation of daily administration (`quorate simulate --daily`).
+"""Mutants (deliberate bugs) for the simulation of daily administration (`quorate simulate --daily`).
 
 Each mutant disables one safeguard, and the simulation must detect the result. A mutant returns patches that replace
 functions of the core and the tools for one run, so that code needs no test hooks.
 
-The decorator takes a description, the scenarios to run, and optionally the pieces of configuration to run them with
-(see `configuration`). The last two are names separated by spaces. The function's name, with hyphens, is the mutant's
-name on the command line, so read the description for what it does.
+The decorator takes a description of the bug, the scenarios that expose it, and optionally the parts of the
+configuration that they need (see `configuration`). For example, `@mutant("...", "left-drill", "plain")` runs the
+scenario "left-drill" with a plain primitive. The function's name, with hyphens, is the mutant's name on the command
+line.
 
 The manager is a node's main daemon, and the engine its membership layer. `quorate reload` replaces both while services
 keep running. An update is a rolling update, whose steps each node's updater process executes.
@@ -346,7 +347,7 @@ def doubt_never_ends() -> list[Any]:
 
 @mutant("every start needs the permission to fail over, whatever its resource requires", "unfenced-loss", "plain")
 def requires_ignored() -> list[Any]:
-    """Ignore `requires`, so that every start needs the full permission to fail over."""
+    """Ignore `requires=quorum`, so that every start waits until the lost nodes are fenced."""
     return [mock.patch.object(graph, "relaxed_start_requirement", lambda ws, rsc, task: "")]
 
 

@@ -1,8 +1,8 @@
-"""Daily-campaign scenarios for `quorate reload`, which replaces a node's engine (the membership layer) and then its
-manager (the main daemon) while its services keep running.
+"""Simulation scenarios (`quorate simulate --daily`) for `quorate reload`, which replaces a node's engine (the
+membership layer) and then its manager (the main daemon) while its services keep running.
 
-The decorators register them in `scenarios`. A `SimulatedDay` is one simulated run with its cluster and helpers. Each
-scenario returns a description of what it did, or "" if it could not run.
+The decorators register each function as a scenario. A `SimulatedDay` is one simulated run with its cluster and helpers.
+Each scenario returns a description of what it did, or "" if it could not run.
 """
 
 from __future__ import annotations

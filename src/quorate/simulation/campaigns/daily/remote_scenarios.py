@@ -1,5 +1,6 @@
-"""Daily-campaign scenarios for a remote node. They are drawn only if the cluster of the `SimulatedDay` (one simulated
-run) has one.
+"""Simulation scenarios (`quorate simulate --daily`) for a remote node.
+
+A `SimulatedDay` is one simulated run. It draws these scenarios only if its cluster has a remote node.
 
 A remote node's *host* is the cluster node that runs its connection. "site" is the id of the service that prefers the
 remote node. Each scenario returns a description of what it did, or "" if it could not run.
@@ -26,7 +27,7 @@ REMOTE_SCENARIO_NAMES: set[str] = set()
 RECOVERY_TIMEOUT_S = 40  # Time for the loss of the connection, the next monitor, a stop and a start.
 SHUTDOWN_TIMEOUT_S = 30  # Time for the remote node to stop its services.
 FENCE_RACE_TIMEOUT_S = 30  # By then one of two partitioned nodes has been fenced.
-RECONNECT_TIMEOUT_S = 40  # Time for its daemon to start, and for the cluster to call it and start the connection.
+RECONNECT_TIMEOUT_S = 40  # Time for the remote daemon to start, and for the cluster to reconnect.
 
 
 def needs_remote(scenario_function: DailyScenario) -> DailyScenario:
@@ -80,7 +81,7 @@ def remote_cut(day: SimulatedDay) -> str:
     seconds = day.rng.choice((2, 6, 14, 30))
     RemoteNodeCut(node=remote_node.name, duration_ns=seconds * SECOND).inject(day.cluster)
     if seconds > 20:
-        day.wait(22_000, 29_000)  # Otherwise the end of the day would heal it before the cluster has reacted.
+        day.wait(22_000, 29_000)  # Otherwise the run could end and repair the network before the cluster reacts.
     return f"{remote_node.name} is out of reach for {seconds} s"
 
 

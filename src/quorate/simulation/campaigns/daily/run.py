@@ -1,5 +1,5 @@
-"""One run of the daily campaign (a "day"): a cluster starts, scenarios drawn from the seed run on it, and it must be
-healthy at the end.
+"""One run of `quorate simulate --daily` (a "day"): a cluster starts, scenarios drawn from the seed run on it, and it
+must be healthy at the end.
 
 The `World` holds the virtual time and the event queue. Scenarios run outside that queue, like an administrator who
 types a command, waits for its answer, and then does the next thing, either at once or when the cluster is idle. The
@@ -48,7 +48,7 @@ IDLE_TIMEOUT_NS = 30 * SECOND
 RECOVERY_TIMEOUT_NS = 240 * SECOND
 POLL_NS = 500 * MILLISECOND
 ANSWER_TIMEOUT_NS = 30 * SECOND
-FAULT_DAY_SHARE = 0.25  # The share of days that also draw from the simulator's general table of faults.
+FAULT_DAY_SHARE = 0.25  # The share of days that also inject faults from the simulator's general fault table.
 
 
 class Shell(Protocol):
@@ -123,7 +123,7 @@ class SimulatedDay:
             )
             for name in node_names
         ]
-        # A separate random stream, so that this choice does not change other days.
+        # The remote node is drawn from a separate random stream, so that it does not shift the seed's other choices.
         is_remote_requested = "remote" in required_pieces or any(
             scenario_name.startswith("remote-") for scenario_name in scenario_names
         )
@@ -332,7 +332,7 @@ class SimulatedDay:
         selection = self.rng.sample(candidate_names, min(len(candidate_names), 8))
         if (
             not self._scenario_names and random.Random(f"{self.seed}/faults").random() < FAULT_DAY_SHARE
-        ):  # A separate random stream, so that other days are unchanged.
+        ):  # A separate random stream, so that this draw does not shift the seed's other choices.
             selection += 2 * list(catalog.fault_scenarios)
         for _ in range(self.rng.randint(3, 5)):
             is_idle = self.rng.random() < 0.6 and self.wait_idle()

@@ -1,4 +1,5 @@
-"""The basic scenarios of the daily campaign: an administrator's commands in typical combinations, and small faults.
+"""The basic scenarios of `quorate simulate --daily`: an administrator's commands in typical combinations, and small
+faults.
 
 A scenario takes the `SimulatedDay` (one simulated run, with its cluster and helpers) and returns a description of what
 it did, or "" if it could not run. The name of its function, with hyphens, is its name in `--acts`. Resource names such

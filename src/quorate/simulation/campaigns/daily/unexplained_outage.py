@@ -1,9 +1,9 @@
-"""A checker for unexplained outages: a service is down for a long time, a node could run it, and the cluster gives no
-reason.
+"""A simulation checker for unexplained outages: a service is down for a long time, a node could run it, and the cluster
+gives no reason.
 
 Any of these counts as a reason: a cause from `quorate explain`, a failure in the history, an action that the status
-shows as pending, or something that the manager says it is waiting for. Without one, the cluster believes that the
-service is about to start, but nothing starts it. The checker asks twice before it reports a violation, because a
+shows as pending, or something that the cluster says it is waiting for. If there is no reason, the cluster believes that
+the service is about to start, but nothing starts it. The checker asks twice before it reports a violation, because a
 failure may expire at the very moment of the first query.
 """
 

@@ -92,7 +92,7 @@ class UpdateTaskSimulator(UpdateTaskModel, Observer):
         cib = Cib.parse(status.cib)
         if (
             len(self._cluster.nodes) == 2
-        ):  # A day has no quorate.toml with `two_node`, so check only the services and not quorum.
+        ):  # The simulation has no quorate.toml that says `two_node`, so skip the quorum check.
             status = protocol.StatusReply(serial=0)
         return in_words(objection_to_leaving(cib, status, None, node, self._cluster.all_nodes[node].wall_time, ()))
 

@@ -1,5 +1,5 @@
-"""Daily-campaign scenarios for `quorate update` (a rolling update): with a bad package, with a DC that dies, and with
-other faults.
+"""Simulation scenarios for `quorate update` (a rolling update): with a bad package, with a DC that dies, and with other
+faults.
 
 A *run* is one update of the whole cluster, and a *turn* is one node's part in it. Each node's *updater* process
 executes the tasks, such as installing. A `SimulatedDay` is one simulated cluster with its helpers.
@@ -206,8 +206,8 @@ def _check_complete(rollout: Rollout, run: UpdateRun) -> None:
 
 
 def update_without_faults(day: SimulatedDay) -> str:
-    """Update without faults, possibly with slow disks. The run may still stop before a node whose services cannot run
-    elsewhere.
+    """Update without faults, possibly with slow disks. The update may still refuse to drain a node whose services
+    cannot run elsewhere.
     """
     if not day.wait_healthy():
         return ""

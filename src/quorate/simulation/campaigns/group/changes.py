@@ -1,5 +1,6 @@
-"""Simulate changes of the cluster settings (nodes, links, token timeout) under running engines (the membership and
-messaging layer), in virtual time.
+"""Simulate changes of the cluster settings (nodes, links, token timeout) while the cluster runs, in virtual time.
+
+Only the *engine* is tested: the membership and messaging layer on each node, which corresponds to Corosync.
 
 One seed is one run with a few changes in sequence. Each node receives a change after its own delay of up to several
 seconds, so the order varies. The links lose packets. Each engine has a stub in place of its manager (the main daemon),

@@ -4,8 +4,8 @@ On each node, the *engine* implements the group layer, and the *manager* is its 
 traffic and the true state of the network.
 
 A *view* is an agreed membership. Its `nodes` have a running engine, and its `members` also have a manager. Its
-`transitional` members came from the previous view together with this node. When only a manager joins or leaves, just
-the `minor` part of the view id changes.
+`transitional` members are those that were in the same previous view as the node that reports it. When only a manager
+joins or leaves, just the `minor` part of the view id changes.
 
 A *submission* is a message that a manager has handed to its engine. Its `token` is the number that identifies it, and
 is unrelated to the token timeout.
@@ -59,7 +59,8 @@ class _ManagerRun(msgspec.Struct):
     # The submissions without an outcome, by token.
     pending: dict[int, bytes] = msgspec.field(default_factory=dict)
     view: group.View | None = None
-    position: int | None = None  # index in the view's order; None: it joined at a point that is not known yet
+    # The index of the next entry in the view's order. None if the manager joined midway, at a still unknown point.
+    position: int | None = None
     unplaced_entries: list[str] = msgspec.field(default_factory=list)  # the entries seen while `position` is None
     delivered_payloads: set[bytes] = msgspec.field(default_factory=set)  # Never iterated, so its order does not matter.
     last_delivered: dict[int, tuple[int, int]] = msgspec.field(default_factory=dict)  # sender -> (run, token)

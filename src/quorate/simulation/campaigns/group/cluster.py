@@ -8,7 +8,7 @@ The *engine* implements the group layer on a node, and the *manager* is its clie
 name plus a node number. The node passes the engine's events to a listener: a `StubManager` here, a real manager in
 other simulations.
 
-`GroupCluster` puts N such nodes on one network, on which the campaign runs a seed.
+`GroupCluster` connects N such nodes by one simulated network.
 """
 
 from __future__ import annotations
@@ -148,8 +148,8 @@ class EngineNode:
         self.incarnation = 0
         self._sequences: dict[int, int] = {}  # by link number
         self._update_routes(configuration, {})
-        self._gatekeeper = ReplayGuard(())
-        # For each peer: the highest start count of its computer that this engine has received a packet from.
+        self._replay_guard = ReplayGuard(())
+        # For each peer: the highest boot count seen in its packets. A packet from an earlier boot is a replay.
         self._latest_start_counts: dict[int, int] = {}
         network.attach(self.id, self._on_datagram)
 
@@ -184,7 +184,7 @@ class EngineNode:
         self.incarnation = self._random.getrandbits(128)
         self._sequences = {}
         self._update_routes(self.configuration, {})
-        self._gatekeeper = ReplayGuard(tuple(n.id for n in self.configuration.nodes if int(n.id) != self.id))
+        self._replay_guard = ReplayGuard(tuple(n.id for n in self.configuration.nodes if int(n.id) != self.id))
         self.engine = self._make_engine(self.configuration)
         self._latest_start_counts = {}
         self._start_count_by_incarnation[self.incarnation] = self.computer.boot_count
@@ -220,7 +220,7 @@ class EngineNode:
             return
         effects = self.engine.handle(event, self.world.now)
         if self.engine.configuration is not self._routed_configuration:
-            self._gatekeeper.set_peers(tuple(n.id for n in self.engine.configuration.nodes if int(n.id) != self.id))
+            self._replay_guard.set_peers(tuple(n.id for n in self.engine.configuration.nodes if int(n.id) != self.id))
             self._update_routes(self.engine.configuration, {} if self.engine.is_changeover_finished else self._routes)
         for effect in effects:
             self._execute(effect)
@@ -304,7 +304,7 @@ class EngineNode:
             self.handle(PacketRefused(code="garbage" if is_known else "unknown-node", peer=peer, link=network_name))
             return
         link = self._link_names[header.link]
-        if self._gatekeeper.is_replay(source, header.link, header.incarnation, header.sequence):
+        if self._replay_guard.is_replay(source, header.link, header.incarnation, header.sequence):
             self.handle(PacketRefused(code="replay", peer=source, link=link))
             return
         oldest, newest = self.configuration.protocol_versions
@@ -313,7 +313,7 @@ class EngineNode:
             self.handle(PacketRefused(code="version", peer=source, link=link, fields=fields))
             return
         packet = wire.decode(_scramble(datagram[wire.HEADER_BYTES : -wire.AEAD_TAG_BYTES], header.version))
-        outcome = self._gatekeeper.check_packet(
+        outcome = self._replay_guard.check_packet(
             source,
             header.link,
             header.incarnation,

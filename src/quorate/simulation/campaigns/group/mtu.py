@@ -1,5 +1,7 @@
-"""Simulate one seed of the group layer (membership and ordered messaging) with network paths that have a small MTU and
-silently drop large datagrams, while the nodes' managers send large messages.
+"""Simulate MTU black holes: network paths that silently drop large datagrams.
+
+The code under test is the *engine*, the membership and messaging layer on each node. Its client, a stub *manager*,
+sends large messages.
 
 The seed determines the paths (one direction or both, one link or all), their MTU, and whether the fault is there from
 the start or appears in the middle of a message. The run checks that no node leaves the view (the agreed membership),
@@ -111,7 +113,7 @@ def _run_mtu_scenario(cluster: GroupCluster, rng: random.Random) -> None:
     send_large_messages()
     is_unicast = (
         "multicast" not in cluster.network.links
-    )  # A multicast for the other nodes also travels to the node behind the small MTU, where it is lost.
+    )  # With multicast, losses are expected: a large datagram for other nodes also takes the broken path.
     if (
         is_unicast and cluster.network.counters["lost"] - lost_before > 20 * len(paths) + 20
     ):  # the allowance is for MTU probes and large heartbeats

@@ -6,15 +6,12 @@ violation. A mutant replaces a function of the core for the duration of a `with`
 it. The private functions below are the replacements, and `MUTANTS` gives the name of each and describes its bug.
 `quorate simulate --mutants` lists that registry, and the test applies its entries one by one.
 
-The descriptions use the terms of the protocol:
-- view: an agreed membership.
-- round: one attempt of the members to agree on their next view. A member *promises* a round by answering its proposal,
-  and then stops delivering.
-- cut: the last message of the old view. All members deliver up to it before they install the new view.
-- sequencer: the member that numbers the messages.
-- block: the unit in which messages travel. It is *stable* once all members have it.
-- submission: a message that the manager (the layer's client) has handed in for sending.
-- mark: a sender's high-water mark, which is the number of its highest submission in one run of its manager.
+The protocol resembles Corosync's Totem. A client (the *manager*) *submits* messages. One member, the *sequencer*,
+numbers them, and they travel in *blocks*. A block is *stable* once all members have it.
+
+To agree on a new membership (a *view*), one node proposes a numbered *round*. A member that answers has *promised* that
+round, and stops delivering. All members then deliver up to the same last message (the *cut*) and install the view. They
+also exchange *marks*: the number of each sender's highest submission, so that nothing is sent twice.
 """
 
 from __future__ import annotations
@@ -54,9 +51,9 @@ class GroupMutant(msgspec.Struct, frozen=True):
     replacement: Any
     extra_patches: tuple[tuple[Any, str, Any], ...] = ()  # further patches, as (owner, attribute, replacement)
     fault_kinds: tuple[str, ...] = ()  # the fault kinds that expose it soonest
-    needs_settings_change: bool = False  # it shows when the settings change
-    needs_adaptive_token: bool = False  # it shows when the token timeout adapts
-    needs_small_mtu: bool = False  # it shows when a path has a small MTU
+    needs_settings_change: bool = False  # the bug only shows when the settings change
+    needs_adaptive_token: bool = False  # the bug only shows when the token timeout adapts
+    needs_small_mtu: bool = False  # the bug only shows when a path has a small MTU
 
     def run_seed(self, seed: int, nodes: int) -> GroupSeedResult:
         """Run one seed of the simulation that can expose this bug. The caller must have applied the mutant."""
@@ -135,7 +132,7 @@ def _install_any_round(self: ViewChangeProtocol, peer: Any, packet: wire.Install
 
 
 def _prefer_own_mark(marks: conclusion.SubmissionMarks, group: Any, cut: int) -> None:
-    """Let a member's own mark, or else the first one found, win instead of the highest."""
+    """When the members' marks for a sender are merged, take the sender's own or the first one instead of the highest."""
     for state in group.values():
         for node, run, mark, touched in state.submission_marks:
             if run == state.run or (node, run) not in marks:

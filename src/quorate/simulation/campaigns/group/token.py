@@ -1,5 +1,7 @@
-"""Simulate one seed with an adaptive token timeout: a calm period, then process pauses and short link outages, then a
-crash.
+"""Simulate the adaptive token timeout, which shrinks while heartbeats are punctual and grows when they are late.
+
+One run has a calm period, then process pauses and short link outages ("silences"), then a crash. A *view* is the
+membership that the nodes agree on.
 
 Two things are checked:
 - No running node is declared lost, as long as every silence stays within the shortest token timeout or within four
@@ -28,7 +30,8 @@ TOKEN_MS = 1000
 TOKEN_MIN_CHOICES_MS = (250, 300, 400)  # the choices for the minimum token timeout
 CALM_SECONDS = 66  # by then the token timeout has shrunk to its minimum
 TIMEOUT_TO_SILENCE_RATIO = 4  # the token timeout grows to this multiple of the longest silence
-SILENCE_SHARE = 0.7  # share of the allowed silence that a fault uses; heartbeat interval and delay take the rest
+# A fault lasts at most this share of the allowed silence. The rest covers the heartbeat interval and delays.
+SILENCE_SHARE = 0.7
 JITTER_NS = 8 * MILLISECOND
 STAGGER_S = 0.12  # after the host was frozen, its processes resume one by one within this time
 # a paused node, a short one-way link outage, and a freeze of all nodes

@@ -27,8 +27,8 @@ CHANGE_TIMEOUT_NS = 40 * SECOND  # by then a change is complete, or is waiting f
 SELF_FENCE_WATCH_NS = 80 * SECOND  # longer than a node that may not run resources waits before it self-fences
 LOSS_DETECTION_NS = 20 * SECOND
 
-# A function that returns the new cluster-wide settings. Its last argument names the offline node, or any node if all
-# are online.
+# A function that returns the new cluster-wide settings. Its last argument is the node that the scenario has picked,
+# which is usually offline.
 SettingsChanger = Callable[[LifecycleSimulation, AgreedSettings, str], AgreedSettings]
 
 

@@ -29,7 +29,8 @@ SCENARIOS = scenarios.SCENARIOS | away_scenarios.SCENARIOS
 def make_simulation(seed: int, scenario_names: tuple[str, ...] = ()) -> LifecycleSimulation:
     """Build the simulation of one seed.
 
-    If scenarios with an offline node can be drawn, some seeds start with an arbiter or a remote node.
+    The scenarios in `away_scenarios` change the settings while a node is offline. If they can be drawn, some seeds
+    start with an arbiter (an external tie-breaker) or a remote node.
     """
     if scenario_names and not away_scenarios.SCENARIOS.keys() & set(scenario_names):
         return LifecycleSimulation(seed, scenario_names)

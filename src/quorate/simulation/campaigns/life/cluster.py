@@ -1,5 +1,5 @@
-"""The cluster of the lifecycle simulation, with an administrator who adds and removes machines, edits files and changes
-the settings.
+"""The cluster of the lifecycle simulation (`quorate simulate --life`), with an administrator who adds and removes
+machines, edits files and changes the settings.
 
 A new machine gets the same quorate.toml as the others, and an empty disk. A node's manager is its main daemon.
 """

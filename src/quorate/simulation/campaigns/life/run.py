@@ -1,5 +1,5 @@
-"""One run of the lifecycle simulation: a series of membership and settings changes (scenarios), each with a possible
-fault.
+"""One run of the lifecycle simulation (`quorate simulate --life`): a series of membership and settings changes
+(scenarios), each with a possible fault.
 
 After each scenario all faults are healed, and the cluster must become idle and consistent.
 
@@ -168,8 +168,8 @@ class LifecycleSimulation:
             self._split_mid_change(self.world.now + FAULT_WINDOW_MS * MILLISECOND, self.rng.random() < 0.5)
 
     def _split_for_change(self, new_settings: AgreedSettings) -> list[str]:
-        """Perhaps split the cluster so that one partition has a majority of the new votes, and the other of the old
-        votes.
+        """Try to provoke two quorate partitions: one with a majority under the new settings, the other under the old
+        ones.
 
         If such a split exists, it is made in half of the cases. Return the nodes that will receive the change, or an
         empty list if there is no split.
@@ -407,8 +407,10 @@ def _are_disjoint(first: View | None, second: View | None) -> bool:
 def double_majority_partitions(
     current_settings: AgreedSettings, new_settings: AgreedSettings, first_node: str
 ) -> Sequence[tuple[str, ...]]:
-    """Return each set of nodes that has a majority of the new votes, while the other nodes have a majority of the old
-    votes.
+    """Return the splits in which both partitions could claim a majority.
+
+    Each result is a set of nodes with a majority under the new settings. The remaining nodes have a majority under the
+    old settings.
 
     Every set contains `first_node`. That node orders the messages, so its partition receives the change and the other
     does not. A node that has never joined has no vote.

@@ -202,7 +202,8 @@ def _settings_with_other_engine(settings: AgreedSettings) -> AgreedSettings | No
 def engine(life: LifecycleSimulation) -> str:
     """Switch the engine on all nodes.
 
-    On a busy machine the new engine starts late, perhaps too late. So does the old one during the rollback.
+    Random start delays imitate busy machines. If the new engine starts too late, the node rolls back to the old one,
+    which may start late too.
     """
     if (settings := life.query_settings()) is None or (new_settings := _settings_with_other_engine(settings)) is None:
         return ""
@@ -261,8 +262,8 @@ def engine_without_fencing(life: LifecycleSimulation) -> str:
 def engine_and_power(life: LifecycleSimulation) -> str:
     """Cut the power in the middle of an engine switch.
 
-    As soon as one node has applied the switch, a node that has not applied it loses power, and so comes back with the
-    old engine. Sometimes all other nodes lose power a moment after it.
+    The cut comes as soon as the first node has applied the switch. It hits a node that has not applied it yet, so that
+    node comes back with the old engine. Sometimes all other nodes lose power a moment after it.
     """
     settings = life.query_settings()
     if settings is None or len(life.members) < 2 or (new_settings := _settings_with_other_engine(settings)) is None:
@@ -331,7 +332,7 @@ def two_at_once(life: LifecycleSimulation) -> str:
 
 @register_scenario
 def edited_somewhere(life: LifecycleSimulation) -> str:
-    """Leave a node out of the quorate.toml of one other node, and restart all nodes."""
+    """Edit one node's quorate.toml so that it omits another node. Then restart all nodes and split the network."""
     settings, names = life.query_settings(), sorted(life.cluster.nodes)
     if settings is None or len(names) < 2:
         return ""

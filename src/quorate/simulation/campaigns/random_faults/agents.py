@@ -1,4 +1,6 @@
-"""The resource agents of a run with random faults. They only start, stop and monitor, and they fail or hang at random."""
+"""The simulated resource agents for a simulation run with random faults. They only start, stop and monitor, and they
+fail or hang at random.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +29,7 @@ class RandomFaultAgentRunner(SimulatedAgentRunner):
     """
 
     def run(self, effect: fx.RunAgent) -> None:
-        cluster, faults = self._around, self._around.agent_faults
+        cluster, faults = self._cluster, self._cluster.agent_faults
         hangs = cluster.draw_with_probability(faults.hang_probability)
         fails = cluster.draw_with_probability(faults.fail_probability) and effect.operation != "monitor"
         timeout = effect.timeout_ms * MILLISECOND
@@ -64,16 +66,16 @@ class RandomFaultAgentRunner(SimulatedAgentRunner):
         if effect.operation != "stop":
             self._activate(effect)
         elif self._machine.services.pop(effect.resource, None) is not None:
-            self._around.notify(lambda observer: observer.on_service_stopped(self._node_name, effect.resource))
+            self._cluster.notify(lambda observer: observer.on_service_stopped(self._node_name, effect.resource))
         return 0
 
     def _activate(self, effect: fx.RunAgent) -> None:
         if effect.resource not in self._machine.services:
             service = RunningService(
-                started_at=self._around.world.now, agent=effect.agent, parameters=effect.parameters
+                started_at=self._cluster.world.now, agent=effect.agent, parameters=effect.parameters
             )
             self._machine.services[effect.resource] = service
-            self._around.notify(lambda observer: observer.on_service_started(self._node_name, effect.resource))
+            self._cluster.notify(lambda observer: observer.on_service_started(self._node_name, effect.resource))
 
     def _interrupt(self, action: RunningAction) -> None:
         """Kill an action. Its service stays as it is."""

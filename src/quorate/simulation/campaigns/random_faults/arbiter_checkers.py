@@ -1,7 +1,7 @@
 """Checks that the nodes obey their arbiters, in the simulation with random faults.
 
-An arbiter is a third party that decides a split. It *grants* its vote to one partition for the time of a lease, objects
-to a failover, or postpones it. The rules, with their violation codes, are:
+An arbiter is a third party that decides a split. One kind *grants* its vote to one partition for the time of a lease.
+Another kind can *object* to a failover, and a third postpones it. The rules, with their violation codes, are:
 - Two partitions never count the same arbiter's vote ("two-grants").
 - Of two nodes with a voting arbiter or a tie-breaker, only one may fence the other ("two-rights", "fenced-each-other").
 - With last_man_standing, a node soon gives up quorum if a larger partition has it too ("two-electorates").
@@ -171,8 +171,8 @@ class ArbiterChecker(Observer):
     def _check_resources_stopped(self, name: str, node: SimulatedNode, now: int) -> None:
         """Check that a node that lacks the votes stops its exclusive resources in time.
 
-        The limit is the time (`off_ms`) within which the node has promised to self-fence. `promises.owed` is the
-        promise that currently binds it.
+        Each node promises the others to self-fence within a set time after it loses quorum. That time,
+        `promises.owed.off_ms`, is the limit here.
         """
         manager = node.manager
         exclusive_resources = [

@@ -4,11 +4,9 @@ processes.
 Each seed uses a random subset of the faults (swarm testing). A run has three phases. First the cluster forms and is
 configured. Then faults happen at random. Finally everything heals, and the cluster must converge within a time limit.
 
-Terms:
-- recipe: a named defence against split brain, such as fencing or an arbiter (a third party that decides a split).
-- mutant: a deliberate bug that the simulation must catch.
-- engine: the membership layer. "views" is a fast model of the heartbeat engine.
-- rounds: the number of faults in a plan for `--self-fencing`. It is 0 in other plans.
+A plan may name a *recipe*: a preset protection against split brain, such as fencing or an arbiter (an external
+tie-breaker). It also selects the *engine*, which is the membership layer: the built-in "heartbeat", "corosync", or
+"views", a fast model of the first. A *mutant* is a deliberate bug that the simulation must catch.
 """
 
 from __future__ import annotations
@@ -64,9 +62,9 @@ def plan_for(
     kinds = [kind for kind in kinds if kind not in ARBITER_FAULTS] or list(GENERAL_FAULTS)
     if engine == "heartbeat":
         kinds = [kind for kind in kinds if kind not in COROSYNC_FAULTS] or list(GENERAL_FAULTS)
-    # drawn from its own stream, because a replay passes only this one size
+    # A replay passes a single size. A separate random stream keeps that from shifting the seed's other choices.
     size = random.Random(f"size/{seed}").choice(tuple(sizes))
-    # a few kinds alone expose bugs that many would mask
+    # use only some of the fault kinds: with many at once, one fault can hide the bug that another would expose
     density = rng.choice((0.15, 0.3, 0.6)) if len(kinds) > 4 else 1.0
     subset = [kind for kind in kinds if rng.random() < density] or [rng.choice(tuple(kinds))]
     policies = ("stop", "stop", "stop", "freeze", "freeze", "demote", "ignore")

@@ -24,8 +24,7 @@ from .plan import SeedPlan
 
 # With only these faults, both partitions notice at once, and nothing else is slow or broken.
 PARTITION_ONLY_FAULTS = frozenset({"partition"})
-# How long after votequorum has denied quorum the nodes must know it. By then its callbacks have arrived, and a view
-# that reflects them has begun.
+# This long after Corosync's votequorum has denied quorum, every node must have noticed it.
 QUORUM_DENIAL_NOTICE_NS = 3 * SECOND
 
 
@@ -39,9 +38,9 @@ class SingleOwnerChecker(Observer):
 
     A machine that a fence device has falsely reported as off does not count.
 
-    Nothing can reset a paused machine whose watchdog is paused too. Its services may therefore also run elsewhere until
-    its feeder (the process that feeds the watchdog) runs again. If its clock was stopped as well, this is tolerated for
-    longer: for the time within which it has promised to self-fence (`off_ms`). See rule 9 of
+    A paused virtual machine does not count either if its watchdog is paused too, because nothing can reset it. The
+    overlap is tolerated until the machine resumes. If its clock stood still as well, it needs longer to notice, so it
+    also gets the time within which it must self-fence (`off_ms`). See rule 9 of
     docs/decisions/0500-self-fencing-promises.md.
     """
 
@@ -199,8 +198,9 @@ class FencingChecker(Observer):
             )
 
     def _check_device_trust(self, fencer: str, target: str, device: str) -> None:
-        """Check that a device that once falsely reported a node as off is used only against online nodes. An online
-        node can contradict another false report, and a lost one cannot.
+        """Check that a fence device with a known false report is used only against online nodes.
+
+        An online node would expose another false report by staying in the cluster. A lost node cannot.
         """
         manager = self._cluster.nodes[fencer].manager
         assert manager is not None

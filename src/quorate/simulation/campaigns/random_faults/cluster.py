@@ -114,11 +114,11 @@ class PlannedCluster(SimulatedCluster):
             self._reset_checker,
             self._serving_node_checker,
             PromiseChecker(self),
-        ]  # these must check a reset before another observer excuses it
+        ]  # these come first, so that they check a node's reset before another observer declares it expected
         self._pending_fencings = 0  # requests that fence devices have yet to execute, even if no node waits for them
         self.acknowledged_changes: set[str] = set()  # the names of the changes that a client was told had succeeded
-        self.forced_changes: set[str] = set()  # acknowledged, and written without quorum
-        # acknowledged by the remaining minority while the other nodes were known to be down
+        self.forced_changes: set[str] = set()  # acknowledged changes that were forced without quorum
+        # changes that a minority acknowledged while the other nodes were known to be down
         self.minority_changes: set[str] = set()
         self.in_fault_phase = False
         self.false_report_count = 0  # how often a fence device has falsely reported success
@@ -146,7 +146,7 @@ class PlannedCluster(SimulatedCluster):
         )
 
     def random_between(self, low: int, high: int) -> int:
-        # The base class draws its numbers differently. Its method would change the run of every seed.
+        # Overridden to keep existing seeds reproducible: the base class draws its numbers differently.
         return self._rng.randint(low, high)
 
     def runner_for(self, node: AgentNode) -> SimulatedAgentRunner:

@@ -7,9 +7,9 @@ function name with hyphens, and its decorator describes the bug and says which r
 A node's manager is its main daemon, and its engine is its membership layer. A *view* is an agreed membership, and its
 *epoch* is its number.
 
-The core keeps the CIB in a replicated log. When a view begins, each member describes its state in a *hello* message.
-The member whose state wins is the *source*. To tell the histories of merging partitions apart, each log has a
-*lineage*: the epoch of a view that may change the configuration.
+The core keeps the CIB in a replicated log. When a view begins, each member describes its state in a *hello* message,
+and all adopt the state of one member, the *source*. A *lineage* is like a Raft term: when partitions merge, the log
+with the higher lineage wins.
 """
 
 from __future__ import annotations
@@ -314,9 +314,8 @@ def engine_not_awaited() -> list[Any]:
 def stale_view_accepted() -> list[Any]:
     """Carry the acknowledgements of the old view over into the new one.
 
-    This needs a patch of the stored acknowledgements, because a late message alone cannot cause the bug. Each sender's
-    messages keep their order, so those of an old view arrive before its hello. Nothing is accepted from a member before
-    its hello.
+    Merely accepting late messages would not cause this bug. A member's old messages arrive before its hello, and
+    everything before a hello is ignored. So the mutant keeps the stored acknowledgements instead.
     """
     original = log.ReplicationMachine._abandon_view
 

@@ -1,5 +1,4 @@
-"""Mutants (deliberate bugs) of arbitration. Each breaks one rule about arbiters, leases, postponed failover or lease
-expiry.
+"""Mutants (deliberate bugs) of arbitration. Each breaks one rule about arbiters, and the simulation must catch it.
 
 An arbiter is a third party that decides a split: it either grants its vote to one partition for the time of a lease, or
 vetoes a failover. A view is an agreed membership, and the electorate is the set of voters.

@@ -1,13 +1,12 @@
 """Mutants (deliberate bugs) of self-fencing, which the simulation must catch. For example, `fed-without-renewal` keeps
 feeding the watchdog of a node that is cut off.
 
-The other nodes may take over from a lost node without a fence device, because that node has made a *promise*: it resets
-itself within a stated time (`off_ms`) after its last *renewal*. A renewal is an answer from a majority of the votes,
-given by heartbeats or by the *grant* of an arbiter (a third party that gives its vote to one partition). The *feeder*
-is the process that feeds the watchdog, and so enforces the promise.
+Without a fence device, failover rests on a *promise*. Each node promises to reset itself within a set time (`off_ms`)
+after it last heard from a majority. Each such contact is a *renewal*. It comes from heartbeats, or from the vote
+(*grant*) of an arbiter, an external tie-breaker. The *feeder* process enforces the promise: it stops feeding the
+watchdog when the renewals stop.
 
-A node *states* its promise to the others, which *record* it. A stronger promise guarantees more, for example a shorter
-time. The `owed` promise is the one that currently binds the node.
+A node announces ("states") its promise, and the others record it. A promise with a shorter time is *stronger*.
 
 Each mutant removes one part of a numbered rule of docs/decisions/0500-self-fencing-promises.md. Its decorator (see
 `mutants`) describes the bug, and names the faults (`kinds`) and the cluster setups (`recipes`) that expose it. A recipe
@@ -171,6 +170,7 @@ def weakened_by_older_entry() -> list[Any]:
         outputs = original(self, now)
         node, table = self._cluster.node, self._cluster.promises
         if self._records.is_recorded(node, now):
+            # `owed` is the promise that currently binds the node
             table.owed = table.records[node].promise
         return outputs
 

@@ -1,9 +1,11 @@
-"""Test two nodes exhaustively: every single fault and every ordered pair of faults, with every named split-brain
-defence (recipe).
+"""`quorate simulate --pairs`: test a simulated two-node cluster with every single fault and every ordered pair of
+faults.
 
-This module decides which faults occur. The second one is injected while the first is still active. The duration and the
-target of each fault are drawn from the name of the run, so a run does not depend on which others are selected.
-Otherwise it is an ordinary run, with the usual checks and the healing phase at the end.
+Each is run with every *recipe*, a preset defence against split brain such as fencing or a quorum disk.
+
+In a pair, the second fault is injected while the first is still active. The duration and the target of each fault are
+drawn from the name of the run, so a run does not depend on which others are selected. Otherwise it is an ordinary run,
+with the usual checks and the healing phase at the end.
 """
 
 from __future__ import annotations

@@ -43,13 +43,16 @@ class DefenceRecipe(msgspec.Struct, frozen=True, kw_only=True):
     def prevents_double_start(self) -> bool:
         """Whether a service can never run on two nodes at once.
 
-        That is ensured by fencing, or by an expiring permission that only one partition holds.
+        That is ensured by fencing or by self-fencing.
         """
         return self.stonith or self.self_fences
 
     @property
     def self_fences(self) -> bool:
-        """Whether the nodes run a feeder (the process that feeds the watchdog), and only one partition can have quorum."""
+        """Whether a node that loses quorum resets itself.
+
+        That needs a watchdog or a voting arbiter. It does not work with `two_node`, where both partitions keep quorum.
+        """
         return (self.has_watchdog or self.has_voting_arbiter) and not self.two_node
 
 
@@ -263,7 +266,7 @@ class SeedPlan(msgspec.Struct, frozen=True, kw_only=True):
     def prevents_double_start(self) -> bool:
         """Whether a service can never run on two nodes at once.
 
-        Without fencing, this needs a permission that only one partition holds at a time, and that expires by itself.
+        Without fencing, the nodes of the losing partition must self-fence.
         """
         has_expiring_permission = (
             bool(self.recipe) and self.defence.prevents_double_start and self.no_quorum_policy != "ignore"
