@@ -1,6 +1,7 @@
 """`quorate answer`: answer an alert that asks for a decision, such as whether to fail over.
 
-The alert contains one token for each possible answer. This command passes the chosen token to the cluster."""
+The alert contains one token for each possible answer. This command passes the chosen token to the cluster.
+"""
 
 from __future__ import annotations
 

@@ -25,7 +25,7 @@ from quorate.base import atomic_file, directories
 RESERVE_DIRECTORY = ".reserve"  # no resource can have this name, so it cannot collide with a directory of secrets
 SPARE_FILE_SIZES = (16 * 1024,) * 32 + (
     256 * 1024,
-    # most files need one page; the file with the manager's restart state grows with the number of resources
+    # Most files need one page. The large spares are for the manager's saved state, which grows with the resources.
 ) * 4
 NO_SPACE_ERRNOS = (errno.ENOSPC, errno.EDQUOT)
 _CLAIMED_PREFIX = "taken-"
@@ -57,9 +57,10 @@ def fill(run_dir: Path) -> None:
 def write(path: Path, data: bytes, mode: int, *, recycles: bool = False, run: Path | None = None) -> None:
     """Replace a file in the run directory atomically, using a spare file if there is no room. Raises OSError.
 
-    With `recycles`, the replaced file becomes a spare file, so that frequent writes do not use up the reserve. No other
-    process may have such a file open or mapped. `run` is the run directory, for a file that is outside it but on the
-    same file system.
+    With `recycles`, the replaced file becomes a spare file, so that frequent writes do not use up the reserve. Use this
+    only if no other process has the file open or mapped.
+
+    If `path` is outside the run directory but on the same file system, pass the run directory as `run`.
     """
     path_in_run = path if run is None else run / path.name
     try:

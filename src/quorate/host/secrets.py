@@ -131,8 +131,8 @@ class SecretStore:
     def _stored_version(self, secret: Secret) -> int:
         """Return the version that is stored here, or -1.
 
-        A damaged value counts as having no version. Other nodes never learn of it, so they could not choose a higher
-        version to replace it.
+        A damaged value counts as having no version, so that any intact copy replaces it. Damaged values are never sent
+        to other nodes, so those nodes could not know which version they would have to exceed.
         """
         path = self.directory / secret.resource / secret.parameter
         try:
@@ -157,7 +157,7 @@ class SecretStore:
                 return False
             run_reserve.with_room(
                 path, lambda: directories.own(self.directory, 0o700)
-            )  # a remote node stores secrets in its run directory
+            )  # a remote node stores secrets in /run; if that is full, `with_room` frees reserved space
             run_reserve.with_room(path, lambda: directories.own(path.parent, 0o700))
             if (
                 _mtime_ns(path) < 0

@@ -1,7 +1,7 @@
 """Self-fencing: how a node takes itself down immediately, without consulting any other node.
 
-The configured command is tried first. If there is none, or it fails or hangs, a node that is a PID namespace terminates
-that namespace. Any other node uses the kernel's immediate reboot (sysrq `b`).
+The configured command is tried first. If there is none, or it fails or hangs, a node that runs in its own PID namespace
+(such as a container) kills that namespace. Any other node uses the kernel's immediate reboot (sysrq `b`).
 
 The reboot is used even for the action `off`. To power off, the kernel first flushes every disk and stops the watchdogs
 (Linux: kernel/reboot.c), and with a slow disk the services would keep writing meanwhile. Logging may hang on the same
@@ -68,7 +68,7 @@ def _run_command(command: list[str]) -> str:
     pid = os.fork()
     if pid == 0:
         try:
-            signal.pthread_sigmask(signal.SIG_SETMASK, ())  # The manager has its stop signals blocked.
+            signal.pthread_sigmask(signal.SIG_SETMASK, ())  # The calling daemon may have SIGTERM and SIGINT blocked.
             os.execvp(command[0], command)
         finally:
             os._exit(127)

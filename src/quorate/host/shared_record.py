@@ -20,12 +20,12 @@ import msgspec
 from quorate.host import run_reserve
 from quorate.model.decoding import decoded
 
-# The largest value is the settings of the process that feeds the watchdog. With 32 nodes and 8 arbiters (external
-# tie-breakers), it needs less than 3,000 bytes.
+# The largest value that is shared this way holds the watchdog's settings. It needs less than 3,000 bytes even in a
+# cluster of 32 nodes with 8 external tie-breakers.
 SLOT_BYTES = 8192
 _HEADER = struct.Struct("=IQI")  # checksum of all that follows, sequence number, length
 _CHECKSUM_BYTES = 4
-_READS_MAX = 3  # the writer may overtake a reader
+_READS_MAX = 3  # a read is retried if the writer overwrites the slot meanwhile
 
 Value = TypeVar("Value", bound=msgspec.Struct)
 

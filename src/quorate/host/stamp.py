@@ -1,12 +1,12 @@
 """Liveness timestamps ("stamps") in shared memory, by which a process shows that it is not hung.
 
-The event loop of the manager (the main cluster daemon) writes one. The engine (membership and messaging), the
-supervisor (the node's parent process) and the disk heartbeat process read it. The disk heartbeat process and the
-watchdog feeder (the process that keeps the watchdog from resetting the node) write theirs in the same way.
+For example, the event loop of the *manager* (the main cluster daemon) updates its stamp four times a second. The node's
+other processes read the stamp, and treat the manager as hung if it gets too old. The process that writes disk
+heartbeats and the one that feeds the watchdog (the *feeder*) have stamps too.
 
 A stamp is a 32-byte file in the run directory that all these processes map. It holds a magic number, the time of the
-last update (CLOCK_BOOTTIME, in ns), the PID, and a 32-bit status that the writer defines. The manager's status is its
-membership view, with one bit per node in the order of the settings.
+last update (CLOCK_BOOTTIME, in ns), the PID, and a 32-bit status that the writer defines. The manager's status is the
+current membership, with one bit per node in the order of the settings.
 
 A reader measures the age from the later of the timestamp and the end of its own last pause, so that no process is
 considered hung after the whole machine was suspended.
@@ -43,7 +43,7 @@ class StampWriter:
 
     def __init__(self, path: Path, now: int) -> None:
         content = _LAYOUT.pack(_MAGIC, now, os.getpid(), 0).ljust(_FILE_BYTES, b"\0")
-        run_reserve.write(path, content, 0o600)  # The status reveals which nodes are members.
+        run_reserve.write(path, content, 0o600)  # Private, because the status reveals which nodes are members.
         with open(path, "r+b") as file:
             self._memory = mmap.mmap(file.fileno(), _FILE_BYTES)
 

@@ -5,8 +5,8 @@ A release that does not know the version changes nothing, and raises `PlaceError
 cannot be used).
 
 The version also guards against an unsafe downgrade. A node can promise the other nodes that it will self-fence within a
-given time, and they rely on that. Earlier releases would not keep some of these promises. So `NEWEST_FORMAT` is written
-while the node is bound by such a promise, which makes those releases refuse to start. At other times the version is
+given time, and they rely on that. Earlier releases would not keep some of these promises. So the version is raised to
+`NEWEST_FORMAT` while such a promise is in force, and those releases then refuse to start. At other times the version is
 `FORMAT_WITHOUT_PROMISE`.
 """
 

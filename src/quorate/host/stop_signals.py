@@ -1,7 +1,8 @@
 """Receive SIGTERM and SIGINT together with their sender, which Python's signal handlers do not report.
 
-The signals stay blocked and are read from a descriptor. The supervisor (the node's parent process) forwards a signal to
-the manager daemon with the sender in the signal's value. Source: signalfd(2), sigqueue(3).
+The signals stay blocked and are read from a descriptor. The supervisor (the node's parent process) forwards such a
+signal to the manager (the main cluster daemon). It uses sigqueue, and puts the original sender's PID into the signal's
+value. Source: signalfd(2), sigqueue(3).
 """
 
 from __future__ import annotations
@@ -49,7 +50,7 @@ class StopSignals:
         for number, code, sender, value in _SIGINFO.iter_unpack(data):
             if (
                 sender == self._supervisor_pid != 0
-            ):  # The supervisor of an earlier release does not say who the sender was.
+            ):  # A forwarded signal. An earlier release forwards without a value, so the sender is then unknown (0).
                 sender, original_number = divmod(value, 1 << _NUMBER_BITS) if code == _SI_QUEUE else (0, number)
                 number = original_number if original_number in STOP_SIGNALS else number
             stop_signals.append(StopSignal(name=signal.Signals(number).name, pid=sender, process=_process_name(sender)))
@@ -66,9 +67,7 @@ def forward_to_manager(stop_signal: StopSignal, manager_pid: int) -> None:
     sender = stop_signal.pid if _process_name(stop_signal.pid) in ("", stop_signal.process) else 0
     value = sender << _NUMBER_BITS | signal.Signals[stop_signal.name]
     if ctypes.CDLL(None).sigqueue(manager_pid, int(signal.SIGTERM), ctypes.c_void_p(value)) != 0:
-        os.kill(
-            manager_pid, signal.SIGTERM
-        )  # The manager exists until it is reaped, and this call needs no space in the signal queue.
+        os.kill(manager_pid, signal.SIGTERM)  # The signal queue may be full, and a plain kill needs no space there.
 
 
 def _process_name(pid: int) -> str:

@@ -22,9 +22,9 @@ from quorate.model.confinement import Need
 from quorate.model.state.console import USER as CONSOLE
 from quorate.model.store.requests import ETCD_USER as ETCD
 
-# Fallback IDs that no distribution assigns, by user name. The users are those of the web console (CONSOLE), the
-# receiver of operators' answers to alerts (ANSWERS), and the etcd gateway (ETCD). `nobody` is not used, because its
-# other programs could read this process's data.
+# If a process's user does not exist, it takes an ID from these ranges, which no distribution assigns. The users are
+# those of the web console (CONSOLE), the receiver of operators' answers to alerts (ANSWERS), and the etcd gateway
+# (ETCD). `nobody` is not used, because other programs that run as `nobody` could read this process's data.
 _FALLBACK_IDS = {CONSOLE: range(65_520, 65_527), ANSWERS: range(65_527, 65_533), ETCD: range(65_513, 65_520)}
 _PR_SET_NO_NEW_PRIVS = 38
 _STANDARD_ERROR = 2
@@ -73,8 +73,8 @@ def let_go(*keep_fds: int) -> None:
 
 
 def drop_privileges(name: str, directory: Path | None = None) -> None:
-    """Switch to the user `name`, whose only access is what `directory` grants to its group. Do nothing unless running
-    as root. Raises OSError.
+    """Switch to the user `name`, and give that user's group read access to `directory`. Do nothing unless running as
+    root. Raises OSError.
     """
     if os.geteuid() != 0:
         return

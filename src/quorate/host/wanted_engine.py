@@ -1,5 +1,7 @@
-"""The file in the run directory by which the manager daemon tells the supervisor (the node's parent process) which
-engine to run. The engine is the membership and messaging layer: quorate's own, or Corosync.
+"""Lets the cluster daemon ask for a switch of the *engine*, the membership and messaging layer.
+
+The engine is either quorate's own or Corosync. The request is a small file in the run directory. The supervisor (the
+node's parent process) reads it and starts that engine.
 """
 
 from __future__ import annotations

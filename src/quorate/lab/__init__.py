@@ -2,7 +2,8 @@
 
 It emulates power and network cables, and measures availability with an external client and with observers inside the
 nodes. It is used by `quorate demo`, `quorate lab`, the tests and the benchmarks, and needs root on Linux.
-`lab.Laboratory` and `plan.LabPlan` are independent of the software that runs in the nodes; `stacks` knows about that.
+`lab.Laboratory` and `plan.LabPlan` do not depend on which cluster software runs in the nodes. The package `stacks`
+installs and controls that software.
 """
 
 from .lab import Laboratory, missing_prerequisite

@@ -18,7 +18,7 @@ from collections.abc import Iterator
 from . import own_root
 
 _DEPTH_MAX = 64  # No configuration is nested this deeply. Anything deeper is skipped.
-# These occur while a package is being installed, or without root.
+# An entry is skipped after these errors. It may vanish during a package installation, or be unreadable without root.
 _SKIPPED_ERRORS = (errno.ENOENT, errno.EACCES, errno.ESTALE)
 _ACLS = ("system.posix_acl_access", "system.posix_acl_default")
 

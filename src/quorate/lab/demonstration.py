@@ -1,11 +1,8 @@
 """`quorate demo`: start three nodes with a web server behind a virtual IP (floating IP), then kill the active node.
 
-Terms:
-- lab (`Laboratory`): the nodes, which are Linux namespaces on this machine.
-- switch: the lab's emulated fence device. Each node is one of its plugs.
-- stack: the object that installs and controls the cluster software in the nodes.
-- observer: a process in each node that records the periods in which the node holds the virtual IP.
-- client: an HTTP client outside the nodes, which measures the outage.
+The nodes are Linux namespaces on this machine (the *lab*), with an emulated power switch as their fence device. A
+`stack` object installs and controls the cluster software in them. An HTTP client outside the nodes measures the outage,
+and an observer process in each node records when that node holds the virtual IP.
 
 The demo prints what happens. On success it ends with `outage: N.NN s (...)` and exit code 0; otherwise with the error
 and exit code 1.

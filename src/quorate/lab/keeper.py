@@ -1,6 +1,7 @@
-"""The supervisor process of a lab (the keeper). A lab is a test cluster whose nodes are Linux namespaces on this
-machine. The keeper owns its bridges, nodes, serial cables, emulated fence device and external client, as a `LabPlan`
-describes them.
+"""The supervisor process of a *lab*, a test cluster whose nodes are Linux namespaces on this machine.
+
+It creates the bridges, nodes and serial cables that a `LabPlan` describes. It also runs an emulated fence device, and
+an external HTTP client that measures outages.
 
 It is started as `python -m quorate.lab.keeper DIRECTORY [--detached]`. It runs in its own network, mount and PID
 namespaces, so nothing of the lab is visible on the host, and the kernel destroys all of it when this process exits for
@@ -27,11 +28,11 @@ from .machine import LAB_PACKAGE_DIR, IsolatedProcess, LaboratoryError, Machine,
 from .observer import use_realtime_priority
 from .plan import CLIENT_NAME, LabPlan
 
-# The emulated fence device that fence agents talk to. It really cuts a node's power, and confirms only when nothing of
-# the node is left. Each node has its own Unix socket (bind-mounted at /run/laboratory/power), so the device knows who
-# is asking and can be made unreachable for one node. A request is the line `ACTION [PLUG]`. The reply is `ok`, `on`,
-# `off`, a list of names, or `error TEXT`. For tests, a plug can be in one of these modes: ok, slow (takes 4 s), fail
-# (returns an error), hang (never replies), lie (replies ok but does nothing).
+# `PowerSwitch` is the emulated fence device that fence agents talk to. It really cuts a node's power, and confirms only
+# when nothing of the node is left. Each node has its own Unix socket (bind-mounted at /run/laboratory/power), so the
+# device knows who is asking and can be made unreachable for one node. A request is the line `ACTION [PLUG]`. The reply
+# is `ok`, `on`, `off`, a list of names, or `error TEXT`. For tests, a plug can be in one of these modes: ok, slow
+# (takes 4 s), fail (returns an error), hang (never replies), lie (replies ok but does nothing).
 
 
 PLUG_MODES = ("ok", "slow", "fail", "hang", "lie")
@@ -211,7 +212,7 @@ class LabSupervisor:
         self.switch = PowerSwitch(self.machines, plan.switch_delay_s, plan.boot_s, self.log)
         self.client: IsolatedProcess | None = None  # The external HTTP client, while it runs.
         self.stopped = asyncio.Event()
-        # It stays open for the life of the process.
+        # The event log stays open for the life of the process.
         self._events = open(f"{directory}/events.log", "a", buffering=1)  # noqa: SIM115
 
     def log(self, event: str, **fields: object) -> None:

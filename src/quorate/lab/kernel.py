@@ -1,5 +1,6 @@
-"""Wrappers for the few system calls that the lab (a test cluster in Linux namespaces) needs and Python 3.11 lacks:
-namespaces, mounts, the parent-death signal, BOOTTIME.
+"""Wrappers for the system calls that the lab (a test cluster in Linux namespaces) needs.
+
+Python 3.11 has none for namespaces, mounts and the parent-death signal, so they are called through ctypes.
 """
 
 from __future__ import annotations

@@ -1,12 +1,9 @@
 """The client API of the lab (a test cluster in namespaces): start one, inject faults, run commands in nodes and read
 its records.
 
-Terms:
-- keeper: the lab's supervisor process (module `keeper`), to which all commands go.
-- plan (`LabPlan`): the description of the nodes and networks.
-- switch: the lab's emulated fence device, with one plug per node.
-- client: an external HTTP client that measures outages.
-- detached: a lab that keeps running after the process that started it has exited.
+A `LabPlan` describes the nodes and networks. `Laboratory` starts a supervisor process for them, the *keeper*, and sends
+it commands. The keeper also runs an emulated fence device (the *switch*, with one plug per node) and an HTTP client
+that measures outages. A *detached* lab keeps running after the process that started it has exited.
 
 Example:
     with Laboratory(LabPlan(nodes=("n1", "n2"))) as lab:
@@ -117,8 +114,8 @@ def create_named_lab_directory(name: str) -> str:
 
 
 def _is_private_directory(directory: str) -> bool:
-    """Return whether a directory belongs to this user and nobody else can write to it. Any user can create files next
-    to it.
+    """Return whether a directory belongs to this user and nobody else can write to it. This matters because any user
+    can create a directory with a lab's name in /var/tmp.
     """
     try:
         info = os.lstat(directory)
@@ -184,7 +181,7 @@ class Laboratory:
         # Only this user's: entering another user's nodes would run that user's programs.
         for path in control_socket_paths():
             if not os.path.exists(f"{os.path.dirname(path)}/detached"):
-                continue  # It belongs to a run that will stop it.
+                continue  # This lab is not detached, so the process that started it will stop it.
             with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as probe:
                 try:
                     probe.connect(path)
@@ -369,8 +366,8 @@ class Laboratory:
         return {"PATH": PATH, "HOME": "/root", "LC_ALL": "C.UTF-8", **self.plan.environment}
 
     def popen(self, node: str, argv: Sequence[str], **options: Any) -> subprocess.Popen[Any]:
-        """Start a process in a node. Do not use this for one that will be stopped by a signal: nsenter would stop too,
-        and reap nothing.
+        """Start a process in a node. Do not use this for a process that will get SIGSTOP, because its parent nsenter
+        would stop too and could not reap it.
         """
         process = subprocess.Popen(self.enter_command(node) + list(argv), env=self.environment(), **options)
         self._processes.append(process)

@@ -27,8 +27,9 @@ class LaboratoryError(Exception):
 
 
 async def run_ip_commands(*commands: str, ignore_missing_devices: bool = False) -> None:
-    """Run `run_ip_commands` commands in the supervisor's network namespace. With `ignore_missing_devices`, errors about missing devices are
-    ignored.
+    """Run `ip` commands in the supervisor's network namespace.
+
+    With `ignore_missing_devices`, errors about missing devices are ignored.
     """
     process = await asyncio.create_subprocess_exec(
         "ip",
@@ -60,9 +61,9 @@ class IsolatedProcess:
 
     @property
     def netns_path(self) -> str:
-        """The path of the network namespace, for `run_ip_commands`.
+        """The path of the network namespace, for `ip`.
 
-        A PID would be ambiguous: some versions of `run_ip_commands` look it up in /proc, which has the host's PIDs, and others do
+        A PID would be ambiguous. Some versions of `ip` look it up in /proc, which has the host's PIDs, and others do
         not.
         """
         return f"/proc/{self.host_pid}/ns/net"
@@ -281,7 +282,7 @@ class Machine:
         await run_ip_commands(*self._carrier_commands(False), *links, ignore_missing_devices=True)
 
     def _carrier_commands(self, up: bool) -> list[str]:
-        """Return the `run_ip_commands` commands that raise or drop the carrier of the machine at the other end of the direct cables."""
+        """Return the `ip` commands that raise or drop the peer's carrier on the direct cables."""
         if self.direct_peer is None or not self.direct_peer.is_on:
             return []
         numbers = [self.plan.networks.index(name) for name in self.plan.direct]
@@ -303,7 +304,7 @@ class Machine:
             self._is_dying = False
 
     async def set_link(self, number: int, up: bool) -> None:
-        async with self._power_lock:  # A boot in progress creates its interfaces from the old state.
+        async with self._power_lock:  # Wait for a boot in progress, which would miss this change.
             (self.cut_networks.discard if up else self.cut_networks.add)(number)
             if self.is_on:
                 await run_ip_commands(

@@ -146,8 +146,9 @@ def mount_sbin(added_programs: dict[str, str]) -> None:
 
 
 def original_sbin_path(name: str) -> str:
-    """Return the path at which a program of /usr/sbin can still be reached once that directory is mounted over. A
-    symlink to another directory may be relative.
+    """Return the path at which a program of /usr/sbin can still be reached once that directory is mounted over.
+
+    A symlink to another directory is resolved here, because a relative one would break in the new location.
     """
     path = f"/usr/sbin/{name}"
     target = os.readlink(path) if os.path.islink(path) else ""

@@ -2,8 +2,8 @@
 every 10 ms.
 
 Usage: `observer.py FILE ADDRESS...`. It appends lines `BOOTTIME_NS up|down|seen|gone|gap ADDRESS`, with one write each,
-so that nothing is lost when the node's power is cut. `up` and `down` are kernel events. `seen` and `gone` are changes
-found by polling, which repeat an event unless that was missed. `gap` is a pause of more than 50 ms in the observer
+so that nothing is lost when the node's power is cut. `up` and `down` are kernel events. `seen` and `gone` are the same
+changes as found by polling, in case a kernel event was missed. `gap` is a pause of more than 50 ms in the observer
 itself, and is followed by its length.
 """
 

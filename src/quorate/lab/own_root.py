@@ -24,7 +24,8 @@ import sys
 import tempfile
 from collections.abc import Iterable, Iterator
 
-# The options of `unshare`. They also map the nodes' other users, from /etc/subuid.
+# The options of `unshare`. `--map-auto` maps the range from /etc/subuid, so that the nodes can have users other than
+# root.
 UNSHARE_OPTIONS = ("--user", "--map-root-user", "--map-auto")
 # In the namespace the host's directories appear to belong to nobody, so this variable passes their owners in.
 OWNERS_VARIABLE = "QUORATE_LABORATORY_OWNERS"

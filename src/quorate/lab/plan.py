@@ -45,10 +45,8 @@ class LabPlan:
     environment: dict[str, str] = field(default_factory=dict)
     # Name -> path of programs that are added to /usr/sbin on every node.
     sbin: dict[str, str] = field(default_factory=dict)
-    direct: tuple[
-        str, ...
-        # Networks that are a direct cable between two nodes, and so have no carrier while the other machine is off.
-    ] = ()
+    # Networks that are a direct cable between two nodes, and so have no carrier while the other machine is off.
+    direct: tuple[str, ...] = ()
     is_guarded: bool = False  # The nodes can write only to their own disks, not to the host's files.
     switch_delay_s: float = 0.0  # The minimum time that the fence device takes from request to confirmation.
     boot_s: float = 0.0  # The minimum time that a machine stays down when the fence device reboots it.

@@ -1,5 +1,6 @@
-"""A TCP relay from this machine's browser to the consoles in a lab: `python -m quorate.lab.relay DIRECTORY
-NODE=PORT...`
+"""A TCP relay that lets this machine's browser reach the web consoles in a lab (a test cluster in Linux namespaces).
+
+Usage: `python -m quorate.lab.relay DIRECTORY NODE=PORT...`
 
 A console in the lab listens on the loopback address of its node. Connections to 127.0.0.1:PORT on the host are
 forwarded to it. The process prints the port for each node (a different one if PORT is taken), and exits when the lab

@@ -1,8 +1,11 @@
-"""The lab's external client. It requests a web page repeatedly, and records when it got an answer and from which node.
+"""The HTTP client that measures outages in a lab (a test cluster in Linux namespaces).
 
-The lab's supervisor starts it as `requester.py FILE ADDRESS PORT PATH EVERY_MS`, with the startup protocol of
-`node_init`. A new attempt starts every EVERY_MS regardless of earlier ones, so the end of an outage is noticed within
-that interval. An attempt times out after 300 ms. Each writes the line `BEGAN_NS ENDED_NS ok|BODY` or `BEGAN_NS ENDED_NS
+It requests a web page repeatedly, and records when it got an answer and from which node.
+
+The lab's supervisor starts it as `requester.py FILE ADDRESS PORT PATH EVERY_MS`, and connects its network namespace
+between the lines "built" and "go" (see `main`). A new attempt starts every EVERY_MS regardless of earlier ones, so the
+end of an outage is noticed within that interval. An attempt times out after 300 ms. Each writes the line `BEGAN_NS
+ENDED_NS ok|BODY` or `BEGAN_NS ENDED_NS
 -|CAUSE`, with times from CLOCK_BOOTTIME.
 """
 

@@ -1,5 +1,5 @@
-"""The watchdog of a lab node. It runs in the lab's supervisor (`keeper`), so nothing that happens inside the node can
-stop it.
+"""The emulated watchdog of a node in the lab (a test cluster in Linux namespaces). It runs in the lab's supervisor
+process, so nothing that happens inside the node can stop it.
 
 The node sees it as a Unix socket and uses the protocol of `quorate.host.watchdog.device`: `T<milliseconds>` and a
 newline arms it, `.` feeds it, and `V` disarms it. As with the kernel's device, it stays armed if the connection is

@@ -51,14 +51,14 @@ def _handshake_secret(key: AuthKey) -> handshake.Secret:
     return handshake.Secret(key.secret, key.epoch)
 
 
-# A running machine accepts at once, however busy it is. With a short timeout, a machine that comes back is reached
-# soon.
+# A running machine accepts a connection at once, however busy it is. A short timeout means frequent retries, so a
+# rebooted machine is reached soon.
 CONNECT_TIMEOUT_S = 2.0
 GREETING_S = 5.0  # the time allowed for the handshake, and for the first message after it
 GREETING_BYTES_MAX = 64 * 1024  # the size limit of that first message
 KEEPALIVE_INTERVAL_S = 1.0
 IDLE_TIMEOUT_S = 5.0  # after this much silence the peer is considered lost
-FRAME_BYTES_MAX = protocol.FRAME_BYTES_MAX + 4096  # a command's answer is the longest message
+FRAME_BYTES_MAX = protocol.FRAME_BYTES_MAX + 4096  # the longest messages are the replies to commands
 UNSENT_BYTES_MAX = 2 * FRAME_BYTES_MAX  # data that the peer has not read yet
 
 
@@ -112,7 +112,8 @@ class RemoteLink:
     async def receive(self, timeout_s: float, max_bytes: int = FRAME_BYTES_MAX) -> bytes:
         """Return the next message. Raises LinkBroken.
 
-        `max_bytes` limits its size, which should be small for a peer that may be replaying a recorded handshake.
+        `max_bytes` limits its size. Keep that small for the first message, because until then the peer may be an
+        attacker who replays a recorded handshake.
         """
         try:
             async with asyncio.timeout(timeout_s):

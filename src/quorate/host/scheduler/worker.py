@@ -1,9 +1,10 @@
-"""The scheduler worker: a long-lived process that computes transition graphs for the manager daemon. It does one run at
-a time, so that a large run delays nothing else on the node.
+"""The scheduler worker: a long-lived process that computes transition graphs for the manager, the node's main cluster
+daemon. It does one run at a time, so that a large run delays nothing else on the node.
 
-It listens on `RUN_DIR/scheduler.sock` (same user only) for msgpack frames, and answers each `SchedulerJob` with a
-`SchedulerResult`. Inputs are saved for troubleshooting as `STATE_DIR/pengine/pe-input-N.bz2`, up to the number in the
-option pe-input-series-max. They are written after the answer is sent, while the next run may proceed.
+It listens on `RUN_DIR/scheduler.sock` (same user only) for length-prefixed msgpack messages, and answers each
+`SchedulerJob` with a `SchedulerResult`. Inputs are saved for troubleshooting as `STATE_DIR/pengine/pe-input-N.bz2`, up
+to the number in the option pe-input-series-max. They are written after the answer is sent, while the next run may
+proceed.
 
 Memory is bounded by RLIMIT_AS, and a run that exceeds it fails with an error. The caller enforces the time limit by
 killing the process.
@@ -135,7 +136,7 @@ class InputArchive:
         with contextlib.suppress(OSError):
             atomic_file.write(
                 self._path(number), bz2.compress(cib, 6), 0o640, durable=False, is_masked=True
-            )  # it contains passwords
+            )  # the mode is restrictive, because a CIB contains passwords
             self._last_number_file.write_text(str(number))
 
     def _remove_excess(self, limit: int) -> None:
@@ -243,7 +244,7 @@ def run(local_settings: settings.Settings) -> int:
 
 
 def main(arguments: list[str] | None = None) -> int:
-    import argparse  # imported late: the supervisor also imports this module, and never parses arguments
+    import argparse  # imported late, because the node's parent process imports this module but parses no arguments
 
     parser = argparse.ArgumentParser(prog="quorate-scheduler", description="The scheduler's process of one node.")
     parser.add_argument("--config", help="quorate.toml of the node")

@@ -49,8 +49,8 @@ class ProcessCleanup:
     - `find_processes` returns the service's live processes by PID, given those that were seen earlier.
     - `describe_processes` returns the facts that decide whether those processes belong to the service.
     - `own_programs` are the names of the service's own programs.
-    - `worker_programs` are the programs of main processes that had died before the stop. A remaining process that runs
-      one of them is taken to have nothing to save.
+    - `worker_programs` are the programs of the main processes that had died before the stop. For example, if the nginx
+      master has crashed, its workers still run nginx. Such processes are assumed to have no data to save.
     - `time_limit_s` is the time that is left of the stop's timeout.
     """
 
@@ -76,7 +76,7 @@ class ProcessCleanup:
         self._time_limit_s = max(time_limit_s, TIME_LIMIT_MIN_S)
         self._processes_to_kill: dict[ProcessKey, Process] = {}
         self._processes_to_leave: dict[ProcessKey, Process] = {}
-        self._found_at: dict[ProcessKey, float] = {}
+        self._first_seen_at: dict[ProcessKey, float] = {}  # in seconds since the cleanup began
         self._sigterm_recipients: set[Process] = set()
         self._first_classified_at: float | None = None
         self._sigkill_round_at: float | None = None  # the first round in which all processes got SIGKILL
@@ -96,7 +96,7 @@ class ProcessCleanup:
         self._classify(live_processes, elapsed_s)
         targets = [entry for entry in live_processes.values() if entry.process.key in self._processes_to_kill]
         if self._sigkill_round_at is None and elapsed_s >= self._time_limit_s * SIGTERM_TIME_FRACTION:
-            self._sigkill_round_at = elapsed_s  # this may be after the limit, if the manager was busy
+            self._sigkill_round_at = elapsed_s  # this may be after the limit, if the event loop was busy
         deadline = max(
             self._time_limit_s,
             (self._first_classified_at or 0.0) + TIME_LIMIT_MIN_S - EXIT_GRACE_S,
@@ -122,15 +122,18 @@ class ProcessCleanup:
         )
 
     def _is_main_exit_possibly_pending(self, live_processes: Survey) -> bool:
-        """Return whether there are several main processes and none has exited yet. The agent may have signalled one of
-        them without waiting for it.
+        """Return whether a main process may be about to exit.
+
+        That is possible if there are several and none has exited yet. The agent may have signalled one of them without
+        waiting for it.
         """
         main_processes = [process for process in self._describe_processes(live_processes) if process.is_main]
         return len(main_processes) > 1 and not any(main.has_exited for main in main_processes)
 
     def _classify(self, live_processes: Survey, elapsed_s: float) -> None:
-        """Classify the new processes. Earlier decisions stand, because killing one process changes the facts about the
-        others.
+        """Decide for each new process whether to kill it or to leave it running.
+
+        Earlier decisions are kept, because killing a process changes the process tree on which they were based.
         """
         keys = {pid: entry.process.key for pid, entry in live_processes.items()}
         new_pids = [
@@ -156,24 +159,24 @@ class ProcessCleanup:
             (self._processes_to_kill if pid in own_pids else self._processes_to_leave)[keys[pid]] = live_processes[
                 pid
             ].process
-            self._found_at[keys[pid]] = elapsed_s
+            self._first_seen_at[keys[pid]] = elapsed_s
 
     def _signal_process(self, live_process: LiveProcess, elapsed_s: float, *, has_children: bool) -> None:
-        process, found_at = live_process.process, self._found_at[live_process.process.key]
+        process, first_seen_at = live_process.process, self._first_seen_at[live_process.process.key]
         is_newcomer = (
-            found_at != self._first_classified_at
+            first_seen_at != self._first_classified_at
         )  # a process that appeared later may be a step of the shutdown, such as a script that saves data
         has_nothing_to_save = live_process.stat.ignores_sigterm or process.program in self._worker_programs
         if elapsed_s >= self._time_limit_s * SIGTERM_TIME_FRACTION or (
-            has_nothing_to_save and elapsed_s >= found_at + SHORT_KILL_DELAY_S
+            has_nothing_to_save and elapsed_s >= first_seen_at + SHORT_KILL_DELAY_S
         ):
             process.send_signal(signal.SIGKILL)
         elif process.name in USER_SWITCH_PROGRAMS and has_children:
-            return  # it exits with its child, and on SIGTERM it would kill that child after two seconds
+            return  # `su` exits with its child. On SIGTERM it would kill that child after only two seconds.
         elif not (
             process in self._sigterm_recipients
             or live_process.stat.ignores_sigterm
-            or (is_newcomer and elapsed_s < found_at + SHORT_KILL_DELAY_S)
+            or (is_newcomer and elapsed_s < first_seen_at + SHORT_KILL_DELAY_S)
         ):
             self._sigterm_recipients.add(process)
             process.send_signal(signal.SIGTERM)

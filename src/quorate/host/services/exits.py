@@ -5,8 +5,8 @@ It watches each *main process*: one that an agent's action left running and whos
 Below that it watches the only child, that child's only child, and so on. For example, both mysqld_safe and its child
 mysqld are watched.
 
-The watched ancestors of a process (here mysqld_safe) are its *supervisors*, because they may restart it. They are
-unrelated to quorate's own supervisor. An exit is *benign* if the service keeps running.
+The watched ancestors of a process (here mysqld_safe) are its *supervisors*, because they may restart it. An exit is
+*benign* if the service keeps running.
 
 Watching is optional: after an internal error it is disabled, and methods marked `@guarded(x)` then return x.
 """
@@ -28,8 +28,9 @@ from .processes import Process, boot_ticks_before_now, children, only_child_chai
 from .watching import KernelWatch
 
 BENIGN_EXITS_MAX = 3  # after this many benign exits below a main process, only the main processes are watched
-WATCHED_MAIN_PROCESSES_MAX = 16  # per service, oldest first; each costs descriptors, and the manager has only 1024
-NOTICE_DELAY_S = 1.0  # a supervisor may fork again before this manager notices its child's exit
+# Per service, oldest first; each costs file descriptors, and this process has only 1024.
+WATCHED_MAIN_PROCESSES_MAX = 16
+NOTICE_DELAY_S = 1.0  # how long it may take to notice an exit; a supervisor may fork a replacement meanwhile
 
 
 class ProcessExit(msgspec.Struct, frozen=True, kw_only=True):
@@ -68,7 +69,7 @@ class ServiceExitWatcher:
         oldest_main_processes = sorted(main_processes, key=lambda main: (main.start_ticks, main.pid))[
             :WATCHED_MAIN_PROCESSES_MAX
         ]
-        # true for a service such as a script that starts one program after another
+        # Some services, such as a script that runs one program after another, have children that exit all the time.
         has_churn = self._benign_exits[service] >= BENIGN_EXITS_MAX
         self._chains[service] = tuple(
             (main,) if has_churn else only_child_chain(main) for main in oldest_main_processes
@@ -90,7 +91,7 @@ class ServiceExitWatcher:
 
     @guarded(False)
     def is_recovering(self, service: str) -> bool:
-        """Return whether a supervisor of the service has forked a new child since a watched process below it exited."""
+        """Return whether a supervisor seems to be restarting the service: it has forked a new child since an exit."""
         watched_pids = {process.pid for chain in self._chains.get(service, ()) for process in chain}
         notice_delay_ticks = boot_ticks_before_now(0) - boot_ticks_before_now(NOTICE_DELAY_S)
         return any(

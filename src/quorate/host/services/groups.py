@@ -1,8 +1,8 @@
-"""The control groups of services: `services/NAME` below the cgroup in which quorate itself runs.
+"""Gives each service (resource) a cgroup of its own: `services/NAME` below the cgroup in which quorate itself runs.
 
-They only record which processes belong together. No controller is enabled below quorate's group, because systemd could
-then not restart quorate while a service is running. systemd leaves a group alone while it has a process, and removes
-empty ones.
+These cgroups only record which processes belong together. No controller is enabled below quorate's cgroup, because
+systemd could then not restart quorate while a service is running. systemd leaves a cgroup alone while it has a process,
+and removes empty ones.
 
 Source: Control Group v2 of the kernel's documentation; systemd's "Control Group APIs and Delegation".
 """
@@ -17,17 +17,17 @@ from quorate.base import directories, kernel
 
 DEFAULT_RUN_DIRECTORY = Path("/run/quorate")
 SERVICES_DIRECTORY = "services"
-PROCESSES_MAX = 2000  # processes read per group
+PROCESSES_MAX = 2000  # processes read per cgroup
 _PROCS_FILE_BYTES_MAX = 16 * PROCESSES_MAX
 _NAME_BYTES_MAX = 255
 
 
 class CgroupsUnavailable(Exception):
-    """Control groups cannot be used on this machine. The message is the reason, worded as the end of a sentence."""
+    """Cgroups cannot be used on this machine. The message is the reason."""
 
 
 def cgroup_of_process(process: str = "self") -> Path:
-    """Return the control group of a process. Raises CgroupsUnavailable."""
+    """Return the cgroup of a process. Raises CgroupsUnavailable."""
     try:
         lines = kernel.read_lines(f"/proc/{process}/cgroup")
     except OSError as error:
@@ -39,7 +39,7 @@ def cgroup_of_process(process: str = "self") -> Path:
 
 
 def cgroup_directory(path: str) -> Path:
-    """Return the directory of a group, given its path as the kernel or systemd reports it. Raises CgroupsUnavailable."""
+    """Return the directory of a cgroup, given its path from the kernel or systemd. Raises CgroupsUnavailable."""
     try:
         mounts = kernel.read_lines("/proc/self/mountinfo")
     except OSError as error:
@@ -54,23 +54,23 @@ def cgroup_directory(path: str) -> Path:
 
 
 def leave_service_cgroup() -> None:
-    """Move this process out of its service's control group.
+    """Move this process out of its service's cgroup.
 
-    This is for a process that one service's agent has started but that serves other services too, so that stopping the
-    first does not kill it.
+    An agent may start a helper process that other services use too. That helper calls this function, so that it is not
+    killed when the agent's own service stops.
     """
     try:
         current_group = cgroup_of_process()
         if current_group.parent.name.partition("-")[0] == SERVICES_DIRECTORY:
             (current_group.parent.parent / "cgroup.procs").write_text("0")
     except (CgroupsUnavailable, OSError):
-        pass  # the process stays in the group, and a stop reports it
+        pass  # the process stays in the cgroup, and a stop reports it
 
 
 class Groups:
-    """The control groups of this node's services.
+    """The cgroups of this node's services.
 
-    Several nodes may run in one cgroup, as in tests. Their different `run_directory` keeps their groups apart.
+    Several nodes may run in one cgroup, as in tests. Their different `run_directory` keeps their cgroups apart.
     """
 
     def __init__(self, run_directory: Path) -> None:
@@ -80,10 +80,10 @@ class Groups:
             else f"{SERVICES_DIRECTORY}-{zlib.crc32(os.fsencode(run_directory)):08x}"
         )
         self._base_directory: Path | None = None
-        self.unavailable_reason = ""  # why groups cannot be used, worded as the end of a sentence
+        self.unavailable_reason = ""  # why cgroups cannot be used; "" if they can
 
     def prepare(self) -> None:
-        """Check whether groups can be created here, and set `unavailable_reason` if they cannot."""
+        """Check whether cgroups can be created here, and set `unavailable_reason` if they cannot."""
         try:
             base = cgroup_of_process() / self._directory_name
             directories.make(base, 0o755)
@@ -97,15 +97,15 @@ class Groups:
             self._base_directory, self.unavailable_reason = base, ""
 
     def of(self, service: str) -> Path | None:
-        """Return the path of a service's group, or None if it cannot have one."""
+        """Return the path of a service's cgroup, or None if it cannot have one."""
         if self._base_directory is None or "/" in service or len(os.fsencode(service)) > _NAME_BYTES_MAX:
             return None
         return self._base_directory / service
 
     def create(self, service: str) -> Path | None:
-        """Create a service's group and return its path, or None if that is not possible.
+        """Create a service's cgroup and return its path, or None if that is not possible.
 
-        systemd removes empty groups, so this is done for every start.
+        systemd removes empty cgroups, so this is done for every start.
         """
         directory = self.of(service)
         if directory is None:
@@ -119,7 +119,7 @@ class Groups:
         )  # a service may have the same name as one of the kernel's control files
 
     def pids_of(self, service: str) -> tuple[int, ...]:
-        """Return the PIDs in a service's group, at most PROCESSES_MAX."""
+        """Return the PIDs in a service's cgroup, at most PROCESSES_MAX."""
         directory = self.of(service)
         if directory is None:
             return ()
@@ -131,20 +131,20 @@ class Groups:
         return tuple(int(number) for number in text.rpartition(b"\n")[0].split()[:PROCESSES_MAX])
 
     def remove(self, service: str) -> None:
-        """Remove a service's group if it is empty."""
+        """Remove a service's cgroup if it is empty."""
         directory = self.of(service)
         if directory is not None:
             _remove_if_empty(directory)
 
     def close(self) -> None:
-        """Remove all empty groups."""
+        """Remove all empty cgroups."""
         if self._base_directory is not None:
             for directory in self._service_directories():
                 _remove_if_empty(directory)
             _remove_if_empty(self._base_directory)
 
     def service_names(self) -> tuple[str, ...]:
-        """Return the names of the services that have a group."""
+        """Return the names of the services that have a cgroup."""
         return tuple(directory.name for directory in self._service_directories() if kernel.is_text(directory.name))
 
     def _service_directories(self) -> list[Path]:

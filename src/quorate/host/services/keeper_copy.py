@@ -1,7 +1,8 @@
-"""Installs a copy of `keeper_program` in the run directory, so that a package upgrade cannot replace it under the
-running manager.
+"""Installs a copy of the *keeper* script in the run directory, so that a package upgrade cannot replace it while the
+cluster daemon runs.
 
-The keeper is the wrapper process that runs an agent action and records which processes the action leaves running.
+The keeper (`keeper_program`) is a wrapper process. It runs an agent action, and writes a record of the processes that
+the action leaves running.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from .records import KeeperRecords
 
 _KEEPER_SOURCE = Path(
     keeper_program.__file__
-    # read at import, because an upgrade may replace or remove the file before the next manager starts
+    # read at import, because an upgrade may replace or remove the file before it is installed
 ).read_bytes()
 
 

@@ -1,12 +1,12 @@
-"""The keeper: a wrapper process that runs one resource agent action that may start processes, and records which
-processes remain.
+"""The keeper: a wrapper process that runs one resource agent action, such as a start, and records which processes the
+action leaves running. The *manager*, quorate's main daemon, starts it and reads the record.
 
-Usage: `python -IBS keeper_program.py GROUP RECORD AGENT ACTION`. The keeper enters the service's control group GROUP
+Usage: `python -IBS keeper_program.py GROUP RECORD AGENT ACTION`. The keeper enters the service's cgroup GROUP
 ("" if there is none). Every process that is orphaned while the agent runs becomes the keeper's child
 (`man 2 PR_SET_CHILD_SUBREAPER`). When the agent has exited, these children are the service's main processes.
 
 Some agents start their service with `su`, which puts it into a login session. At shutdown, systemd stops sessions
-before the cluster can stop anything, so the keeper moves such processes into the service's group.
+before the cluster can stop anything, so the keeper moves such processes into the service's cgroup.
 
 That move would leave the session empty. An empty session closes, and logind then removes the user's shared memory,
 semaphores, /run/user/UID and user manager (logind.conf(5)). To keep the session open, the keeper starts a holder in it.
@@ -14,7 +14,7 @@ The holder is this program with `--hold-session`, and sleeps as long as the serv
 
 The keeper exits the same way as the agent. The file RECORD then lists the remaining processes, or says why the agent
 could not be executed. If the keeper is killed with its process group, it leaves no record, and whatever the agent has
-started keeps running in the control group.
+started keeps running in the cgroup.
 
 It runs separately from the rest of quorate, so it uses only the standard library.
 """
@@ -77,7 +77,7 @@ def children(pid: int) -> list[int]:
             with open(f"/proc/{pid}/task/{thread}/children", errors="replace") as file:
                 pids += map(int, file.read().split())
     except OSError:
-        pass  # the process has exited, or this kernel lacks the file; the manager then reads the control group
+        pass  # the process has exited, or this kernel lacks the file; the manager then reads the cgroup
     return pids
 
 
@@ -90,7 +90,7 @@ def descendants(root_pids: list[int]) -> Iterator[int]:
 
 
 def cgroup_of(pid: int | str) -> str:
-    """Return the control group of a process as the kernel names it, or "" if the process has exited."""
+    """Return the cgroup of a process as the kernel names it, or "" if the process has exited."""
     try:
         with open(f"/proc/{pid}/cgroup", errors="backslashreplace", newline="\n") as file:
             return next((line.strip()[3:] for line in file if line.startswith("0::")), "")
@@ -99,15 +99,15 @@ def cgroup_of(pid: int | str) -> str:
 
 
 def is_login_session(cgroup: str) -> bool:
-    """Return whether a control group is a login session. A process in any other systemd unit has its own manager and
-    stays there.
+    """Return whether a cgroup is a login session. Processes in other systemd units are managed by systemd, and are not
+    moved.
     """
     unit = cgroup.rpartition("/")[2]
     return unit.startswith("session-") and unit.endswith(SESSION_SUFFIX)
 
 
 def move_to_cgroup(pid: int, cgroup: str) -> bool:
-    """Move a process into a control group, and return whether that worked. PID 0 means this process."""
+    """Move a process into a cgroup, and return whether that worked. PID 0 means this process."""
     try:
         with open(f"{cgroup}/cgroup.procs", "w") as file:
             file.write(str(pid))
@@ -117,10 +117,10 @@ def move_to_cgroup(pid: int, cgroup: str) -> bool:
 
 
 def move_out_of_sessions(root_pids: list[int], service_cgroup: str) -> None:
-    """Move the service's processes from login sessions into `service_cgroup`, the control group that this process is in.
+    """Move the service's processes from login sessions into `service_cgroup`, the cgroup that this process is in.
 
-    They stay in a session if no holder can be started there: an early stop at shutdown does less harm than losing their
-    shared memory.
+    If no holder can be started in a session, its processes are not moved. They may then be stopped too early at
+    shutdown, but that does less harm than losing their shared memory.
     """
     own_cgroup = cgroup_of("self")
     has_holder: dict[str, bool] = {}
@@ -162,7 +162,7 @@ def start_holder(session_cgroup: str, service_cgroup: str) -> bool:
 def spawn_holder(events_file: str) -> tuple[int, int]:
     """Start a holder. Return its PID and a pipe to which it writes when it is ready. Raises OSError.
 
-    The holder gets the service's group as an open file instead of an argument, because agents search command lines for
+    The holder gets the service's cgroup as an open file instead of an argument, because agents search command lines for
     the names of their services. It gets none of the agent's variables, which may contain passwords.
     """
     command = [*sys.orig_argv[: len(sys.orig_argv) - len(sys.argv) + 1], HOLD_OPTION]
@@ -194,7 +194,7 @@ def spawn_holder(events_file: str) -> tuple[int, int]:
 def find_holders(user_slice: str, events_file: str) -> list[int]:
     """Return the PIDs of a service's holders in the sessions of one user.
 
-    A holder exits only when the service's group is empty. If some process survives every stop, holders would pile up
+    A holder exits only when the service's cgroup is empty. If some process survives every stop, holders would pile up
     unless each start replaced the earlier ones.
     """
     pids: list[int] = []
@@ -215,7 +215,7 @@ def stdin_path(pid: int | str) -> str:
 
 
 def hold_session() -> None:
-    """Run as a holder: stay in a login session until the service's group is empty. Standard input is the group's
+    """Run as a holder: stay in a login session until the service's cgroup is empty. Standard input is the cgroup's
     `cgroup.events`.
 
     Once systemd asks the session to stop, the holder also exits as soon as quorate has exited. At shutdown, systemd
@@ -225,7 +225,7 @@ def hold_session() -> None:
     os.chdir("/")
     try:
         with open("/proc/self/oom_score_adj", "w") as file:
-            # killing it would free almost no memory, and would cost the service its shared memory
+            # Keep the OOM killer away. It would free almost no memory, and the service would lose its shared memory.
             file.write("-1000")
     except OSError:
         pass  # a container does not allow it
@@ -246,12 +246,12 @@ def hold_session() -> None:
                 poller.unregister(signal_pipe)
                 is_stopping = True
     except OSError as error:
-        if error.errno not in (errno.ENODEV, errno.ENOENT):  # the group has been removed
+        if error.errno not in (errno.ENODEV, errno.ENOENT):  # the cgroup has been removed
             raise
 
 
 def has_processes(cgroup: str) -> bool:
-    """Return whether a process is in the group itself, as opposed to the groups below it. Raises OSError."""
+    """Return whether a process is in the cgroup itself, as opposed to the cgroups below it. Raises OSError."""
     with open(f"{cgroup}/cgroup.procs", errors="replace") as file:
         return bool(file.read(1))
 
@@ -274,7 +274,7 @@ def write_record(path: str, content: dict[str, object]) -> None:
         with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600), "w") as file:
             json.dump(content, file)
         os.replace(temporary, path)
-    # the manager then reads the control group; a message here would be mistaken for the agent's
+    # Without a record, the manager reads the cgroup. Print nothing, because it would look like the agent's output.
     except OSError:
         try:
             os.unlink(temporary)
@@ -299,7 +299,7 @@ def main() -> None:
     service_cgroup, record_path, *command = sys.argv[1:]
     is_in_service_cgroup = bool(service_cgroup) and move_to_cgroup(
         0, service_cgroup
-    )  # the agent also works outside the group
+    )  # the agent also works outside the cgroup
     ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     try:
         agent_pid = spawn_agent(command)

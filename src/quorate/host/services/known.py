@@ -48,7 +48,7 @@ class KnownProcesses:
         self._programs_exited_before_stop: dict[str, set[str]] = {}
         # the main process that each pid file has named, by path
         self._pid_files: dict[str, dict[str, Process]] = {}
-        # the control groups of main processes that were started manually
+        # the cgroups of main processes that were started manually
         self._adopted_cgroups: dict[str, set[str]] = {}
         self.left_running = LeftRunningProcesses(loop, left_running_file, cgroups, self._main_processes.__contains__)
 
@@ -80,7 +80,10 @@ class KnownProcesses:
         return self._programs_exited_before_stop.get(service, ())
 
     def matches_definition(self, service: str, checksum: int) -> bool:
-        """Return whether a service was started here with the definition that has this checksum, or with an unknown one."""
+        """Return whether a service was started here with the agent and parameters that have this checksum.
+
+        Also return True if the checksum of its start is unknown.
+        """
         return self._definition_checksums.get(service) in (0, checksum)
 
     def on_action_started(self, service: str, checksum: int) -> None:
@@ -94,7 +97,8 @@ class KnownProcesses:
     def on_stop_started(self, service: str) -> None:
         """Record the process tree before a stop, because the parent links are lost when the agent kills a parent."""
         live_processes = self.survey(service)
-        # There are no main processes if the manager was restarted during the start, or if the record could not be written.
+        # No main processes are known if the manager was restarted during the start, or if the record could not be
+        # written. The roots of the current process tree are used then.
         self.set_main_processes(
             service,
             self.main_processes(service)
@@ -125,10 +129,12 @@ class KnownProcesses:
     def record_ancestors(self, service: str) -> None:
         self._root_by_process[service] = _roots_of(self.survey(service))
 
-    def record_pid_files(self, service: str, is_mount: Callable[[str], bool]) -> None:
+    def record_pid_files(self, service: str, is_mount_point: Callable[[str], bool]) -> None:
         """Record which pid files name the living main processes."""
         if live_mains := {main.pid: main for main in self.live_main_processes(service)}:
-            by_path = {path: live_mains[pid] for path, pid in find_pid_files(is_mount).items() if pid in live_mains}
+            by_path = {
+                path: live_mains[pid] for path, pid in find_pid_files(is_mount_point).items() if pid in live_mains
+            }
             self._pid_files.setdefault(service, {}).update(by_path)
 
     def replace_exited_main_processes(self, service: str) -> None:
@@ -185,31 +191,32 @@ class KnownProcesses:
         service: str,
         live_processes: Survey,
         supervisors: Collection[Process],
-        is_mount: Callable[[str], bool],
+        is_mount_point: Callable[[str], bool],
         own_programs: Collection[str],
     ) -> list[ServiceProcess]:
         """Return the facts about a service's living processes, and about its main processes that have exited.
 
-        `supervisors` are the service's processes that had a descendant crash. `own_programs` are the names of the
-        service's own programs (`ServiceDefinition.programs`).
+        `supervisors` are parent processes, such as mysqld_safe, below which a process has crashed. `own_programs` are
+        the names of the service's own programs. `is_mount_point` keeps the search for pid files out of other file
+        systems.
         """
         sessions = self._sessions.get(service, {})
-        groups = (
+        process_sets = (
             self.main_processes(service),
             self._orphans(service),
             self.left_running.processes_of(service),
             supervisors,
         )
         main_keys, orphan_keys, left_running_keys, supervisor_keys = (
-            {process.key for process in group} for group in groups
+            {process.key for process in processes} for processes in process_sets
         )
         pids_with_pid_file = (
-            pids_in_pid_files(is_mount)
+            pids_in_pid_files(is_mount_point)
             if any(entry.process.key in main_keys for entry in live_processes.values())
             else frozenset()
         )
         pids_with_own_pid_file = (
-            pids_in_pid_files(is_mount, own_programs)
+            pids_in_pid_files(is_mount_point, own_programs)
             if not pids_with_pid_file.isdisjoint(live_processes)
             else frozenset()
         )
@@ -238,7 +245,7 @@ class KnownProcesses:
         ]
 
     def _orphans(self, service: str) -> dict[Process, Process]:
-        """Return the processes that were seen below a main process that has exited since, each with that main process."""
+        """Map each process whose main process has exited to that main process."""
         exited_keys = {process.key for process in self.main_processes(service) if not process.is_alive()}
         return {
             process: root for process, root in self._root_by_process.get(service, {}).items() if root.key in exited_keys

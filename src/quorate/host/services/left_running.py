@@ -3,7 +3,7 @@
 An example is a daemon such as rpcbind, which an agent starts on demand but which serves the whole machine.
 `core/leftovers` decides which processes are spared, and a node attribute reports them to the cluster.
 
-They are stored in the run directory, so that a restarted manager daemon knows them until the next reboot. A failed
+They are stored in the run directory, so that a restarted cluster daemon knows them until the next reboot. A failed
 write is retried at each poll.
 """
 
@@ -37,7 +37,7 @@ class LeftRunningProcesses:
     def __init__(self, loop: Loop, file: Path, cgroups: Groups, is_started: Callable[[str], bool]) -> None:
         # the topmost processes: those whose parent is not left running too
         self.roots: dict[str, tuple[Process, ...]] = {}
-        self.on_connectivity_change: Callable[[], None] = lambda: None
+        self.on_connectivity_change: Callable[[], None] = lambda: None  # called whenever `roots` has changed
         self._loop, self._file, self._cgroups, self._is_started = loop, file, cgroups, is_started
         self._processes: dict[str, tuple[Process, ...]] = {}
         self._stored_roots: dict[str, tuple[Process, ...]] = {}  # what the file holds now

@@ -5,13 +5,10 @@ Knowing the processes lets the node notice a crash without waiting for the next 
 behind. The agent runner reports each action to `ServiceTracker`. The tracking is not a precondition for running a
 service: one whose processes are unknown is still run.
 
-Terms:
-- main process: a process that an action left running and whose parent is not part of the service.
-- keeper: the wrapper process around an agent (`keeper_program`). It reports the main processes after a start.
-- manager: quorate's main daemon, in which this code runs.
-- group: the control group of a service.
-- survey: a snapshot of the live processes of a service.
-- settling: the first `SETTLE_DELAY_S` after a start.
+Each action that may start processes runs under a wrapper, the *keeper*. It reports the service's *main processes*:
+those that the action left running and whose parent is not part of the service. For example, the nginx master is a main
+process and its workers are not. This code runs in the *manager*, quorate's main daemon. A *survey* is a snapshot of a
+service's live processes.
 
 The module `known` holds the main processes, `exits` watches them, and `clearing` kills what a stop leaves.
 """
@@ -43,7 +40,7 @@ from .usage import ServiceLocation
 SPAWNING_ACTIONS = frozenset(
     {"start", "promote", "demote", "reload", "reload-agent", "migrate_from"}
 )  # actions that may start or replace processes
-SETTLE_DELAY_S = 3.0  # settling time after a start: some agents exit before their daemon has forked
+SETTLE_DELAY_S = 3.0  # how long a service is "settling" after a start; its daemon may still fork in this time
 
 
 class ServiceTracker:
@@ -74,7 +71,7 @@ class ServiceTracker:
         # processes that an action had started when it was killed
         self._killed_action_processes: dict[str, list[Process]] = {}
         self.mounts: dict[str, tuple[str, ...]] = {}  # mount points of the services that run here
-        self._unit_cgroups: dict[str, str] = {}  # control groups of services that systemd runs
+        self._unit_cgroups: dict[str, str] = {}  # cgroups of services that systemd runs
 
     def prepare(self) -> None:
         """Install the keeper, and watch the services that an earlier manager of this boot has started."""
@@ -95,14 +92,14 @@ class ServiceTracker:
         self.groups.close()
 
     def on_action_started(self, service: str, definition: ServiceDefinition) -> str:
-        """Prepare for one of SPAWNING_ACTIONS. Return the control group that its agent enters, or "" if there is none."""
+        """Prepare for one of SPAWNING_ACTIONS. Return the cgroup that its agent enters, or "" if there is none."""
         self._known_processes.on_action_started(service, definition.checksum)
         return str(self.groups.create(service) or "")
 
     def before_keeper_kill(self, service: str, keeper_pid: int) -> None:
         """Record the descendants of a keeper that is about to be killed.
 
-        The keeper will not get to record them itself. The service's control group does not reveal them all, because
+        The keeper will not get to record them itself. The service's cgroup does not reveal them all, because
         `su` moves its children into a login session.
         """
         spawned_processes = (
@@ -123,7 +120,7 @@ class ServiceTracker:
         new_mains = record.main_processes or topmost_processes(
             survey(self.groups, service, spawned_processes, include_cgroup_members=is_start), killed_pgid
         )
-        # at a start, these remain from an earlier start that was never stopped
+        # If this action is a start, any live main processes come from an earlier start that had no stop.
         live_mains = self._known_processes.live_main_processes(service)
         self._known_processes.set_main_processes(
             service,
@@ -199,11 +196,11 @@ class ServiceTracker:
         ).poll()
 
     def on_probed_as_stopped(self, service: str, definition: ServiceDefinition) -> tuple[Process, ...]:
-        """Return the processes that contradict a probe that found the service stopped. Nothing is killed, because the
-        service may be unmanaged.
+        """Handle a probe that found the service stopped. Return the service's processes that are running anyway.
 
-        If no process contradicts the probe, no stop will follow, so all living processes of the service count as left
-        running. The same holds if the processes were started with another definition of the service.
+        Nothing is killed, because the service may be unmanaged. Other processes may exist too: helpers, or processes
+        that were started with different parameters. If only those exist, no stop will follow, so they are recorded as
+        left running.
         """
         live_processes = self._known_processes.survey(service)
         if live_processes and self._known_processes.matches_definition(service, definition.checksum):
@@ -215,7 +212,7 @@ class ServiceTracker:
         return ()
 
     def set_unit_cgroup(self, service: str, cgroup: str) -> None:
-        """Record the control group of a service that systemd runs. `cgroup` is the unit's group as systemd names it, or
+        """Record the cgroup of a service that systemd runs. `cgroup` is the unit's cgroup as systemd names it, or
         "" once it has stopped.
         """
         self._unit_cgroups.pop(service, None)
@@ -232,8 +229,9 @@ class ServiceTracker:
         return self._kernel_watch.is_watched(service)
 
     def is_failure_observable(self, service: str, parameter_values: Iterable[str]) -> bool:
-        """Return whether the kernel would report the service's failure: through its processes, or through an address or
-        mount among its parameter values.
+        """Return whether a kernel event would reveal the service's failure.
+
+        That is so if its processes are watched, or if one of its parameter values is a local address or a mount point.
         """
         candidates = tuple(parameter_values)
         if mounts := tuple(
@@ -257,7 +255,7 @@ class ServiceTracker:
         return service in self._unit_cgroups
 
     def locations(self) -> dict[str, ServiceLocation]:
-        """Return where each service runs, for the services whose processes or control group this node knows."""
+        """Return where each service runs, for the services whose processes or cgroup this node knows."""
         by_service = {
             name: ServiceLocation(
                 cgroup=str(self.groups.of(name) or ""),

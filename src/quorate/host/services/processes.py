@@ -112,7 +112,11 @@ def only_child_chain(root: Process) -> tuple[Process, ...]:
 
 
 def merge_processes(earlier: Iterable[Process], later: Iterable[Process]) -> tuple[Process, ...]:
-    """Return each process once. One that has executed another program in between is described as in `later`."""
+    """Return the union of two lists of processes.
+
+    If a process is in both, the entry from `later` is used, because the process may have executed another program
+    since.
+    """
     return tuple({process.key: process for process in (*earlier, *later)}.values())
 
 

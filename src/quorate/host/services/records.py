@@ -1,9 +1,11 @@
-"""Stores the main processes of each service in the run directory, so that a restarted manager daemon knows them until
-the next reboot. A main process is one that an agent action left running and whose parent is not part of the service.
+"""Stores the main processes of each service (resource) in the run directory, so that the cluster daemon (the *manager*)
+still knows them after a restart.
+
+A main process is one that an agent action left running and whose parent is not part of the service.
 
 The keeper (the wrapper process around an agent action) writes a service's record at the end of the action, and the
 manager completes it. A record that cannot be written or read is not an error: the service's processes are then found
-through its control group.
+through its cgroup.
 """
 
 from __future__ import annotations
@@ -20,7 +22,7 @@ from quorate.model.decoding import decoded
 
 from .processes import Process
 
-RECORD_FORMAT = 2  # docs/upgrade.md, "What is stored"
+RECORD_FORMAT = 2  # the version of the file format; see "What is stored" in docs/upgrade.md
 _NAME_BYTES_MAX = 250  # leaves room for the prefix of an unfinished file
 
 
@@ -33,7 +35,7 @@ class KeeperRecord(msgspec.Struct, frozen=True):
     definition_checksum: int = msgspec.field(
         default=0, name="definition"
     )  # `ServiceDefinition.checksum`; 0 if it is not known
-    format: int = 1  # Format 1 has only `main_processes` and `error`. The keeper writes it, too.
+    format: int = 1  # Format 1 has only `main_processes` and `error`. The keeper always writes format 1.
 
 
 _DECODER = msgspec.json.Decoder(KeeperRecord)

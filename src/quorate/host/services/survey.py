@@ -21,8 +21,8 @@ from .groups import PROCESSES_MAX, Groups
 from .processes import Process, ProcessStat, children, program_of, read_stat, read_uid
 
 PID_DIRECTORY = "/run"
-# The name of the one process that holds all volume exports (the devices behind this node's iSCSI targets). The first
-# volume's agent starts it, but it belongs to no service, so a survey skips it.
+# One helper process serves all iSCSI volumes of a node. The first volume's agent starts it, but it belongs to no
+# service, so a survey skips it. This is its process name.
 SHARED_PROCESS_NAME = "quorate-fronts"
 USER_SWITCH_PROGRAMS = frozenset({"su", "runuser"})
 _SKIPPED_DIRECTORIES = frozenset(
@@ -51,10 +51,10 @@ def survey(
     include_cgroup_members: bool = True,
     adopted_cgroups: Collection[str] = (),
 ) -> Survey:
-    """Return the processes in the service's control group, the known ones that are alive, and the descendants of both.
+    """Return the processes in the service's cgroup, the known ones that are alive, and the descendants of both.
 
     A process that has moved to another unit, container or login session is managed elsewhere, and is not included.
-    `adopted_cgroups` are the control groups in which the service was restarted manually.
+    `adopted_cgroups` are the cgroups in which the service was restarted manually.
     """
     group = groups.of(service)
     group_path = f"/{group.parent.name}/{group.name}/" if group is not None else None
@@ -101,14 +101,14 @@ def root_of(pid: int, live_processes: Survey) -> Process:
     return live_processes[pid].process
 
 
-def pids_in_pid_files(is_mount: Callable[[str], bool], names: Collection[str] | None = None) -> frozenset[int]:
+def pids_in_pid_files(is_mount_point: Callable[[str], bool], names: Collection[str] | None = None) -> frozenset[int]:
     """Return the PIDs in the pid files in /run. With `names`, only files with one of those names, with or without
     `.pid`, count.
     """
-    return frozenset(find_pid_files(is_mount, names).values())
+    return frozenset(find_pid_files(is_mount_point, names).values())
 
 
-def find_pid_files(is_mount: Callable[[str], bool], names: Collection[str] | None = None) -> dict[str, int]:
+def find_pid_files(is_mount_point: Callable[[str], bool], names: Collection[str] | None = None) -> dict[str, int]:
     """Return the PID in each pid file in /run, by its path. The arguments are those of `pids_in_pid_files`."""
     pids: dict[str, int] = {}
     directories, count = deque([(PID_DIRECTORY, 1)]), 0
@@ -118,7 +118,7 @@ def find_pid_files(is_mount: Callable[[str], bool], names: Collection[str] | Non
             for entry in entries:
                 if (count := count + 1) > _ENTRIES_MAX:
                     break
-                if entry.name in _SKIPPED_DIRECTORIES or not kernel.is_text(entry.name) or is_mount(entry.path):
+                if entry.name in _SKIPPED_DIRECTORIES or not kernel.is_text(entry.name) or is_mount_point(entry.path):
                     continue
                 if entry.is_dir(follow_symlinks=False) and depth < _DEPTH_MAX:
                     directories.append((entry.path, depth + 1))

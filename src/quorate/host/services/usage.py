@@ -1,4 +1,4 @@
-"""Measures a service's memory and CPU time, from its control group and its processes.
+"""Measures a service's memory and CPU time, from its cgroup and its processes.
 
 Memory means what cannot be reclaimed without swapping: the service's anonymous pages, including those that are swapped
 out, plus shared memory and huge pages, each counted once. The page cache is not counted. Only files that the kernel
@@ -22,7 +22,7 @@ from .groups import PROCESSES_MAX
 from .processes import children
 
 _BYTES_MAX = 16 * PROCESSES_MAX
-_GROUPS_MAX = 50  # subgroups examined per service
+_GROUPS_MAX = 50  # child cgroups examined per service
 _MIB = 1024 * 1024
 _TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 _PRIVATE_FIELDS, _SHARED_FIELDS = (b"RssAnon", b"VmSwap"), (b"RssShmem", b"HugetlbPages")
@@ -32,7 +32,7 @@ _FIELD = re.compile(rb"^(RssAnon|VmSwap|RssShmem|HugetlbPages):\s+(\d+) kB", re.
 class ServiceLocation(msgspec.Struct, frozen=True, kw_only=True):
     """Where a service runs."""
 
-    cgroup: str = msgspec.field(default="", name="group")  # its control group; "" if it has none
+    cgroup: str = msgspec.field(default="", name="group")  # its cgroup; "" if it has none
     main_pids: tuple[int, ...] = msgspec.field(default=(), name="first")
 
 
@@ -40,7 +40,7 @@ class Usage(msgspec.Struct, frozen=True, kw_only=True):
     """The memory and CPU time that a service uses."""
 
     memory_mib: int
-    cpu_s: float  # CPU seconds so far; this can decrease when processes outside a control group exit
+    cpu_s: float  # CPU seconds so far; this can decrease when processes outside a cgroup exit
 
 
 def measure_usage(location: ServiceLocation) -> Usage | None:
@@ -80,7 +80,7 @@ def machine_memory(meminfo: Path = Path("/proc/meminfo")) -> tuple[int, int]:
 
 
 def _cgroup_tree(top: str) -> Iterator[str]:
-    """Yield a control group and its subgroups, which containers and some units have."""
+    """Yield a cgroup and its child cgroups, which containers and some units have."""
     stack, count = [top] if top else [], 0
     while stack and count < _GROUPS_MAX:
         yield (group := stack.pop())
@@ -89,7 +89,7 @@ def _cgroup_tree(top: str) -> Iterator[str]:
             with os.scandir(group) as entries:
                 stack += [entry.path for entry in entries if entry.is_dir(follow_symlinks=False)]
         except OSError:
-            pass  # the group was removed
+            pass  # the cgroup was removed
 
 
 def _cgroup_pids(group: str) -> list[int]:
@@ -106,7 +106,7 @@ def _with_descendants(main_pids: tuple[int, ...]) -> Iterator[int]:
 
 
 def _cgroup_memory_bytes(group: str) -> int | None:
-    """Return a group's memory as the kernel accounts it, or None if the memory controller is off for it. It is on for
+    """Return a cgroup's memory as the kernel accounts it, or None if the memory controller is off for it. It is on for
     systemd's units.
     """
     statistics = dict(line.split() for line in _read(f"{group}/memory.stat").splitlines())
@@ -117,8 +117,8 @@ def _cgroup_memory_bytes(group: str) -> int | None:
 
 
 def _huge_page_bytes(pids: set[int]) -> int:
-    """Return the bytes in huge pages, which the kernel charges to no group. Processes mostly share them, so the maximum
-    counts.
+    """Return the bytes in huge pages, which are not charged to any cgroup. Processes mostly share these pages, so the
+    largest value of any process is used instead of the sum.
     """
     sizes_kib = (
         int(text)

@@ -1,5 +1,5 @@
-"""Receives kernel events when a service's process exits, when all of them have exited, when a local address is removed,
-and when something is unmounted.
+"""Receives the kernel events that suggest that a service (a resource) has failed: one of its processes exits, its
+cgroup becomes empty, a local address is removed, or a file system is unmounted.
 
 An event is only a reason to run the resource agent's monitor. It does not say whether the service runs. All events
 reach the event loop through one descriptor. Watching is optional: after an internal error it is disabled, and methods
@@ -44,7 +44,7 @@ _MOUNTS_FRESH_NS = SECOND  # how long a read of the mount table stays valid whil
 class KernelWatch:
     """Watches for process exits, removed addresses and unmounted file systems. Call `start` before any other method.
 
-    `on_exit` gets the service, the exited process (None if the service's group has become empty), and its wait status
+    `on_exit` gets the service, the exited process (None if the service's cgroup has become empty), and its wait status
     if known. `on_address_removed` gets the address, and `on_unmounted` gets the mount point.
     """
 
@@ -154,13 +154,13 @@ class KernelWatch:
         self._on_exit(service, process, status)
 
     def _on_group_event(self, service: str, descriptor: int) -> None:
-        """Report the group if it is empty. Other states are ignored, because an exit and a fork within milliseconds
+        """Report the cgroup if it is empty. Other states are ignored, because an exit and a fork within milliseconds
         look like no change.
         """
         try:
             text = os.pread(descriptor, 4096, 0)
         except OSError:
-            text = b"populated 0"  # the group is gone
+            text = b"populated 0"  # the cgroup is gone
             self._descriptors[service].remove(descriptor)
             self._unregister(descriptor)
         if b"populated 0" in text:

@@ -64,8 +64,10 @@ def mount_of(path: str, known_mounts: list[MountEntry]) -> MountEntry | None:
 
 
 class PathResolver:
-    """Follows the symbolic links in a path. `current_prefix` is the prefix that is being looked up, so it is useful
-    even if the lookup hangs.
+    """Follows the symbolic links in a path.
+
+    `current_prefix` is the part of the path that is being looked up. If the lookup hangs, another thread can read it to
+    see where.
     """
 
     def __init__(self, path: str) -> None:

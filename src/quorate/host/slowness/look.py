@@ -1,6 +1,7 @@
-"""Sample the processes of one slow resource operation and of its service, print the facts as JSON, and exit.
+"""Finds out what a slow resource operation is waiting for. It samples the processes of the operation and of its
+service, prints the facts as JSON, and exits.
 
-This is a separate program because it may hang on whatever the operation hangs on. The manager daemon runs it with a
+This is a separate program because it may hang on whatever the operation hangs on. The cluster daemon runs it with a
 time limit, and never samples processes itself. It uses only the standard library, which makes it start faster.
 
 It takes several samples within a second. A wait that lasts through all samples is what the process is blocked on;

@@ -15,8 +15,8 @@ from collections.abc import Callable
 from typing import NamedTuple, TypeVar
 
 # The numbers and names of the system calls in which a process can wait. The sets further down say which argument names
-# the object of the wait. Source: `asm/unistd_64.h` and `asm-generic/unistd.h` of Linux 6.1. On other architectures no
-# call is known, so no explanation is based on one.
+# the object of the wait. Source: `asm/unistd_64.h` and `asm-generic/unistd.h` of Linux 6.1. On other architectures the
+# table is empty, so waits cannot be explained by their system call.
 
 
 _X86_64 = (
@@ -131,7 +131,7 @@ def call_with_timeout(function: Callable[[], T], default: T) -> T:
 
 
 def read_stat_fields(pid: int, task: int = 0) -> list[str]:
-    """Return the fields of a task's `read_stat_fields` file, starting with the state (field 3 in the kernel's documentation).
+    """Return the fields of a task's `stat` file, starting with the state (field 3 in the kernel's documentation).
     Return [] if the task has exited.
     """
     path = f"/proc/{pid}/task/{task}/stat" if task else f"/proc/{pid}/stat"

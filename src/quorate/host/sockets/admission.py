@@ -26,8 +26,8 @@ def is_root(uid: int) -> bool:
 def role_of(connection: socket.socket, client_gid: int | None = None) -> Role:
     """Return the role of a Unix socket's peer.
 
-    `client_gid` is the GID of haclient. A member of that group gets the role RESTRICTED (limited by ACLs) until more is
-    known about it.
+    `client_gid` is the GID of haclient. A member of that group gets the role RESTRICTED, which means that ACLs limit
+    it. The caller may refine that later.
     """
     _, uid, gid = credentials.peer_of(connection)
     if is_root(uid):

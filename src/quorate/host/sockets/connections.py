@@ -1,9 +1,9 @@
 """Query the kernel for this node's TCP connections: who is connected to a port, how long each peer has been silent, and
 which user owns the other end of a connection within this machine.
 
-Volume exports (the devices behind quorate's iSCSI targets) need this. LIO (the kernel's iSCSI target) keeps a session
-until all its requests have completed, and those may be queued in a volume export. So only the TCP connection shows that
-the client has gone.
+quorate's iSCSI storage service uses this to notice that a client has gone. The kernel's iSCSI target keeps a session
+until all its requests have completed, and those may be queued during a takeover. So only the TCP connection shows
+whether the client is still there.
 
 Source: sock_diag(7), linux/inet_diag.h, and `struct tcp_info` of linux/tcp.h.
 """

@@ -13,7 +13,8 @@ class NotRunning(Exception):
 
 
 def exchange(path: Path, request: bytes, *, max_bytes: int, seconds: float) -> bytes | None:
-    """Send a request and return the first frame of the reply, or None if the peer closed the connection without one.
+    """Send a request and return the first frame (length-prefixed message) of the reply, or None if the peer closed the
+    connection without one.
 
     `max_bytes` limits the size of the frame, and `seconds` is the timeout of each step. Raises NotRunning, OSError
     (TimeoutError among them), and ValueError for data that is not a valid frame.

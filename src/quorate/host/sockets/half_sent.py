@@ -26,7 +26,7 @@ class Deadlines:
 
     def __init__(self, timeout_ns: int = REQUEST_TIMEOUT_NS) -> None:
         self._timeout_ns = timeout_ns
-        # The number of complete frames, and the time since which the next frame has been incomplete.
+        # By connection: the number of complete frames (messages), and the time since which the next one is incomplete.
         self._incomplete: dict[int, tuple[int, int]] = {}
 
     def heard(self, connection_id: int, reader: FrameReader, now: int) -> None:
@@ -75,7 +75,10 @@ _ConnectionT = TypeVar("_ConnectionT", bound=UserConnection)
 
 
 def heaviest_user(senders: Iterable[_ConnectionT], newest: _ConnectionT, amount: Callable[[_ConnectionT], int]) -> int:
-    """Return the UID whose connections hold the most. A tie goes against the user of `newest`, who is asking for more."""
+    """Return the UID whose connections hold the most.
+
+    In a tie, choose the user of `newest`, the connection that has just grown.
+    """
     by_user: Counter[int] = Counter()
     for sender in senders:
         by_user[sender.uid] += amount(sender)

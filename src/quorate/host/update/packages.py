@@ -66,7 +66,7 @@ class ProgramResult(msgspec.Struct, frozen=True, kw_only=True):
 class UpdateProgramRunner:
     """Runs the programs of an update and logs their output.
 
-    `seconds` is the time after which a program is killed. `variables` are added to the environment of every program.
+    `timeout_s` is the time after which a program is killed. `variables` are added to the environment of every program.
     """
 
     def __init__(self, log: Path, timeout_s: float, variables: dict[str, str] | None = None) -> None:
@@ -236,8 +236,8 @@ class Apt:
 
     @staticmethod
     def _install_argv(packages: Sequence[Package], *extra_args: str) -> list[str]:
-        """Return the command that installs packages. New packages are pulled in as dependencies, so that apt may remove
-        them again.
+        """Return the command that installs packages. Only upgrades are named. New packages are pulled in as
+        dependencies, so that they stay marked as automatically installed.
         """
         options = [
             f"DPkg::Lock::Timeout={LOCK_SECONDS}",

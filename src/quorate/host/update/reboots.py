@@ -82,8 +82,8 @@ def _version_key(release: str) -> tuple[list[int], ...]:
     return tuple([int(number) for number in re.findall(r"\d+", part)] for part in re.split(r"[a-z]+", release))
 
 
-# The rest of this file holds a systemd-logind inhibitor lock, so that a reboot after an automatic update can wait its
-# turn. The lock's mode is `delay`, because root overrides a `block` lock. logind waits at most `InhibitDelayMaxSec`.
+# The rest of this file holds a systemd-logind inhibitor lock, so that nodes reboot one at a time after automatic
+# updates. The lock's mode is `delay`, because root overrides a `block` lock. logind waits at most `InhibitDelayMaxSec`.
 # Only a reboot that a package has requested waits. A power-off never does, because a battery may be running out.
 # Source: org.freedesktop.login1(5).
 

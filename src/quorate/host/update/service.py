@@ -4,13 +4,9 @@ The updater is a separate systemd unit, because it stops and starts the cluster'
 lock (a logind inhibitor) while `quorate reload` replaces all other processes. It uses the same socket as any command,
 so it works the same on a cluster node and on a remote node. The decisions are made in `core/update/updater`.
 
-Terms:
-- run: one rolling update of the cluster.
-- order: what the current step of the run asks of the nodes.
-- task: one thing that this node does for an order, such as downloading or rebooting.
-- job (`UpdateJob`): this node's saved progress.
-- survey (`PackageSurvey`): the list of available updates.
-- manager: quorate's main daemon, to which the updater sends its requests.
+A *run* is one rolling update of the cluster. At each step of the run, the updater gets a *task* from the manager
+(quorate's main daemon), such as listing the available updates (a *survey*), installing them or rebooting. It saves its
+progress on disk as an `UpdateJob`, so that it can continue after a reboot.
 
 Exit codes: 0 if it was asked to stop, 1 if its directory cannot be used, 78 for a configuration error.
 """
@@ -205,7 +201,7 @@ class UpdaterService:
         self._results: queue.SimpleQueue[TaskResult | None] = queue.SimpleQueue()
         self._task: UpdaterTask | None = None  # The task in flight.
         self._is_stopping = False
-        self._may_have_attribute = True  # An earlier run may have set the node attribute.
+        self._may_have_attribute = True  # An earlier process may have set the node attribute with its result.
         self._cluster_ready_at = clock.now()  # When the timeout `NO_CLUSTER_WAIT_NS` was last restarted.
         # The change times of this program and of its configuration at startup.
         self._files = self._file_ctimes()
@@ -318,8 +314,10 @@ class UpdaterService:
             return getattr(self, "_files", ())
 
     def _update_reboot_lock(self, cluster: ClusterUpdateState | None, status: protocol.StatusReply | None) -> None:
-        """Release a delayed reboot if it is this node's turn, or if the node is not in the cluster. Also release it if
-        the cluster has been unable to grant a turn for `NO_CLUSTER_WAIT_NS`.
+        """Let a delayed reboot proceed when it is this node's turn.
+
+        The reboot also proceeds if the node is not in the cluster, or if the cluster has been unable to grant a turn
+        for `NO_CLUSTER_WAIT_NS`.
         """
         now, is_waiting = clock.now(), self._inhibitor.is_delaying_reboot
         if not is_waiting or self._task is UpdaterTask.INSTALL or (cluster is not None and cluster.is_authoritative):

@@ -1,5 +1,5 @@
-"""Logs in to the other storage controller over iSCSI, so that this one can forward its clients' I/O to a volume that
-the other one owns.
+"""Logs in over iSCSI to the storage controller that owns a volume, so that this node can forward its clients' I/O to
+the owner.
 
 The owner "lends" the volume through a private target, and this controller "borrows" it by logging in. The borrowed disk
 then backs the *volume export*, the device between a volume and the iSCSI targets that clients use. This code runs in
@@ -12,9 +12,9 @@ exists.
 Clients may be waiting for a login, and each iscsiadm command is slow on a busy controller. So a node record (iscsiadm's
 file for one target) is created in advance, and later records are copied from it.
 
-A login does not scan for the disk; `attach` does, once I/O is to be sent there. An earlier scan could make a stop of
-this export fail. The kernel reads from every new disk, and a lender that is not promoted yet queues that read. The
-session cannot be closed while the read is pending, and the promotion only comes after the stop.
+A login does not scan for the disk; `attach` does, once I/O is to be sent there. An earlier scan could deadlock a stop
+of this export. The kernel reads from every new disk, and an owner that is not promoted yet queues that read. The
+session cannot be closed while the read is pending, but the cluster promotes the owner only after the stop.
 """
 
 from __future__ import annotations
@@ -192,7 +192,8 @@ class VolumeInitiator:
         return ""
 
     def _portal(self, owner: str) -> str:
-        # `inner` maps each node to the ADDRESS:PORT at which the other controllers reach it.
+        # `peer_portals` (the parameter `inner`) maps each node to the ADDRESS:PORT at which the other controllers reach
+        # it.
         portal = self._volume.peer_portals.get(owner, "")
         if not portal:
             raise ExportStepFailed(f"no address of {owner} between the controllers is known: give it with inner=")

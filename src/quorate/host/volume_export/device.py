@@ -20,17 +20,16 @@ from quorate.core.volume_export.interface import DeviceMapperTable
 
 from .system import ExportStepFailed, SystemAccess
 
-INITIAL_SECTORS = 2_048  # The size until a volume has been seen. No client is admitted before that.
+INITIAL_SECTORS = 2_048  # The placeholder size of a new device. Clients are admitted only once it has its real size.
 SECTOR_BYTES = 512
 _NO_SCAN_RULE = (
     'SUBSYSTEM=="block", KERNEL=="dm-*", ENV{DM_NAME}=="front-*", ENV{DM_UDEV_DISABLE_DISK_RULES_FLAG}="1", '
     'ENV{DM_UDEV_DISABLE_OTHER_RULES_FLAG}="1", OPTIONS+="nowatch"\n'
 )
 # A udev cookie lets a program wait until udev has handled its event. For each event with a cookie, the device mapper's
-# own udev rules start dmsetup twice, and clients wait meanwhile. The following rule removes the cookie from events that
-# nothing waits for: those of an export, and those of a volume that the resource agent makeRAID changes (its cookie,
-# 4390912, consists only of flags). It also marks the disk as read-only for udev, because the rules leave a read-only
-# disk alone.
+# own udev rules start dmsetup twice, and clients wait meanwhile. The following rule removes the cookie from two kinds
+# of event that nothing waits for: those of an export, and those that the resource agent makeRAID causes (cookie
+# 4390912). It also marks the disk as read-only for udev, because the standard rules skip read-only disks.
 _NO_COOKIE_RULE = 'SUBSYSTEM=="block", KERNEL=="dm-*", {}, ENV{{DM_COOKIE}}="", ENV{{DISK_RO}}="1"\n'
 # udev applies rule files in the order of their numbers. The first file sorts before the device mapper's own rules (10
 # in LVM's numbering, 55 in Debian's). The others sort after those, and before the rules that read devices (13 and 60).
@@ -147,8 +146,9 @@ class ExportDevice:
     def _check_sector_size(self, block: str) -> None:
         """Refuse a volume whose sector size is not `SECTOR_BYTES`.
 
-        LIO (the kernel's iSCSI target) tells clients the sector size that the export has without a volume. With larger
-        sectors on the disks, clients would send requests that are too small, and md would mark the disks as failed.
+        LIO (the kernel's iSCSI target) reads the sector size while the export has no volume yet, and reports that size
+        to clients. With larger sectors on the disks, clients would send requests that are too small, and md would mark
+        the disks as failed.
         """
         size = self._system.read(f"/sys/class/block/{block}/queue/logical_block_size")
         if size not in ("", str(SECTOR_BYTES)):

@@ -1,17 +1,17 @@
 """Connects the state machine of one volume export (`core/volume_export`) to the kernel and to the export's resource
 agent.
 
-A volume export ("front" in names) is the device between a volume and its iSCSI targets. The storage controller that
-owns the volume *lends* it over iSCSI, and the other controller *borrows* it. In the state LOCAL an export sends I/O to
-the local volume, and in REMOTE to the borrowed one. This code runs in the holder process, which owns all exports of
-this node.
+Two storage controllers serve a volume to iSCSI clients, but only its owner may use the disks. On each controller, a
+*volume export* is the device between the volume and the iSCSI targets. On the owner it sends I/O to the local volume
+(state LOCAL). The other controller *borrows* the volume from the owner over iSCSI, and sends I/O there (state REMOTE).
 
 The state machine receives the agent's actions, and once a second the result of a kernel poll. The poll shows whether
-the export's device-mapper *path* to the volume works, and whether a client or the borrower has gone silent. It also
-counts the up-to-date copies of the write-back journal of the volume's RAID set (the *journal copies*).
+the volume is reachable, whether a client or the borrower has gone silent, and how many copies of the RAID journal are
+up to date.
 
-The state machine requests *steps*, which are operations on the kernel that change the export's `KernelState`. Each step
-runs in its own thread, so a kernel call that hangs delays only this export.
+The state machine responds with *steps*, which are kernel operations such as loading a device-mapper table. Each step
+runs in its own thread, so a call that hangs delays only this export. This code runs in the *holder*, the one process
+that owns all exports of a node.
 """
 
 from __future__ import annotations
@@ -62,8 +62,9 @@ class KernelProbe:
 class ConnectionMonitor:
     """Tracks the connections to the targets of one export.
 
-    All exports of a node share its TCP ports, so a client that disconnects from one export counts as lost for all. If
-    an export is queueing I/O at that time, its clients must afterwards log in again, although that is unnecessary.
+    All exports of a node share its TCP ports, so a client that disconnects from one export counts as lost for all. Any
+    export that is queueing I/O at that time will then make its own clients log in again, although they were not
+    affected.
 
     Both the holder's poll and the export's step thread call this class.
     """
@@ -192,8 +193,8 @@ class ExportDriver:
         )
 
     def _check_size(self) -> None:
-        """Check whether the volume was resized. This runs in a thread, because it may query the other controller. Other
-        checks detect failures.
+        """Check whether the volume was resized. This runs in a thread, because it may query the other controller.
+        Errors are ignored here, because the regular poll detects a broken path.
         """
         with contextlib.suppress(ExportStepFailed):
             if self._kernel.is_resized():
@@ -238,7 +239,7 @@ class ExportDriver:
         return min(self._timers.values(), default=None)
 
     def _dispatch(self, event: interface.Event) -> None:
-        """Pass an event to the state machine, and execute its effects."""
+        """Pass an event to the state machine, and do what it asks: answer an agent, set a timer, log, or run a step."""
         for effect in self._state_machine.handle(event, clock.now()):
             match effect:
                 case interface.AgentAnswer(request_number=number, code=code, reason=reason):

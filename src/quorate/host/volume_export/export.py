@@ -1,9 +1,11 @@
 """The LIO (kernel iSCSI target) configuration of a volume export, which serves one volume from this storage controller.
 
-An export has one backstore object, a target for its clients, and a private target that "lends" the volume to the peer
-controller, so that the peer can pass its clients' I/O here. LIO opens a device exclusively, so the peer gets the same
-backstore as the clients. Each export has its own targets, so closing one affects nothing else. The name of a lending
-target is used only once, so that a controller that was frozen cannot log in again by itself.
+An export has one backstore and two targets. One target is for clients. The other is private, and *lends* the volume to
+the peer controller, so that the peer can forward its own clients' I/O here. Both use the same backstore, because LIO
+opens a device exclusively.
+
+Each export has its own targets, so closing one affects nothing else. A lending target gets a new name each time, so
+that a peer that was frozen cannot log in again by itself.
 
 Source: the kernel's target/ in configfs.
 """
@@ -52,8 +54,8 @@ class LioExport:
         self._access = InitiatorAccess()
 
     def load_modules(self) -> None:
-        """Load the kernel modules that an export needs. This names a missing module; dmsetup would only say "Invalid
-        argument".
+        """Load the kernel modules that an export needs. modprobe names a missing module, whereas dmsetup would later
+        only say "Invalid argument".
         """
         self._system.run("modprobe", "-a", *MODULES)
 
@@ -149,7 +151,8 @@ class LioExport:
             self._add_acl(portal_group, client)  # Only an initiator that has an ACL can be disconnected.
             self._remove_acl(portal_group, client)
         if not all(map(is_plain_file_name, dynamic_clients)) and self.is_open():
-            # All clients log in again, which locks out any whose name is not valid as a file name.
+            # A client whose name is not a valid file name cannot get an ACL. To disconnect it, disconnect all clients.
+            # The allowed ones log in again.
             self.close()
             self.open()
 
@@ -187,8 +190,8 @@ class LioExport:
     def close(self) -> None:
         """Close the clients' sessions.
 
-        The kernel waits for the requests of each session, and those may be queued in the export device. They are failed
-        in the next step, and then the closing completes.
+        The kernel waits for the requests of each session, and those may be queued in the export device. So this waits
+        only briefly. The caller then makes the device fail those requests, which lets the closing complete.
         """
         if self._closing_thread is None or not self._closing_thread.is_alive():
             self._closing_thread = self._disable(self._target)

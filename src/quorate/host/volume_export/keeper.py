@@ -1,13 +1,8 @@
-"""The holder process, which owns all volume exports of a node, and the guardian process that restarts it.
+"""The *holder*: the long-lived process that owns all volume exports of a storage controller.
 
-Terms:
-- volume export: the device between a volume and its iSCSI targets. It can queue the clients' I/O, or redirect it to the
-  other storage controller. Names of files and commands call it a "front".
-- holder: the process that owns the exports. Messages and this file's name call it the "keeper".
-- guardian: the holder's parent process, which forks a new holder when one dies.
-- borrower: the other controller, while it uses a volume of this node over iSCSI.
-- flowing: an export is passing I/O on to a volume, instead of queueing or failing it.
-- step: an operation of an export on the kernel.
+A volume export is the device between a volume and its iSCSI targets. It can queue the clients' I/O during a takeover,
+or forward it to the other controller. A small parent process, the *guardian*, restarts the holder if it dies. In
+messages and file names, an export is called a "front" and the holder a "keeper".
 
 The holder answers the exports' resource agents, polls the kernel once a second, and exits after the last export has
 stopped. Files beside its socket record which exports exist, and the kernel knows their state. So a holder that is
@@ -48,7 +43,7 @@ from quorate.model.reports import ExitCode
 from quorate.model.settings import (
     NetworkLink,
     SettingsError,
-    # The guardian process outlives upgrades, so its forks must load nothing from the installed files.
+    # Imported in advance. The guardian outlives upgrades, so its forks must not import from the installed files.
     parser,  # noqa: F401
 )
 
@@ -261,8 +256,9 @@ class ExportHolder:
     def _poll(self, states_before: Mapping[str, tuple[int, bool]], exports: Mapping[str, ExportDriver]) -> None:
         """Read the paths and connections from the kernel, and queue the result of each export for the main thread.
 
-        `states_before` has each export's step counter, and whether it was flowing, from just before the poll. The
-        result says whether a client was lost, and whether the borrower has stopped sending (`borrower_silent`).
+        `states_before` has two values for each export, from just before the poll: its counter of kernel operations, and
+        whether it was passing I/O on. The result says whether a client was lost, and whether the other controller has
+        stopped sending (`borrower_silent`).
         """
         try:
             paths = self._probe.read_path_states()
@@ -354,7 +350,7 @@ def _run_guardian(directory: Path, ready_fd: int) -> None:
     """Run the guardian in the forked process. This never returns."""
     try:
         os.setsid()
-        leave_service_cgroup()  # Leave the cgroup of the resource that started this process, because it serves all volumes.
+        leave_service_cgroup()  # This process serves all volumes, so it must not stay in one resource's cgroup.
         # A resource stop kills the processes that its agent has left. On a machine without control groups, this process
         # looks like one of them, so it takes a name that the cleanup skips.
         with contextlib.suppress(OSError):
@@ -400,8 +396,9 @@ def _holder_main(directory: Path, ready_fd: int | None) -> None:
 def with_default_addresses(volume: Volume, node: str) -> Volume:
     """Return the volume with defaults for the addresses that the agent was not given. Raises ExportStepFailed.
 
-    `inner` maps each node to the address at which the other controllers reach it; the default is its address on the
-    first heartbeat network. `portals` has the addresses for clients; by default they may use any address.
+    `peer_portals` (the parameter `inner`) maps each node to the address at which the other controllers reach it; the
+    default is its address on the first heartbeat network. `portals` has the addresses for clients; by default they may
+    use any address.
     """
     inner = dict(volume.peer_portals) or _heartbeat_addresses()
     if node not in inner:

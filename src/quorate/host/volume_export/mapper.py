@@ -25,7 +25,8 @@ DEV_SUSPEND, TABLE_LOAD, TABLE_CLEAR, TABLE_STATUS = 6, 9, 10, 12
 SUSPEND, STATUS_TABLE, SKIP_LOCKFS, NOFLUSH = 1 << 1, 1 << 4, 1 << 10, 1 << 11
 # The flags that `--noudevrules` passes to udev, in the upper half of the event number.
 _NO_UDEV_RULES = (0x01 | 0x02 | 0x40) << 16
-# With a larger buffer, Python holds the GIL during the call. A suspend waits for the disks, so all exports would stall.
+# Python's `fcntl.ioctl` releases the GIL only for buffers up to this size. A suspend waits for the disks, and would
+# otherwise stall all threads.
 _BUFFER_BYTES = 1024
 
 

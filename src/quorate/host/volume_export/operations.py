@@ -96,7 +96,8 @@ class LinuxKernelOperations:
 
     def execute(self, step: interface.ExportStep, has_lost_client: Callable[[], bool]) -> bool:
         match step:
-            # With `only_if_no_client_lost`, the table is switched only if no client was lost since I/O last flowed.
+            # Switching the table releases the queued I/O. A lost client may have resent that I/O over another path, so
+            # `only_if_no_client_lost` skips the switch in that case.
             case interface.LoadTable(table=table, only_if_no_client_lost=checked):
                 remote_disk = self._initiator.attach() if table is DeviceMapperTable.REMOTE else ""
                 return self._device.switch_table(table, remote_disk, lambda: not (checked and has_lost_client()))

@@ -63,8 +63,9 @@ class Volume(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
         return iscsi_name(name) if self.strict_names else name
 
     def lending_target_name(self, node: str, suffix: str = "") -> str:
-        """Return the name of a target through which `node` lends the volume to its peer. `suffix` makes it unique;
-        without it, this is the prefix.
+        """Return the name of the target through which `node` lends the volume to its peer.
+
+        `suffix` makes the name unique. Without a suffix, the result is the common prefix of all such names.
         """
         return f"{self.target_prefix}:lent-{self.name}.{node}.{suffix}"
 

@@ -1,9 +1,10 @@
 """Arms the watchdog, sets its timeout, feeds it, hands it over at a reload, and disarms it. The feeder process
 (`feeder`) decides when.
 
-The timeout follows from the node's *promise*: its commitment to the other nodes to self-fence within a given time after
-a majority last confirmed it (a *renewal*). The watchdog is still fed for a while after each renewal, and its timeout
-must fit into the rest of the promised time.
+A node *promises* the other nodes that it will self-fence within a given time after a majority last confirmed its
+membership. Each such confirmation is a *renewal*. The watchdog is fed for a while after each renewal, so its timeout
+must fit into the rest of the promised time. For example, with a promise of 10 s and 4 s of feeding, the timeout can be
+at most 6 s.
 """
 
 from __future__ import annotations
@@ -26,8 +27,9 @@ _RESET_GRACE_NS = SECOND  # How long after its timeout a watchdog may take to re
 
 
 class ManagedWatchdog:
-    """The configured watchdog of a node, or none if `device` is None. The liveness timestamp shows other processes
-    whether it is armed.
+    """The configured watchdog of a node. `device` is None if the node has no watchdog.
+
+    `liveness` is a timestamp in shared memory, whose status field tells other processes whether the watchdog is armed.
     """
 
     def __init__(self, device: Path | None, timeout_max_ms: int, liveness: StampWriter, log: Log) -> None:

@@ -250,7 +250,7 @@ def open_watchdog(path: Path, timeout_ms: int) -> Watchdog:
 ORPHANED_SIGNAL = signal.SIGUSR1  # Tells a feeder that its supervisor has exited while services may still be running.
 HANDOVER_SIGNAL = signal.SIGUSR2  # Tells a feeder that its successor is listening.
 _HANDOVER_SOCKET = "watchdog.next"
-# Together with the time since the last feeding, this is shorter than any watchdog timeout.
+# The watchdog is not fed during a handover, so this must be well below any watchdog timeout.
 _HANDOVER_TIMEOUT_SECONDS = 0.5
 _POLL_SECONDS = 0.02
 _BYTES_MAX = 4096
@@ -280,7 +280,8 @@ def hand_over_watchdog(run_dir: Path, watchdog: Watchdog | None, fed_at: int) ->
 def take_over_watchdog(run_dir: Path) -> tuple[Watchdog, int] | None:
     """Wait for the running feeder to hand over, and return its watchdog and the time of the last feeding.
 
-    Return None if it had not armed one, or if the supervisor signals with `START_SIGNAL` that it has exited.
+    Return None if the running feeder had no armed watchdog. Also return None on `START_SIGNAL`, by which the supervisor
+    says that the running feeder has exited.
     """
     signal.pthread_sigmask(signal.SIG_BLOCK, {START_SIGNAL})
     path = run_dir / _HANDOVER_SOCKET

@@ -4,25 +4,18 @@ As with SBD, the other nodes may start a lost node's services after a wait, with
 the lost node has stopped them by then, even if its other processes hang. The feeder ensures this by no longer feeding
 the watchdog, or by resetting the node itself if there is no watchdog.
 
-Terms:
-- renewal: a confirmation of this node by a majority.
-- promise: the node's commitment to have its services off, by a reset if necessary, within `off_ms` after its last
-  renewal.
-- manager: the main cluster daemon. It publishes the `FeederTerms` ("the terms") in shared memory: which promise to
-  keep, how votes are counted, and whether services are running.
-- engine: the membership and messaging process. It publishes the renewals.
-- disk process: the process that writes this node's heartbeat to a quorum disk.
-- supervisor: the feeder's parent process. The feeder is orphaned if the supervisor has exited while services may still
-  be running.
+The node *promises* to have its services off within `off_ms` after a majority last confirmed its membership. Each such
+confirmation is a *renewal*. The feeder reads the renewals from shared memory. It also reads the *terms* (`FeederTerms`)
+there, in which the *manager* (the main cluster daemon) says which promise to keep and whether services are running.
+`PromiseEnforcer` decides from both whether to feed.
 
-The feeder reads the terms and the renewals, and does what the `PromiseEnforcer` of `core/promises/feeding` decides. It
-also stops feeding when a disk process is unhealthy (`core/arbitration/disk`). It has real-time priority and never
-accesses a disk.
+The feeder also stops feeding if a *disk process*, which writes this node's heartbeat to a quorum disk, is unhealthy.
+The feeder has real-time priority and never accesses a disk itself.
 
 The watchdog is armed once the manager has published terms and every disk process has written its liveness timestamp,
-because a node that cannot even start runs no services. Only a clean shutdown (SIGTERM from the supervisor) disarms it.
-If the feeder is killed, the watchdog stays armed and resets the node. At a reload, the next feeder takes over the armed
-watchdog (`device.take_over_watchdog`).
+because a node that cannot even start runs no services. Only a clean shutdown (SIGTERM from the supervisor, its parent
+process) disarms it. If the feeder is killed, the watchdog stays armed and resets the node. At a reload, the next feeder
+takes over the armed watchdog (`device.take_over_watchdog`).
 
 If the watchdog should have reset the node and has not, as in a machine that was suspended, the feeder resets the node
 itself.
@@ -60,7 +53,7 @@ EXIT_CONFIGURATION = 78
 # Stale timestamps are not logged for this long, because the machine may just have resumed from a pause.
 _RESUME_GRACE_NS = SECOND
 _SELF_FENCE_WAIT_NS = SECOND  # A self-fence command may take a moment to reset the node.
-_INHERITED_TERMS_MAX_AGE_NS = 30 * SECOND  # Terms that a feeder enforced this recently still apply to its successor.
+_INHERITED_TERMS_MAX_AGE_NS = 30 * SECOND  # A new feeder keeps its predecessor's terms if they are this recent.
 _PRIORITY = realtime.PRIORITY + 1
 
 
@@ -110,7 +103,7 @@ class Feeder:
         self._is_renewal_late = False  # More than half of the promised time has passed without a renewal.
         self._logged_silent_names = ""  # The names of the disk processes that were last logged as silent.
         self._silent_since = 0
-        self.is_orphaned = False
+        self.is_orphaned = False  # The supervisor has exited, and services may still be running.
 
     def adopt(self, watchdog: Watchdog, fed_at: int) -> None:
         """Adopt a watchdog that an earlier feeder armed, and last fed at `fed_at`."""
@@ -164,8 +157,8 @@ class Feeder:
     def is_needed(self, now: int) -> bool:
         """Return whether an orphaned feeder must keep running, because nothing else would keep the promise.
 
-        The kernel feeds a watchdog once more when its process exits. So the feeder also keeps running if that extra
-        feeding would make the reset too late.
+        Exiting is also a way to self-fence, because the armed watchdog then expires. But the kernel feeds it once more
+        when the process exits, so the feeder stays if that would make the reset too late.
         """
         state = self._state_reader.read()
         if self._enforcer.deadline is None or (state is not None and state.pid != os.getpid()):

@@ -48,10 +48,10 @@ class LimitedListener(socket.socket):
     """A listening socket that admits at most `connections_max` connections, and at most `each_max` anonymous ones from
     one address.
 
-    When it is full, it evicts a connection of the network that has the most anonymous connections. It picks that
-    network's oldest idle connection, or the oldest busy one if most of them have a request pending. So clients that
-    stay silent or never start the TLS handshake cannot lock anyone out, and a client that has sent a request keeps its
-    connection until it is identified.
+    When it is full, it evicts an anonymous connection from the network that has the most of them. It picks the oldest
+    idle one, or the oldest busy one if most have a request pending. So clients that stay silent or never start the TLS
+    handshake cannot lock anyone out. A client that has sent a request normally keeps its connection long enough to
+    authenticate.
 
     An authenticated client loses a connection only if authenticated clients hold nearly all slots. Then the client with
     the most connections loses its oldest.
@@ -68,8 +68,8 @@ class LimitedListener(socket.socket):
     def accept(self) -> tuple[socket.socket, Any]:
         """Accept a connection, and close another if a limit is reached.
 
-        An event loop accepts until the backlog is empty, and reads nothing meanwhile. So after each batch this reports
-        an empty backlog.
+        The event loop keeps accepting until the backlog is empty, and reads nothing meanwhile. To give existing
+        connections a turn, this raises BlockingIOError after each batch, as if the backlog were empty.
         """
         if self._accepted_in_batch >= ACCEPT_BATCH and not self.getblocking():
             self._accepted_in_batch = 0
@@ -143,8 +143,8 @@ def bind(address: str, port: int, connections_max: int = 0, per_address_max: int
 
 
 def let_in(plain_socket: socket.socket, connections_max: int, per_address_max: int = 0) -> LimitedListener:
-    """Wrap a socket that is already listening. `per_address_max` limits the anonymous connections of one address; 0
-    means `connections_max`.
+    """Turn a listening socket into a `LimitedListener`. `per_address_max` limits the anonymous connections of one
+    address; 0 means `connections_max`.
     """
     listener = LimitedListener(plain_socket.family, plain_socket.type, plain_socket.proto, plain_socket.detach())
     listener.connections_max = connections_max

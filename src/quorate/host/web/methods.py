@@ -7,8 +7,8 @@ from starlette.routing import Match, Route
 
 
 def allow_header(request: Request) -> str:
-    """Return the `Allow` header for all routes of the request's URL. The framework itself considers only the first
-    route with another method.
+    """Return the `Allow` header for all routes of the request's URL. Starlette's own header lists only the methods of
+    the first matching route.
     """
     routes = [
         route

@@ -32,8 +32,8 @@ from .entrance import let_in as let_in
 
 HEAD_BYTES_MAX = 16_384
 HEAD_SECONDS_MAX = 10.0
-# Counted from the end of the head. It is longer than the application's own timeout, so that the application can answer
-# first.
+# The time allowed for the body, from the end of the head. It is longer than the application's own timeout, so that the
+# application can answer first.
 BODY_SECONDS_MAX = 15.0
 _ABORT_KEY = "cut"  # A key in the ASGI state of a request.
 _SINGLE_HEADERS = (b"host", b"authorization")
@@ -162,7 +162,7 @@ class WebServer(uvicorn.Server):
     """A web server that reloads renewed certificates.
 
     `tls_files` are the certificate and key files to watch. `report_error` is called with the reason if renewed files
-    cannot be used. `checks_time` says whether their validity period is checked.
+    cannot be used. `checks_validity_period` says whether their validity period is checked.
     """
 
     def __init__(

@@ -1,5 +1,5 @@
-"""The cluster configurations for the demonstration, the cluster tests and the benchmarks, as CIB XML. They are the same
-for every stack.
+"""The cluster configurations for the demonstration, the cluster tests and the benchmarks, as CIB XML. They do not
+depend on which cluster software is under test.
 """
 
 from __future__ import annotations
@@ -181,5 +181,6 @@ def dummy_configuration(nodes: Sequence[str], count: int, interval: str = "10s")
     )
 
 
-# The ids of the resources in the `web_group_configuration` group, on either stack. Used by the manual-move benchmarks and by some tests.
+# The ids of the resources in the group that `web_group_configuration` defines. Used by the manual-move benchmarks and
+# by some tests.
 WEB_RESOURCES = ("address", "server")

@@ -32,7 +32,7 @@ SOURCE_DIR = (
 
 SYSLOG_SCRIPT = str(Path(__file__).parents[1] / "system_log.py")
 HOME = "/var/lib/home"  # Root's home, on the node's own disk, because programs keep their history there.
-SYSTEMCTL = "/etc/laboratory/systemctl"  # crmsh, hints and manuals call systemctl.
+SYSTEMCTL = "/etc/laboratory/systemctl"  # A stand-in, because crmsh and the documented commands call systemctl.
 
 
 class QuorateStack(ClusterStack):
@@ -63,7 +63,8 @@ class QuorateStack(ClusterStack):
         """Return the plan of a lab that runs this stack.
 
         With `like_production`, the nodes get the settings that `quorate init` would write, a system log and a systemctl.
-        Without it, a node that boots alone starts services, which is what most tests want.
+        Without it, `wait_for_all` is off, so a node need not have seen all others before it starts services. Most tests
+        want that.
         """
         base_plan = LabPlan(nodes=tuple(nodes), networks=tuple(networks))
         lines = [

@@ -30,8 +30,8 @@ class ClusterStack(ABC):
     """A cluster stack that can run on a lab's nodes and that provides `cibadmin` and `crm_mon`."""
 
     name: str
-    manager_patterns: tuple[str, ...]  # Strings that identify the manager's process by its command line.
-    engine_patterns: tuple[str, ...]  # The same for the group communication engine.
+    manager_patterns: tuple[str, ...]  # Strings that identify the main cluster daemon by its command line.
+    engine_patterns: tuple[str, ...]  # The same for the engine (membership and messaging).
 
     @abstractmethod
     def missing_prerequisite(self) -> str | None:

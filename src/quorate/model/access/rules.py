@@ -1,8 +1,9 @@
 """The types of the authorization table, which every server of quorate consults. What the table does not grant is
 denied.
 
-A `Listener` is one socket. It has a `Rule` for each request, which names the roles that may send it, and a `Limit` for
-each resource that its users can hold.
+A `Listener` is one socket. It has a `Rule` for each request, which names the roles that may send it. It also has a
+`Limit` for each thing that a user could exhaust, such as connections. A *member* is a user in the Unix group haclient,
+not a cluster node.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ class Role(enum.Enum):
     """The role of a request's sender on the socket that receives it. The value is the role's name in docs/access.md."""
 
     ROOT = "root"  # Also the user who runs the server, if that is not root.
-    MEMBER = "unrestricted member"  # A member of haclient: hacluster, and every member while ACLs are off.
+    MEMBER = "unrestricted member"  # hacluster, and every other member of haclient while ACLs are off.
     RESTRICTED = "restricted member"  # A member of haclient while ACLs are on or their state is unknown.
     SERVICE = "its client process"  # The unprivileged quorate process for which the socket exists.
     ALLOWED = "user in `allow`"  # A user listed in `allow` under [store] in quorate.toml.
@@ -28,11 +29,11 @@ class Role(enum.Enum):
 class Share(enum.Enum):
     """How far a restricted member (a member of haclient whom ACLs limit) may use a request.
 
-    The values are the texts in docs/access.md, where "the lists" are the ACLs.
+    The values are the texts in docs/access.md.
     """
 
-    READABLE = "what the lists let them read"
-    WRITABLE = "what the lists let them write"
+    READABLE = "what their ACLs let them read"
+    WRITABLE = "what their ACLs let them write"
     # A claim is a named lock in the cluster's key-value store.
     OWN = "only for a command that already runs under their claim"
     ALL = "yes"
@@ -44,11 +45,14 @@ class Rule(msgspec.Struct, frozen=True):
 
     what: str  # The description of the request, for docs/access.md.
     roles: frozenset[Role]
-    share: Share = Share.NOTHING  # Applied by the server after `roles` has admitted the request.
+    share: Share = Share.NOTHING  # The further limit for restricted members, which the server enforces.
 
 
 class Limit(msgspec.Struct, frozen=True, kw_only=True):
-    """How much of one resource the users of a socket may hold. Other users can never exhaust root's allowance."""
+    """How many connections, leases or the like the users of a socket may hold.
+
+    Other users can never exhaust root's allowance.
+    """
 
     root: int
     each: int = 0  # The limit for one user other than root.

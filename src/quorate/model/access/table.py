@@ -1,17 +1,8 @@
 """The authorization table: every socket on which quorate listens, who may send which request there, and the limits for
 each user. docs/access.md is generated from it.
 
-The main servers on a node are the manager (the cluster daemon), the engine (membership and messaging), the store (a
-replicated key-value store with leases and named locks, called claims), the peer RPC service and the web console.
-
-Other terms:
-- member: a user in the group haclient. A restricted member is one whom ACLs limit.
-- arbiter: an external tie-breaker, such as a quorum disk, the lock service or the witness. Its grant lets one partition
-  continue.
-- answer: an operator's signed reply to an alert that asks whether the services of a lost node may fail over (the
-  "takeover").
-- fork: a saved configuration that has diverged from the cluster's.
-- drill: a planned failover test.
+For example, `MANAGER` is the socket of the main cluster daemon. Its rule for "CibChange" lets every *member* (a user in
+the group haclient) change the CIB. A *restricted* member, one whom ACLs limit, may change only what the ACLs allow.
 
 A request that is missing here is denied, even to root. tests/unit/repository/test_access_table.py fails when a request
 type or a listening socket is missing. Requests are listed by class name, so that a small process can consult the table
@@ -24,7 +15,7 @@ from .rules import Limit, Listener, Role, Rule, Share
 
 # The names of the limits, as docs/access.md shows them.
 CONNECTIONS, LEASES, WATCHES, CLAIMS = "connections", "leases", "watches", "claims"
-CHANGES, OPEN_CHANGES = "changes a second", "changes at once"
+CHANGES, OPEN_CHANGES = "changes a second", "changes at once"  # The rate of writes, and the writes in flight.
 KEYS, BYTES = "keys", "bytes of keys and values"
 
 _ROOT = frozenset({Role.ROOT})
@@ -61,6 +52,7 @@ MANAGER = Listener(
             "ask for the result of an earlier request; this needs the secret id of the request", Share.ALL
         ),
         "WaitIdle": _restricted_rule("wait until the cluster has nothing left to do", Share.ALL),
+        # An alert can ask an operator whether a lost node's services may fail over. The *answer* is a signed token.
         "AnswerGiven": _restricted_rule(
             "give the signed answer to an alert; the signature is checked, not the user", Share.ALL
         ),
@@ -74,7 +66,8 @@ MANAGER = Listener(
         "NodeRemovalRequest": Rule("remove a node", _MEMBERS),
         "ShutdownRequest": Rule("stop a node", _MEMBERS),
         "FailoverDecisionRequest": Rule("allow or forbid the failover from a lost node", _MEMBERS),
-        "ArbitersQuery": Rule("see what the arbiters have said", _MEMBERS),
+        # An arbiter is an external tie-breaker, such as a quorum disk, the lock service or the witness.
+        "ArbitersQuery": Rule("see the arbiters' latest answers", _MEMBERS),
         "NetworkProblemsQuery": Rule("see the network problems that the node has noticed", _MEMBERS),
         "RaiseAlertRequest": Rule("send an alert", _MEMBERS),
         "AgentListQuery": Rule(
@@ -88,8 +81,8 @@ MANAGER = Listener(
     },
 )
 
-# In the store, root's limit is also the total for the whole node, except for connections. What root holds also counts
-# against the shared limit of the other users, except for changes.
+# The store is a replicated key-value store with leases and named locks (*claims*). Root's limits here are also the
+# totals for the whole node, except for connections. What root holds also counts against `others`, except for changes.
 STORE = Listener(
     title="The store",
     address="`store.sock`",
@@ -122,6 +115,7 @@ STORE = Listener(
     },
 )
 
+# The etcd gateway is an unprivileged process that offers the store through etcd's HTTP API.
 STORE_FOR_GATEWAY = Listener(
     title="The store, for the etcd gateway",
     address="`store-etcd.sock`",
@@ -154,10 +148,11 @@ GATEWAY = Listener(
         "/v3/lease/revoke": Rule("revoke a lease; this needs its secret number", _ROOT_AND_ALLOWED_USERS),
         "/version": Rule("see the version", _EVERYBODY),
         "/v3/cluster/member/list": Rule("see the node's name and the gateway's address", _EVERYBODY),
-        "/v3/auth/authenticate": Rule("learn that there are no passwords", _EVERYBODY),
+        "/v3/auth/authenticate": Rule("get the reply that etcd authentication is not used", _EVERYBODY),
     },
 )
 
+# The engine is the membership and messaging layer. Its *groups* are process groups, like Corosync's CPG.
 ENGINE = Listener(
     title="The engine",
     address="`engine.sock`",
@@ -178,7 +173,7 @@ ENGINE = Listener(
     },
 )
 
-PEER_REQUESTS = Listener(  # The local socket of the peer RPC service.
+PEER_REQUESTS = Listener(  # The socket on which local commands send requests to other nodes.
     title="Requests to other nodes",
     address="`courier.sock`",
     files=("peer_requests/service.py",),
@@ -192,8 +187,10 @@ PEER_REQUESTS = Listener(  # The local socket of the peer RPC service.
         "CheckSettingsRequest": Rule("ask whether a node can use new settings", _ROOT),
         "RewriteSettingsFileRequest": Rule("write a node's quorate.toml", _ROOT),
         "RemoveNodeRequest": Rule("stop a node and remove it from the settings", _ROOT),
+        # A fork is a saved configuration that has diverged from the cluster's.
         "FetchForkRequest": Rule("fetch a fork of the configuration", _ROOT),
         "CouldStart": Rule("ask whether a node could start resources", _ROOT),
+        # A drill is a planned failover test.
         "StoreDrillRecordRequest": Rule("store the results of drills", _ROOT),
     },
 )
@@ -212,7 +209,7 @@ LOGIN = Listener(  # The socket on which local users request a login link for th
 
 # The socket through which the unprivileged console process authenticates users and reaches the manager.
 CONSOLE_BACKEND = Listener(
-    title="The console's way to the manager",
+    title="The console's connection to the manager",
     address="`m.sock` in the console's own directory",
     files=("peer_requests/service.py",),
     limits={CONNECTIONS: Limit(root=64, each=64, others=64)},
@@ -244,7 +241,7 @@ CONSOLE_BACKEND = Listener(
 
 # The socket through which the unprivileged receiver of answers (`ANSWERS`) reaches the manager.
 ANSWERS_BACKEND = Listener(
-    title="The way of answers to the manager",
+    title="The answer receiver's connection to the manager",
     address="a socket of the user `quorate-answers`",
     files=("peer_requests/answers.py",),
     limits={CONNECTIONS: Limit(root=16, each=16, others=16)},
@@ -254,6 +251,7 @@ ANSWERS_BACKEND = Listener(
     },
 )
 
+# The tool server is a long-lived process that runs commands such as `crm_attribute`, to save their start-up time.
 TOOLS = Listener(
     title="The tool server",
     address="a socket in the run directory",
@@ -276,7 +274,7 @@ QUORUM_DISK = Listener(
     address="a socket for each disk in the run directory",
     files=("host/disk/service.py",),
     limits={CONNECTIONS: Limit(root=32)},
-    requests={"Question": Rule("ask the disk as an arbiter", _ROOT)},
+    requests={"Question": Rule("query the quorum disk", _ROOT)},
 )
 
 # The socket on which a new watchdog feeder process receives the open watchdog from the previous one.
@@ -404,7 +402,7 @@ LOCK_SERVICE = Listener(
         "/metrics": Rule("read the metrics", _EVERYBODY),
         "/healthz": Rule("see whether the service works", _EVERYBODY),
         "/openapi.json": Rule("the description of the API", _EVERYBODY),
-        "/docs": Rule("the same as a page", _EVERYBODY),
+        "/docs": Rule("the description of the API, as a web page", _EVERYBODY),
     },
 )
 
@@ -412,7 +410,7 @@ PLAIN_LOCK_SERVICE = Listener(
     title="The lock service's plain interface",
     address="its own address, if configured",
     files=("arbiter_servers/lock_service/server.py",),
-    credential="what the configuration asks of a plain client",
+    credential="a source address that is listed under `[[plain.clients]]`",
     requests={
         "/lock": Rule("take a lock", _AUTHENTICATED),
         "/updatelock": Rule("renew a lock", _AUTHENTICATED),
@@ -420,6 +418,7 @@ PLAIN_LOCK_SERVICE = Listener(
     },
 )
 
+# The witness is an arbiter that can also fence. Its *grant* is the right of one partition to continue.
 WITNESS = Listener(
     title="The witness",
     address="its `listen` address, HTTP or HTTPS",

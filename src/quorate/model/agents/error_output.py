@@ -89,8 +89,10 @@ def likeliest_cause(error_output: str) -> str:
 
 
 def full_reason(reason: LocalizedText, code: int | None, error_output: str) -> LocalizedText:
-    """Return the agent's own exit reason, then its exit code if `code` is given, then as many of its last lines as fit,
-    errors first.
+    """Return the failure reason for the status display.
+
+    It consists of the agent's own exit reason, the exit code if `code` is given, and as many of the last output lines
+    as fit. Lines that were logged as errors come first.
     """
     parts = [reason] if reason else []
     if code is not None:
@@ -145,8 +147,10 @@ def _last_lines(output_lines: Sequence[str], width: int, *, may_shorten: bool) -
 
 
 def without_middle(text: str, width: int) -> str:
-    """Cut a text to `width` characters by removing its middle. The result enters the replicated state, so all releases
-    must cut alike.
+    """Cut a text to `width` characters by removing its middle.
+
+    Do not change how this cuts. The result is stored in the cluster's replicated state, so nodes with different
+    releases must compute the same text.
     """
     if len(text) <= width:
         return text

@@ -159,10 +159,10 @@ def unit_file_names(agent: str) -> tuple[str, ...]:
     return (name, f"{stem}@.{rest.rpartition('.')[2]}") if at_sign else (name,)
 
 
-# Environment variables that must not be set by a user who may only write values into the configuration. They decide
-# which code runs before a program's first line: libraries that the dynamic loader preloads, files that a shell or
-# interpreter reads first, and the search paths for modules and programs. Setting one gives full control of the program.
-# A name with one of the cluster's own prefixes (OCF_RESKEY_, CRM_alert_) cannot be among them.
+# Environment variables that must never be taken from the configuration, for example from an alert's parameters. Such
+# variables decide which code runs before a program's first line: libraries that the dynamic loader preloads, files that
+# a shell or interpreter reads first, and the search paths for modules and programs. Setting one gives full control of
+# the program. A name with one of the cluster's own prefixes (OCF_RESKEY_, CRM_alert_) cannot be among them.
 #
 # Sources: glibc's list for set-user-ID programs (sysdeps/generic/unsecvars.h), without TMPDIR, TZDIR and the resolver
 # variables, which select no code; sudo's list of variables to remove (env_reset, env_delete); the manuals of the

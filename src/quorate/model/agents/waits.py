@@ -51,7 +51,10 @@ class Socket(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class ProcessSample(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What one process did during the sampling window. The wait that is described is that of one of its threads."""
+    """What one process did during the sampling window.
+
+    If it has several threads, the wait is that of the most informative one.
+    """
 
     pid: int
     parent: int

@@ -9,8 +9,8 @@ Besides Pacemaker's kinds of events (node, fencing, resource, attribute), quorat
 of those to a class of Pacemaker's <select>, and the event passes if that class is selected. An alert can instead list
 the wanted kinds in its meta attribute `quorate-kinds` ("none" for none).
 
-An alert can also carry a *question*, which asks an operator whether the services of a lost node should fail over. Names
-call that failover a "takeover".
+An alert can also carry a *question*, which asks an operator whether the services of a lost node should fail over. In
+identifiers, that failover is called a "takeover".
 
 Source: Pacemaker Explained, "Alerts"; calls of alert agents recorded on a 2.1.5 cluster.
 """
@@ -47,7 +47,7 @@ QUORATE_KINDS = {
     "configuration": "nodes",
     "storage": "nodes",
     "update": "nodes",
-    "fencing-owed": "fencing",
+    "fencing-owed": "fencing",  # A node must be fenced, and that has not happened yet.
     "takeover": "fencing",
     "alerts": "",  # Events about the alerts themselves (dropped events, a test) go to every recipient.
     "test": "",
@@ -226,7 +226,7 @@ class TakeoverQuestion(msgspec.Struct, frozen=True, kw_only=True):
     boot_id: str
     fail_over_at: int = msgspec.field(
         default=0, name="until"
-    )  # The wall-clock second at which they fail over without an answer; 0 for never.
+    )  # The wall-clock second at which the services fail over without an answer; 0 for never.
     loss: int = 0  # Identifies which loss of this node is meant, because a node can be lost several times.
 
     @property
