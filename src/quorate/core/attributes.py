@@ -5,8 +5,8 @@ value in the replicated state. There is one delay for each name and node. The fi
 replace the value but not the timer, and the value is submitted when the timer fires.
 
 The client gets its reply without waiting for the delay, so it cannot retry. This module therefore resubmits an update
-that is lost on its way to the log. A query
-on this node returns the value that was set (`pending_update`), as with Pacemaker's attribute daemon.
+that is lost on its way to the log. A query on this node returns the value that was set (`pending_update`), as with
+Pacemaker's attribute daemon.
 
 Source: attrd_updater(8), --delay.
 

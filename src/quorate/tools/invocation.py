@@ -1,8 +1,8 @@
 """`Invocation` describes one call of a command: its arguments, working directory, environment and streams.
 
 Commands never use `sys` or `os.environ` directly, because they normally run in the *tool server*, a resident process
-that serves many calls at once, each with its
-caller's directory and environment. Relative file names are resolved against the caller's directory.
+that serves many calls at once, each with its caller's directory and environment. Relative file names are resolved
+against the caller's directory.
 """
 
 from __future__ import annotations

@@ -55,7 +55,7 @@ def parse_form(content_type: str, body: bytes) -> dict[str, str]:
     try:
         return dict(parse_qsl(body.decode(), keep_blank_values=True, errors="strict", max_num_fields=_FIELDS_MAX))
     except ValueError:
-        raise RequestRefused(400, "not-a-form", "This is not a form that a browser has sent.") from None
+        raise RequestRefused(400, "not-a-form", "The form data cannot be decoded.") from None
 
 
 RATE_PER_S = 10.0

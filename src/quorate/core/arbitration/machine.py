@@ -112,8 +112,7 @@ class Arbitration:
     """The arbitration state machine.
 
     It does no I/O. Each input method returns *effects* for the caller to execute in order, such as "ask this arbiter"
-    or "submit this log entry". `version` is incremented whenever the partition's
-    permissions may have changed.
+    or "submit this log entry". `version` is incremented whenever the partition's permissions may have changed.
     """
 
     def __init__(

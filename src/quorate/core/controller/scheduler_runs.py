@@ -1,9 +1,8 @@
 """Periodic scheduler runs on the DC, and the report when the scheduler fails repeatedly.
 
 The scheduler runs again at the end of the recheck interval, and whenever a date rule or a similar deadline changes its
-result. Dates refer to the
-wall clock, but timers use the monotonic clock. So the wall clock is polled while a date is awaited: if it has been set
-forward, the date passes long before its timer would fire.
+result. Dates refer to the wall clock, but timers use the monotonic clock. So the wall clock is polled while a date is
+awaited: if it has been set forward, the date passes long before its timer would fire.
 """
 
 from __future__ import annotations

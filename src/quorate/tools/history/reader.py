@@ -238,7 +238,7 @@ def _snapshot_entry(snapshot: HistorySnapshot) -> HistoryEntry:
     if snapshot.change:
         return _change_entry(snapshot.change, snapshot.position, snapshot.at)
     note = (
-        f"the cluster's configuration took the place of this node's, which is kept as {snapshot.fork_name}"
+        f"the cluster's configuration replaced this node's, which is kept as {snapshot.fork_name}"
         if snapshot.fork_name
         else OFFLINE_NOTE
     )

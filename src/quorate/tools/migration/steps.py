@@ -148,7 +148,7 @@ def undo_import(settings: Settings, settings_path: Path) -> list[str]:
             lines.append(f"{path} is {path.name}.undone")
         if _backup_path(path).exists():
             os.replace(_backup_path(path), path)
-            lines.append(f"{path} is as before")
+            lines.append(f"{path} was restored from its backup")
     return lines
 
 
@@ -210,9 +210,7 @@ def put_pacemaker_in_maintenance(undo: bool) -> list[str]:
         raise CommandFailed(Exit.DISCONNECT, "Pacemaker does not run on this node; run this on one where it does")
     is_in_maintenance = options_at(cib, int(time.time())).maintenance_mode
     if is_in_maintenance is not undo:
-        return [
-            f"Pacemaker {'leaves' if is_in_maintenance else 'does not leave'} the services alone already; nothing was changed."
-        ]
+        return [f"Pacemaker is {'already' if is_in_maintenance else 'not'} in maintenance mode; nothing was changed."]
     if undo:
         old_cluster.run_pacemaker_command("crm_attribute", *_MAINTENANCE_OPTION_ARGS, "--update", "false")
         return ["Pacemaker manages the services again."]
@@ -351,7 +349,7 @@ def start_managing_services(config: Path, undo: bool, force: bool) -> list[str]:
         if missing_services:
             raise CommandFailed(
                 Exit.UNSAFE,
-                f"{'; '.join(missing_services)}; wait a moment, look at `crm_mon -1`, or use --force, and what does not run is started",
+                f"{'; '.join(missing_services)}; wait a moment, look at `crm_mon -1`, or use --force to start the missing resources",
             )
         _end_maintenance(call, imported_cib(settings))
         return ["quorate manages the services."]

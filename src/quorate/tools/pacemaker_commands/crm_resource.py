@@ -281,7 +281,7 @@ def _wait_until(context: OperationContext, is_reached: Callable[[WorkingSet, boo
     `goal`.
     """
     if not resources.wait_for_condition(context.backend, is_reached, _timeout_ms(context), context.call.now):
-        message = f"{context.resource_id} has not {goal}; `quorate explain {context.resource_id}` and crm_mon say more"
+        message = f"{context.resource_id} has not {goal}; see `quorate explain {context.resource_id}` and crm_mon"
         raise CommandFailed(Exit.TIMEOUT, message)
 
 

@@ -118,7 +118,7 @@ def time_after(timestamp: int, zone: Zone, duration: Duration) -> int:
         end = add_duration(timestamp + zone.offset(timestamp), duration)
         calendar_moment(end)  # raises if the date is out of range
     except (ValueError, OverflowError):
-        raise CommandFailed(EXIT_INVALID_INPUT, "That duration leaves the calendar: years are 1 to 9999") from None
+        raise CommandFailed(EXIT_INVALID_INPUT, "The resulting date is out of range: years are 1 to 9999") from None
     return zone.moment(end)
 
 

@@ -85,7 +85,7 @@ def _cloned_address_notes(obj: ConfigObject) -> Iterator[str]:
             if primitive.get("type") in _ADDRESS_AGENTS:
                 yield (
                     f"{obj.id} puts the address of {primitive.get('id')} on every node at once, which the kernel cannot "
-                    "share by itself (CLUSTERIP is gone); use ocf:quorate:SharedAddress, or do not clone it"
+                    "share by itself (CLUSTERIP was removed from Linux); use ocf:quorate:SharedAddress, or do not clone it"
                 )
 
 
