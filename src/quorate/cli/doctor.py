@@ -52,7 +52,7 @@ def doctor(config: str | None, file: str | None, as_json: bool, brief: bool, cod
     except SettingsError as error:
         for setting_error in error.problems:
             click.echo(f"error: {setting_error}", err=True)
-        click.echo("UNKNOWN: the settings cannot be read, so nothing else was looked at")
+        click.echo("UNKNOWN: the settings cannot be read, so nothing else was checked")
         return text.EXIT_UNKNOWN
     except (OSError, CibError) as error:
         # An OSError without `strerror` was raised by quorate itself, and its message is complete.
@@ -61,7 +61,7 @@ def doctor(config: str | None, file: str | None, as_json: bool, brief: bool, cod
             f"error: {error}" if has_own_message else f"error: {file}: {getattr(error, 'strerror', None) or error}",
             err=True,
         )
-        click.echo("UNKNOWN: there is no configuration to judge")
+        click.echo("UNKNOWN: there is no configuration to check")
         return text.EXIT_UNKNOWN
     diagnosis = examine_cluster(collected_data.facts)
     if as_json:

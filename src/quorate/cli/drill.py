@@ -67,8 +67,8 @@ class ClusterSnapshot(msgspec.Struct, frozen=True):
 
 @click.command(
     context_settings={"help_option_names": ["-h", "--help"]},
-    epilog="Exit codes of --check, as of `quorate doctor`: 0 nothing was found; 1 the nodes differ; 2 a node could not start a service; "
-    "3 not everything could be checked. Of a drill: 0 the service was taken over and is back; 1 nothing was done; 2 it was stopped or has "
+    epilog="Exit codes of --check, as for `quorate doctor`: 0 nothing was found; 1 the nodes differ; 2 a node could not start a service; "
+    "3 not everything could be checked. Of a drill: 0 the service failed over and is back; 1 nothing was done; 2 it was stopped or has "
     "failed.",
 )
 @click.argument("names", nargs=-1, metavar="[SERVICE]...")
@@ -120,7 +120,7 @@ def drill(
     to another node and back. The command first shows how long the service will be down, and asks for confirmation.
     """
     if is_check and (is_hard or target or limit_s or program or file):
-        raise click.UsageError("--check only compares: of the other options only --json goes with it")
+        raise click.UsageError("--check can only be combined with --json")
     if not is_check and (len(names) != 1 or is_json):
         raise click.UsageError("give one SERVICE, or --check")
     try:
@@ -175,7 +175,7 @@ def _run_check(cluster: ClusterSnapshot, names: tuple[str, ...], is_json: bool) 
         for line in text.format_check(check_result):
             click.echo(escape_one_line(line))
     if nodes_without_result:
-        click.echo(f"The doctor on {', '.join(nodes_without_result)} will not know this result", err=True)
+        click.echo(f"`quorate doctor` on {', '.join(nodes_without_result)} will not know this result", err=True)
     return text.exit_code(check_result)
 
 
@@ -267,9 +267,9 @@ def _refuse(reasons: list[str]) -> int:
 def _choose_target(
     nodes: tuple[str, ...], service: DrilledService, requested: str | None, check_result: ReadinessCheckResult
 ) -> str | None:
-    """Return the node to move the service to: the requested one of `nodes`, or else the first.
+    """Return the node to move the service to: `requested` if it is in `nodes`, or the first node if none is requested.
 
-    Nodes that could not start the service are excluded.
+    Nodes that could not start the service are excluded. Return None if no node is left.
     """
     ready_nodes = [
         node
@@ -376,6 +376,7 @@ def _execute_drill(
             [f"`{probe_command}` fails while {plan.service.id} runs; it must exit with 0 when the service answers"]
         )
     record = msgspec.structs.replace(record, probe_target=client.name if is_measured else "")
+    # Record the drill on every node whose manager (quorate's main daemon) is running.
     nodes = tuple(node.name for node in cluster.status.nodes if node.has_manager)
     drills.broadcast_drill_update(cluster.environ, DrillRecord(drills=(record,)), nodes)
     try:

@@ -17,10 +17,10 @@ from quorate.tools.setup import corosync
     "--files", is_flag=True, help="Only write corosync.conf and a key on this node. You copy them to the other nodes."
 )
 @settings_change_command
-# `options` holds the common options, such as --dry-run and --force
 def engine(cluster: SettingsClient, options: ChangeOptions, name: str, files: bool) -> int:
     """Change between quorate's own heartbeats and Corosync on all nodes, while services run."""
-    # `cluster.shared_settings` is the part of quorate.toml that all nodes share
+    # The engine is the membership and messaging layer. `cluster.shared_settings` is the part of quorate.toml that all
+    # nodes share, and `options` holds the common options, such as --dry-run and --force.
     new_settings = change.change_engine(cluster.shared_settings, name)
     if files:
         if name != "corosync":

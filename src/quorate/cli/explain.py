@@ -1,8 +1,7 @@
-"""`quorate explain`: explains the current state of a resource (`tools/explain`), or a past incident from a node's
-recording.
+"""`quorate explain`: explain the current state of a resource, or a past incident.
 
-A recording holds the inputs of a node's manager, its main daemon. It consists of segments, one per file. An incident is
-a chain of events from a first cause to the cluster's response.
+An incident is a chain of events from a first cause, such as a lost node, to the cluster's response. It is reconstructed
+from a node's recording, a log of every input of the node's main daemon. A recording consists of segments, one per file.
 """
 
 from __future__ import annotations
@@ -31,7 +30,7 @@ def find_incident(
     """Find an incident in a node's recording segments.
 
     The search starts with the last segment, or with those around `at_ns`. It extends to earlier segments only if
-    nothing was found, or if the incident may have started in one of them.
+    nothing was found, or if the incident may have started earlier.
     """
     from quorate.analysis.incidents.facts import FactReader
     from quorate.model.ids import SECOND

@@ -54,10 +54,11 @@ def explain(resource: str | None, node: str | None, as_json: bool, file: str | N
             and status.configuration_synced
             and root.find("status/node_state") is None
         ):
+            # ACLs hide the node states from this user. `say` builds a message by code, and `in_words` renders it.
             raise CommandFailed(Exit.INSUFFICIENT_PRIV, in_words(say("cluster.nodes-hidden")))
         if resource is None:
             from quorate.tools.explain.overview import (
-                # imported late, because it loads the doctor's checks, which the other answers do not need
+                # imported late, because it loads the checks of `quorate doctor`, which only the overview needs
                 format_overview,
             )
 

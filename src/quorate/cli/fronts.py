@@ -1,6 +1,7 @@
 """`quorate fronts`: start the background process that holds all volume exports of this node.
 
-A volume export (a *front*) is the device between a volume on shared disks and its iSCSI targets.
+A volume export, or *front*, is a block device that sits between a volume on shared disks and the iSCSI targets that
+serve the volume to clients. It is used where two nodes act as redundant storage controllers.
 """
 
 from __future__ import annotations

@@ -2,9 +2,10 @@
 
 It shows, compares and restores earlier configurations, which each node keeps in its state directory.
 
-A *fork* is a configuration that a node had but the cluster did not adopt. Its `document` is that configuration. Its
-`base`, if known, is the configuration from which it diverged. If a fork contains changes that the cluster lacks,
-crm_mon warns about it until an administrator has viewed it. Viewing a fork marks it as *seen*.
+A *fork* is a configuration that one node had but the cluster did not adopt, for example one that was changed during a
+network split. `fork.document` is its XML, and `fork.base`, if known, is the configuration from which it diverged. If a
+fork contains changes that the cluster lacks, crm_mon warns until an administrator has viewed the fork, which marks it
+as *seen*.
 """
 
 from __future__ import annotations
@@ -89,7 +90,7 @@ class HistorySource:
             return backend.cib()
 
     def find_entry(self, selector: str) -> HistoryEntry:
-        """Find an entry by number or time. Raises CommandFailed, with what is available, if there is no such entry."""
+        """Find an entry by number or time. Raises CommandFailed if there is no such entry."""
         number_match = _ENTRY_NUMBER_PATTERN.fullmatch(selector)
         if number_match:
             entry = self.history.find_by_number(selector)
@@ -127,7 +128,7 @@ class HistorySource:
                 for answer in outcome.answers.values():
                     fork = fork or (None if answer.problem else decode_fork(answer.data))
         if fork is None:
-            message = f"There is no fork {name}{problem}; `quorate history` lists those of this node, `crm_mon` names all that matter"
+            message = f"There is no fork {name}{problem}; `quorate history` lists those of this node, `crm_mon` names the unmerged ones"
             raise CommandFailed(Exit.NOSUCH, message)
         return fork
 
@@ -221,7 +222,7 @@ def show(config: str | None, entry: tuple[str, ...], as_xml: bool) -> int:
         base = Cib.parse(fork.base) if fork.base else source.current_cib()
         lines = format_difference(base, Cib.parse(fork.document))
         heading = (
-            "What was changed there and is not in the cluster"
+            "What this fork changed and is not in the cluster"
             if fork.base
             else "It differs from the present configuration"
         )

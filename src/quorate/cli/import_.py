@@ -219,7 +219,8 @@ def _missing_agents(cib: Cib) -> Iterator[BehaviourDifference]:
     for primitive in cib.configuration.iterfind("resources//primitive"):
         standard, provider, agent_type = (primitive.get(name, "") for name in ("class", "provider", "type"))
         if not ((standard == "ocf" and provider) or (standard == "stonith" and agent_type.startswith("fence_"))):
-            # units and scripts are looked up when needed; a device that is not a fence agent is reported elsewhere
+            # Only OCF and fence_* agents are checked. Systemd units and init scripts are looked up at run time, and
+            # other fence devices are reported elsewhere.
             continue
         if agents.find_agent_path(os.environ, standard, provider, agent_type) is None:
             name = f"{standard}:{provider}:{agent_type}" if provider else f"{standard}:{agent_type}"
@@ -265,7 +266,7 @@ def format_dry_run(plan: ImportPlan, settings_path: Path) -> Sequence[str]:
     return [
         f"\n{settings_path} would be:",
         *(f"  {line}".rstrip() for line in plan.conversion.text.splitlines()),
-        f"\n{settings.key_file} would be {'made of the key that Corosync has' if plan.key_text else 'missing: Corosync has none'}.",
+        f"\n{settings.key_file} would be {'derived from the Corosync key' if plan.key_text else 'missing: Corosync has none'}.",
         f"{settings.state_dir}/cib would have the configuration of {plan.source.name}, in maintenance mode.",
         *_format_steps(plan),
         "\nNothing was changed.",
@@ -273,7 +274,10 @@ def format_dry_run(plan: ImportPlan, settings_path: Path) -> Sequence[str]:
 
 
 def write_files(plan: ImportPlan, settings_path: Path, force: bool) -> Sequence[str]:
-    """Write the imported files, and return the lines to print. Raises CommandFailed, in which case nothing was written."""
+    """Write the imported files, and return the lines to print.
+
+    Raises CommandFailed, in which case nothing was written.
+    """
     settings = plan.conversion.settings
     steps.check_writable(settings, settings_path)
     conflicts = list(steps.find_conflicts(settings, settings_path, plan.conversion.text, plan.key_text))
@@ -295,7 +299,7 @@ def write_files(plan: ImportPlan, settings_path: Path, force: bool) -> Sequence[
 
 
 def _format_steps(plan: ImportPlan) -> Iterator[str]:
-    rows = [("quorate import", "on every node: its files")]
+    rows = [("quorate import", "on every node: write its files")]
     if plan.key_text is None and plan.conversion.settings.engine == "heartbeat":
         rows.append(("quorate keygen", f"on one node; copy {plan.conversion.settings.key_file} to the others"))
     rows += [(f"quorate import {name}", text) for name, text in STEPS.items() if name != "files"]

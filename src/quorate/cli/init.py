@@ -1,5 +1,6 @@
-"""The command `quorate init`, which writes a cluster's first quorate.toml. `model.settings` defines what the file may
-contain.
+"""The command `quorate init`, which writes a cluster's first quorate.toml.
+
+The *engine* is the membership and messaging layer: quorate's own ("heartbeat"), or Corosync.
 """
 
 from __future__ import annotations
@@ -162,10 +163,10 @@ def _next_steps(settings: Settings) -> Iterator[str]:
         yield "quorate keygen      on this node: the cluster's key"
     if len(settings.nodes) > 1:
         if settings.engine == "heartbeat" and any(not isinstance(link, SerialLink) for link in settings.links):
-            yield "quorate invite      on this node: prints what to type on the others: it brings them this file and the key"
+            yield "quorate invite      on this node: prints the command with which the other nodes fetch this file and the key"
         else:
             yield "copy this file (and the key) to the other nodes, and change `node = ...` there"
-    yield "quorate doctor      on each node: what is missing to run, and to be safe"
+    yield "quorate doctor      on each node: shows what is missing for safe operation"
     yield f"{start_command():<18}  on each node; then `quorate doctor` again: fencing is configured in the running cluster"
 
 

@@ -1,8 +1,8 @@
 """`quorate join`: make this machine a cluster node, with files from a node on which `quorate invite` runs.
 
 The inviting node shows a one-time *code*, which authenticates the connection. It then sends its quorate.toml, the
-*offer*. From the offer, `plan_join` works out which node this machine is, what its own quorate.toml will contain, and
-whether that file may be written. The inviting node sends the cluster key only after it has received that result.
+*offer*. From the offer, `plan_join` works out which node this machine is and what its own quorate.toml will contain.
+This machine reports its node name, and only then does the inviting node send the cluster key.
 
 A file that is replaced is kept as NAME.old. The command does not start the cluster stack.
 """
@@ -232,14 +232,16 @@ async def _connect_and_fetch(
             except OSError as error:
                 raise CommandFailed(
                     Exit.DISCONNECT,
-                    f"{endpoint} cannot be reached ({error.strerror or error}); is the invitation over? See `quorate invite` there",
+                    f"{endpoint} cannot be reached ({error.strerror or error}); check that `quorate invite` still runs there",
                 ) from None
             try:
                 return await _run_exchange(EnrolmentChannel(reader, writer), endpoint, code, make_plan, settings_path)
             finally:
                 writer.close()
     except TimeoutError:
-        raise CommandFailed(Exit.TIMEOUT, f"{endpoint} does not answer; see whether a firewall is between") from None
+        raise CommandFailed(
+            Exit.TIMEOUT, f"{endpoint} does not answer; check whether a firewall blocks the port"
+        ) from None
     except AuthenticationError:
         raise CommandFailed(
             Exit.INSUFFICIENT_PRIV, f"what answers at {endpoint} does not know the code; nothing was written"
@@ -354,7 +356,7 @@ def join(
     try:
         if not address:
             raise CommandFailed(
-                Exit.USAGE, "`quorate invite`, on a node that has its files, prints the line to type here"
+                Exit.USAGE, "`quorate invite`, on a node that is already set up, prints the line to type here"
             )
         if code:
             click.echo(
@@ -404,6 +406,6 @@ def _prompt_for_code() -> str:
 def _next_steps(plan: JoinPlan) -> Iterator[str]:
     state_dir = plan.settings.state_dir
     if plan.replaced_settings is not None and os.path.isdir(state_dir) and os.listdir(state_dir):
-        yield f"mv {state_dir} {state_dir}.old      what this node knew in cluster {plan.replaced_settings.cluster} must not come along"
+        yield f"mv {state_dir} {state_dir}.old      the state from cluster {plan.replaced_settings.cluster} must not be reused"
     yield "quorate check       what this machine still lacks"
     yield start_command()

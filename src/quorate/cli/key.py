@@ -61,7 +61,7 @@ def format_status(status: engine_control.KeyStatus) -> list[str]:
     ]
     for peer in status.peers:
         if not peer.is_up:
-            lines.append(f"{peer.peer} is not heard: it needs the same key file before it can come back")
+            lines.append(f"{peer.peer} is unreachable: it needs the same key file before it can come back")
         elif peer.newest_epoch != newest_epoch:
             lines.append(
                 f"{peer.peer} sends with epoch {peer.sending_epoch}; epoch {newest_epoch} has not been seen on it"
@@ -74,7 +74,7 @@ def format_status(status: engine_control.KeyStatus) -> list[str]:
     if status.retiring_epochs:
         retiring_epochs = " and ".join(map(str, status.retiring_epochs))
         lines.append(
-            f"epoch {retiring_epochs} is refused as soon as nobody that is heard sends with it: `quorate key reload` where it is used"
+            f"epoch {retiring_epochs} is refused once no reachable node sends with it: `quorate key reload` where it is used"
         )
         return lines
     if any(peer.newest_epoch != newest_epoch for peer in reachable_peers):
@@ -82,14 +82,16 @@ def format_status(status: engine_control.KeyStatus) -> list[str]:
     elif status.sending_epoch != newest_epoch:
         lines.append("next: wait a moment; then, or if a node stays offline, `quorate keygen --finish`")
     elif any(peer.sending_epoch != newest_epoch for peer in reachable_peers):
-        lines.append("next: wait a moment; where it stays so, copy the key file there and run `quorate key reload`")
+        lines.append(
+            "next: wait a moment; if a node keeps the old key, copy the key file there and run `quorate key reload`"
+        )
     else:
         lines.append("next: `quorate keygen --finish`, copy the file to every node, `quorate key reload` on each")
     return lines
 
 
 def _send_request(path: Path, request: engine_control.ControlRequest) -> engine_control.ControlAnswer:
-    """Send a request to the engine's socket and return the answer. Raises _NoAnswer."""
+    """Send a request to the engine's socket and return the answer. Raises _EngineNoAnswerError."""
     try:
         answer = exchange(path, engine_control.encode(request), max_bytes=_FRAME_BYTES_MAX, seconds=_TIMEOUT_SECONDS)
         if answer is not None:

@@ -40,14 +40,14 @@ def keygen(path: str | None, force: bool, rotate: bool, finish: bool) -> int:
         if not path and _is_corosync():
             return print_error_and_return(
                 Exit.USAGE,
-                "the engine of this node is Corosync, whose key is its own: make it with corosync-keygen (`quorate init` has made "
+                "the engine of this node is Corosync, which has its own key: create it with corosync-keygen (`quorate init` has made "
                 "one), the same for all nodes; change it while it runs with `corosync-cfgtool -R`",
             )
     except SettingsError as error:
         for settings_error in error.problems:
             click.echo(f"error: {settings_error}", err=True)
         return print_error_and_return(
-            Exit.CONFIG, "so the place of the key is not known: correct that, or name the key file as PATH"
+            Exit.CONFIG, "the path of the key file is unknown: fix the errors above, or name the key file as PATH"
         )
     if rotate or finish:
         return _rotate_key(key_file, finish)
@@ -131,6 +131,7 @@ def _reason_to_keep_old_key(key_file: Path, newest_epoch: int) -> str:
     status = query_manager_status(settings)
     if status is None or not status.key_epoch:
         return ""
+    # The engine, the local heartbeat and membership process, must have loaded the new key.
     if status.key_epoch != newest_epoch:
         return f"the engine has epoch {status.key_epoch} and not {newest_epoch}: run `quorate key reload` here, then wait for the others"
     online_nodes = {node.name for node in status.nodes if node.in_view}
@@ -144,7 +145,10 @@ def _reason_to_keep_old_key(key_file: Path, newest_epoch: int) -> str:
 
 
 def _is_corosync() -> bool:
-    """Return whether this node's engine is Corosync. Raises SettingsError if quorate.toml exists but is unusable."""
+    """Return whether this node's engine (its membership layer) is Corosync.
+
+    Raises SettingsError if quorate.toml exists but is unusable.
+    """
     config_file = config_path(None)
     return config_file.exists() and read_settings(config_file).engine == "corosync"
 

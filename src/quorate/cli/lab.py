@@ -1,7 +1,7 @@
 """`quorate lab`: runs test clusters on this machine, to rehearse failures with one's own configuration.
 
-Each test cluster is a `Laboratory`, whose nodes are Linux namespaces. A `LabPlan` describes its nodes and networks, and a
-*stack* is the cluster software that runs on them.
+Each test cluster is a `Laboratory`, whose nodes are Linux namespaces. A `LabPlan` describes its nodes and networks, and
+a *stack* is the cluster software that runs on them.
 """
 
 from __future__ import annotations
@@ -198,15 +198,14 @@ def up(name: str, nodes: str | None, cib: Path | None, real_agents: bool, engine
     configuration = _call_or_fail(lambda: etree.parse(str(cib)).getroot()) if cib else None
     names = tuple(nodes.split(",")) if nodes else cluster_node_names(configuration) or ("n1", "n2", "n3")
     stack = demonstration.STACKS[engine]()
-    # `missing_prerequisite()` says what this machine lacks to run a lab, if anything
+
     fail_on_problem(missing_prerequisite() or stack.missing_prerequisite())
 
     def start() -> None:
         configuration_xml = None if configuration is None else adapt_for_lab(configuration, names, real_agents)
         plan = dataclasses.replace(
-            # in a guarded lab, the nodes cannot change the files of this machine
             stack.plan(names, two_node=len(names) == 2, like_production=True),
-            is_guarded=not real_agents,
+            is_guarded=not real_agents,  # in a guarded lab, the nodes cannot change the files of this machine
         )
         laboratory = Laboratory(plan, detached=True, name=name)
         try:
@@ -233,22 +232,21 @@ def up(name: str, nodes: str | None, cib: Path | None, real_agents: bool, engine
 
 def _print_next_steps(name: str, plan: LabPlan) -> None:
     addresses = ", ".join(f"{node} is {plan.address(node)}" for node in plan.nodes)
-    # FLOATING is the lab's virtual IP
+
     click.echo(f"The lab {name} is up: {addresses}, and {VIRTUAL_IP} is free for a service. Look around with:")
     name_argument, first_node = "" if name == DEFAULT_LAB_NAME else f" --name {name}", plan.nodes[0]
     hints = (
         (f"enter{name_argument} {first_node}", "a shell on the node: crm status, crm configure edit, ..."),
         (
             f"enter{name_argument} {first_node} curl {VIRTUAL_IP}",
-            "asks a web server at that address, which only the nodes reach",
+            "queries a web server at that address, which only the nodes can reach",
         ),
-        (f"cut{name_argument} {first_node}", "its network cables; heal: plugged in again"),
-        (f"off{name_argument} {first_node}", "its power is cut; on: it boots"),
+        (f"cut{name_argument} {first_node}", "unplugs its network cables; `heal` plugs them in again"),
+        (f"off{name_argument} {first_node}", "cuts its power; `on` boots it again"),
         (f"down{name_argument}", "stops the lab"),
     )
     width = max(len(arguments) for arguments, _ in hints)
     for arguments, explanation in hints:
-        # `quorate_command()` is how the user invokes quorate
         click.echo(f"  {quorate_command()} lab {arguments:<{width}}  # {explanation}")
 
 
@@ -256,7 +254,7 @@ def _print_next_steps(name: str, plan: LabPlan) -> None:
 def list_() -> None:
     """List the running test clusters and their nodes."""
     fail_on_problem(missing_prerequisite())
-    running_labs = running_lab_names()  # the names of the labs that are running
+    running_labs = running_lab_names()
     for name in running_labs:
         laboratory = _call_or_fail(lambda name=name: Laboratory.named(name))  # type: ignore[misc]
         states = laboratory.send_command("state")["nodes"]

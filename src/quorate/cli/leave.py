@@ -1,8 +1,8 @@
 """`quorate leave --forget`: remove this node from its cluster permanently.
 
-A node that has left can no longer change the settings, so it asks another node to remove it. The other node moves this
-node's resources away, stops this node, and then deletes it from the settings. The reply cannot reach a stopped node, so
-this command only knows that the local node has stopped.
+A stopped node cannot change the settings, so the local node asks a peer to remove it. The peer moves the resources
+away, stops the local node, and then deletes it from the settings. The peer's reply cannot reach a stopped node, so this
+command can only confirm that the local node has stopped.
 
 `cluster.shared_settings` is the part of quorate.toml that all nodes share.
 """
@@ -77,7 +77,7 @@ def _check_impact(cluster: SettingsClient, local_node: str, force: bool) -> None
     cib = Cib.parse(status.cib or b"")
     impact = impact_of_leaving(cib, status, cluster.settings, [local_node], int(time.time()))
     if impact.lost_services and not force:
-        raise CommandFailed(Exit.UNSAFE, f"{in_words(impact.message)}; nothing was done; --force leaves all the same")
+        raise CommandFailed(Exit.UNSAFE, f"{in_words(impact.message)}; nothing was done; use --force to leave anyway")
     if impact.lost_services:
         click.echo(f"warning: {in_words(impact.message)}", err=True)
     for reference in node_references(cib, local_node):
@@ -104,4 +104,6 @@ def _request_removal(cluster: SettingsClient, request: RemoveNodeRequest, peer: 
             raise CommandFailed(Exit.ERROR, f"{peer}: {objection}")
     # any other outcome means that the connection was cut because this node is leaving
     if wait_for_nodes_to_leave((request.node,), lambda: () if has_stack_exited(cluster.settings) else (request.node,)):
-        raise CommandFailed(Exit.TIMEOUT, f"{request.node} has not stopped yet; `crm_mon -1` shows what holds it")
+        raise CommandFailed(
+            Exit.TIMEOUT, f"{request.node} has not stopped yet; `crm_mon -1` shows what it is waiting for"
+        )

@@ -1,9 +1,9 @@
 """Generates man pages and completions for bash, zsh and fish from the same tables that parse the commands' options.
 
 `python -m quorate.cli.man_pages DIRECTORY` writes them below DIRECTORY as they are installed (`share/` in the
-checkout). The sources are the options of Pacemaker's commands (`OptionTable`), the levels and commands of the crm shell
-(`shell/levels`), and the subcommands of `quorate`. Anything that is not in one of these tables is not documented. For
-Corosync's commands, only their usage text is available.
+checkout). The sources are the option tables of the Pacemaker-compatible commands (`OptionTable`), the levels and
+commands of the crm shell (`shell/levels`), and the subcommands of `quorate`. The Corosync-compatible commands have no
+table, so their options are parsed from their usage text.
 """
 
 from __future__ import annotations
@@ -73,7 +73,7 @@ def _command_doc(name: str) -> CommandDoc:
         )
     return CommandDoc(
         name=name,
-        summary="What the group layer knows, in Corosync's words",
+        summary="Show the state of the membership layer in Corosync's format",
         usage="[options]",
         options=tuple(_usage_options(module.USAGE)),
         subcommands={},

@@ -1,7 +1,7 @@
 """`quorate node`: list the cluster's nodes, and add, replace, remove or rename them while it runs.
 
-`AgreedSettings` is the part of quorate.toml that all nodes share. Each command builds a changed copy of it, and `propose_settings` asks
-the cluster to commit that. `options` holds the common options, such as --dry-run and --force.
+`AgreedSettings` is the part of quorate.toml that all nodes share. Each command builds a changed copy of it, and
+`propose_settings` asks the cluster to commit that. `options` holds the common options, such as --dry-run and --force.
 """
 
 from __future__ import annotations
@@ -175,7 +175,7 @@ def remove(cluster: SettingsClient, options: ChangeOptions, name: str, stop: boo
 
 
 def _evacuate_and_stop(cluster: SettingsClient, name: str) -> None:
-    click.echo(f"Emptying and stopping {name} ...")
+    click.echo(f"Evacuating and stopping {name} ...")
     cluster.stop_node(name)
 
 
@@ -192,7 +192,7 @@ def rename(cluster: SettingsClient, options: ChangeOptions, former: str, name: s
         reference for reference in node_references(_fetch_cib(cluster), former) if not reference.is_certain
     ]
     warnings = [
-        f"{reference.id}: {in_words(reference.description)} is left as it is; see whether the node is meant"
+        f"{reference.id}: {in_words(reference.description)} is not changed; check whether it refers to this node"
         for reference in uncertain_references
     ]
     warnings += _lock_owner_warnings(new_settings, former, name)
@@ -206,8 +206,9 @@ def rename(cluster: SettingsClient, options: ChangeOptions, former: str, name: s
 def _lock_owner_warnings(new_settings: AgreedSettings, old_name: str, new_name: str) -> Iterator[str]:
     """Yield a warning for each lock service (an arbiter of the kind "lock") that knows the node by its old name.
 
-    A lock service grants its lock only to the names in its own configuration file. The renamed node might first request
-    the lock when the other nodes are lost, so the mismatch could go unnoticed until then.
+    A lock service is an external tie-breaker. It grants its lock only to the names in its own configuration file. The
+    renamed node may not need the lock until the other nodes are lost, so an outdated name could go unnoticed until
+    then.
     """
     for arbiter in new_settings.arbiters:
         if arbiter.kind == "lock":

@@ -36,8 +36,13 @@ EXIT_SAFE, EXIT_WARNING, EXIT_UNSAFE, EXIT_INCOMPLETE = 0, 1, 2, 3  # exit codes
 def exit_code(inputs: ProofInputs, proof: Proof) -> int:
     """Return the exit code for a proof.
 
-    The result is unsafe if a service runs twice, or if a single fault has a grave verdict. It is also unsafe if, after
-    a single fault, fencing fails or hits the wrong node: with the services on other nodes, that fault would be grave.
+    The result is unsafe in three cases:
+
+    - A service runs on two nodes at once.
+    - A single fault has a grave verdict.
+    - After a single fault, fencing fails or hits the wrong node. Even if no service was affected in the simulation, one
+      would be with another placement.
+
     Any other bad outcome is only a warning, even a grave verdict for two simultaneous faults.
     """
     verdicts = proof.verdicts
@@ -61,7 +66,7 @@ def exit_code(inputs: ProofInputs, proof: Proof) -> int:
 
 @click.command(
     context_settings={"help_option_names": ["-h", "--help"]},
-    epilog="Exit codes, as of `quorate doctor`: 0 every fault is survived, perhaps after an outage; 1 two faults at once would stop "
+    epilog="Exit codes, as for `quorate doctor`: 0 every fault is survived, perhaps after an outage; 1 two faults at once would stop "
     "services for good; 2 one fault does, or a service would run twice; 3 nothing like that was found, but not "
     "everything could be simulated.",
 )
@@ -88,7 +93,10 @@ def exit_code(inputs: ProofInputs, proof: Proof) -> int:
     help="Show which faults end better or worse than with the configuration in this file.",
 )
 @click.option(
-    "--svg", "picture", metavar="FILE", help="Also write a picture: faults by services, or with --show a timeline."
+    "--svg",
+    "picture",
+    metavar="FILE",
+    help="Also write an SVG picture: a table of faults and services or, with --show, a timeline.",
 )
 @click.option("--json", "is_json", is_flag=True, help="Print JSON.")
 def command(
@@ -220,7 +228,7 @@ def format_json(inputs: ProofInputs, proof: Proof, remedies: dict[str, Remedy], 
                 for name in proof.services
             ],
             "faults": [_fault_to_json(verdict, proof, remedies.get(verdict.id)) for verdict in proof.verdicts],
-            "store": [  # the outages of a primary that is elected through the two-node key-value store
+            "store": [  # how long a primary is down if it is elected through quorate's key-value store
                 {
                     "fault": effect.verdict.id,
                     "lost": effect.lost_node,
@@ -228,11 +236,11 @@ def format_json(inputs: ProofInputs, proof: Proof, remedies: dict[str, Remedy], 
                 }
                 for effect in store_effects(inputs.settings.store.nodes, proof.verdicts)
             ],
-            # each node's guarantee to self-fence within a known time
+            # the time within which each node guarantees to self-fence
             "promises": msgspec.to_builtins(inputs.promises),
             "not_simulated": list(inputs.not_simulated),
-            "too_full": [node.to_dict() for node in inputs.memory_shortages],
-            "powerless_devices": [
+            "too_full": [node.to_dict() for node in inputs.memory_shortages],  # too little memory after a failover
+            "powerless_devices": [  # fence devices that cannot work
                 {"devices": list(device_problem.devices), "why": device_problem.reason}
                 for device_problem in inputs.broken_devices
             ],

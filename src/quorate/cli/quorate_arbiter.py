@@ -1,4 +1,7 @@
-"""The command `quorate-arbiter` of the lock service, with the subcommands run, check, init and token.
+"""The command `quorate-arbiter`, with the subcommands run, check, init and token.
+
+It runs the lock service, a tie-breaker on a machine outside the cluster. After a network split, only the partition that
+obtains the lock may continue.
 
 The exit codes are Pacemaker's: 0 success, 1 failure, 64 usage, 73 cannot create, 78 configuration, 108 already exists.
 """
@@ -172,12 +175,13 @@ def _is_loopback(host: str) -> bool:
     "--name",
     "names",
     multiple=True,
-    help="By which name or address clients reach this machine, for its "
+    help="A name or address at which clients reach this machine, for its "
     "certificate; may be repeated. Default: the host's name, and --address.",
 )
 def init(path: Path, client: str, address: str, state_dir: str, names: tuple[str, ...]) -> int:
-    """Write a first configuration with one client to PATH, create a certificate beside it unless one exists, and create
-    an empty store that records that nothing has been granted before.
+    """Write a first configuration with one client to PATH.
+
+    The command also creates an empty lock database, and a certificate unless one exists.
     """
     if path.exists():
         click.echo(f"error: {path}: exists already; remove it first or give another name", err=True)

@@ -36,7 +36,7 @@ def load_config(path: Path) -> WitnessConfig:
             mode = os.fstat(file.fileno()).st_mode
             data = file.read(FILE_BYTES_MAX + 1)
     except OSError as error:
-        problem, remedy = f"cannot be read ({error.strerror})", "`quorate-witness example` prints one to begin with"
+        problem, remedy = f"cannot be read ({error.strerror})", "`quorate-witness example` prints a template"
     else:
         if not mode & 0o077:
             return config.parse(data, str(path))
@@ -123,7 +123,7 @@ def _config_warnings(configuration: WitnessConfig) -> Iterator[str]:
     for cluster in configuration.clusters:
         nodes_without_device = [node.name for node in cluster.nodes if not node.power]
         if nodes_without_device:
-            yield f"cluster {cluster.name}: no fence device for {', '.join(nodes_without_device)}: the witness cannot cut them"
+            yield f"cluster {cluster.name}: no fence device for {', '.join(nodes_without_device)}: the witness cannot fence them"
 
 
 @witness.command()

@@ -37,9 +37,9 @@ class ReloadFailed(Exception):
 @click.command()
 @config_option
 @click.option(
-    "--timeout", "timeout_s", default=600, show_default=True, help="How many seconds to wait for a good moment."
+    "--timeout", "timeout_s", default=600, show_default=True, help="How many seconds to wait until a reload is safe."
 )
-@click.option("--force", is_flag=True, help="Do not wait for a good moment.")
+@click.option("--force", is_flag=True, help="Do not wait until a reload is safe.")
 def reload(config: str | None, timeout_s: int, force: bool) -> int:
     """Change this node to the installed version while its services run.
 
@@ -78,7 +78,7 @@ def reload(config: str | None, timeout_s: int, force: bool) -> int:
         click.echo(f"{error}\nNothing has changed.", err=True)
         return ExitCode.CONFIG
     except TimeoutError as error:
-        click.echo(f"{error}\nNothing has changed. To go on all the same: quorate reload --force", err=True)
+        click.echo(f"{error}\nNothing has changed. To reload anyway: quorate reload --force", err=True)
         return ExitCode.TIMEOUT
     except ReloadFailed as error:
         click.echo(str(error), err=True)

@@ -4,9 +4,9 @@ It is safe when the cluster is idle and no other node is reloading. The requests
 main daemon.
 
 The nodes take turns by means of a node attribute, the *reload claim*. A node sets its own claim and then reads all
-claims. If another node has one too, it withdraws its own and waits. This works because the replicated log gives all
-nodes the same order of attribute changes. A claim disappears with its node, so a node that is lost and fenced during a
-reload does not block the others.
+claims. If it finds a second claim, it withdraws its own and waits. This works because all nodes see attribute changes
+in the same order. A claim disappears when its node leaves, so a node that is fenced during a reload does not block the
+others.
 """
 
 from __future__ import annotations
@@ -27,11 +27,9 @@ from quorate.model.messages import protocol
 from quorate.model.words import in_words
 from quorate.supervisor import reloading
 
-ENGINE_UPTIME_MIN_NS = (
-    61 * SECOND
-    # Nodes of older versions consider an engine faulty if it exits after a shorter uptime
-    # (core/manager/engine_restarts).
-)
+# Peers that run an older version consider an engine faulty if it exits after a shorter uptime than this
+# (see core/manager/engine_restarts).
+ENGINE_UPTIME_MIN_NS = 61 * SECOND
 _RETRY_SECONDS = 1.0
 _TIMEOUT_SECONDS = 30
 _IDLE_WAIT_MS = 5_000
@@ -44,7 +42,7 @@ def _release_command(node: str) -> str:
 
 
 class ReloadLock:
-    """The cluster-wide turn to reload, acquired when this node can be reloaded safely.
+    """A cluster-wide lock that lets one node reload at a time, and only when that is safe.
 
     `report` is called once with each new reason for waiting.
     """
@@ -127,7 +125,7 @@ class ReloadLock:
         ):
             return (
                 "the engine of this node was started again a moment ago, "
-                f"and {' '.join(older_version_nodes)} runs an older version, which takes an engine "
+                f"and {' '.join(older_version_nodes)} runs an older version, which considers an engine "
                 f"for faulty if it does not run for {ENGINE_UPTIME_MIN_NS // SECOND} s"
             )
         return (

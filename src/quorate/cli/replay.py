@@ -1,11 +1,10 @@
 """`quorate replay`: replays the recorded inputs of each node's manager, and shows what the node knew at a given moment.
 
-Terms:
-- manager: a node's main daemon, a deterministic state machine that turns events into effects.
-- segment: one file of a recording. Its `header` has a saved state of the manager, from which a `SegmentPlayer`
-  replays the events.
-- engine: the membership and messaging layer. A *view* is one membership that it reports.
-- arbiter: a third party that helps to decide which partition may continue.
+For example, `quorate replay --at 03:12:07 -c 'crm_mon -1'` shows what crm_mon would have printed on each node.
+
+The *manager* is a node's main daemon. It is a deterministic state machine: the same input events always produce the
+same *effects* (messages, agent calls, log lines). A recording is split into *segments*, one per file. Each starts with
+a saved state of the manager, from which a `SegmentPlayer` replays the events.
 """
 
 from __future__ import annotations
@@ -36,10 +35,6 @@ from quorate.tools.client import REPLY_TIMEOUT_SECONDS, AnswerT, raw_settings
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import Invocation
 
-# The following constants and functions format what a replayed node knew at a moment, what it was allowed to do, and
-# why.
-
-
 LOG_WINDOW_NS = 10 * SECOND  # the node's log messages are shown this far back
 LOG_LINES_MAX = 20
 READ_ONLY_COMMANDS = (
@@ -66,13 +61,14 @@ _DENIAL_REASONS = {  # Why a node lacks a permission, by the manager's reason co
     "votes": "too few votes",
     "vetoed": "the engine has no quorum",
     "wait-for-all": "it has not seen all nodes since it started",
-    # after a switch between the built-in engine and Corosync, the node must first look for its peers on the other
-    # engine
+    # The engine is the membership layer: the built-in one, or Corosync. The peers may have switched to the other
+    # engine, so the node must first look for them there.
     "engine": "the others may have another engine, and it has not looked there yet",
     "files": "the files of the nodes differ in who votes",  # their quorate.toml files
     "epoch-not-durable": "not enough nodes have the state on their disks yet",
 }
-# Reason codes of the form "KIND:NAME,NAME". The names of the nodes or arbiters follow the text.
+# Reason codes of the form "KIND:NAME,NAME". The names of the nodes or arbiters (external tie-breakers) are appended to
+# the text.
 _DENIAL_REASONS_WITH_NAMES = {"unsettled": "services may still run on", "unheard": "no answer yet from the arbiter"}
 
 

@@ -1,6 +1,7 @@
 """`quorate setup`: integrate quorate into the system after an installation with pip, pipx or uv.
 
-The Debian package does the same by itself.
+It installs or removes symbolic links and systemd units, and never touches files of other programs. The Debian package
+does not need this command.
 """
 
 from __future__ import annotations
@@ -31,11 +32,9 @@ from quorate.tools.installation.layout import (
 )
 from quorate.tools.node_files import write_atomically
 
-# Installs and removes symbolic links and systemd units. Files that are not quorate's own are never touched.
-
 
 class SetupResult(msgspec.Struct):
-    """The paths that were handled, by outcome. In a dry run, the outcome that they would have."""
+    """The paths that were handled (or would be, in a dry run), grouped by outcome."""
 
     changed_paths: list[Path] = msgspec.field(default_factory=list)
     unchanged_count: int = 0  # the number of paths that were already correct

@@ -9,8 +9,8 @@ import gc
 
 import click
 
-DAILY_OPTION = "--daily"
-LIFE_OPTION = "--life"
+DAILY_OPTION = "--daily"  # everyday administration commands
+LIFE_OPTION = "--life"  # changes over the lifetime of a cluster
 SERVICES_OPTION = "--services"
 STORAGE_OPTION = "--storage"
 STORE_OPTION = "--store"

@@ -46,11 +46,12 @@ def stop(config: str | None, node: str | None, timeout_s: int, force: bool) -> i
         node_settings = places.load_settings(places.config_path(config))
         paths = places.places(node_settings)
         is_other_node = node is not None and node != node_settings.node
+        # A node that is still waiting for its first heartbeat link has no manager yet, so signal its main process.
         if not is_other_node and (supervisor_pid := last_exit.waiting_supervisor_pid(paths.run)):
             os.kill(supervisor_pid, signal.SIGTERM)
             return 0 if wait_for_supervisor_exit(paths.run, timeout_s) else ExitCode.TIMEOUT
         if not confirm_stop(paths.manager_socket, node_settings, node or node_settings.node, force, timeout_s):
-            click.echo("nothing was done; to stop all the same: quorate stop --force", err=True)
+            click.echo("nothing was done; to stop anyway: quorate stop --force", err=True)
             return ExitCode.UNSAFE
         reply = ask(
             paths.manager_socket, protocol.ShutdownRequest(serial=1, request=_request_id(), node=node), timeout_s
@@ -79,16 +80,18 @@ def confirm_stop(
 ) -> bool:
     """Return whether `node` may be stopped.
 
-    It may if no quorum or service would be lost, or if the user confirms or forces the stop. Raises NotRunning.
+    The answer is yes if neither quorum nor a service would be lost, or if the user confirms or forces the stop. Raises
+    NotRunning.
     """
     from quorate.core.doctor import impact_of_leaving
     from quorate.model.cib import Cib
 
     status = ask(manager_socket, protocol.StatusQuery(serial=1), timeout_s)
     if not isinstance(status, protocol.StatusReply) or status.cib is None:
-        return True  # the manager is exiting, or has nothing to lose yet
+        return True  # the manager is exiting, or has no configuration yet
     cib = Cib.parse(status.cib)
     impact = impact_of_leaving(cib, status, node_settings, [node], clock.wall())
+    # Quorum would depend on arbiters (external tie-breakers), so check that they answer.
     if impact.needed_arbiters:
         from .arbiters import find_arbiter_problems
 
@@ -124,7 +127,7 @@ def wait_for_other_node_to_leave(manager_socket: Path, node: str, timeout_s: int
 
 
 def wait_for_supervisor_exit(run_dir: Path, timeout_s: int) -> bool:
-    """Wait until no supervisor holds the lock on the run directory. Return False on timeout."""
+    """Wait until the supervisor, the parent of all quorate processes, has exited. Return False on timeout."""
     deadline = clock.now() + timeout_s * SECOND
     while clock.now() < deadline:
         try:

@@ -1,8 +1,8 @@
 """The `quorate storage` command group, with its subcommands `create`, `status` and `give-back`.
 
-A storage set is a RAID array on disks that two controllers (the cluster's nodes) share, with its volumes and exports. A
-volume is exported by iSCSI, or by NFS as a *share*. Each set has a *home* controller, where it normally runs. To *give
-back* a set is to move it there. The commands that change an existing set are in `storage_changes`.
+A storage set is a RAID array on disks that two controllers (the cluster's nodes) share. Its volumes are exported by
+iSCSI, or by NFS as *shares*. Each set normally runs on its *home* controller, and `give-back` moves it there again
+after a failover. The commands that change an existing set are in `storage_changes`.
 """
 
 from __future__ import annotations
@@ -36,9 +36,6 @@ if TYPE_CHECKING:
     _Choice = click.Choice[str]
 else:
     _Choice = click.Choice  # Choice is not generic in click 8.1
-
-
-# The status of the storage sets, as text and as JSON values.
 
 
 # The status line for each mode of the write cache. "An answer" is the acknowledgement of a client's write, and {} is
@@ -115,13 +112,13 @@ def status_as_json(set_states: Sequence[StorageSetState]) -> dict[str, object]:
                 "state": state.location.value,
                 "node": state.node or None,
                 "home": state.storage_set.home_node or None,
-                "said": state.location_text,
+                "said": state.location_text,  # the state in words
                 "disks": list(state.storage_set.disks),
                 "journal": state.storage_set.journal or None,
                 "cache": state.cache_mode.value,
-                "worry": state.degraded_reason or None,
+                "worry": state.degraded_reason or None,  # why the set is degraded
                 "ports": {port: dict(links) for port, links in state.port_links.items()},
-                "unsure": sorted(state.uncertain_volumes),
+                "unsure": sorted(state.uncertain_volumes),  # volumes that clients may or may not reach
                 "volumes": {name: [_path_as_json(path) for path in paths] for name, paths in state.paths.items()},
                 "files": {
                     share.name: {

@@ -1,11 +1,10 @@
-"""The commands that change an existing storage set (a RAID array on disks that two controllers share, with its
-volumes).
+"""The commands that change an existing storage set.
 
-They are `quorate storage replace`, `spare`, `grow`, `extend`, `add-volume`, `remove-volume`, `clients`, `password`,
-`rename` and `delete`.
+A set is a RAID array on disks that two controllers (the cluster's nodes) share. The commands are `quorate storage
+replace`, `spare`, `grow`, `extend`, `add-volume`, `remove-volume`, `clients`, `password`, `rename` and `delete`.
 
-A set exports either iSCSI `volumes` or NFS `shares`. The `front` of an iSCSI volume is the id of the resource that
-exports it.
+A set exports either iSCSI `volumes` or NFS `shares`. Each iSCSI volume is exported by a resource named
+`front-SET-VOLUME`.
 """
 
 from __future__ import annotations

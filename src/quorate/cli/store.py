@@ -1,5 +1,6 @@
-"""`quorate store`: status, backup, restore and recovery of the store, a key-value store that is replicated between two
-nodes.
+"""`quorate store`: show, back up, restore and recover quorate's key-value store.
+
+The store is replicated between two nodes. Programs such as Patroni use it in place of etcd.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ ACCEPT_LOSS_TIMEOUT_SECONDS = 15.0  # how long `accept-loss` waits for the decis
 
 @click.group(context_settings=_HELP_SETTINGS)
 def store() -> None:
-    """Show, save and restore the store of two nodes, or open it after the loss of a disk."""
+    """Show, save and restore the store of two nodes, or make it writable after the loss of a disk."""
 
 
 @store.command(context_settings=_HELP_SETTINGS)
@@ -118,7 +119,7 @@ def accept_loss(node: str) -> int:
                 click.echo("The decision is not on the disk of this node yet. See: quorate store status", err=True)
                 return Exit.TEMPFAIL
             time.sleep(0.1)
-        click.echo(f"The values of this node count. Never start the old disk of {node} alone")
+        click.echo(f"The values of this node are now authoritative. Never start the old disk of {node} alone")
         return 0
 
 
@@ -131,7 +132,7 @@ def leave() -> int:
     with StoreConnection(os.environ) as connection:
         start_time = time.clock_gettime(time.CLOCK_BOOTTIME)
         while True:
-            state = connection.send_request(requests.LeaveStoreRequest())  # the request to leave the store
+            state = connection.send_request(requests.LeaveStoreRequest())
             if not isinstance(state, requests.StoreState):
                 raise reply_error(state)
             if state.is_released:  # the other node continues alone
@@ -154,8 +155,8 @@ def leave() -> int:
 def forget(config: str | None) -> int:
     """Move the store's files on this node aside, so that it starts with the values of the other node.
 
-    Do this before the first start of a node whose disk or virtual machine was restored from an older image, because it
-    cannot know what has happened since. quorate must be stopped on this node.
+    Do this before the first start of a node whose disk or virtual machine was restored from an older image, because its
+    copy of the store may be outdated. quorate must be stopped on this node.
     """
     new_path = _move_files_aside(read_settings(config_path(config)))
     click.echo(
@@ -164,9 +165,6 @@ def forget(config: str | None) -> int:
         else "This node has no values of a store"
     )
     return 0
-
-
-# Moving the store's files aside on a stopped node.
 
 
 STORE_DIRECTORY = "store"

@@ -27,13 +27,13 @@ def _parse_decision_and_node(
 
 @click.command()
 @click.argument("said", nargs=2, metavar="now|no NODE", callback=_parse_decision_and_node)
-@click.option("--force", is_flag=True, help="Start it even if something shows that the node is alive.")
+@click.option("--force", is_flag=True, help="Start it even if there is evidence that the node is alive.")
 @config_option
 def takeover(said: tuple[str, str], force: bool, config: str | None) -> int:  # `said` is (decision, node)
     """Start the failover from the lost NODE now, or forbid it (no).
 
-    Use it while the failover waits for a delay or for a decision. The last decision counts, until NODE boots again. It
-    does not replace fencing or an arbiter: they must still allow the failover.
+    Use it while the failover waits for a delay or for a decision. The latest decision applies until NODE boots again.
+    It does not replace fencing or an arbiter: they must still allow the failover.
     """
     decision, node = said
     request = protocol.FailoverDecisionRequest(

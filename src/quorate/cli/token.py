@@ -38,7 +38,7 @@ def token() -> None:
     type=click.Choice(get_args(TokenScope)),
     default="read",
     show_default=True,
-    help="Allow no more than this.",
+    help="The highest level of access that the token grants.",
 )
 @click.option(
     "--days", type=click.IntRange(1, DAYS_MAX), default=90, show_default=True, help="For how long the token is valid."
@@ -72,7 +72,7 @@ def create(name: str, user: str, scope: TokenScope, days: int) -> int:
     except CommandFailed as failure:
         if not _is_stored(new_token):
             raise
-        click.echo(failure.message, err=True)  # the token exists, and would be useless if it were not printed
+        click.echo(failure.message, err=True)  # The token was stored despite the error, so it must still be printed.
     click.echo(
         f"The token {name}, for {days} day{'s' if days > 1 else ''}. Keep it now: it is not shown again.", err=True
     )

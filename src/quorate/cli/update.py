@@ -113,7 +113,10 @@ def _echo(lines: Iterable[str]) -> None:
 )
 @click.option("--only", multiple=True, metavar="NODE", help="Update only this node. May be given several times.")
 @click.option(
-    "--between", callback=_parse_window, metavar="HH:MM-HH:MM", help="Begin a node only in this time of the day."
+    "--between",
+    callback=_parse_window,
+    metavar="HH:MM-HH:MM",
+    help="Start updating a node only in this time of the day.",
 )
 @click.option(
     "--hold-after",
@@ -305,9 +308,7 @@ def _make_and_show_plan(cluster: UpdateClient, run_id: str, is_verbose: bool) ->
     if plan.turns_with_work and not objections and run.options.checks_readiness:
         click.echo("Asking them whether they could start the services ...")
         problems = readiness_problems(cluster.environ, status, cib, report=click.echo)
-        objections = [
-            f"{problem} (`quorate drill --check`; --without-drill goes on all the same)" for problem in problems
-        ]
+        objections = [f"{problem} (`quorate drill --check`; --without-drill skips this check)" for problem in problems]
     _echo(
         text.format_plan(
             plan, _prediction(plan) if plan.turns_with_work and not objections else None, is_verbose=is_verbose
@@ -402,7 +403,7 @@ def status(cluster: UpdateClient, waits: bool, is_json: bool) -> int:
     from quorate.analysis.update import text
 
     if waits and is_json:
-        raise click.UsageError("--wait prints lines for people; with --json ask again and again")
+        raise click.UsageError("--wait cannot be combined with --json; poll with --json instead")
     updates = cluster.query_updates()
     run = updates.run or next(reversed(updates.finished_runs), None)
     if is_json:
@@ -411,7 +412,7 @@ def status(cluster: UpdateClient, waits: bool, is_json: bool) -> int:
         return _follow_run(cluster, updates.run.id)
     else:
         _echo(
-            [f"{updates.reboot_permit.node} reboots, as its system has asked"]
+            [f"{updates.reboot_permit.node} reboots at the request of its operating system"]
             if updates.reboot_permit is not None
             else []
         )
@@ -467,7 +468,7 @@ def abandon(cluster: UpdateClient) -> int:
 def look(cluster: UpdateClient, what: str, node: str) -> int:
     """Check whether the cluster can do without NODE (clear), or whether NODE could start the services (check).
 
-    This is for the updater, which has no scheduler.
+    The updater calls this command, because it cannot run the scheduler itself.
     """
     from quorate.analysis.update.plan import readiness_problems
     from quorate.core.doctor.departure import objection_to_leaving
@@ -477,7 +478,7 @@ def look(cluster: UpdateClient, what: str, node: str) -> int:
     run = reply.updates.run if reply.updates is not None else None
     options = run.options if run is not None else _DEFAULT_OPTIONS
     is_member = any(member.name == node for member in reply.nodes)
-    # a remote node has no quorate.toml and no peer RPC service
+    # A remote node has no quorate.toml, and cannot query the other nodes.
     settings = cluster.settings() if is_member else None
     if what == "clear":  # whether the cluster can do without the node
         unavailable_arbiters = tuple(faulty_arbiters(settings)) if settings is not None else ()
@@ -509,7 +510,7 @@ def look(cluster: UpdateClient, what: str, node: str) -> int:
             if checks_readiness
             else ""
         )
-        if unchecked_lines and not problem:  # the updater uses the last lines of a failure's output as the reason
+        if unchecked_lines and not problem:  # after a failure these lines would hide the real reason
             click.echo("\n".join(unchecked_lines))
     if problem:
         raise CommandFailed(Exit.UNSAFE, problem)

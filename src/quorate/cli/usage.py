@@ -1,8 +1,9 @@
 """`quorate usage [--json | --fill]`: show the memory and CPU usage of each service, and whether it would fit on another
 node.
 
-`--fill` writes the measured memory into the utilization attributes of the configuration. It does not write CPU usage: a
-service that starts on a node that is short of CPU is only slow, but one that is prevented from starting is down.
+`--fill` writes the measured memory into the utilization attributes of the configuration. CPU usage is left out on
+purpose. Utilization limits keep a service from starting on a full node, and a slow service is better than one that is
+down.
 """
 
 from __future__ import annotations

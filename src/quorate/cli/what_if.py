@@ -1,7 +1,9 @@
 """`quorate what-if`: re-enact a recorded incident in the simulator with another setting, and compare the outcomes.
 
-The incident is read from a node's recording as a list of events (`Fact`). Those that came from outside the cluster
-software form the `IncidentScript` that the simulator executes.
+For example, `quorate what-if stonith-timeout=90s` shows how long the last outage would have been with that timeout.
+
+The incident is read from a node's recording (a log of its inputs) as a list of events, called `Fact`s. The external
+events, such as the loss of a node, form an `IncidentScript`, which the simulator executes.
 """
 
 from __future__ import annotations

@@ -20,7 +20,8 @@ from quorate.tools.failure import CommandFailed
 from .values import Change, ConsoleAction, Done, Effects, Fencing, Incident, Proof, Status, Text, TimeLine, Why
 
 Scope = Literal["read", "operate", "configure"]
-ALERT_LINK_ANSWERS = ("now", "no")  # The answers that may be given through the signed link in an alert.
+# When a node is lost, the signed link in an alert lets its recipient answer: fail over "now", or "no" failover.
+ALERT_LINK_ANSWERS = ("now", "no")
 
 
 class Principal(msgspec.Struct, frozen=True):
@@ -35,16 +36,15 @@ class Principal(msgspec.Struct, frozen=True):
     incident: str = ""
     groups: tuple[str, ...] = ()
     is_restricted: bool = True  # Whether ACLs can restrict this user.
-    # The credential that the client sent. The peer RPC service checks it again for every request
-    # (`model/messages/visits`).
+    # The credential that the client sent. It is sent along with every request to the cluster, which checks it again.
     credential: str = msgspec.field(default="", name="proof")
 
 
 class RequestRefused(Exception):
     """A request was refused, and nothing was done.
 
-    `status` is the HTTP status code, and `rc` is Pacemaker's exit code. `said` is one sentence for the user; if pages
-    show it, it is a localized message with a code. `remedy` says what the user can do.
+    `status` is the HTTP status code, and `rc` is Pacemaker's exit code. `said` is the message for the user: either
+    plain text, or a `Sentence` (a message code with fields) that can be translated. `remedy` says what the user can do.
     """
 
     def __init__(self, status: int, code: str, said: LocalizedText, *, remedy: LocalizedText = "", rc: int = 1) -> None:

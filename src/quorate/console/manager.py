@@ -36,7 +36,7 @@ from .values import Change, ConsoleAction, Done, Effects, Fencing, Incident, Pro
 class LiveCluster:
     """The running cluster, as the pages and the API see it.
 
-    `socket` belongs to the peer RPC service, which forwards the requests that a user may make to the manager.
+    `socket` leads to a local proxy process, which authorizes each request and forwards it to the manager.
 
     `console_urls` has the URL of each node's console.
 
@@ -167,7 +167,11 @@ class LiveCluster:
 
 
 def _for_alert_link(time_line: TimeLine) -> TimeLine:
-    """Return the timeline with only those answers that may be given through the signed link in an alert."""
+    """Return the timeline for the holder of an alert link.
+
+    A timeline includes open questions to the operator, such as "fail over now?". Only the answers in
+    `ALERT_LINK_ANSWERS` are kept.
+    """
     questions = (
         msgspec.structs.replace(
             question, choices=tuple(choice for choice in question.choices if choice.word in ALERT_LINK_ANSWERS)

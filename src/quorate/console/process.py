@@ -2,9 +2,8 @@
 users.
 
 The supervisor (the parent of the node's processes) forks it if `[console]` in quorate.toml enables it, and passes it
-the listening sockets, which outlive it. No other process depends on it. It waits for its TLS certificate from the peer
-RPC service (`peer_requests/console`), which also authenticates its users. `Guard` is the middleware that checks every
-request.
+the listening sockets, which outlive it. No other process depends on it. Another local process, the *peer RPC service*,
+provides its TLS certificate and authenticates its users. `Guard` is the middleware that checks every request.
 """
 
 from __future__ import annotations
@@ -117,7 +116,7 @@ class Console:
         """Serve pages and metrics until cancelled. `sockets` has the bound sockets under the keys `CONSOLE_LISTENER` and
         `METRICS_LISTENER`.
         """
-        # the supervisor sends the log file's descriptor over this socket
+        # The supervisor opens the log file, and passes its descriptor over `log_channel`.
         asyncio.get_running_loop().add_reader(log_channel.fileno(), log_channel.take, self._log)
         await asyncio.gather(
             self._serve_pages(sockets.get(CONSOLE_LISTENER), pages),
@@ -135,7 +134,7 @@ class Console:
             else await self._retry(lambda: tls.server_context(path, path, checks_time=False))
         )
         self._log.write("notice", "started", {"process": f"The console at {self.base_url}", "version": __version__})
-        # wraps the socket to enforce the connection limits
+        # `let_in` wraps the socket to enforce the connection limits.
         listener = web.let_in(bound_socket, CONNECTIONS_MAX, CONNECTIONS_PER_CLIENT_MAX)
         await web.make_server(pages, context, (path, path), self._log_start_error, checks_validity_period=False).serve(
             [listener]
@@ -171,7 +170,7 @@ class Console:
 
 
 def _peer_console_urls(settings: Settings) -> dict[str, str]:
-    """Return the URLs of the other nodes' consoles, assuming that they listen as this one does."""
+    """Return the URLs of the other nodes' consoles, assuming that they use the same port and protocol."""
     console_settings = settings.console
     if console_settings.listen is None or not ipaddress.ip_address(console_settings.listen[0]).is_unspecified:
         return {}
@@ -236,7 +235,7 @@ def run(settings: Settings, log_channel: LogForOthers, sockets: Mapping[str, soc
     # the loaded objects are never freed, and scanning them would only cause shared pages to be copied
     gc.freeze()
     gc.enable()
-    # close all other files that were inherited from the supervisor
+    # `let_go` closes every file that was inherited from the supervisor, except those listed.
     unprivileged.let_go(log_channel.fileno(), *(listener.fileno() for listener in sockets.values()))
     paths = places.places(settings)
     log = Log(settings.node, "console", settings.log_file)

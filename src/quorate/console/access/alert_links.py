@@ -3,8 +3,8 @@
 `/duty` opens the incident that an alert is about. `/answer` accepts the answer to an alert's question:
 `host.alerts.answering` decides what the request does, and this module shows the result as a console page.
 
-In these links, the query parameter `t` is the link's token, and `s` is its signature. A field named `said` is a
-localized message.
+In these links, the query parameter `t` is the link's token, and `s` is its signature. A field named `said` holds a
+message for the user, and `say` builds one from its code.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from ..web.elements import element
 from ..web.page import button, localize, page
 from .entry import SessionAuthenticator
 
-_CLOCK_SKEW_SECONDS = 300  # by another node's clock, an incident may begin this long after its alert
+_CLOCK_SKEW_SECONDS = 300  # the clock difference between nodes that is tolerated when matching alerts to incidents
 
 
 def routes(authenticator: SessionAuthenticator, cluster: Cluster, manager_socket: Path) -> list[BaseRoute]:
@@ -80,7 +80,7 @@ def routes(authenticator: SessionAuthenticator, cluster: Cluster, manager_socket
 def _incident_for_alert(alert: Duty, incidents: tuple[Incident, ...]) -> Incident | None:
     """Return the incident that was in progress when the alert was sent, or None. `incidents` is sorted newest first.
 
-    An alert about a node refers to the node's loss, if there was one, and not to a service that also failed there.
+    If an alert names only a node, an incident of the node itself is preferred to that of a service on it.
     """
     candidates = [
         incident for incident in incidents if alert.node in incident.nodes and _was_in_progress(incident, alert.at)

@@ -1,9 +1,9 @@
 """Authenticates requests to the web console, and provides the routes to sign in (`/enter`), to sign out (`/leave`) and
 to fetch the CA certificate.
 
-A *proof* is the credential that a browser or program sends: a session cookie or a bearer token. The console does not
-check it itself. It asks the node's peer RPC service (`peer_requests/visitors`), with the requests that the module
-`visits` defines.
+A *proof* is the credential that a browser or program sends: a session cookie or a bearer token. The console runs
+unprivileged and does not check proofs itself. It sends them to the *peer RPC service*, a local quorate process that
+keeps the sessions and tokens. The module `visits` defines those requests.
 
 A user signs in with a one-time link. The link in an alert also starts a session, which is limited to one incident.
 """
@@ -97,7 +97,7 @@ class SessionAuthenticator:
         return await self._authenticate_proof(await self._first_valid_proof(cookies))
 
     async def _authenticate_proof(self, proof: str) -> Authentication:
-        # `AuthenticateRequest` asks to which user a proof belongs
+
         identity = await self._call_rpc(visits.AuthenticateRequest(proof=proof), AuthenticatedUser)
         principal = Principal(
             user=identity.user,
@@ -125,7 +125,6 @@ class SessionAuthenticator:
         if not (proofs := tuple(self._cookie_proofs(request))) and not code and not link:
             return ""
         try:
-            # `RateLimitKeyRequest` asks who sent a request to a public page
             return await self._call_rpc(
                 visits.RateLimitKeyRequest(proofs=proofs, code=code, link=link, link_signature=signature), str
             )
@@ -150,7 +149,7 @@ class SessionAuthenticator:
         return [f"{SESSION_PROOF_PREFIX} {value}" for value in values if value]
 
     async def _first_valid_proof(self, proofs: list[str]) -> str:
-        """Return the first valid proof of up to two, or the first one if none is valid."""
+        """Return the first valid proof, or the first proof if none is valid. A single proof is returned unchecked."""
         for proof in proofs if len(proofs) > 1 else ():
             if await self._is_valid(proof):
                 return proof
@@ -169,8 +168,9 @@ class SessionAuthenticator:
         return await self._call_rpc(visits.AlertLinkRequest(link=link), Duty)
 
     async def start_alert_session(self, link: str, incident: str) -> str:
-        """Start a session as `redeem_link` does, but limited to one incident. It coexists with any session that the
-        browser already has.
+        """Start a session that is limited to one incident, and return its Set-Cookie header.
+
+        The browser keeps any other session that it already has.
         """
         return self._format_cookie(
             await self._call_rpc(visits.AlertLinkRequest(link=link, incident=incident), NewSession),
@@ -268,7 +268,9 @@ def routes(authenticator: SessionAuthenticator, ca_file: Path) -> list[BaseRoute
 
     async def on_get_certificate(request: Request) -> Response:
         if not ca_file.exists():
-            raise RequestRefused(404, "no-authority", "This console has a certificate of its administrator's, or none.")
+            raise RequestRefused(
+                404, "no-authority", "This console uses an administrator's certificate, or plain HTTP."
+            )
         return PlainTextResponse(ca_file.read_text(), media_type="application/x-x509-ca-cert")
 
     return [

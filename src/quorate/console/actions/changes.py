@@ -2,7 +2,7 @@
 
 A user uploads a complete configuration, which is stored as a patch against the current one. Its *effects* are what the
 cluster would do because of it. This module sets the limits on number, size and age (`STAGED_COUNT_MAX`, `STAGED_BYTES_MAX`,
-`STAGED_AGE_MAX_S`). When there is no room for another change, the user who takes up the most space loses their oldest one. A
+`STAGED_AGE_MAX_S`). To make room for a new change, the oldest change of the heaviest user is evicted. A
 staged change is visible to the user who staged it and to users who may read the whole CIB.
 """
 
@@ -243,7 +243,7 @@ class StagedChanges:
 def _accounted_bytes(*changes: StagedChange) -> int:
     """Return how many bytes the changes count toward `STAGED_BYTES_MAX`.
 
-    Each counts for at least `BYTES_MAX // COUNT_MAX`, which also limits their number to `STAGED_COUNT_MAX`.
+    Each counts for at least `STAGED_BYTES_MAX // STAGED_COUNT_MAX` bytes, which also limits their number.
     """
     return sum(
         max(STAGED_BYTES_MAX // STAGED_COUNT_MAX, len(change.patch) + sum(map(len, change.diff_lines)))
@@ -262,7 +262,7 @@ def target_cib(current_cib: Cib, xml: bytes) -> Cib:
     """
     if refusal := attribute_limit_refusal(
         xml
-    ):  # The manager would refuse it anyway, and processing it until then is slow.
+    ):  # The cluster would refuse such a document anyway, and it is slow to process.
         raise CommandRefused(refusal.rc, refusal.message)
     try:
         uploaded_root = parse_fragment(xml)
@@ -279,7 +279,7 @@ def target_cib(current_cib: Cib, xml: bytes) -> Cib:
         raise CommandFailed(ExitCode.DATAERR, f"Give a <cib> or a <configuration>, not <{uploaded_root.tag}>")
     add_sections(
         configuration, current_cib.configuration, only_empty=True
-    )  # A user who may see nothing in a section never received that section.
+    )  # ACLs may have hidden a whole section from the user's download.
     target = current_cib.copy()
     if schema := uploaded_root.get("validate-with"):
         target.root.set("validate-with", schema)
@@ -313,14 +313,14 @@ def change_value(change: StagedChange, context: PlanContext) -> Change:
     )
 
 
-# Secrets are masked when the configuration is downloaded. When the masks come back in an upload, they are replaced with
-# the current values, but only where the next download would mask the value again. Otherwise a user could reveal a
-# secret by moving its mask to a name that is not treated as secret.
+# In a downloaded configuration, each secret is replaced with a placeholder, its *mask*. When the user uploads the
+# configuration again, the masks are replaced with the current values. This happens only where the next download would
+# mask the value again. Otherwise a user could reveal a password by renaming its parameter to `comment`, for example.
 
 
 Element = etree._Element
 ValueKey = tuple[str, ...]
-_MASKS_MAX = 8  # The most masks in one value that are restored when the text around them has changed.
+_MASKS_MAX = 8  # If an edited value contains more masks than this, none of them is restored.
 
 
 class _XmlString:

@@ -8,8 +8,8 @@ take anyway do not count. If the ETag has changed since the preview, the console
 The requests go to the manager, the node's main daemon. A configuration change is sent as one patch. The manager applies
 it atomically, or refuses it if the configuration has changed in the meantime.
 
-`effect_text` builds a message for the user from a level and a key of the message table `effects`. A message's `said` is
-its localized form.
+`effect_text(level, key)` and `say(code)` look up messages for the user in the message tables. The field `said` of a
+`Text` holds its translatable form.
 """
 
 from __future__ import annotations
@@ -120,7 +120,7 @@ def predict(root: etree._Element, now: LocalTime, lost_with_node: Collection[str
     changes = sorted(
         resource_changes(working_set), key=lambda change: down_at.get(change.resource.partition(":")[0], 0)
     )
-    for change in changes:  # These go down at once, without a stop action.
+    for change in changes:  # A resource that was lost, or is moved or recovered, counts as down from the start.
         if change.resource in up_at and (change.resource in lost_with_node or change.verb in ("Move", "Recover")):
             down_at[change.resource] = 0
     stopped_resources = [change.resource for change in changes if change.verb == "Stop"]
@@ -349,8 +349,9 @@ def _visible_effects(
 
 
 def _additional_actions(context: PlanContext, actions: Sequence[Text]) -> list[str]:
-    """Return the actions that the cluster would not take anyway. Their reasons are omitted, because they may contain
-    fail counts.
+    """Return the cluster actions that only the planned change causes.
+
+    Their reasons are omitted, because a reason may contain a fail count, which would make the ETag unstable.
     """
     if not actions:
         return []
@@ -363,7 +364,9 @@ def _without_reason(text: Text) -> str:
 
 
 def _redact(text: Text, hidden_names: frozenset[str]) -> Text | None:
-    """Remove the reason from an action's text if it names something hidden. Return None if the action itself does."""
+    """Redact the text of a cluster action for a user with ACL restrictions.
+
+    If only its reason names something hidden, drop the reason. If the action names something hidden, return None."""
     if not mentions_any(text.text, hidden_names):
         return text
     action = _without_reason(text)
@@ -470,7 +473,7 @@ def _plan_confirm_off(context: PlanContext, node: str) -> ActionPlan:
 
 
 def _plan_answer(context: PlanContext, action: Answer) -> ActionPlan:
-    """Plan the answer to a question, a decision about a lost node that only an operator can make.
+    """Plan an operator's answer to the cluster's question of what to do about a lost node.
 
     The answer is "now" to fail over at once, "no" to forbid the failover, or "off" to confirm that the node is off.
     """

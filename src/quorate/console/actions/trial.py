@@ -222,9 +222,6 @@ def dry_run_command(command: CommandLine, cib: Cib, reply: protocol.StatusReply,
     return DryRunResult(cib=connection.cib, extra_requests=tuple(connection.extra_requests), warnings=messages)
 
 
-# The difference between the current and a target configuration, as a patch for the manager and as readable lines.
-
-
 class ConfigurationDiff(msgspec.Struct, frozen=True, kw_only=True):
     """The difference between two configurations. `patch` is empty if they are the same.
 
@@ -238,8 +235,8 @@ class ConfigurationDiff(msgspec.Struct, frozen=True, kw_only=True):
 def difference_between(current: Cib, target: Cib, now: int, *, can_read_all: bool) -> ConfigurationDiff:
     """Return the difference between two CIBs. Raises CommandFailed if the cluster would refuse the change.
 
-    `can_read_all` means that ACLs hide nothing in them. Otherwise the change is not validated here: references to hidden
-    objects would look like errors, so only the complete CIB can decide.
+    `can_read_all` means that ACLs hide nothing in them. If ACLs do hide something, the change is not validated here,
+    because references to hidden objects would look like errors.
     """
     patch = etree.fromstring(create_patchset(current, target))
     for source in patch.iterfind("version/source"):
@@ -248,7 +245,7 @@ def difference_between(current: Cib, target: Cib, now: int, *, can_read_all: boo
     result = current.copy() if can_read_all else target
     if can_read_all and (refusal := apply_stored_change(result, patch_log_entry(xml, now), is_new=True)):
         raise CommandFailed(ExitCode.CONFIG, refusal)
-    # `result` is the CIB as the cluster would store it, so changes that the cluster would undo are not listed.
+    # Compare with `result`, the CIB as the cluster would store it after normalizing it.
     lines = format_difference(current, result)
     return ConfigurationDiff(patch=xml, lines=tuple(lines)) if lines else ConfigurationDiff()
 

@@ -89,7 +89,7 @@ def _parse_action(call: ApiCall, action_type: type[ConsoleAction], body: bytes, 
         raise RequestRefused(
             422,
             "unknown-field",
-            f"The body has a field {str(unknown_fields[0])!r} that this does not know",
+            f"The body has a field {str(unknown_fields[0])!r} that this action does not accept",
             remedy=remedy,
             rc=65,
         )
@@ -113,7 +113,7 @@ def required_etag(call: ApiCall) -> str:
     """Return the ETag from `If-Match` that the action is conditional on, or "" if there is none."""
     tags = [tag for tag in parse_etags(call.request.headers.get("if-match", "")) if tag]
     if len(tags) > 1:
-        raise RequestRefused(400, "one-etag", "Give one ETag in If-Match: that of the effects", rc=64)
+        raise RequestRefused(400, "one-etag", "If-Match must contain exactly one ETag, from the dry run", rc=64)
     return "" if not tags or tags[0] == "*" else tags[0].strip('"')
 
 
@@ -150,7 +150,7 @@ async def _run_while_connected(call: ApiCall, work: Coroutine[Any, Any, T]) -> T
     try:
         while not (await asyncio.wait([task], timeout=DISCONNECT_POLL_SECONDS))[0]:
             if await call.request.is_disconnected():
-                raise RequestRefused(503, "gone", "Nobody waits for this any more")
+                raise RequestRefused(503, "gone", "The client has disconnected")
         return task.result()
     finally:
         task.cancel()
@@ -216,7 +216,10 @@ def _action_endpoint(path: str, summary: str, action_type: type[ConsoleAction], 
 
 ENDPOINTS: Collection[Endpoint] = (
     _action_endpoint(
-        "/nodes/{node}/standby", "Put a node into standby, so that its services move away, or end this", Standby, "node"
+        "/nodes/{node}/standby",
+        "Put a node into standby, so that its services move away, or end standby",
+        Standby,
+        "node",
     ),
     _action_endpoint("/nodes/{node}/maintenance", "Begin or end the maintenance of a node", Maintenance, "node"),
     _action_endpoint("/nodes/{node}/fence", "Switch a node off, or restart it", Fence, "node"),
@@ -234,6 +237,7 @@ ENDPOINTS: Collection[Endpoint] = (
     _action_endpoint("/resources/{resource}/run", "Start a resource, or stop it", Run, "resource"),
     _action_endpoint("/cleanup", "Clean up the failures of all resources", Cleanup),
     _action_endpoint("/maintenance", "Begin or end the maintenance of the whole cluster", Maintenance),
+    # A question is a decision that the cluster leaves to an operator, such as whether a lost node is off.
     _action_endpoint("/questions/{question}/answer", "Answer a question", Answer, "question"),
     Endpoint(
         method="POST",

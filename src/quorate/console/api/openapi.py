@@ -1,8 +1,9 @@
-"""Generates the OpenAPI 3.1 description of the web console's REST API from the endpoint table and the types of the
-values.
+"""Generates the OpenAPI 3.1 description of the web console's REST API from its endpoint table.
 
-A copy is kept in docs/reference/console-api.json (`make docs`). A test compares the two, because changes within v1 must
-be additions only.
+The *effects* of an action are its predicted result: what the cluster would start, stop or move.
+
+A copy is kept in docs/reference/console-api.json (`make docs`). A test compares that copy with the generated
+description, because v1 may change only by additions.
 """
 
 from __future__ import annotations
@@ -34,6 +35,7 @@ EVENTS_PATH_ITEM = {
     "get": {
         "operationId": "events",
         "summary": "A stream of server-sent events: one at once, and one after each change",
+        # The manager is the node's main daemon.
         "description": "The event `changed` has the new ETag of the status. Read the status again after each event. The "
         "ETag is empty while the manager does not answer.",
         "responses": {

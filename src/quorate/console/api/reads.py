@@ -98,7 +98,7 @@ ENDPOINTS = (
     Endpoint(
         method="GET",
         path="/status",
-        summary="Everything about the cluster, as it was at one moment",
+        summary="Everything about the cluster, as one consistent snapshot",
         response_type=Status,
         handler=_status_handler(lambda status, _: status),
     ),
@@ -147,7 +147,7 @@ ENDPOINTS = (
     Endpoint(
         method="GET",
         path="/arbiters",
-        summary="The arbiters and their last answers",
+        summary="The arbiters (external tie-breakers) and their last answers",
         response_type=tuple[Arbiter, ...],
         handler=_status_handler(lambda status, _: status.arbiters),
     ),

@@ -5,8 +5,8 @@ it. If they have the same ETag as the effects that the user previewed, the actio
 node's main daemon. An idempotency key can be used for only one action.
 
 A `Principal` is the authenticated sender of a request. If its `incident` is set, it came through the signed link in an
-alert, and may only answer the question of that incident. A *view* is the cluster status, both complete and as one user
-may see it.
+alert about a lost node, and may only decide on the failover from that node. A `view` holds two copies of the cluster
+status: the complete one, and the part that ACLs let the user see.
 """
 
 from __future__ import annotations
@@ -66,9 +66,9 @@ from .visible_status import (
 )
 from .workers import ProofRunner, Workers, WorkQueue
 
-# Each planned request is executed by the manager at most once. Its id is derived from the user and the idempotency key.
-# If the reply is lost, the manager is asked for the outcome, and the request is sent again only if the manager does not
-# know it.
+# The manager executes each request at most once. The request's id is derived from the user and the idempotency key. If
+# a reply is lost, the console asks the manager for the outcome, and resends the request only if the manager has never
+# seen it.
 
 
 CHANGE_TIMEOUT_SECONDS = 40.0  # The manager itself answers sooner than this.
@@ -179,7 +179,7 @@ class ActionService:
         self._settings = settings
         self._changes = StagedChanges(store)
         self._proofs = ProofRunner(clock.wall)
-        # Request id -> (what it is about, the task that executes it).
+        # Action id -> (a digest of the action or the id of the staged change, the task that executes it).
         self._requests: dict[str, tuple[str, asyncio.Task[Done]]] = {}
 
     async def close(self) -> None:
@@ -207,7 +207,7 @@ class ActionService:
     async def _execute(
         self, principal: Principal, action: ConsoleAction, etag: str, action_id: str, *, may_be_retry: bool
     ) -> None:
-        view = await self._fresh_view(principal)  # If the manager is down, this reports it as such.
+        view = await self._fresh_view(principal)  # Fails early with a clear error if the manager is down.
         if may_be_retry and await self._was_any_attempt_executed(action_id, principal.credential):
             return
         for attempt_id in _attempt_ids(action_id):
@@ -246,8 +246,9 @@ class ActionService:
     async def _submit_plan(
         self, action_plan: ActionPlan, view: VisibleStatus, attempt_id: str, decided_by: str
     ) -> None:
-        """Send the requests of a plan. The last one gets `attempt_id` itself, so if the manager knows that id, the whole plan
-        was executed.
+        """Send the requests of a plan.
+
+        Only the last request has `attempt_id` as its id. So if the manager knows that id, the whole plan was executed.
         """
         remaining_count = len(action_plan.extra_requests)
         if action_plan.patch:
@@ -424,8 +425,9 @@ def _attempt_ids(action_id: str) -> list[str]:
 
 
 def _require_permission(principal: Principal, action: ConsoleAction) -> None:
-    """Raise Refused unless the user may execute this action. The signed link in an alert may only answer the question
-    about its node.
+    """Raise RequestRefused unless the user may execute this action.
+
+    The holder of an alert link may only decide on the failover from the node that the alert is about.
     """
     if not principal.incident:
         require_scope(principal, "operate")

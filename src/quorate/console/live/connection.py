@@ -1,9 +1,11 @@
 """The web console's connection to the manager (the node's main daemon), shared by all users.
 
-It passes through the peer RPC service, carries any number of concurrent requests, and receives a notification of each
-change in the cluster. It is opened on demand, and again after it breaks. When it breaks, pending requests fail with
-`ManagerUnavailable`; the caller can then ask by request id whether its change was made
-(`core/manager/clients/open_requests`).
+The connection goes through a local proxy process, which checks each user's credential. It carries any number of
+concurrent requests, and receives a notification of each change in the cluster. It is opened on demand, and reopened
+after it breaks. When it breaks, pending requests fail with `ManagerUnavailable`. The caller can then ask the manager,
+by request id, whether its change was made (see `core/manager/clients/open_requests`).
+
+`say(code)` builds a translatable message for the user, and `in_words` renders it in English.
 """
 
 from __future__ import annotations
@@ -26,7 +28,7 @@ from ..cluster import RequestRefused
 from ..reading.texts import mask_message
 
 CLIENT = "console"
-CONSOLE_USER = "root"  # The user as which the console itself reads the status. It still receives no secrets.
+CONSOLE_USER = "root"  # The console's own queries run as this user. The replies still contain no secrets.
 CONNECT_TIMEOUT_SECONDS = 5.0
 
 
@@ -116,6 +118,7 @@ class ManagerConnection:
         except (OSError, asyncio.IncompleteReadError):
             pass  # The manager is exiting or has exited.
         except msgspec.MsgspecError as error:
+            # The reply could not be decoded.
             cause = say("reasons.no-sense-so", why=str(error))
         finally:
             self._writer = None

@@ -67,7 +67,7 @@ class StatusCache:
     async def reply(self, since: float = 0.0) -> protocol.StatusReply:
         """Return the status. The same object is returned for as long as nothing changes.
 
-        The reply is to a query made no earlier than `since` (see `monotonic_seconds`). Raises RequestRefused or
+        The status was queried at or after `since`, a time from `monotonic_seconds`. Raises RequestRefused or
         ManagerUnavailable.
         """
         while True:
@@ -102,8 +102,8 @@ class StatusCache:
     ) -> T:
         """Return the result of `compute` for this reply. It runs in a thread, once for all callers with the same key.
 
-        If `compute` runs the scheduler, pass the user's `queue_key`, so that the computation waits in the scheduler
-        queue on behalf of that user. Raises RequestRefused if that user has too many requests waiting.
+        If `compute` runs the scheduler, pass the user's `queue_key`. Such computations are slow, so users take turns in
+        a queue. Raises RequestRefused if that user has too many requests waiting.
         """
         run_in_thread = partial(self._run_on_scheduler_thread, queue_key) if queue_key else asyncio.to_thread
         future = self._derived_values.get(key) if reply is self._reply else None
@@ -126,7 +126,7 @@ def local_now() -> LocalTime:
 
 
 def monotonic_seconds() -> float:
-    """Return the time in seconds on the clock that status queries are timed by."""
+    """Return the monotonic time in seconds."""
     return clock.now() / 1e9
 
 
@@ -182,7 +182,7 @@ class StatusViewer:
             full_reply = await self.console_status(since)
             visible_reply = await _cached_status(
                 cache, monotonic_seconds(), principal.credential
-            )  # Query this one last: a change that is based on an older CIB would be refused.
+            )  # Queried last, because patches are built from it, and a patch against an outdated CIB is refused.
         return VisibleStatus(
             full_status=full_reply,
             visible_status=visible_reply,
@@ -287,7 +287,7 @@ def _is_restricted(principal: Principal) -> bool:
 
 
 def require_scope(principal: Principal, scope: Scope) -> None:
-    """Raise Refused if the user's scope is narrower than `scope`."""
+    """Raise RequestRefused if the user's scope is narrower than `scope`."""
     if principal.incident:
         raise incident_only_error(principal)
     if _SCOPES.index(principal.scope) < _SCOPES.index(scope):

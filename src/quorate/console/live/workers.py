@@ -36,11 +36,9 @@ from ..values import Proof
 T = TypeVar("T")
 QUEUED_JOBS_MAX = 20  # Per user.
 ACTION_TIMEOUT_SECONDS, DOCUMENT_TIMEOUT_SECONDS = 300, 30
-MEMORY_BYTES_MAX = 2 * 1024**3  # Per process, and therefore also per frame to or from it.
-_LOW_PRIORITY_NICE, _LOW_PRIORITY_OOM_SCORE = (
-    10,
-    1000,
-)  # A process that works on an uploaded document gets the CPU last, and is killed first when memory runs out.
+MEMORY_BYTES_MAX = 2 * 1024**3  # The limit for a worker process, and for each message to or from it.
+# A process that works on an uploaded document gets the CPU last, and is killed first when memory runs out.
+_LOW_PRIORITY_NICE, _LOW_PRIORITY_OOM_SCORE = 10, 1000
 
 
 class FairQueue:
@@ -85,9 +83,8 @@ class Workers:
     """The worker processes that plan actions and changes, with a queue for each of three kinds of job."""
 
     def __init__(self) -> None:
-        self.decision_queue = WorkQueue(
-            1, ACTION_TIMEOUT_SECONDS
-        )  # Direct requests to the manager, such as fencing a node.
+        # Operator decisions that do not change the configuration, such as fencing a node.
+        self.decision_queue = WorkQueue(1, ACTION_TIMEOUT_SECONDS)
         # Changes to the cluster, whose cost depends only on the size of the cluster.
         self.action_queue = WorkQueue(2, ACTION_TIMEOUT_SECONDS)
         # Configurations that a user has uploaded. This queue gets the processes that the two other queues do not use.
@@ -97,7 +94,7 @@ class Workers:
     def start(self) -> None:
         """Start the process that forks the workers. Without it, all jobs run in threads.
 
-        Call this while the process has no threads yet, and no privilege that the jobs should not have.
+        The workers inherit this process's state, so call this after dropping privileges and before starting threads.
         """
         self._pool = WorkerPool.start(_run_job_in_worker)
 
@@ -176,8 +173,7 @@ def _run_job_in_worker(connection: socket.socket, limits: bytes) -> None:
 
 
 # Proofs (simulations of every single fault) that this console has computed or is computing. They run one at a time, for
-# at most `PROOF_SECONDS_MAX` each. A user may have one pending, and `PROOFS_MAX` results are kept. The manager is not
-# involved.
+# at most `PROOF_SECONDS_MAX` each. A user may have one pending, and `PROOFS_MAX` results are kept.
 
 
 PROOF_SECONDS_MAX = 900.0

@@ -85,12 +85,12 @@ CONNECTIONS = MetricFamily(
 REPLICA_CURRENT = MetricFamily(
     name="quorate_drbd_replica_current",
     labels=_PEER_LABELS,
-    help_text="Whether a peer that should have a disk has all data",
+    help_text="Whether the peer's disk is up to date. Diskless clients have no sample",
 )
 SPLIT_BRAIN = MetricFamily(
     name="ha_cluster_drbd_split_brain",
     labels=_VOLUME_LABELS,
-    help_text="1 while DRBD reports a split brain. Otherwise there is no row",
+    help_text="1 while DRBD reports a split brain. Otherwise there is no sample",
 )
 
 
@@ -103,8 +103,8 @@ DEVICE_FAMILIES = {  # The metric family of each `DrbdDevice` field.
     "read": _family("read", "KiB read from the volume", _VOLUME_LABELS),
     "al_writes": _family("al_writes", "Writes to the activity log", _VOLUME_LABELS),
     "bm_writes": _family("bm_writes", "Writes to the bitmap", _VOLUME_LABELS),
-    "upper_pending": _family("upper_pending", "Requests to DRBD without an answer yet", _VOLUME_LABELS),
-    "lower_pending": _family("lower_pending", "Requests of DRBD to the disk without an answer yet", _VOLUME_LABELS),
+    "upper_pending": _family("upper_pending", "Pending application requests to DRBD", _VOLUME_LABELS),
+    "lower_pending": _family("lower_pending", "Pending requests from DRBD to the local disk", _VOLUME_LABELS),
     "quorum": _family("quorum", "Whether the volume has DRBD's quorum", _VOLUME_LABELS),
 }
 PEER_DEVICE_FAMILIES = {
@@ -113,8 +113,10 @@ PEER_DEVICE_FAMILIES = {
     ),
     "received": _family("connections_received", "KiB received from the peer", _PEER_LABELS),
     "sent": _family("connections_sent", "KiB sent to the peer", _PEER_LABELS),
-    "pending": _family("connections_pending", "Requests to the peer without an answer yet", _PEER_LABELS),
-    "unacked": _family("connections_unacked", "Requests of the peer that are not answered yet", _PEER_LABELS),
+    "pending": _family("connections_pending", "Requests that the peer has not answered yet", _PEER_LABELS),
+    "unacked": _family(
+        "connections_unacked", "Requests from the peer that this node has not answered yet", _PEER_LABELS
+    ),
 }
 
 

@@ -1,13 +1,10 @@
 """The `quorate_*` metrics of the console's `/metrics` endpoint, which ha_cluster_exporter does not have.
 
 The values come from the status reply of the manager, the node's main daemon. Every sample has a `cluster` label, so
-that alert rules can join the samples of different nodes. In the help texts, a "row" is a sample.
+that alert rules can join the samples of different nodes.
 
-Terms:
-- arbiter: a third party that helps to decide quorum.
-- store: the two-node key-value store. A program *wins* a key there, as a database primary wins its leader key.
-- storage set: a RAID array on disks that two controllers share. Its *home* is the controller on which it normally runs.
-  It is *whole* if it is not degraded.
+An *arbiter* is an external tie-breaker for quorum. The *store* is quorate's replicated key-value store, which programs
+such as Patroni use for leader election.
 """
 
 from __future__ import annotations
@@ -36,22 +33,26 @@ def _family(name: str, text: str, *labels: str) -> MetricFamily:
 
 
 UP = _family("up", "Whether quorate runs on this node", "node")
-INFO = _family("info", "What runs on this node. Always 1", "node", "engine", "version")
+INFO = _family(
+    "info", "The quorate version and the membership engine of this node. Always 1", "node", "engine", "version"
+)
 NODE_PERMISSION = _family(
     "right", "What this node may do: keep services, fence, write the configuration, take over services", "right"
 )
 CONFIGURATION_SYNCED = _family("configuration_synced", "Whether this node has the current state of the cluster")
 WARNINGS = _family("warnings", "How many warnings `crm_mon` shows at the top")
-CLUSTER_WAITING = _family("waiting", "1 while the cluster waits for something. Otherwise there is no row", "code")
+CLUSTER_WAITING = _family(
+    "waiting", "1 for each reason why the cluster is waiting. Otherwise there is no sample", "code"
+)
 STORE_CLOSED = _family(
     "store_closed",
-    "1 while the store of a node accepts no changes until somebody does something. Otherwise there is no row",
+    "1 while the store of a node refuses writes and needs an operator's action. Otherwise there is no sample",
     "node",
     "reason",
 )
 STORE_KEYS = _family(
     "store_keys_won",
-    "Keys that programs of the node have won in the store, as a primary does. Without any there is no row",
+    "Number of leader keys that programs on the node hold in the store. There is no sample if they hold none",
     "node",
 )
 LINK_UP = _family("link_up", "Whether heartbeats of the peer arrive over the link", "peer", "link", "kind")
@@ -60,26 +61,31 @@ ARBITER_GRANTED = _family(
 )
 ARBITER_SILENT = _family("arbiter_silent", "Whether the arbiter does not answer", "arbiter", "kind")
 QUESTION_OPEN = _family(
-    "question_open", "1 while a question waits for a person's decision. Otherwise there is no row", "question", "node"
+    "question_open",
+    "1 while the cluster waits for an operator's decision. Otherwise there is no sample",
+    "question",
+    "node",
 )
 FENCING = _family("fencing", "Whether the last fencing of the node is in this state", "target", "state")
 FENCED_AT = _family("fencing_last_time_seconds", "When the last fencing of the node began, in Unix time", "target")
 RESOURCE_UP = _family(
-    "resource_up", "Whether the service is available. Services that are disabled or unmanaged have no row", "resource"
+    "resource_up",
+    "Whether the service is available. Services that are disabled or unmanaged have no sample",
+    "resource",
 )
 
 
 CLUSTER_SUMMARY = _family(
     "verdict",
-    "What there is to say of the cluster, as `quorate explain` says it. The value is the place: 1 is the most important",
+    "One statement of the cluster's health summary, as `quorate explain` prints it. The value is its rank: 1 is the most important",
     "code",
     "level",
     "text",
 )
 RESOURCE_IN_TRANSITION = _family(
     "resource_under_way",
-    "Whether the cluster starts, stops or moves the service, and nothing has failed yet. Services that are disabled or unmanaged have no "
-    "row",
+    "Whether the cluster is starting, stopping or moving the service, and nothing has failed yet. Services that are disabled or unmanaged have no "
+    "sample",
     "resource",
 )
 
@@ -95,7 +101,10 @@ RESOURCE_MEMORY = _family(
     "resource",
 )
 RESOURCE_PROCESSORS = _family(
-    "resource_processors", "Processors that the service keeps busy on the node, over some minutes", "node", "resource"
+    "resource_processors",
+    "CPU cores that the service uses on the node, averaged over a few minutes",
+    "node",
+    "resource",
 )
 MIB = 1024 * 1024
 
@@ -178,7 +187,8 @@ def add_resource_samples(samples: MetricSamples, cluster: str, status: ClusterSt
             samples.put(RESOURCE_IN_TRANSITION, is_in_transition, cluster=cluster, resource=rsc.id)
 
 
-# Metrics of storage sets, as `quorate storage status` reports them. A value that is currently unknown has no sample.
+# A storage set is a RAID array on disks that two controllers share. It normally runs on its *home* controller. These
+# metrics match `quorate storage status`. A value that is currently unknown has no sample.
 
 
 def _storage_family(name: str, text: str, *labels: str) -> MetricFamily:
@@ -186,14 +196,15 @@ def _storage_family(name: str, text: str, *labels: str) -> MetricFamily:
 
 
 SET_AT_HOME = _storage_family(
-    "at_home", "Whether the storage set runs on its home controller. A set that does not run has no row", "node"
+    "at_home", "Whether the storage set runs on its home controller. A set that does not run has no sample", "node"
 )
 SET_NOT_DEGRADED = _storage_family(
-    "whole", "Whether the storage set has all its disks and both copies of its write cache, and copies no disk"
+    "whole",
+    "Whether the storage set has all its disks and both copies of its write cache, and is not rebuilding a disk",
 )
 SET_PROBLEM = _storage_family(
     "problem",
-    "1 while the storage set is not whole. `text` says what it lacks, until when, and which failure it cannot tolerate",
+    "1 while the storage set is degraded. `text` says what it lacks, until when, and which failure it cannot tolerate",
     "text",
 )
 VOLUME_UP = _storage_family("volume_up", "Whether clients reach the volume, by iSCSI or NFS", "volume")
@@ -219,8 +230,8 @@ def add_storage_samples(samples: MetricSamples, cluster: str, working_set: Worki
 def _reachable_volumes(state: StorageSetState) -> dict[str, bool]:
     """Return whether clients can reach each volume.
 
-    For an iSCSI volume, only the direct path through the controller that runs the set counts, because the other
-    controller merely forwards to that one.
+    For an iSCSI volume, only the path through the controller that runs the set counts. The other controller merely
+    forwards requests.
     """
     iscsi_reachability = {volume: any(path.is_direct for path in paths) for volume, paths in state.paths.items()}
     return iscsi_reachability | {

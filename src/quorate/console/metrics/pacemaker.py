@@ -1,7 +1,7 @@
 """The node and resource metrics of the console's `/metrics` endpoint, from the CIB as `crm_mon` interprets it.
 
-Source: the documentation of ha_cluster_exporter, which takes its values from the XML output of `crm_mon`. Here the
-members of bundles and of cloned groups have samples too.
+Source: the documentation of ha_cluster_exporter, which takes its values from the XML output of `crm_mon`. Unlike in
+that exporter, the members of bundles and of cloned groups have samples too.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ NODE_ATTRIBUTES = MetricFamily(
 RESOURCES = MetricFamily(
     name="ha_cluster_pacemaker_resources",
     labels=("node", "resource", "role", "managed", "status", "agent", "group", "clone"),
-    help_text="Whether the resource is in this status on the node. Without a node: it is stopped",
+    help_text="Whether the resource is in this status on the node. The node label is empty if it is stopped",
 )
 STONITH_ENABLED = MetricFamily(name="ha_cluster_pacemaker_stonith_enabled", help_text="Whether lost nodes are fenced")
 MAINTENANCE = MetricFamily(

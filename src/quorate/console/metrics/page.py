@@ -23,7 +23,7 @@ class MetricInputs(msgspec.Struct, frozen=True, kw_only=True):
     """The input from which the metrics are computed."""
 
     now: int  # Wall-clock seconds.
-    reply: StatusReply | None = None  # None if the manager does not answer.
+    reply: StatusReply | None = None  # None if the manager (the node's main daemon) does not answer.
     settings: Settings | None = None  # None if the console's user may not read quorate.toml.
     missing_devices: frozenset[str] = frozenset()  # Devices of quorum disks that do not exist.
     drbd: DrbdState | None = None
@@ -32,12 +32,12 @@ class MetricInputs(msgspec.Struct, frozen=True, kw_only=True):
 SCRAPE_SUCCESS = MetricFamily(
     name="ha_cluster_scrape_success",
     labels=("collector",),
-    help_text="Whether the metrics of this part could be collected",
+    help_text="Whether this collector succeeded",
 )
 SCRAPE_DURATION = MetricFamily(
     name="ha_cluster_scrape_duration_seconds",
     labels=("collector",),
-    help_text="How long the collection of this part took",
+    help_text="How long this collector took",
 )
 
 

@@ -1,7 +1,8 @@
 """Metrics of votes and rings under Corosync's names, and of quorum disks under SBD's names, for the console's
 `/metrics` endpoint.
 
-The names are the same whether Corosync or quorate's own engine carries the heartbeats.
+The names are the same whether Corosync or quorate's own membership layer carries the heartbeats. An *arbiter* is an
+external tie-breaker with votes, such as a quorum disk. `node.in_view` means that the node is in the current membership.
 """
 
 from __future__ import annotations
@@ -99,7 +100,7 @@ SBD_DEVICES = MetricFamily(
 SBD_TIMEOUTS = MetricFamily(
     name="ha_cluster_sbd_timeouts",
     labels=("device", "type"),
-    help_text="Seconds until the watchdog resets the node, and until a node that was ordered to end counts as off",
+    help_text="Seconds until the watchdog resets the node, or until a node that was sent a poison pill counts as off",
 )
 
 

@@ -47,7 +47,7 @@ class _MetricsEndpoint:
 
     def __init__(self, cluster: Cluster, settings: Settings) -> None:
         self._cluster = cluster
-        self._settings = settings  # This process may lack permission to read the file.
+        self._settings = settings  # The fallback if this process may not read quorate.toml.
         self._lock = asyncio.Lock()
         self._page = b""
         self._inputs: MetricInputs | None = None

@@ -4,7 +4,7 @@ configurations that are not committed yet).
 A page shows the predicted *effects*: what the cluster would do because of the action. Submitting its form either has
 exactly those effects or does nothing.
 
-An `Answer` is the action that answers a *question*, a decision about a lost node that only an operator can make. Its
+When a node is lost, the cluster may ask the operator a *question*. An `Answer` is the action that answers it. Its
 `word` is "now" (fail over at once), "no" (do not fail over) or "off" (the node is off). `i18n` turns a message code
 into text in the user's language; the texts of "pages.*" are in `model/words/english/pages`.
 """
@@ -151,8 +151,8 @@ def target_page_url(action: ConsoleAction) -> str:
 
 def effects_summary(view: PageView, effects: Effects) -> Element:
     """Return the summary of the effects, which appears above the buttons."""
-    # `effects.leaves` has notes on what the action leaves behind, such as a constraint. The findings of the doctor (the
-    # configuration checker) may report the same thing, so show it only once.
+    # `effects.leaves` has notes on what the action leaves behind, such as a constraint. `effects.findings` has the
+    # warnings of the configuration checker. A finding that repeats one of those notes is omitted.
     leftover_commands = {note.command for note in effects.leaves if note.command}
     return element(
         "div",
@@ -265,9 +265,7 @@ def _refusal_note(view: PageView, refusal: RequestRefused) -> Element:
 
 
 def _form_fields(view: PageView, action: ConsoleAction, effects: Effects) -> dict[str, str]:
-    """Return the hidden form fields: the action, the ETag of the displayed effects, and a key so that a form sent twice
-    executes once.
-    """
+    """Return the hidden form fields: the action, the ETag of the displayed effects, and an idempotency key."""
     fields = paths.action_form_fields(action)
     del fields["act"]
     fields.pop("confirm", None)

@@ -29,7 +29,7 @@ class PageView(msgspec.Struct, frozen=True):
     principal: Principal
     i18n: Localizer
     status: Status
-    hidden_fields: dict[str, str] = {}  # Hidden fields for every form: the session's form token.
+    hidden_fields: dict[str, str] = {}  # Hidden fields for every form: the session's CSRF token.
     confirmation: Child = None  # The confirmation of the action that the user has just executed.
 
     @property
@@ -132,7 +132,7 @@ def hidden_fields(fields: Mapping[str, str]) -> list[Element]:
 
 
 def _logo() -> Element:
-    """Return the logo: three nodes, two of which agree."""
+    """Return the logo: three circles, two of them filled."""
     return element(
         "svg",
         element("path", d="M12 5L5 18M12 5l7 13", class_="tie"),

@@ -93,7 +93,7 @@ def _event_items(view: PageView, events: Sequence[Mark]) -> list[Element]:
 # event. Each row is a full-width SVG with positions in percent, so that text keeps its size on a phone.
 
 
-# Starts and stops already show as the ends of bars.
+# The events that get a marker. Starts and stops need none, because they show as the ends of bars.
 NUMBERED_EVENTS = ("lost", "fencing", "fenced", "failure", "return", "decision")
 OFFLINE_EVENTS = ("lost", "fencing", "fenced")
 DAY_S = 86_400
@@ -121,7 +121,7 @@ TICK_STEPS_S = (
 )
 TICK_MARGIN = 12.0  # No tick is closer than this to either end, in percent.
 TICK_SPACING = 0.26  # The minimum distance between ticks, as a fraction of the width.
-MARKER_SPACING = 12.0  # Markers that are closer than this, in percent, are merged.
+MARKER_SPACING = 12.0  # A marker that is closer than this to the previous one, in percent, is omitted.
 _BAR_HEIGHT, _MARKER_ROW_HEIGHT = 22, 26
 
 
@@ -208,7 +208,7 @@ def _lane(i18n: Localizer, time_range: TimeRange, node: str, bars: Sequence[Bar]
 
 
 def _svg_row(height: int, content: Sequence[Element], label: str | None) -> Element:
-    """Return one row of the drawing. A row of markers is a group of links; a bar is an image with a descriptive title."""
+    """Return one row of the drawing. `label` is the ARIA label of a row of markers, and None for a row of bars."""
     return element("svg", content, width="100%", height=height, role="group" if label else None, aria_label=label)
 
 

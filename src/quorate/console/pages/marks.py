@@ -1,6 +1,7 @@
 """The web console's status indicators for resources, nodes and arbiters (third parties that help to decide quorum).
 
-An indicator is an icon with a short label. Each icon has a distinct shape.
+An indicator is an icon with a short label. Each icon has a distinct shape. `i18n` turns a message code such as
+"pages.stopped" into text in the user's language.
 """
 
 from __future__ import annotations
@@ -160,6 +161,7 @@ def format_node_state_since(i18n: Localizer, node: Node) -> str:
 
 
 def format_arbiter_state(i18n: Localizer, arbiter: Arbiter) -> str:
+    # A refusal by this kind of arbiter only delays a failover.
     if arbiter.kind in POSTPONING_KINDS and arbiter.state == "refused":
         return i18n("pages.arbiter-postpones")
     return i18n(_ARBITER_STATE_MESSAGES[arbiter.state])

@@ -1,4 +1,6 @@
-"""The web console's page of a node: its state, links and services, and the actions that are available for it."""
+"""The web console's page of a node: its state, links and services, and the actions that are available for it.
+
+`i18n` turns a message code such as "pages.links" into text in the user's language."""
 
 from __future__ import annotations
 
@@ -79,10 +81,10 @@ def _notes(view: PageView, node: Node) -> Iterator[str]:
             )
     if node.promise is not None:  # the node's guarantee to self-fence within a known time
         yield i18n.plain(node.promise)
-    # its programs hold keys in the two-node key-value store, as a database primary does
+    # A program on the node, such as a database primary, holds a leader key in quorate's key-value store.
     if node.store_keys:
         yield i18n("pages.has-primary")
-    if node.has_claims:  # it holds named locks of `quorate claim`
+    if node.has_claims:  # cluster-wide locks that were taken with `quorate claim`
         yield i18n("pages.has-claims")
     if node.is_dc:
         yield i18n("pages.is-dc")
@@ -93,7 +95,7 @@ def _format_gib(mib: int) -> str:
 
 
 def _links_section(view: PageView, node: Node) -> Element | None:
-    """Return the section with the links between this node and the node that serves the page."""
+    """Return the section with the heartbeat links between `node` and the node that serves the page."""
     i18n = view.i18n
     links = [link for link in view.status.links if link.peer == node.name]
     if not links:

@@ -65,7 +65,7 @@ def proof_page(view: PageView, change_id: str, proof: Proof | None) -> Element:
 
 
 def headline(i18n: Localizer, proof: Proof | None) -> str:
-    """Return the result in one sentence or, if there is no result yet, the page's title question."""
+    """Return the result in one sentence, or the page's title if there is no result yet."""
     if proof is None or proof.state != "done":
         return i18n("pages.proof")
     if bad_count := sum(_is_bad(proof, fault) for fault in proof.faults):

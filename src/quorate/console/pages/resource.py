@@ -189,9 +189,8 @@ def _children_section(view: PageView, resource: Resource) -> Element | None:
     )
 
 
-# Reasons why a resource may or may not run on a node, worded for a reader who does not know the configuration. Kinds of
-# reason that are not listed here are shown in the wording of `quorate explain`. That includes the kinds whose details
-# exist only in the reason's own message.
+# Simple wordings of the reasons why a resource may or may not run on a node, for a reader who does not know the
+# configuration. A kind of reason that is not listed here is shown in the wording of `quorate explain`.
 
 
 INFINITY = 1_000_000

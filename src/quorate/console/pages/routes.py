@@ -1,12 +1,11 @@
 """The routes of the web console's HTML pages, and their request handlers.
 
-Terms:
-- principal: the authenticated user (`request.state.visitor`). If its `incident` is set, the user came through the link
-  in an alert, and may see only that incident.
-- change: an uploaded configuration that is not committed yet.
-- effects: what the cluster would do because of an action or change.
-- proof: a simulation of every single fault.
-- `Done`: the result of an executed action.
+The pages show the cluster's state, and let the user execute an action (such as standby) or commit a *change* (an
+uploaded configuration). Both are first previewed with their *effects*: what the cluster would start, stop or move. A
+*proof* is a simulation of every single fault.
+
+A `Principal` is the authenticated user. If its `incident` is set, the user came through the link in an alert, and may
+see only that incident.
 """
 
 from __future__ import annotations
@@ -99,7 +98,7 @@ class _PageHandlers:
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
         self._action_results = RecentActionResults()
-        # The last user and status, for the page that reports that the manager is down.
+        # The last user and status, to render the error page while the local cluster daemon is down.
         self._last_status: tuple[str, Status] | None = None
 
     def with_error_page(self, handler: Handler) -> Callable[[Request], Awaitable[Response]]:
@@ -136,8 +135,8 @@ class _PageHandlers:
         )
 
     async def _incident_only_status(self, principal: Principal) -> Status:
-        """Return the minimal status that a client with an alert link may see. The incident may be gone, because an
-        answer can end it.
+        """Return the minimal status that a client with an alert link may see. The incident may no longer exist, because
+        the operator's answer can end it.
         """
         try:
             questions = (await self._cluster.incident_timeline(principal, principal.incident)).questions
@@ -225,9 +224,7 @@ class _PageHandlers:
             await self._cluster.drop_change(principal, change_id)
             return RedirectResponse("/", 303)
         if fields.get("do") != COMMIT_BUTTON_VALUE:
-            raise RequestRefused(
-                400, "bad-form", "This form says neither that the change is to be made nor that it is to be dropped."
-            )
+            raise RequestRefused(400, "bad-form", "The form must either commit or drop the change.")
         try:
             result = await self._cluster.commit_change(principal, change_id, etag=_required_etag(fields))
         except RequestRefused as refusal:
@@ -273,11 +270,11 @@ class _PageHandlers:
 
 
 def _required_etag(fields: dict[str, str]) -> str:
-    """Return the ETag of the effects that the form displayed. It is required: without it the action would run whatever
-    its effects are now.
+    """Return the ETag of the effects that the form displayed. Without it, the action could run with other effects than
+    the user saw.
     """
     if not fields.get("etag"):
-        raise RequestRefused(400, "bad-form", "This form does not say which effects were seen.")
+        raise RequestRefused(400, "bad-form", "The form lacks the ETag of the previewed effects.")
     return fields["etag"]
 
 

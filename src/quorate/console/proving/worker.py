@@ -32,8 +32,10 @@ _OOM_SCORE = 1000
 
 
 def run_task(task: Task) -> ProofResult:
-    """Simulate the faults. Compare the outcomes with those of the current CIB if the task has one, and otherwise look
-    for remedies.
+    """Simulate every single fault on `task.cib`.
+
+    If `task.present` holds a second CIB, report which outcomes are better or worse than with that CIB. Otherwise,
+    suggest remedies for the bad outcomes.
     """
     try:
         inputs = inputs_for_node(task.settings, Cib.parse(task.cib), "the configuration", is_local_cluster=True)
@@ -80,6 +82,7 @@ def _result(inputs: ProofInputs, faults: list[Fault]) -> ProofResult:
 
 
 def _fault_of_verdict(verdict: FaultVerdict, proof: Proof, remedy: tuple[str, ...] = ()) -> Fault:
+    # Fields named `said` hold translatable messages.
     message = verdict.said if verdict.text != NO_FAULT_KEY else say("proving.nothing-fails")
     reason = verdict.problem or detail_message(verdict, proof)
     return Fault(
@@ -105,8 +108,10 @@ def _rebuild_struct(struct_type: type[msgspec.Struct], values: dict[str, object]
 
 
 class TaskUnpickler(pickle.Unpickler):
-    """Reads a task. Between an upgrade and the reload, the sender is a console of the previous release, which uses the
-    old names of classes and fields.
+    """Reads a task, also one that was pickled by the previous release.
+
+    After a package upgrade, the old console keeps running until the next reload, but starts the new worker. Its pickles
+    use the old names of classes and fields.
     """
 
     def find_class(self, module: str, name: str) -> object:
