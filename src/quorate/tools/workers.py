@@ -1,7 +1,8 @@
 """Run the tool server's CPU-heavy calls in separate processes instead of in its threads.
 
-The tool server is the resident process that runs commands for clients. Before it has any threads, `WorkerPool.start`
-forks a helper from it, the fork server, which thus has everything imported.
+The tool server is a long-running process that executes commands such as `crm_mon` for clients, so that they start
+quickly. Before it has any threads, `WorkerPool.start` forks a helper from it, the *fork server*, which inherits all
+imported modules.
 
 For each call, the fork server receives the request and the caller's connection, and forks a worker that replies on that
 connection. A scheduler run of several seconds therefore blocks no other caller, and the work stops when the caller
@@ -36,7 +37,10 @@ class WorkerPool:
 
     @classmethod
     def start(cls, serve: Callable[[socket.socket, bytes], None]) -> WorkerPool:
-        """Start the fork server. `serve` answers one call on its connection, in a worker process that exits afterwards."""
+        """Start the fork server.
+
+        `serve` answers one call on its connection, in a worker process that exits afterwards.
+        """
         parent_end, child_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         pid = os.fork()
         if pid == 0:

@@ -162,7 +162,7 @@ def _check_with_scheduler(cib: Cib, changed_objects: Collection[ConfigObject], n
 
 
 def _check_banned_everywhere(ws: WorkingSet, changed_ids: Collection[str]) -> Iterator[ConfigFinding]:
-    """Warn about a resource that the changed location constraints, together with the others, ban from every node.
+    """Warn if a changed location constraint leaves a resource banned from every node.
 
     Rules that depend on node attributes or on the time are ignored, because their result can change at any moment, as
     with `pingd` before the first ping.
@@ -363,7 +363,7 @@ def _check_object(
         yield from check_against_agent(obj, objects_by_id, registry, default_op_timeout)
         yield from (warning_finding(f"{id}: {in_words(message)}") for id, message in unsupported.dlm_users(obj.element))
         if is_clustermon_with_agent(obj.element):
-            # the agent calls an external program, which is not supported
+            # ClusterMon is configured to call an external program on cluster events, which is not supported
             yield warning_finding(f"{obj.id}: {in_words(say('migration.calls-program'))}")
     if obj.keyword == "bundle":
         yield from _check_control_port(obj.element)
@@ -411,7 +411,7 @@ def _check_option_names(obj: ConfigObject, known_names: set[str]) -> Iterator[Co
         if name is None or name in known_names:
             continue
         explanation = no_effect_reason(name) if obj.keyword == "property" else None
-        # NEW_LOCATIONS maps a deprecated option to (section, name) of its replacement
+        # `new_location` is the (section, name) of the setting that replaces a deprecated option
         if (
             new_location := NEW_LOCATION_BY_OLD_DEFAULT.get(name.replace("_", "-"))
         ) is not None and explanation is not None:

@@ -249,8 +249,8 @@ class StagedCib:
     ) -> tuple[ConfigObject, list[str]]:
         """Create the object that a tokenized line defines, or replace the existing one. Return it with any notes.
 
-        With `never_merge`, nodes and option sets are also replaced instead of merged. `line` is the line number in the input
-        file.
+        With `never_merge`, nodes and option sets are also replaced instead of merged. `line` is the line number in the
+        input file.
         """
         element = self._parse_line(tokens, comments)
         names, kind = _pair_names(element), parsed_object_kind(tokens, element)
@@ -301,7 +301,7 @@ class StagedCib:
         )
 
     def new_findings(self) -> list[ConfigFinding]:
-        """Return the findings for the changed objects, except informational ones (notes) that predate the changes.
+        """Check the changed objects, and return the errors, warnings and notes. Notes that applied before are left out.
 
         A commit prints these. The `verify` command prints all findings, including the old notes.
         """
@@ -379,7 +379,10 @@ class _RollbackLog(msgspec.Struct):
 def _insert_or_replace(
     cib: Cib, kind: ObjectKind, element: Element, *, never_merge: bool
 ) -> tuple[ConfigObject, list[str]]:
-    """Insert the element, or else replace the existing object. Unless `never_merge` is set, nodes and option sets are merged."""
+    """Insert the element, or else replace the existing object.
+
+    Unless `never_merge` is set, nodes and option sets are merged.
+    """
     existing_object = find_existing(cib, kind, element)
     if existing_object is None:
         return insert(cib, kind, element)
@@ -432,8 +435,8 @@ def rebase_changes(original: Cib, changed_cib: Cib, current_cib: Cib) -> Element
 def _has_conflict(change: Element, finders: list[PathFinder]) -> bool:
     """Return whether one change of a patch conflicts with another client's concurrent change.
 
-    A deletion conflicts if the element has changed in any way since it was read. The patch may re-create the element
-    elsewhere, as when a resource joins a group, and the other change would then be lost.
+    A deletion conflicts if the element has changed in any way since it was read. A patch moves an element by deleting
+    and re-creating it, for example when a resource joins a group. That would silently drop the other client's change.
 
     A modification conflicts if the element's attributes have changed, unless they already have the desired values. That
     happens when the same script runs on all nodes.

@@ -2,7 +2,7 @@
 
 The option controls how long a failover takes without a fence device. With `auto`, the failover is quick, and the
 watchdog may reset a node before its services have stopped. With `clean-stop`, or without the option, services get the
-time for a clean stop. A new cluster has `auto` even though no one set it.
+time for a clean stop. Every new cluster starts with `auto`, so an operator may not know that it is set.
 
 `erase` keeps the option. For a loaded file that does not mention the option, there are two cases:
 

@@ -190,7 +190,7 @@ def run(navigator: Navigator) -> int:
             while text.endswith("\\"):
                 text = (
                     text[:-1].rstrip() + " " + question_prompt.prompt("> ")
-                )  # a separate PromptSession, because a session keeps the last prompt that it was given
+                )  # `command_prompt` is not used here, because it would keep "> " as its prompt
         except KeyboardInterrupt:
             continue
         except EOFError:

@@ -19,7 +19,7 @@ from .levels import Command, Level
 from .session import Session
 from .structure import did_you_mean
 
-# Help texts are built from the command tables of the levels. Every command has an example.
+# The help for the commands that work at every level. All other help is built from the levels' command tables.
 
 
 _BUILTIN_HELP = (

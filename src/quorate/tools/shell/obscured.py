@@ -1,8 +1,8 @@
 """Restore secrets that `show` masked when its output is loaded again, as with `show > FILE` and `load replace FILE`.
 
 A masked parameter keeps the value that it has in the configuration. If it has none there, the placeholder is taken
-literally, and the configuration check warns about it. A URL with a masked secret gets the secret back only if the rest
-of the URL is unchanged. Otherwise it is refused.
+literally, and the configuration check warns about it. A URL with a masked secret, such as a password, gets the secret
+back only if the rest of the URL is unchanged. Otherwise it is refused.
 """
 
 from __future__ import annotations
@@ -94,8 +94,8 @@ def _restore_recipients(recipient: Element, original: Cib) -> None:
 def _original_candidates(pair: Element, original: Cib) -> Iterator[Element]:
     """Yield the elements of `original` that may hold the value of `pair`.
 
-    First comes the element with the same id. But the ids of sets and pairs can change when a text does not spell them
-    out. So the pairs of the same resource or other owner follow, from all of its sets of the same kind.
+    The element with the same id comes first. Ids can differ, though, because the shell generates those that the loaded
+    text omits. So all pairs of the same resource (or other owner) follow, from attribute sets of the same type.
     """
     if (counterpart := original.find_configured(pair.get("id") or "")) is not None:
         yield counterpart

@@ -3,8 +3,8 @@
 One session lasts for one run of `crm`. Its backend (the live cluster, a file or a shadow CIB) is opened on first use,
 and again after `cib use` has selected another configuration.
 
-This module also defines the prefixes of messages and how confirmations work. As in crmsh, the answer is yes with `-F`,
-and otherwise the default if there is no terminal to ask at.
+This module also defines the prefixes of messages and how confirmations work. As in crmsh, `-F` answers yes to every
+question. Without it and without a terminal, each question gets its default answer.
 """
 
 from __future__ import annotations
@@ -192,7 +192,7 @@ class Session:
                 return answer.startswith("y")
             self.warn(
                 f"{answer!r} is neither yes nor no"
-            )  # The answer may be a command typed by mistake, which must not discard staged changes.
+            )  # Ask again: taking a stray command for "no" could discard staged changes.
 
     def usage_error(self, text: str) -> CommandFailed:
         """Return the exception to raise when a command's arguments are invalid."""

@@ -35,7 +35,7 @@ from .language.lexer import LanguageError
 from .language.lexer import did_you_mean as did_you_mean
 
 _REFERENCE_ATTRIBUTES = ("rsc", "with-rsc", "first", "then")
-# For these kinds of object, a further line is merged into the existing object.
+# Defining an object of these kinds again adds to the existing object instead of being an error.
 MERGED_KEYWORDS = ("node", "property", "rsc_defaults", "op_defaults")
 
 
@@ -96,7 +96,10 @@ def detach(element: Element) -> Element:
 def require_valid_member(
     configuration: Element, container: Element, member: ConfigObject | None, name: str, container_id: str
 ) -> ConfigObject:
-    """Return `member`, the result of looking up `name`, if it can join the container. Raises LanguageError otherwise."""
+    """Return `member`, the result of looking up `name`, if it can join the container.
+
+    Raises LanguageError otherwise.
+    """
     allowed_tags = ("primitive",) if container.tag in ("group", "bundle") else ("primitive", "group")
     if member is None:
         raise LanguageError(
@@ -254,7 +257,7 @@ def rename(configuration: Element, old_id: str, new_id: str) -> list[str]:
 
 
 def _rename_derived_ids(configuration: Element, element: Element, old_id: str, new_id: str) -> None:
-    """Rename the child ids that were derived from the old id, so that a later object with that name can use them."""
+    """Rename derived ids, such as `old-monitor-10s`, so that they are free if a new object gets the old name."""
     used_ids = kinds.ids_in_use(configuration)
     new_ids: dict[str, str] = {}
     for descendant in _own_descendants(element):

@@ -17,8 +17,8 @@ from quorate.model.graph import Action, ActionKind, Graph, Synapse
 from quorate.model.values import add_scores, format_score, parse_digits, parse_integer, parse_score
 
 FEATURE_SET = "3.20.0"
-# The UUID in the transition keys of simulated results. Other simulated operation histories use it too, so their entries
-# sort together with ours.
+# The UUID in the transition keys of simulated results. Histories from other simulations use the same UUID, so their
+# entries and these can be ordered against each other.
 SIMULATED_UUID = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx"
 
 
@@ -167,7 +167,10 @@ class TransitionSimulator:
         return succeeded
 
     def _node_state(self, name: str) -> etree._Element:
-        """Return the node's `node_state` element. If there is none, create one, which shows a cluster node as online."""
+        """Return the node's `node_state` element.
+
+        If there is none, create one, which shows a cluster node as online.
+        """
         node = self.ws.node_by_name.get(name)
         for element in self.status.iterfind("node_state"):
             if element.get("uname") == name or node is not None and element.get("id") == node.id:

@@ -25,7 +25,7 @@ def add_status_xml(root: etree._Element, ws: WorkingSet, now: int, sections: set
     status = ClusterStatus(ws=ws, now=now, reply=None, options=_display_options({*sections, "failures"}))
     container = etree.SubElement(root, tag)
     monitor_xml.add_status_sections(container, status)
-    # the summary only says that there is no DC, and the schema does not allow it here
+    # crm_simulate's XML schema has no `summary` here, and it would only say that there is no DC
     if (summary := container.find("summary")) is not None:
         container.remove(summary)
 

@@ -59,7 +59,7 @@ def resource_changes(ws: WorkingSet) -> list[SummaryLine]:
 
 
 def format_summary(ws: WorkingSet) -> list[str]:
-    """Return the whole summary as lines. Column widths grow while the list is traversed, exactly as in Pacemaker."""
+    """Return the whole summary as lines. The column widths are computed exactly as in Pacemaker."""
     changes = resource_changes(ws)
     name_width = detail_width = 5
     for change in changes:
@@ -265,7 +265,6 @@ def format_full_dot(ws: WorkingSet) -> str:
         return f'"{_escape_label(f"{action.key} {node}")}"'
 
     for action in ws.actions:
-        # ADDED marks the actions that were added to the transition graph
         in_transition = bool(action.flags & ADDED_TO_GRAPH)
         style, color = ("bold", "green") if in_transition else ("dashed", "red" if not action.optional else "blue")
         lines.append(

@@ -37,7 +37,7 @@ class Timetable:
                     end_ms[action.id] = start_ms + _duration_ms(action, durations)
                     if (
                         action.resource is not None and action.kind is ActionKind.RESOURCE
-                    ):  # a group's own actions are only ordering points
+                    ):  # pseudo-actions, such as a group's start, are left out
                         self._timed_operations.append((action.resource, action.operation, start_ms, end_ms[action.id]))
             finished_ids = {synapse.id for synapse in ready_synapses}
             waiting_synapses = [synapse for synapse in waiting_synapses if synapse.id not in finished_ids]

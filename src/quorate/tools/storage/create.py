@@ -1,14 +1,10 @@
 """`quorate storage create`: validate a new storage set, show the configuration change, and commit it atomically.
 
-The change is staged first, as in the crm shell: it is made on a copy of the CIB.
+A storage set is a RAID array (Linux md) with its volumes and exports, run by the `makeRAID` resource agent. Its disks
+are shared by two cluster nodes, the *controllers*, and it normally runs on its "home" controller. It may have a write
+cache, which is an md journal device (`journal`). It moves if one of its monitored network interfaces (`ports`) fails.
 
-Terms:
-- storage set: a RAID array (Linux md) on shared disks, with its volumes and exports. The `makeRAID` resource agent runs
-  it.
-- controller: one of the two cluster nodes that share the disks. A set normally runs on its "home" controller.
-- write cache: an optional md journal device. The code calls it `journal`.
-- port: a network interface whose failure moves the set.
-- portal: an address at which iSCSI clients reach a controller.
+As in the crm shell, the change is first *staged*, that is, made on a copy of the CIB.
 """
 
 from __future__ import annotations
@@ -62,6 +58,7 @@ def check_new_storage_set(
         )
     if request.home not in nodes:
         raise refusal_error(f"there is no controller {request.home}; there are {' and '.join(nodes)}", Exit.NOSUCH)
+    # a portal is an address at which iSCSI clients reach a controller
     if request.portals and set(request.portals) != set(nodes):
         raise refusal_error(
             f"clients need a path to both controllers: give --portal once for {nodes[0]} and once for {nodes[1]}"
@@ -272,7 +269,10 @@ def next_free_fsid(configuration: etree._Element) -> int:
 
 
 def _check_findings(session: Session) -> None:
-    """Verify the staged configuration as the shell's `commit` does. Print warnings, and raise CommandFailed on errors."""
+    """Verify the staged configuration as the shell's `commit` does.
+
+    Print warnings, and raise CommandFailed on errors.
+    """
     findings = session.staged.new_findings()
     for finding in findings:
         if not finding.is_error:
@@ -282,7 +282,10 @@ def _check_findings(session: Session) -> None:
 
 
 def format_disk_preparation(request: CreateSetRequest) -> list[str]:
-    """Return instructions for preparing the disks before the set can start. `create_set` itself never writes to a disk."""
+    """Return instructions for preparing the disks before the set can start.
+
+    `create_set` itself never writes to a disk.
+    """
     name, volume_group = request.name, layout.volume_group_name(request.name)
     level = 1 if len(request.disks) == 2 else 5
     consistency = consistency_option(level, request.journal)
@@ -328,10 +331,10 @@ def file_system_commands(set_name: str, volume: str, fstype: str) -> list[str]:
 
 
 def consistency_option(level: int, journal: str) -> str:
-    """Return the mdadm option that lets md find stale parity after a crash.
+    """Return the mdadm option that keeps the array consistent after a crash.
 
-    A RAID 5 gets a journal or a partial parity log (PPL). With either, it can start even if a disk is missing and
-    clients were writing at the crash. A bitmap alone is not enough for that. A mirror has no parity, so it gets a
+    A RAID 5 gets a journal or a partial parity log (PPL). Either one lets it start with a missing disk, even if it
+    crashed in the middle of a write. A bitmap alone is not enough for that. A mirror has no parity, so it gets a
     bitmap.
     """
     if journal:

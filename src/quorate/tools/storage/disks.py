@@ -1,7 +1,7 @@
 """Plans the mdadm commands that replace a disk, add a spare, or grow the array of a running storage set.
 
-A storage set is a RAID array on disks that two controllers (cluster nodes) share. The set's resource agent reserves
-each disk that joins the array, and writes it into the configuration once the array is complete.
+A storage set is a RAID array on disks that two controllers (cluster nodes) share. Nothing here changes the CIB: the
+set's resource agent reserves each new disk, and adds it to the configuration once the array is no longer degraded.
 """
 
 from __future__ import annotations
@@ -92,7 +92,7 @@ def plan_growth(
     policy = devices.md_attribute(array, "consistency_policy")
     needs_ppl = (
         policy in ("ppl", "resync") and devices.md_attribute(array, "level") == "raid5"
-    )  # If the policy is a bitmap, the bitmap takes the place of the PPL, so there is no PPL to restore.
+    )  # An array with a bitmap has no PPL, so there is none to enable after the reshape.
     final_notes = [f"{array} is larger. Give the new space to a volume: quorate storage extend {array} VOLUME +SIZE"]
     is_growing = devices.md_attribute(array, "reshape_position").isdecimal()
     if is_growing and new_disks:

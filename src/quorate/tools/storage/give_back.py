@@ -3,13 +3,10 @@
 The command checks that the move is safe, adds a location constraint that lasts only as long as the command, and waits
 for the set to arrive.
 
-Terms:
-- storage set: a RAID array with its volumes.
-- controller: one of the two cluster nodes that share the disks. A set normally runs on its "home" controller.
-- front: the resource that exports a volume by iSCSI on both controllers.
-- path: a controller through which clients reach a volume. The path is direct if the set runs on that controller.
-- share: a volume that is exported by NFS.
-- port: a network interface whose failure moves the set.
+A storage set is a RAID array with its volumes. Its disks are shared by two cluster nodes, the *controllers*. It
+normally runs on its "home" controller, and does not return there by itself after a failover. Clients use a volume by
+NFS (a *share*) or by iSCSI. An iSCSI client has a *path* through each controller, and the path is *direct* if the set
+runs on that controller.
 """
 
 from __future__ import annotations
@@ -85,7 +82,7 @@ def _node_problems(home: Node) -> Iterator[str]:
 
 
 def _network_problems(state: StorageSetState, home: Node) -> Iterator[str]:
-    """Yield problems with the home node's network ports and with its iSCSI paths to the volumes."""
+    """Yield problems with the home node's monitored network interfaces (ports) and with its iSCSI exports (fronts)."""
     for port, links in state.port_links.items():
         match links.get(home.name):
             case False:
@@ -240,7 +237,10 @@ def _select_sets(ws: WorkingSet, name: str | None) -> list[StorageSetState]:
 
 
 def _announce_move(ws: WorkingSet, state: StorageSetState) -> None:
-    """Print where a set will move and how long its clients will wait. Warn if open NFS files could get the node fenced."""
+    """Print where a set will move and how long its clients will wait.
+
+    Warn if open NFS files could get the node fenced.
+    """
     pause_ms = expected_pause_ms(ws, state)
     # without the resource that holds the NFS client state, a file system with open files cannot be unmounted
     if any(not share.nfs_state_resource for share in state.storage_set.shares):

@@ -3,9 +3,9 @@
 A storage set is a RAID array with its volumes and exports. Its disks are shared by two cluster nodes, the controllers,
 and it normally runs on its "home" controller.
 
-Each controller is represented by a "claim" resource (c1, c2), which has nothing to do with `quorate claim`. When a
-controller dies, its claim starts on the other node, and that start takes over the controller's disks. This works only
-if the claim was running at home, so claims fail back automatically.
+Each controller has a "claim" resource (c1, c2), which holds that controller's disks and is unrelated to `quorate
+claim`. When a controller dies, its claim starts on the other node and takes over the disks. The claim must be back on
+its own controller before the next failure, so claims fail back automatically.
 
 Sets do not fail back. Each working port (monitored network interface) scores 1000, stickiness 200, and the home
 controller only 100. So a failed port moves the set, but the return of its home controller does not.
@@ -27,16 +27,19 @@ from .arguments import CreateSetRequest, ExportProtocol, VolumeRequest
 
 PORT_SCORE, STICKINESS, HOME_SCORE = 1000, 200, 100
 # How long a port may be down before it counts as failed, if its clients have another path. The delay lets the clients
-# switch to that path before the set moves, so that they do not wait for both paths.
+# switch to that path before the set moves. Otherwise both of their paths would stall at once.
 PORT_GRACE_SECONDS = 15
-MONITOR_TIMEOUT_SECONDS = 60  # a monitor that a busy controller delays must not cause a failover
+MONITOR_TIMEOUT_SECONDS = 60  # long, so that a slow monitor on a busy controller does not cause a failover
 ACTION_TIMEOUT_SECONDS = 120  # for all other actions: a failed start moves the set, and a failed stop leads to fencing
 SERVER_NAME_CHARS_MAX = 64  # the maximum length of a host name
 ShellCommand = list[str]  # one crm shell command, split into words
 
 
 def volume_group_name(set_name: str) -> str:
-    """Return the name of the set's volume group. It must differ from the set's name, which the md device already uses."""
+    """Return the name of the set's volume group.
+
+    It must differ from the set's name, which the md device already uses.
+    """
     return f"v{set_name}"
 
 
@@ -111,8 +114,8 @@ def _array_lines(
 ) -> Iterator[ShellCommand]:
     """Yield the array resource and its constraints.
 
-    An array with a write cache is monitored more often. The monitor disables a cache that has lost its mirror, and
-    until it does, acknowledged writes exist in only one copy.
+    An array with a write cache is monitored more often. If the cache loses its mirror, acknowledged writes exist in
+    only one copy until the monitor notices and disables the cache.
     """
     name = request.name
     journal = [f"journal={request.journal}"] if request.journal else []
@@ -130,10 +133,8 @@ def _array_lines(
         f"resource-stickiness={STICKINESS}",
     ]
     yield ["location", f"{name}-home", name, f"{HOME_SCORE}:", request.home]
-    if (
-        port_attributes
-        # a port that was not checked yet counts as up; otherwise the controller that checks first would get the set
-    ):
+    # A port that has not been checked yet counts as up. Otherwise the controller that checks first would get the set.
+    if port_attributes:
         rules = [
             token
             for attribute in port_attributes

@@ -157,7 +157,7 @@ def _new_id_by_old_id(staged: StagedCib, storage_set: StorageSet, new_name: str)
         for constraint in structure.constraints(staged.configuration)
         if any(id and structure.refers_to(constraint, id) for id in resource_ids)
     ]
-    # constraints from `crm resource move` and `ban` (MOVE_PREFIX) are left out here
+    # constraints from `crm resource move` and `ban` are left out, because `structure.rename` renames them itself
     ids = dict.fromkeys(
         id for id in (*resource_ids, *constraint_ids) if id and not id.startswith(MOVE_CONSTRAINT_PREFIX)
     )

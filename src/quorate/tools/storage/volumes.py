@@ -72,7 +72,8 @@ def plan_volume_extension(
 def plan_volume_creation(state: StorageSetState, volume: VolumeRequest, devices: LocalDevices) -> list[CommandStep]:
     """Return the steps that create a logical volume.
 
-    There are none if it already exists: it was removed from the configuration earlier, and comes back with its data.
+    There are no steps if the logical volume exists already. It was then only removed from the configuration, and is
+    exported again with its data.
     """
     if volume.name in state.storage_set.exported_names:
         raise refusal_error(f"{state.storage_set.name} exports a volume {volume.name} already", Exit.EXISTS)
@@ -114,7 +115,7 @@ def iscsi_export_definition(
 # pause.
 
 
-# mounts, changes the mode and unmounts in a single step, so that nothing stays mounted
+# This script mounts, changes the mode and unmounts in a single step, so that nothing stays mounted after a failure.
 _CHMOD_SCRIPT = 'mount "$0" "$1" && chmod 777 "$1"; code=$?; umount "$1"; exit $code'
 
 

@@ -1,5 +1,5 @@
 """Saves the values of the two-node key-value store to a file and restores them, for `quorate store backup` and
-`restore_values`.
+`quorate store restore`.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ def write_backup_file(file: Path, data: bytes) -> None:
     """Write a backup file that only its owner can read, because Patroni's configuration may contain passwords."""
     try:
         write_atomically(file, data, 0o600)
-    except OSError as error:  # the error names the temporary file, not this one
+    except OSError as error:  # `error` names the temporary file, so the message uses `file` instead
         raise CommandFailed(Exit.CANTCREAT, f"{file}: {error.strerror}") from None
 
 

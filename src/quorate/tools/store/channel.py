@@ -1,4 +1,4 @@
-"""The messages between the guardian of a claim and its caller.
+"""The messages between `quorate claim` and the helper process that holds its lock while a job runs.
 
 A claim is a named lock in the two-node key-value store, which at most one node holds. A job is the command or `with`
 block that runs under the claim. The guardian is a helper process that keeps the claim while the job runs. Its caller is
@@ -14,8 +14,8 @@ The messages are sent in this order:
 
 If the channel closes between step 2 and step 5, the guardian releases the claim as soon as the job is over.
 
-The message tags must not change, because a caller that was started before an upgrade starts a guardian of the new
-build.
+The msgspec tags must not change. After a package upgrade, a caller that still runs the old version starts a guardian of
+the new one.
 """
 
 from __future__ import annotations
@@ -42,7 +42,8 @@ class JobSpec(msgspec.Struct, frozen=True, kw_only=True, tag="Order"):
     caller_pid: int = msgspec.field(name="caller")  # the PID of the calling program
     command: tuple[bytes, ...] = ()
     environment: dict[bytes, bytes] = {}
-    # For a block: the read end of a pipe whose write end the program and its forks hold open.
+    # For a `with` block: the read end of a pipe. The program and its forks hold the write end, so the pipe closes when
+    # the last of them is done.
     fork_pipe: int | None = None
 
 

@@ -31,8 +31,8 @@ class StoreConnection:
 
     It connects on the first request, and reconnects after `StoreUnreachable`.
 
-    `is_claim_in_doubt` is true if a claim (a named lock) was requested and no reply has said since whether it was
-    granted.
+    `is_claim_in_doubt` is true if a request for a claim (a named lock) got no definite reply, so that this node may or
+    may not hold the claim.
     """
 
     def __init__(self, environ: Mapping[str, str], timeout_seconds: float = REPLY_TIMEOUT_SECONDS) -> None:

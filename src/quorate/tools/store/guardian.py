@@ -1,10 +1,12 @@
-"""The guardian of a claim: a process that outlives its caller, so that the claim is held exactly as long as the job
-runs.
+"""The guardian: a helper process that holds a cluster-wide lock for exactly as long as a job runs.
 
-A claim is a named lock in the two-node key-value store (the "store"). The job is the command or `with` block that runs
-under the claim. The caller is the process that started the guardian, such as `quorate claim`. A claim's `holder` is a
-unique token that distinguishes this use of the claim from others on the same node. The claim stays held until
-`keep_until`, even if the job ends earlier.
+If `quorate claim` is killed while its command runs, the guardian keeps the lock until the command exits, and then
+releases it.
+
+The lock is called a *claim*, and is kept in the two-node key-value store (the "store"). The job is the command or
+`with` block that runs under the claim. The caller is the process that started the guardian, such as `quorate claim`. A
+claim's `holder` is a unique token that distinguishes this use of the claim from others on the same node. The claim
+stays held until `keep_until`, even if the job ends earlier.
 
 The guardian renews the claim and has the job killed if the node loses it. It also releases the claim whenever the
 caller cannot: the caller was killed, got no reply from the store, or returned while processes of the job were still
@@ -121,8 +123,8 @@ class Guardian:
             if self._channel.fileno() in readable_fds:
                 if receive(self._channel) is None:
                     poller.unregister(self._channel)
-                    # The caller is gone, so renew at once, which connects this holder to the store. The store refuses
-                    # `quorate claim --release` only while the holder is connected.
+                    # The caller is gone, and so is its connection to the store. Renew at once to open another one.
+                    # Without a connection, `quorate claim --release` could release the claim of a running job.
                     renew_at = 0.0
                 self._job.on_caller_done()
         return None if is_result_sent else JobFinished(returncode=self._job.returncode, is_claim_lost=is_claim_lost)
@@ -138,12 +140,9 @@ class Guardian:
             answer = self._connection.send_request(requests.ClaimRequest(self._job_spec.name, 0, self._job_spec.holder))
         except CommandFailed:
             return holding.boottime_now() - self._last_reply_at < STORE_SILENCE_SECONDS
-        if isinstance(answer, requests.UnavailableReply) and answer.code in (
-            "many-programs",
-            "acls-unknown",
-            # The store rejected the request without checking the claim: it has too many clients, or does not know yet
-            # whether ACLs restrict this user.
-        ):
+        # With these codes, the store rejected the request without checking the claim. It has too many clients, or does
+        # not know yet whether ACLs restrict this user.
+        if isinstance(answer, requests.UnavailableReply) and answer.code in ("many-programs", "acls-unknown"):
             return holding.boottime_now() - self._last_reply_at < STORE_SILENCE_SECONDS
         self._last_reply_at = holding.boottime_now()
         if isinstance(answer, requests.ClaimStatus):
@@ -154,13 +153,14 @@ class Guardian:
         )
 
     def _on_sigterm(self, *_: object) -> None:
-        """Shorten the wait for the store after the job. The job itself is still guarded, because it may take a long
-        time to exit.
-        """
+        """On SIGTERM, keep guarding the job, but give up sooner if the claim cannot be released afterwards."""
         self._should_exit_soon = True
 
     def _report_and_ensure_release(self, job_result: JobFinished, keep_until: float = 0.0) -> None:
-        """Send the job's result to the caller, which then releases the claim. Release it here if the caller does not."""
+        """Send the job's result to the caller, which then releases the claim.
+
+        Release it here if the caller does not.
+        """
         send(self._channel, job_result)
         if not isinstance(receive(self._channel), DismissGuardian):
             self._release_claim(keep_until)
@@ -213,10 +213,8 @@ def main() -> None:
     """
     channel = socket.socket(fileno=int(sys.argv[1]))
     job_spec = receive(channel)
-    if (
-        not isinstance(job_spec, JobSpec) or os.fork()
-        # fork and let the parent exit, so that a caller that waits for all its children does not wait for the guardian
-    ):
+    # Fork and let the parent exit, so that a caller that waits for all its children does not wait for the guardian.
+    if not isinstance(job_spec, JobSpec) or os.fork():
         os._exit(0)
     job = (
         CommandJob(job_spec, channel) if job_spec.fork_pipe is None else BlockJob(job_spec, job_spec.fork_pipe, channel)

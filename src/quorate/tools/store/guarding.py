@@ -1,12 +1,8 @@
-"""The caller's part of running a job under a claim.
+"""Runs a job while holding a *claim*: a named lock in the two-node key-value store, which at most one node holds.
 
-Terms:
-- claim: a named lock in the two-node key-value store. At most one node holds it.
-- job: the command or `with` block that runs under the claim.
-- guardian: a helper process that keeps the claim while the job runs.
-
-The caller starts the guardian and then acquires the claim. At the end, it releases the claim or leaves that to the
-guardian. `quorate claim` and `quorate.claims` use this module.
+The job is a command (`quorate claim`) or a `with` block (`quorate.claims`). This module first starts the *guardian*, a
+helper process that keeps the claim while the job runs, even if this process is killed. It then acquires the claim. At
+the end, it releases the claim or leaves that to the guardian.
 """
 
 from __future__ import annotations
@@ -60,7 +56,7 @@ class GuardedClaim:
         environment: Mapping[bytes, bytes] | None = None,
     ) -> None:
         self._connection, self._name = connection, name
-        self._holder = secrets.token_hex(8)  # a unique token, which excludes all other holders on this node
+        self._holder = secrets.token_hex(8)  # distinguishes this use of the claim from others on this node
         self._owner_pid = os.getpid()
         self._may_hold_claim = False
         self._keep_until = 0.0  # the claim stays held until this time, even if the job ends earlier
@@ -79,10 +75,10 @@ class GuardedClaim:
         """Request the claim, and return its current owner. Once the job has started, the claim is held for at least
         `keep_seconds`.
 
-        A job with `keep_seconds` is meant to run once per period, on any node, and should not be skipped. So this
-        method retries while the store cannot decide who gets the claim. Meanwhile another node may have got the claim
-        and run the job. If the retries outlasted that node's claim, the job would run twice, so they last at most half
-        of `keep_seconds`.
+        `keep_seconds` is for periodic jobs, such as a cron job that is installed on both nodes and must run on only
+        one. Such a job should not be skipped, so this method retries while the store is unavailable. But the other node
+        may have run the job meanwhile, and once its claim expired, a retry would run the job again. So the retries last
+        at most half of `keep_seconds`.
         """
         self._may_hold_claim = True
         try:
@@ -142,11 +138,11 @@ class GuardedClaim:
             if os.getpid() != self._owner_pid:
                 return
             if self._may_hold_claim:
-                self._channel.shutdown(socket.SHUT_WR)  # a fork may have the channel open
+                self._channel.shutdown(socket.SHUT_WR)  # `close` is not enough if a fork has the channel open
                 return
             send(self._channel, DismissGuardian())
             receive(self._channel)
-        with contextlib.suppress(ChildProcessError):  # it is a child only if this process is a subreaper, or init
+        with contextlib.suppress(ChildProcessError):  # the guardian is a child only of a subreaper or of init
             os.waitpid(self.guardian_info.pid, 0)
 
     def _close_fork_pipe(self) -> None:

@@ -1,7 +1,7 @@
 """Acquires and releases claims in the two-node key-value store, with waiting and retries.
 
-A claim is a named lock that at most one node holds. A holder is a token that distinguishes several users of a claim on
-the same node, which exclude each other. A release with `holder=None` applies to any holder on this node.
+A claim is a named lock that at most one node holds. Programs on the same node also exclude each other: each identifies
+itself by a token, its `holder`. A release with `holder=None` applies to any holder on this node.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from .client import StoreConnection, StoreUnreachable, reply_error
 
 # The pause between two attempts.
 RETRY_PAUSE_SECONDS = 0.5
-# How long a brief outage is tolerated: a process of the store is being replaced, or the nodes have just connected.
+# How long a brief outage is tolerated, such as when the store's process restarts or the nodes have just connected.
 BRIEF_OUTAGE_SECONDS = 3.0
 # How long the release of a job's claim is retried. This is longer than fencing or a start of quorate takes.
 RELEASE_TIMEOUT_SECONDS = 120.0
@@ -84,9 +84,8 @@ def release(
     If `keep_until` (in seconds of CLOCK_BOOTTIME) is still in the future, the holder's claim is set to expire at that
     time instead.
 
-    A claim survives a restart of the store, so the claim of a `holder` must be released even if this node has lost it
-    for now. A release with a `holder` is therefore retried for longer, and `on_delay` is called once if it takes a
-    while.
+    A job's claim survives a restart of the store, so it stays held if the release fails during an outage. A release
+    with a `holder` is therefore retried for longer, and `on_delay` is called once if it takes a while.
     """
     start_time, is_delay_reported = boottime_now(), False
     while True:

@@ -133,7 +133,7 @@ class BlockJob:
         self._marker = f"{marker_variable(job_spec.holder)}=".encode()
         self._fork_pipe_poller = select.poll()
         self._fork_pipe_poller.register(fork_pipe, select.POLLIN)
-        self._channel_poller = select.poll()  # the program sends nothing before it leaves the block
+        self._channel_poller = select.poll()  # the channel becomes readable only when the block is left
         self._channel_poller.register(channel, select.POLLIN)
         self._known_processes: set[tuple[int, int]] = set()
         self._start_ticks = int(time.clock_gettime(time.CLOCK_BOOTTIME) * os.sysconf("SC_CLK_TCK"))
@@ -188,7 +188,9 @@ class BlockJob:
         return self._marker in processes.read_proc_file(process.pid, "environ")
 
     def _is_helper_process(self, process: processes.Process) -> bool:
-        """Return whether this is another guardian, or one of the servers that `multiprocessing` keeps until the program exits."""
+        """Return whether this is another guardian, or one of the servers that `multiprocessing` keeps until the program
+        exits.
+        """
         if process.parent_pid == self._caller_pid:
             cmdline = processes.read_proc_file(process.pid, "cmdline")
             if b"from multiprocessing.resource_tracker " in cmdline or b"from multiprocessing.forkserver " in cmdline:

@@ -47,7 +47,10 @@ class PatroniConfig(msgspec.Struct, frozen=True):
 
 
 def patroni_clusters(connection: StoreConnection) -> dict[str, PatroniConfig]:
-    """Return the Patroni clusters in the store by scope, or none while the store cannot be read. Raises CommandFailed."""
+    """Return the Patroni clusters by scope (cluster name), or nothing while the store cannot be read.
+
+    Raises CommandFailed.
+    """
     # all keys that begin with "/"; a stale read is good enough
     answer = connection.send_request(ReadRequest(b"/", b"0", is_linearizable=False))
     rows = dict(answer.rows) if isinstance(answer, ReadResult) else {}
@@ -61,7 +64,7 @@ def patroni_clusters(connection: StoreConnection) -> dict[str, PatroniConfig]:
                     row.value, PatroniConfig, strict=False
                 )
             except msgspec.DecodeError:
-                continue  # another program has keys with these names
+                continue  # these keys belong to some other program than Patroni
     return clusters
 
 

@@ -3,9 +3,9 @@
 A claim is a named lock in the two-node key-value store. The guardian is the helper process that keeps the claim while a
 job (a command or a `with` block) runs under it.
 
-If the guardian gives up, nothing else releases the claim until the node is off, because a claim survives a restart of
-the store. So the guardian keeps trying while the store may yet accept the release. However, it must not linger forever
-or delay a shutdown.
+A claim survives a restart of the store. If the guardian gives up, the claim stays held until the node is off or an
+operator releases it. So the guardian keeps trying while the store may yet accept the release. However, it must not
+linger forever or delay a shutdown.
 """
 
 from __future__ import annotations
@@ -32,11 +32,9 @@ def release_with_retries(
 ) -> None:
     """Release the holder's claim, or let it expire at `keep_until`. Raises the last CommandFailed when it gives up.
 
-    `should_exit_soon` returns true after SIGTERM, for example, and shortens the time limits:
-
-    - The store answers but cannot decide yet: normally no limit; shortened to as long as fencing takes.
-    - The store does not respond: normally `STORE_ABSENT_SECONDS_MAX`; shortened to as long as replacing the store's
-      process takes.
+    How long it retries depends on `should_exit_soon`, which returns true after SIGTERM, for example:
+    - If the store answers but is unavailable, it retries forever, or for `RELEASE_TIMEOUT_SECONDS` when exiting.
+    - If the store does not answer, it retries for `STORE_ABSENT_SECONDS_MAX`, or `BRIEF_OUTAGE_SECONDS` when exiting.
     """
     # when the store last answered, and when `should_exit_soon` was last seen to be false
     answered_at = last_unhurried_at = holding.boottime_now()

@@ -200,8 +200,8 @@ def assign_ids(element: Element, used_ids: set[str] | UsedIds) -> None:
 def has_generated_id(element: Element, shown_ids: Container[str]) -> bool:
     """Return whether the element's id can be left out of rendered text, because parsing would generate it again.
 
-    A generated id is derived from the parent's id, so the answer depends on which other ids the text shows. It is
-    assumed to show the ids of objects and those in `shown_ids`.
+    A generated id is derived from the parent's id. So the parent's id must also be shown in the text, or be generated
+    in turn. The text shows the ids of objects and those in `shown_ids`.
     """
     parent = element.getparent()
     while parent is not None and parent.tag in TAGS_WITHOUT_ID:

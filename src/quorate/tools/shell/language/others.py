@@ -25,8 +25,8 @@ ACL_RIGHTS = ("read", "write", "deny")
 _SET_ID = lazy_pattern(r"(?:\$id=(\S+)|([^\s=:]+):)")
 _NODE = lazy_pattern(r"([^\s:=]+)(?::([^\s:=]+))?")
 
-# An ACL shortcut for secret values. It is accepted as input but displayed as an XPath, because other shells do not know
-# it.
+# An ACL shortcut that selects passwords and other secrets. It is accepted as input, but displayed as an XPath because
+# crmsh does not know it.
 SECRETS_SHORTCUT = "secrets"
 # ACL shortcuts: name -> the XPath for zero, one and two arguments ({0}, {1}); None if that number is not allowed
 ACL_SHORTCUTS: dict[str, tuple[str | None, str | None, str | None]] = {

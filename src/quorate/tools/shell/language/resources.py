@@ -147,7 +147,10 @@ def _parse_operations_ids(
 
 
 def parse_operation(cursor: TokenCursor, context: ParseContext) -> Element:
-    """Parse what follows `op`: the operation's name and attributes. Unknown attributes become its instance attributes."""
+    """Parse what follows `op`: the operation's name and attributes.
+
+    Unknown attributes become its instance attributes.
+    """
     name = cursor.take("the name of an operation")
     if split_pair(name) or name.startswith("$"):
         raise cursor.error("expected the name of an operation", near=name)
@@ -172,7 +175,7 @@ def parse_operation(cursor: TokenCursor, context: ParseContext) -> Element:
     if len(extra_attributes):
         element.insert(0, extra_attributes)
         if "interval" not in element.attrib:
-            for attribute in list(extra_attributes)[:100]:  # Each comparison is slow.
+            for attribute in list(extra_attributes)[:100]:  # Limited, because fuzzy matching is slow.
                 if hint := did_you_mean(attribute.get("name") or "", ("interval",)):
                     raise cursor.error(f"operation {name}: there is no option {attribute.get('name')}{hint}")
             raise cursor.error(

@@ -155,8 +155,8 @@ def _start_local_node(session: Session) -> int:
 def _stop(session: Session, args: list[str]) -> int:
     """Stop the cluster on the given nodes, and wait until they have left.
 
-    Each node hands over its resources, leaves the cluster and exits. If that would cost quorum or a service, the user
-    is warned first and must confirm.
+    Each node hands over its resources, leaves the cluster and exits. If that would lose quorum or stop a service, the
+    user is warned first and must confirm.
     """
     force = session.options.force or "--force" in args
     args = [arg for arg in args if arg != "--force"]
@@ -195,8 +195,8 @@ def _wait_until_stopped(session: Session, local_node: str, leaving_nodes: set[st
 def _member_names(session: Session, local_node: str) -> set[str]:
     """Return the cluster members as this node sees them.
 
-    Once the local manager has stopped answering, return only this node. Once the local stack has exited, return no
-    nodes.
+    While this node shuts down, its manager no longer answers, and only this node is returned. Once all its cluster
+    processes have exited, the result is empty.
     """
     try:
         settings = read_settings(_config_path(session))
@@ -211,9 +211,7 @@ def _member_names(session: Session, local_node: str) -> set[str]:
 
 
 def _confirm_stop(session: Session, status: protocol.StatusReply, leaving_nodes: list[str], force: bool) -> bool:
-    """Return whether to stop the nodes: either it costs neither quorum nor a service, or the user forces or confirms
-    it.
-    """
+    """Return whether to stop the nodes. If that would lose quorum or stop a service, the user must confirm or force it."""
     if not leaving_nodes:
         return True
     try:
@@ -374,7 +372,10 @@ def _quorate_argv(subcommand: str, args: list[str]) -> list[str]:
 
 
 def _unsupported_command(remedy: str) -> CommandHandler:
-    """Return a stub for a command that crmsh runs over ssh. The stub only prints `remedy`, the alternative, and fails."""
+    """Return a stub for a command that crmsh runs over ssh.
+
+    The stub only prints `remedy`, the alternative, and fails.
+    """
 
     def run(session: Session, args: list[str]) -> int:
         return session.error(remedy)

@@ -146,7 +146,7 @@ def _erase(session: Session, args: list[str]) -> int:
     scope = "all nodes" if args else "the whole configuration but the nodes"
     if not session.confirm(f"this removes {scope}; go on", default=True):
         return 1
-    # a new cluster has `failover-time=auto` although no one set it, and `erase` keeps that option
+    # every new cluster starts with `failover-time=auto`, so `erase` keeps that option
     was_auto = failover_time.has_auto_failover_time(session.staged.cib)
     with session.staged.transaction():
         (erase_nodes if args else erase)(session.staged.configuration)

@@ -66,7 +66,7 @@ def read_source(session: Session, name: str) -> str:
     large.
     """
     if name.startswith(("http://", "https://", "ftp://", "file://")):
-        import ssl  # Imported late: it takes half of the time budget of a short command.
+        import ssl  # Imported late, because importing it would noticeably slow down every command.
         from urllib.error import URLError
         from urllib.request import urlopen
 
@@ -285,7 +285,7 @@ def _remove_objects_except(configuration: Element, kept_keys: set[tuple[str, str
 
 def load(session: Session, method: str, text: str, *, xml: bool) -> None:
     """Load `text` into the staged configuration, completely or not at all."""
-    # a new cluster has `failover-time=auto` although no one set it, so a file may omit that option
+    # every new cluster starts with `failover-time=auto`, so a file that omits the option may not mean to remove it
     was_auto = failover_time.has_auto_failover_time(session.staged.cib)
     with session.staged.transaction():
         file_options = stage_xml(session, text, method) if xml else _stage_text(session, text, method)

@@ -18,7 +18,7 @@ _OPTIONS_BY_ACTION = {
     "time": ("--get-attr", "last-granted"),
     "delete": ("--cleanup",),
 }
-_CONFIRMATIONS = {
+_CONFIRMATIONS = {  # The question that the user must answer with yes before each risky action.
     "grant": "another site must not hold this ticket; go on",
     "revoke": "what depends on this ticket will be stopped; go on",
     "delete": "the state of this ticket will be forgotten; go on",
