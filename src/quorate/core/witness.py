@@ -12,19 +12,17 @@ Terms:
 
 Rules:
 * A contest begins when the first partition asks while nobody holds the grant. It ends when every reporting node belongs
-to a partition that has asked, or after `settle_ns`. Then only the best partition (`rank_partitions`) may take the
-grant, for another `settle_ns`. A better partition that has not asked by then loses.
+  to a partition that has asked, or after `settle_ns`. Then only the best partition (`rank_partitions`) may take the
+  grant, for another `settle_ns`. A better partition that has not asked by then loses.
 * A losing node is powered off when the grant is given or extended to a partition without it. This applies only if the
-node has reported during its current boot that it was in the cluster (with other nodes, or running resources), and has
-not left cleanly since. A node that never reported is left alone, because nothing is known about it.
+  node has reported during its current boot that it was in the cluster (with other nodes, or running resources), and has
+  not left cleanly since. A node that never reported is left alone, because nothing is known about it.
 * A node that recently reported the holder as a fellow member, and did not lose the contest, may be about to join. It is
-  spared
-until the next extension of the grant.
+  spared until the next extension of the grant.
 * A node is powered off once per boot. A failed attempt is retried while the same partition holds the grant.
 * A node may ask for another node to be powered off if its own partition holds the grant. While nobody holds the grant,
   the requester's partition must contain the target (a misbehaving member) or be a majority, and the witness must not
-  have just started. So if two partitions try to fence each other, one is
-refused.
+  have just started. So if two partitions try to fence each other, one is refused.
 * A target that was just powered off, and has not been heard from since, is not powered off again.
 """
 

@@ -33,7 +33,7 @@ def without_python_variables(environment: Mapping[str, str]) -> dict[str, str]:
 
 
 def module(name: str, *arguments: str) -> list[str]:
-    """Return the command line that runs a module from the same quorate version as this process, even after an upgrade."""
+    """Return the command line that runs a module from the same build as this process, even after an upgrade."""
     return [sys.executable, interpreter_options(), _build.pinned_copy() or "-m", name, *arguments]
 
 

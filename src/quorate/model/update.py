@@ -5,7 +5,6 @@ A *run* updates the whole cluster, one node after another, and one node's part i
 *steps* (`UpdateStep`). A step may give the nodes an *order*, such as to download or install, which the *updater*
 process on each node executes.
 
-
 `Updates` is replicated state: one line of JSON in a property set that the cluster owns (`model/cib/update_marks`). A
 node reports the `OrderResult` in a private attribute. The attribute is lost when the node leaves, and the updater then
 publishes it again from its own disk.

@@ -1,9 +1,9 @@
 """Drivers for arbiters, one per kind, behind a common interface.
 
 An arbiter is a third party, such as a quorum disk, a lock service or a witness, that helps to decide whether a
-partition may run resources. The driver for a kind is the class `Driver(arbiter, local_node)` in the module named
-after the kind. It is imported when such an arbiter is configured. Some kinds are only a configured delay. They are
-never queried and have no driver.
+partition may run resources. The driver for a kind is the class `Driver(arbiter, local_node)` in the module named after
+the kind. It is imported when such an arbiter is configured. Some kinds are only a configured delay. They are never
+queried and have no driver.
 
 A driver only executes a `Question`, which is one request to the arbiter, and returns an answer with a verdict. The core
 (the cluster's I/O-free logic) decides when to ask and what an answer means. `ask` always returns within the arbiter's

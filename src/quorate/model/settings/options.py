@@ -359,7 +359,7 @@ SETTINGS_KEYS: tuple[SettingsKey, ...] = (
         name="answer_certificate",
         kind=SettingType.TEXT,
         default="",
-        description="TLS certificate of the web server at answer_listen (PEM, with its chain). Empty: plain HTTP, "
+        description="TLS certificate of the receiver of answers (PEM, with its chain). Empty: plain HTTP, "
         "for use behind a proxy.",
     ),
     SettingsKey(

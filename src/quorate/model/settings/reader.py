@@ -3,7 +3,6 @@
 The process that supervises exported storage volumes keeps running across a package upgrade, with the old release's
 modules loaded. When it first needs the addresses, it imports this module by name from the newly installed files. The
 full `parser` would not work with the old modules in that process, so this small reader stands in for it.
-
 """
 
 from __future__ import annotations

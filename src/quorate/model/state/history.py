@@ -4,7 +4,6 @@ Changes are replicated through a log, much as in Raft. A *lineage* corresponds t
 lineage and an index in it. After a split, a node's configuration may have diverged from the cluster's. The node then
 adopts the cluster's, and saves its own as a *fork* for the operator to review.
 
-
 `host/manager/history` writes the history and `tools/history` reads it. This module does no I/O. A file is a sequence of
 frames. Each has its own checksum, and starts with a marker by which the next frame is found after corruption. The first
 record of a file is a complete configuration.

@@ -4,9 +4,8 @@ The cluster's messaging layer delivers them in total order. A *view* is one memb
 which it was sent, and is ignored if it arrives in a later one.
 
 When the nodes connect, each sends a `StoreHello`. The node with the newer state (the *source*) sends that state to the
-other (the *joiner*). Both then save the *replica set*, the list of disks that must have every acknowledged change.
-From then on, each write is an `EntryProposal` that both nodes acknowledge.
-
+other (the *joiner*). Both then save the *replica set*, the list of disks that must have every acknowledged change. From
+then on, each write is an `EntryProposal` that both nodes acknowledge.
 """
 
 from __future__ import annotations

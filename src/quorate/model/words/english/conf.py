@@ -71,8 +71,8 @@ SENTENCES: Mapping[str, str] = {
     "serial-there": "Corosync has no serial links",
     "number-there": "Corosync numbers its links 0 to {most}, and quorate.toml has one with {number}",
     "other-port": "link {link} has port {port} in quorate.toml, and {here} here",
-    "other-address": "ring{number}_addr is {here}, and {address} on link {link} of quorate.toml",
-    "address-missing": "ring{number}_addr is missing, and {address} on link {link} of quorate.toml",
+    "other-address": "ring{number}_addr is {here}, but quorate.toml has {address} on link {link}",
+    "address-missing": "ring{number}_addr is missing, but quorate.toml has {address} on link {link}",
     "no-provider": "without it, Corosync does not report its ring membership",
     # The next three are about two_node. Corosync's quorum can only veto: a node needs both Corosync's and quorate's.
     "two-node-here": "is 1, and false in quorate.toml: Corosync's quorum acts only as a veto",

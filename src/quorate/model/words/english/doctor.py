@@ -149,8 +149,8 @@ SENTENCES: Mapping[str, str] = {
     ),
     "lengthen-lead": "Make the fencing delay longer than the device needs",
     "lengthen-lead-not-delays": (
-        "Remove the devices' own delays, which override the cluster's fencing delay, and make that longer than a "
-        "device needs"
+        "Remove the devices' own delays, which override the cluster's fencing delay. Then make the fencing delay "
+        "longer than a device needs"
     ),
     "policy-overrides-arbiter": (  # This and the following entries are about quorum, arbiters and links.
         "no-quorum-policy={policy} lets a partition continue that the arbiter has refused, and nothing fences it"
@@ -277,8 +277,9 @@ SENTENCES: Mapping[str, str] = {
     "lock-easily-lost": "The lock {lock} is easily lost: {why}",
     "lock-refused": "The lock {lock} is refused, and nothing after it starts: {why}",
     # the resources that depend on the lock may still be stopping when another node gets it
-    "lock-outrun": "What is ordered after the lock {lock} may take {needed_ms:seconds} to stop (its stop timeouts), and the lock gives it "
-    "{stop_ms:seconds} (stop_ms): it can still run when another node gets the lock",
+    "lock-outrun": "The resources ordered after the lock {lock} may take {needed_ms:seconds} to stop (their stop "
+    "timeouts), but the lock allows only {stop_ms:seconds} (stop_ms): they may still be running when another "
+    "node gets the lock",
     "reboot-on-loss": (
         "Let the node reboot if it has not stopped by then; or shorten the stop timeouts, or raise stop_ms and lease_ms"
     ),
@@ -333,8 +334,8 @@ SENTENCES: Mapping[str, str] = {
         "each needs"
     ),
     "add-room": (  # remedy for services that must not share a node
-        "Nothing, if that is intended. Otherwise add a node, or allow them on one node (a negative score above "
-        "-INFINITY)"
+        "No action is needed if that is intended. Otherwise add a node, or allow them on one node (a negative score "
+        "above -INFINITY)"
     ),
     "clean-up-later": "Find the cause and fix it. Then clean up the failure, or it counts against the node",
     "stop-part-later": (  # like "stop-part", while nodes are offline
@@ -425,12 +426,13 @@ SENTENCES: Mapping[str, str] = {
         "No resource takes the disks away from {node} when it is dead: if it wakes up, it may still write to those "
         "of sets that have not started elsewhere yet"
     ),
-    "add-claim": "Add one that belongs to it",  # remedy for "no-claim": add a claim resource for that controller
+    "add-claim": "Add such a resource for that controller",  # the remedy for "no-claim"
     # The claim does not fail back. It takes the disks only when it starts on the surviving controller, so it must run
     # on {node} while that node is up. {stays} is its stickiness, and {home} its location score for {node}.
     "claim-stays": (
-        "{claim} stays where it is (resource-stickiness {stays}) rather than move back to {node} (score {home}): "
-        "it is already running if {node} comes back and fails again, so nothing starts that takes its disks"
+        "{claim} stays where it is (resource-stickiness {stays}) rather than move back to {node} (score {home}). It "
+        "takes the disks away only when it starts, so nothing would take them if {node} comes back and fails "
+        "again"
     ),
     "let-claim-go-home": "Let it move back automatically; that interrupts nothing",
     "order-restarts-set": "{name} is Mandatory: {then} is restarted, and its clients wait, whenever {first} moves back",
@@ -448,7 +450,7 @@ SENTENCES: Mapping[str, str] = {
         "{monitor} detects that {port} has failed only after {patience_ms:seconds}, and its storage sets stay "
         "behind a dead port that long"
     ),
-    "look-twice": "Let it check twice within a second",  # remedy for "port-slow": check more often
+    "look-twice": "Make the monitor check twice per second",  # remedy for "port-slow": check more often
     # What stopping, removing or reloading a node would cost. In "cost", {left} is "members-left" or "nobody-left", and
     # {losses} is "quorum-lost", "services-stop", or the two joined by "both-lost".
     "cost": "{left}: {losses}",
@@ -465,8 +467,8 @@ SENTENCES: Mapping[str, str] = {
     # This and the following entries are about promises and watchdogs.
     "self-fencing": "Without a fence device that answers, a failover takes about {seconds} s. The price: {promises:clauses}",
     "mind-resets": (  # remedy for "self-fencing": allow more time if needless resets are likely
-        "Nothing, if that suits you. Set a longer failover-time for databases that must stop cleanly, for "
-        "overloaded hosts, and if a switch that reboots can take down all heartbeat links"
+        "No action is needed if that is acceptable. Set a longer failover-time for databases that must stop "
+        "cleanly, for overloaded hosts, and if a switch that reboots can take down all heartbeat links"
     ),
     "failover-slow": "A failover without a fence device takes about {seconds} s, because a node that is cut off gets the time for a clean "
     "stop",
@@ -474,7 +476,7 @@ SENTENCES: Mapping[str, str] = {
     "is reset",
     "failover-time-database": "A node that is cut off is reset after {off_ms:seconds}, even if {names:several} {names:is|are} still "
     "stopping. A database must then recover from a crash",
-    "allow-clean-stop": "Set a time of your own, such as failover-time=10s to accept this, or allow a clean stop",
+    "allow-clean-stop": "To accept this, set an explicit time such as failover-time=10s. Otherwise allow a clean stop",
     "failover-time-unused": "failover-time has no effect, because {nodes:listed} {nodes:has|have} not joined with this release yet. The "
     "nodes keep the longer time of earlier releases",
     "upgrade-nodes": "Upgrade and start {nodes:listed}",

@@ -22,7 +22,7 @@ SENTENCES: Mapping[str, str] = {
         "{path} is missing on {reference}, where the service runs, and is needed at its next start there; {node} has it"
     ),
     # an extra file matches a pattern
-    "one-more": "{path} is read here, because the service names {pattern}, and {reference} has no such file",
+    "one-more": "{path} is read here because it matches {pattern}, but {reference} has no such file",
     "other-kind": "{path} is a {kind}, and a {other} on {reference}",
     "mode": "{path} has the mode {value}, and {other} on {reference}",
     "owner": "{path} belongs to {value}, and to {other} on {reference}",

@@ -1,14 +1,11 @@
 """A one-line description of each finding of `quorate doctor`, for `quorate doctor --codes`. Each key is the code of a
 finding.
 
-Terms:
-- storage set: a RAID on disks that two nodes (controllers) share. Its home is the preferred controller, and a takeover
-  moves it to the other one.
-- front: the resource that exports a volume of a storage set on both controllers.
-- arbiter: a third party, such as a lock service, that helps to decide which partition may continue.
-- store: quorate's two-node key-value store. It is closed when it accepts no changes.
-- promise: a node's guarantee to self-fence a stated time after its last renewal, which is an answer from a majority of
-  the votes.
+The "storage-" codes are about dual-controller storage. Two nodes (controllers) share the disks of a RAID (a storage
+set). A set has a preferred ("home") controller, and a takeover moves it to the other one. A "front" is the resource
+that exports one of its volumes on both controllers.
+
+An arbiter is an external tie-breaker, such as a lock service. Other terms are explained where they first occur.
 """
 
 from __future__ import annotations
@@ -29,7 +26,7 @@ SENTENCES: Mapping[str, str] = {
         "the front of a volume is not notified of a takeover (notify=true is missing), so clients get errors"
     ),
     "storage-port-slow": "the failure of a network port is noticed too late",
-    # degraded
+    # "not whole" means degraded
     "storage-not-whole": "a storage set lacks a disk or is being rebuilt, so it cannot tolerate all failures",
     "storage-nfs-clients": (
         "a storage set cannot move while a client has a file open over NFS, so its controller is fenced"
@@ -81,6 +78,7 @@ SENTENCES: Mapping[str, str] = {
     "last-man-without-wait": "last_man_standing is set without wait_for_all",
     "even-votes": "the number of votes is even, so a split into equal halves leaves no partition with quorum",
     "one-node": "the cluster has only one node",
+    # The store is quorate's two-node key-value store. It is "closed" when it accepts no changes.
     "store-nodes": "`[store]` names a node that the cluster does not have, so the store does not work",
     "store-no-power": "no fence device powers off or resets a node, so the store stops when a node is lost",
     "store-no-wait": "without wait_for_all, one network split can close the store",
@@ -93,7 +91,10 @@ SENTENCES: Mapping[str, str] = {
     "arbiter-shares-path": "an arbiter is in the network that all heartbeat links use",
     "arbiter-faulty": "an arbiter cannot be used or does not answer; the cause can be a certificate, token, disk or network",
     "arbiter-is-node": "an arbiter runs on a node of the cluster, or each node asks an arbiter on itself",
+    # manager_grace_ms is how long the cluster waits for a node's main daemon to restart.
     "grace-short": "manager_grace_ms is shorter than token_ms",
+    # A promise is a node's guarantee to self-fence if a majority of the votes does not answer it for a stated time.
+    # Each such answer is a "renewal". "The token" is the heartbeat timeout, token_ms.
     "self-fencing": "the nodes promise to self-fence: a node that is cut off for longer than its promise is reset",
     "pause-not-covered": "a node is a virtual machine or uses softdog, and no watchdog protects it against a pause",
     "failover-slow": "a failover without a fence device waits for a clean stop; failover-time can shorten it",
@@ -109,7 +110,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "lease-long": "an arbiter's lease is so long that it delays a failover",
     "disk-times": "the timeouts of the quorum disk, the watchdog and disk fencing are inconsistent",
-    "odd-value": "an option or a meta attribute has an invalid value",  # an invalid value
+    "odd-value": "an option or a meta attribute has an invalid value",
     "no-monitor": "a service has no monitor operation, so the cluster does not notice if it fails",
     "timeout-short": "agents of this cluster have needed more than half of a timeout, or have never completed in time",
     "timeout-long": "a timeout is far too long: if the agent hangs, the cluster waits for all of it",

@@ -29,7 +29,7 @@ SENTENCES: Mapping[str, str] = {
     "open": "others may read or write it (mode {mode})",  # the permissions are too open
     # remedy: restrict the permissions
     "close": "`chmod 0600 {file}`, and make a new key if somebody may have read this one",
-    "mode-open": "mode {mode} lets others at the key",  # the permissions are too open
+    "mode-open": "mode {mode} lets others at the key",  # other users can access the key
     "chmod": "do `chmod 600 {file}`",
     "of-other": "belongs to user {owner}",  # the wrong owner
     "give-to-root": "chown it to root",

@@ -1,4 +1,8 @@
-"""Inconsistent times of a lease, and their remedies."""
+"""Errors in the timing settings of a lease from a lock service, and their remedies.
+
+The holder renews the lease at an interval. If renewals fail, it must notice that and stop its service before the lease
+expires.
+"""
 
 from __future__ import annotations
 

@@ -45,7 +45,8 @@ SENTENCES: Mapping[str, str] = {
     "let-it-reload": "let it call `quorate reload`",
     "dnf-reboots": "it reboots this node without asking the cluster, perhaps together with the others",
     "reboot-never": "write `reboot = never` into /etc/dnf/automatic.conf, and reboot with `quorate update`",
-    # an automatic updater reboots all nodes together
+    # This and the next: an automatic updater would reboot all nodes together. quorate can delay each reboot until it is
+    # that node's turn.
     "reboots-at-once": "it reboots all nodes at the same time, and systemd-logind lets a reboot wait for its turn for only {seconds} s",
     "no-updater": "it reboots all nodes at the same time, and the unit that lets a reboot wait for its turn does not run",
     "let-reboots-wait": "let the reboots wait",
@@ -112,6 +113,6 @@ SENTENCES: Mapping[str, str] = {
     "assembles-all": (
         "this controller assembles every RAID that it sees at boot, even one that runs on the other controller"
     ),
-    "name-own-raids": "name the machine's own RAIDs in ARRAY lines, add this one, and run `update-initramfs -u`",
+    "name-own-raids": "name the machine's own RAIDs in ARRAY lines, add this line, and run `update-initramfs -u`",
     "no-reservations": "{path} is missing: LIO answers clients' reservations with an error, though it applies them",
 }

@@ -32,7 +32,7 @@ SENTENCES: Mapping[str, str] = {
     "agent-missing": "is not installed on this node; {resources:row} cannot run here until it is",
     "other-name": "{given!r} is not a valid name here; it becomes {name}",
     # a ring that only some nodes have
-    "ring-of-some": "{nodes:and} has no address on it, so it is left out; a link joins all nodes here",
+    "ring-of-some": "{nodes:and} has no address on it, so it is left out; here every link must include all nodes",
     "ring-lost": (
         "is not imported ({network:row}): the nodes' addresses on it are unknown; add them as one more [[links]]"
     ),
@@ -41,17 +41,18 @@ SENTENCES: Mapping[str, str] = {
     "token": "a lost node is noticed after {token_ms} ms (token_ms); no time for consensus is added",
     "no-encryption": "there was no encryption; here all messages are encrypted, which needs a key",
     # Corosync's multicast is not imported
-    "no-group": 'nodes send by unicast and not by multicast; kind = "multicast" does the latter',
+    "no-group": 'nodes send by unicast instead of multicast; set kind = "multicast" to use multicast',
     # Corosync's nozzle device
     "no-nozzle": "a network device over the links of the cluster has no counterpart",
     # the node id is too large
     "great-id": "its id {former} is too large for quorate; it becomes {id}, in the configuration too",
     "two-node-of-many": "there are {count} nodes, so it has no effect and is left out",
-    # about wait_for_all
+    # about wait_for_all, which two_node implies
     "waits-by-two-node": "is on: two_node also enables it in Corosync, and there it stays on",
     "last-man-of-two": "needs three nodes or more, and is left out",  # about last_man_standing
+    # about two_node
     "tie-of-two": "is left out: Corosync also disables it when auto_tie_breaker is set",
-    "odd-tie": (
+    "odd-tie": (  # about auto_tie_breaker
         "is left out: Corosync also disables it when the number of votes is odd and wait_for_all is off; to use "
         "it, set auto_tie_breaker and wait_for_all under [quorum]"
     ),
@@ -66,7 +67,7 @@ SENTENCES: Mapping[str, str] = {
     "until-fenced": "until then each node may continue once the other is fenced (two_node)",
     "until-voted": "until then only the nodes vote",
     "with-heuristics": "{device}; its heuristics become an arbiter of kind command",
-    "no-provider": "there was none, so Pacemaker ran without a majority; here the nodes vote",
+    "no-provider": "no quorum provider was set, so Pacemaker ran without a majority; here the nodes vote",
     "expected-votes": "is {expected}; here the votes of the listed nodes count, {votes}",
     # about allow_downscale
     "no-downscale": "has no counterpart; last_man_standing = true removes the votes of nodes that stay offline",

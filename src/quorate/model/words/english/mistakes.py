@@ -76,7 +76,7 @@ SENTENCES: Mapping[str, str] = {
     "own-id": "give each node its own id",
     "no-votes": "no node has a vote",
     "give-votes": "give votes = 1 to at least one node",
-    # the link kind needs the embedded engine
+    # the link kind needs quorate's own membership layer (the "embedded engine")
     "link-of-heartbeat": "{kind} is a link of the embedded engine, and engine is corosync (knet sends to each node)",
     "write-udp": 'write kind = "udp", or engine = "heartbeat"',
     # the key belongs to another kind of link
@@ -164,7 +164,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "lease-longer": "make it longer than interval_ms plus twice timeout_ms ({least_ms} ms), or shorten those",
     "grants-nothing": "an arbiter of kind {kind} cannot grant a vote to one partition at a time, so it has no {key}",
-    "remove-it-these-vote": "remove it; {kinds:listed} vote",
+    "remove-it-these-vote": "remove it; only {kinds:listed} vote",
     "alarm-late": "the alarm would come after the failover",
     "alarm-earlier": "make it shorter than takeover_ms",
     "arbiters-outvote": (
@@ -176,7 +176,7 @@ SENTENCES: Mapping[str, str] = {
     "no-socket": "{value!r} is not an address and a port",
     "write-socket": 'write it as "192.168.1.11:{port}"',
     "no-answer-url": "is missing, and answer_listen names no address that can be used in a link",
-    "write-answer-url": 'write answer_url = "https://NAME:PORT" as people reach this node',
+    "write-answer-url": 'write answer_url = "https://NAME:PORT", with the name and port at which users reach this node',
     "no-plain-address": "{value!r} is not a plain address",
     "begin-with-scheme": "begin it with https:// or http://",
     "certificate-alone": "certificate and key must be set together",
@@ -202,7 +202,7 @@ SENTENCES: Mapping[str, str] = {
     "add-table": "add [[{name}]]",
     "add-key": "add `{name} = ...`",
     "perhaps": "did you mean {name}?",
-    "beyond": "is out of range",  # out of range
+    "beyond": "is out of range",
     "use-least": "use {limit} or more",
     "use-most": "use {limit} or less",
     "use-above": "use more than {limit}",

@@ -57,7 +57,7 @@ SENTENCES: Mapping[str, str] = {
     "failed": "Failed",
     "blocked": "Failed and blocked: the cluster takes no further action",
     "unknown": "State unknown",
-    "unwatched": "In maintenance: the cluster does not monitor it",  # in maintenance
+    "unwatched": "In maintenance: the cluster does not monitor it",
     "unmanaged": "Not managed: the cluster neither starts nor stops it",
     "has-failed": "Running again after {count} {count:failure|failures}",
     "node-online": "Online",  # This and the following entries describe the state of a node.
@@ -187,8 +187,8 @@ SENTENCES: Mapping[str, str] = {
     "keep-there": "Keep it there",
     "keep-away": "Keep it away",
     "until-clear": "until cleared",
-    "nothing-yet": "Nothing has been done yet. If this would have other effects by the time you press the button, nothing is done, "
-    "and you see the new effects.",
+    "nothing-yet": "Nothing has been done yet. If the effects have changed by the time you press the button, "
+    "nothing is done, and the new effects are shown.",
     # the preview is out of date
     "overtaken": "Nothing was done: the cluster has changed meanwhile. This is what would happen now.",
     "not-done": "Nothing was done.",
@@ -222,7 +222,7 @@ SENTENCES: Mapping[str, str] = {
     "proof-same": "With this change, every fault ends as it does now",
     "proof-at": "{count} faults, simulated at {at}",
     "proof-old": "The configuration has changed since.",
-    "proof-powerless": "Fencing does not work:",  # fencing does not work
+    "proof-powerless": "Fencing does not work:",  # followed by the reason
     "proof-maintained": (
         "The cluster is in maintenance: until that ends, it recovers from no fault. This is what happens afterwards."
     ),

@@ -14,7 +14,7 @@ SENTENCES: Mapping[str, str] = {
     "of-perl": "(? is Perl syntax; only POSIX regular expressions are supported",
     "too-deep": "more than {most} nested parentheses",
     "backslash-last": "there is nothing after the last backslash",
-    "group-again": "\\{number} (a back-reference) is not supported",  # a back-reference
+    "group-again": "\\{number} (a back-reference) is not supported",
     "anchor-repeated": "there is nothing to repeat before this",
     "nothing-repeated": "there is nothing to repeat before this {mark}",
     "repeated-often": "more than {most} repetitions",

@@ -17,7 +17,7 @@ SENTENCES: Mapping[str, str] = {
     "by-watchdog": "is reset by its watchdog if it is cut off for {off_ms:seconds} and still runs a service ({why})",
     "by-feeder": "reboots itself, without a watchdog, if it is cut off for {off_ms:seconds} and still runs a service ({why})",
     "nothing": "does not self-fence ({why})",
-    # Inserted into a promise as {why}.
+    # Inserted into a promise as {why}: what determined its time, or why there is no promise. "The token" is token_ms.
     "why-unknown": "it has not stated why",
     "why-auto": "failover-time=auto",
     "why-failover-time": "set by failover-time",
@@ -26,6 +26,7 @@ SENTENCES: Mapping[str, str] = {
     "why-too-short": "the shortest time that the token and a watchdog allow",
     "why-slow-watchdog": "its watchdog cannot reset it sooner",
     "why-engine-change": "the engine is being changed",
+    # So many nodes are shut down that no failover is possible. The node then takes the time for a clean stop.
     "why-others-shut-down": "time for a clean stop, while too many nodes are shut down for a failover",
     "why-assumed": "the time of releases without failover-time",
     "why-no-feeder": "the cluster has no watchdog and no arbiter",
@@ -59,7 +60,7 @@ SENTENCES: Mapping[str, str] = {
         "{node} self-fences without its watchdog, which cannot be armed. That does not help if its kernel hangs. "
         "\nThe log of {node} says why"
     ),
-    "still-bound": (  # a weaker promise is not in effect yet
+    "still-bound": (  # A node keeps its old promise until a majority has recorded the new, weaker one.
         "{nodes} still {nodes:resets itself|reset themselves} if cut off: a majority of the votes has not recorded the change yet"
     ),
     "older-release": (

@@ -64,8 +64,10 @@ SENTENCES: Mapping[str, str] = {
     "shooters": "{nodes:and} fence each other",  # a fence race
     "nobody-left": "no node is left",
     "no-quorum": "no node has quorum",
+    # The services stay down until an operator confirms the fencing.
     "awaited": "{whom}, until somebody confirms that {nodes:and} {nodes:is|are} off",
     "unfenced": "{nodes:and} cannot be fenced: whatever runs there would stay down",
+    # The services would be started while the lost node may still run them.
     "refused": "{whom} would start before the lost node is off; quorate refuses that",
     # the device fences the wrong node
     "astray": "{device} powers off {node} when another node is the target",

@@ -133,15 +133,16 @@ SENTENCES: Mapping[str, str] = {
     "of-device": "{device}: {why}",
     "several": "{reasons:clauses}",
     "late-why": "timed out: {why}",
+    # "{option} makes it longer": raising that option extends the timeout
     "late-after": "timed out after {seconds} s; {option} makes it longer",
     "late-after-why": "timed out after {seconds} s: {why}; {option} makes it longer",
     "no-agent": "the agent is not installed",
     "agent-alive": "the agent could not be ended",
     "said-code": "{why} (exit code {code})",  # the agent's message, with its exit code
     "no-device-for": "no fencing device can fence {node}",
-    "device-gone": "{device}: cannot be counted on any more",
+    "device-gone": "{device}: cannot be counted on any more",  # the device is no longer usable
     "not-on-list": "{device} does not know {node}",
-    # this and the next two: the node survived its fencing
+    # this and the next two: the node survived its fencing ("ran on" means kept running)
     "ran-on": "the device said that the node is off, and the node ran on",
     "ran-on-device": "{device}: the device said that the node is off, and the node ran on",
     "not-trusted": "{device} is not trusted: it said that {node} is off, and it ran on",
@@ -155,7 +156,7 @@ SENTENCES: Mapping[str, str] = {
     "executor-silent": "{node} gave no answer in time",
     "nobody": "no node here can use a device that fences it",
     "target-booted": "the target has booted since",
-    # the fencing was not executed
+    # The fencing was not executed, because the membership changed or the executing node's daemon restarted first.
     "not-committed": "not carried out: it was not committed before the view changed, or its executor's manager began anew",
     "unknown-reason": "no reason is known",
     # This and the next two name who acted. The link is the one in an alert.

@@ -21,7 +21,7 @@ SENTENCES: Mapping[str, str] = {
     # This and the following entries are about a pickle that is invalid or unsafe.
     "no-end": "it is incomplete",
     "no-value": "a value is missing",
-    "instruction": "it has the instruction {name}",
+    "instruction": "it uses the disallowed pickle instruction {name}",
     "pickle-version": "it uses pickle protocol {number}",
     "wrong-object": "it constructs an object in an invalid way",
     "no-class": "it calls something that is not a class",
@@ -32,7 +32,7 @@ SENTENCES: Mapping[str, str] = {
     "no-configuration": "it holds no configuration: {error}",
     "method": "it names the method {name!r}",
     "no-document": "it names a configuration that it does not hold",
-    "no-manager": "it holds no manager but {kind}",
+    "no-manager": "its checkpoint holds {kind} instead of a manager's state",
     "not-whole": "its manager is incomplete: {why}",  # the restored manager state is incomplete
     "no-events": "it holds no events: {error}",
     "unknown-event": "it has an event that this release does not know: {kind}",

@@ -34,7 +34,7 @@ SENTENCES: Mapping[str, str] = {
     "not-joined": "this node has not joined the cluster yet",
     "too-many-open": "too many requests are pending; try again",
     # a retry has replaced this request
-    "asked-again": "asked again with the same request id: answered there",
+    "asked-again": "a retry with the same request id has replaced this request, and gets the reply",
     "not-confirmed": "not confirmed in time; retry with the same request id",
     "not-idle": "the cluster is not idle yet",
     "no-node": "{node} is not a node of this cluster",
@@ -51,7 +51,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "no-right": "this partition may not change the configuration ({why}); {remedy}",
     # this and the next are inserted into "no-right" as {remedy}
-    "force-forks": "--force writes a named fork",
+    "force-forks": "--force saves the change as a named fork of the configuration",
     "force-is-no-help": "{user} is restricted by ACLs, so --force does not help",
     "stored-by-force": "{problem}; --force stores it anyway",
     # an unsupported element is stored, but inactive
@@ -126,13 +126,14 @@ SENTENCES: Mapping[str, str] = {
     # the node has rebooted since the request
     "booted-look": "{node} has booted since; look again before you decide",
     "lost-again": "{node} was back and is lost again; answer the newer alert",
-    "answered": (
+    "answered": (  # the question was already answered; `quorate takeover` can override that answer
         "an answer about {node} has been given already ({word}); nothing more is done. Who wants something else says `quorate takeover`"
     ),
     "too-many-changes": "too many changes are pending; try again",
     "not-joined-wait": "this node has not joined the cluster yet; try again in a moment",
     "settings-no-quorum": "this partition may not change the settings: it has no quorum",
     "settings-none": "the nodes have not agreed on settings yet; try again in a moment",
+    # A settings change arrived before there were any agreed settings to change.
     "settings-too-early": "the nodes have not agreed on settings yet, so nothing can follow them",
     "settings-foreign": "these are the settings of another cluster",
     "settings-old": "other settings were agreed meanwhile (epoch {epoch}); look at them and try again",
@@ -154,6 +155,7 @@ SENTENCES: Mapping[str, str] = {
         "the nodes that are up would have {votes} of {total} votes, and {needed} are needed: everything would stop; start the others first"
     ),
     "node-runs": "{node} is a member; stop it first (on {node}: quorate stop)",
+    # The node left the cluster while its services kept running.
     "node-left-serving": "services ran on when {node} left the cluster; stop them, or fence it, before it is removed",
     "node-joins": "{node} is up and has not joined yet; try again in a moment",
     "node-may-act": (  # an offline node may still use the old settings
@@ -208,11 +210,12 @@ SENTENCES: Mapping[str, str] = {
     "not-of-core": "the manager's core does not answer this",
     "fault": "the request cannot be carried out ({kind}: {error})",  # an internal error
     # Outcomes of applying an entry of the replicated log.
-    # here the epoch is the number of the current membership
+    # A majority has not yet stored the number (epoch) of the current membership on disk.
     "epoch-young": "the epoch is not durable on a majority yet",
     "no-member": "{node} is not a member",
     "same-request": "the same request again",
     "booted": "{node} has booted since",
+    # The entry is about an earlier boot of the node, so it no longer applies.
     "booted-late": "{node} has booted since; this says nothing of it now",
     "no-request": "no such request",
     "settled": "settled before",  # the request was already resolved

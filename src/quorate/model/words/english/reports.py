@@ -138,7 +138,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "is suspended: the other nodes rely on that reset, so this node self-fences",
     ),
     "watchdog-fails": ("The watchdog: {error}",),
-    "storage-failed": (
+    "storage-failed": (  # writing the cluster state to disk has failed; in the second text the node leaves the cluster
         "{what} could not be made durable: {error}",
         "This node cannot keep the configuration and leaves the group: {error}",
     ),
@@ -162,6 +162,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     ),
     "recording-again": ("The disk has free space again: this node's events are recorded for `quorate replay`",),
     "counter-damaged": ("{file} is damaged ({error}); the wall clock is used instead",),
+    # A peer "is heard" while its heartbeats arrive.
     "link-up": ("{peer} is heard on link {link} ({cause})",),
     "link-down": ("{peer} is not heard on link {link} any more: {cause}",),
     "link-open": ("Link {link} is open again",),
@@ -206,7 +207,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "{nodes} still uses the key of epoch {epoch}, which is to be dropped; copy the key file there and `quorate key reload`",
     ),
     "program-ended": ("A program's group membership was terminated: {cause}",),
-    "wire-foreign-cluster": (
+    "wire-foreign-cluster": (  # remedy: give one of the two clusters different ports or addresses
         "Another cluster sends to link {link} from {source}; give one of the two other ports or addresses",
     ),
     "wire-replay": ("Packets of {peer} on link {link} are repeated: by the network, or by somebody who recorded them",),
@@ -216,7 +217,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "wire-duplicate-id": (
         "Another machine ({source}, link {link}) runs with this cluster's node id of {peer}; give each node its own id",
     ),
-    "wire-unknown-node": (
+    "wire-unknown-node": (  # an unknown machine claims to be a node, with the id {claims}
         "A machine that is no node of this cluster (id {claims}, {source}, link {link}) sends as one; stop quorate there, or add it: "
         "quorate node add NAME ADDRESS",
     ),
@@ -243,7 +244,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "{peer} is reachable again on link {link}, which failed {times} times lately: it is used again when it has "
         "been stable for another {seconds} s; check its cables and plugs",
     ),
-    "wire-version": (
+    "wire-version": (  # no common protocol version; {behind} is the node with the older release
         "{peer} speaks protocol version {theirs}, this node {ours}: they share none and cannot be in one group; upgrade "
         "{behind}, through a release that speaks both",
     ),
@@ -335,7 +336,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "{file} was edited and differs from the cluster's settings, which take precedence: `quorate settings "
         "adopt` applies the file to the cluster, `quorate settings discard` rewrites the file",
     ),
-    "foreign-state": (
+    "foreign-state": (  # the node's stored state belongs to another cluster with the same name, so it is excluded
         "{node} holds the state of another cluster of this name and takes no part; if it is to belong here, stop it, move its state_dir "
         "away and start it again",
     ),
@@ -367,7 +368,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "promises-unreadable": (
         "The stored promises to self-fence cannot be read ({error}). This node keeps the shortest promise until it has stated a new one",
     ),
-    # Nodes that counted as stopped no longer do. An arbiter's grant is its vote.
+    # These nodes were assumed to have stopped, but may have held the arbiter's vote (its "grant") since.
     "settled-no-more": ("{nodes} may have had the grant of {arbiter} in the meantime, and counts as lost again",),
     "taken-for-off": ("The other nodes assume that this node is off, and {resources} still runs here: it self-fences",),
     "return-awaited": (
@@ -469,6 +470,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     # {word} is an operator's decision about a failover
     "answer-taken": ("The answer {word} about {target} by {by} is submitted to the cluster's log",),
     "answer-refused": ("An answer was not acted upon ({code}): {error}",),
+    # The failover waits for a timeout or an operator. "What it served" are its services; {until} is a Unix time.
     "takeover-postponed": (
         "{target} is lost. What it served is not taken over yet ({arbiter}); by itself it will be at {until} (seconds of 1970)",
         "{target} is lost. What it served is not taken over before a person says so ({arbiter})",
@@ -477,8 +479,9 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "The takeover from {target}: {word}, by {by}",
         "The takeover from {target} waits no longer: {by}",
     ),
-    # {how} says what became of the node
+    # No operator's decision (a "word") is needed any more. {how} says what became of the node.
     "takeover-ended": ("Nothing waits for a word about {target} any more: it {how}",),
+    # Asks an operator whether to fail over now. {before} are the earlier recipients, who have not answered.
     "takeover-question": (
         "{target} is lost. Shall what it served be taken over now? {before} asked before have not answered",
         "{target} is lost. Shall what it served be taken over now?",
