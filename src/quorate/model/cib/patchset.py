@@ -32,9 +32,9 @@ def create_patchset(old: Cib, new: Cib, *, with_digest: bool = False, all_moves:
     """Return the patch set from `old` to `new`. Attributes keep their order from `old`, so the digest is valid only if
     the orders agree.
 
-    With `all_moves`, the patch set is written as Pacemaker's crm_diff writes it, for human readers. It then lists both
-    of two elements that swapped positions, and, without a digest, also reordered attributes. Applying it has the same
-    effect.
+    With `all_moves`, the patch set is written as Pacemaker's crm_diff writes it. If two elements swapped positions,
+    both are then listed as moved. Reordered attributes are listed too, unless `with_digest` is set. The effect of the
+    patch set is the same.
     """
     working_copy = old.copy()
     edit = Edit(working_copy)
@@ -114,9 +114,9 @@ def _apply_pending_work(edit: Edit, pending: _PendingWork) -> None:
             edit.insert_before(old, cursor, copy.deepcopy(child))
             continue
         if is_comment(match):
-            while (
-                cursor is not None and cursor is not match
-            ):  # Only elements are in between, because the comments that are kept stay in order.
+            # Move the elements before this comment out of the way. No comment is among them, because kept comments stay
+            # in order.
+            while cursor is not None and cursor is not match:
                 next_sibling = cursor.getnext()
                 edit.move(cursor, None)
                 cursor = next_sibling
@@ -384,11 +384,9 @@ def _create_and_move(edit: Edit, placements: list[tuple[Element, Element]]) -> N
         index = child_list.placed_count if position is None else min(position, child_list.placed_count)
         if is_move:
             child_list.parked_count -= 1
-            if (
-                target in moved_elements or index < 0
-                # This happens only if the patch set moves an element twice. The result must not change: nodes that run
-                # different quorate versions apply the same patch set, and must get the same document.
-            ):
+            # A special case for a patch set that moves an element twice. Its result must not change, because nodes with
+            # different quorate versions apply the same patch set and must get the same document.
+            if target in moved_elements or index < 0:
                 siblings = [sibling for sibling in parent if sibling is not target]
                 edit.move(
                     target,

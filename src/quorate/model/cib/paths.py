@@ -1,7 +1,8 @@
-"""XPath support for the CIB: searches with bounded cost, and changes based on a search result.
+"""Evaluates XPath searches on the CIB at bounded cost, and turns their results into changes that need no search.
 
-A search is *quick* if its time is linear in the size of the document. The manager (quorate's main daemon) evaluates
-only those. A *test* is a condition in an XPath predicate, such as `@name='x'`.
+An arbitrary XPath can take very long, and must not stall the manager (quorate's main daemon). The manager therefore
+evaluates only *quick* searches, whose time is linear in the size of the document. A *test* is a condition in an XPath
+predicate, such as `@name='x'`.
 """
 
 from __future__ import annotations
@@ -118,7 +119,7 @@ def _parse_segments(search: str, test_pattern: re.Pattern[str] = SIMPLE_TEST_PAT
 def _end_of_tests(search: str, offset: int, test_pattern: re.Pattern[str], *, is_child: bool) -> int | None:
     """Return the offset after the brackets at `offset`, or None if they are not allowed.
 
-    A position counts within one parent, so it is not allowed after //.
+    A position such as `[2]` counts within one parent, so it is allowed after `/` (`is_child`) but not after `//`.
     """
     while search.startswith("[", offset):
         if is_child and (position := _POSITION.match(search, offset)) is not None:

@@ -4,14 +4,13 @@ users.
 A *member* is a full cluster node, as opposed to a remote node. Private attributes have the same lifetime as transient
 ones. The scheduler, and clients that read or change the CIB, get the document without them (`without_private_attributes`).
 
-All members must apply the replicated log in the same way, so the rules for applying it are versioned. Which attributes
-are private depends on that version:
+Whether an attribute is private is decided when it is first set. There are two sets of rules, because a cluster uses the
+old ones until all its members are upgraded:
 
-- Since version `MEMBERS_PRIVACY` (`set_attribute`), an attribute is private on all members or on none, and the member
-  that sets it first decides. A name that is private on the members is private on remote nodes too. For any other name,
-  each remote node decides for itself.
-- Before that version (`is_private_attribute`, `can_become_private`), the first node that set the attribute decided for all, even
-  if it was a remote node.
+- The current rules (`set_attribute`): the first member that sets the attribute decides for all members. If it is
+  private on the members, it is private on remote nodes too. Otherwise each remote node decides for itself.
+- The old rules (`is_private_attribute`, `can_become_private`): the first node that set the attribute decided for all
+  nodes, even if it was a remote node.
 """
 
 from __future__ import annotations
@@ -57,7 +56,8 @@ def get_any_attribute(cib: Cib, node: str, name: str, set_type: str = "instance_
 
 
 def is_private_attribute(cib: Cib, name: str) -> bool:
-    """Return whether an attribute is private. A deleted one counts too, because it stays private when it is set again.
+    """Return whether an attribute is private on any node. A deleted one counts too, because it stays private when it is
+    set again.
 
     This is called for every attribute that is set, so it checks all nodes in one pass.
     """
@@ -86,7 +86,7 @@ def set_attribute(
 ) -> bool:
     """Set an attribute, or delete it if `value` is None. Return whether anything changed.
 
-    The attribute becomes private or public by the rules since version `MEMBERS_PRIVACY` (see the module docstring).
+    The module docstring explains when the attribute becomes private.
     """
     is_remote = _is_remote(cib, status.find_node_state(cib, node), node)
     private_pairs = _pairs_of_members(cib, (status.PRIVATE_SET_TAG,), name)
@@ -117,7 +117,7 @@ def set_attribute(
 
 
 def publish_hidden_by_remotes(cib: Cib) -> None:
-    """Make the members' attributes public again that an earlier release may have hidden at a remote node's request."""
+    """Repair the effect of the old rules: make members' attributes public if only a remote node wanted them private."""
     remote_states = [
         state for state in cib.status.iterchildren("node_state") if _is_remote(cib, state, state.get("uname", ""))
     ]

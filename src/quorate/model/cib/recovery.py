@@ -19,9 +19,11 @@ from .status import INFINITY
 MONITOR_ON_EVENT_META = "monitor-on-event"
 RECOVERY_META = "recovery"  # The meta attribute that carries the prediction in requests to a remote node.
 
-# The kinds of recovery. "polled": `monitor-on-event` is off, so only the regular monitor counts. "restart": the service
-# is restarted on its node. "move": the service has to leave its node. "lasting": the cluster cannot undo the recovery,
-# as with a promotion elsewhere, a fenced node or a blocked service.
+# The kinds of recovery:
+# - "polled": `monitor-on-event` is off, so only the regular monitor counts.
+# - "restart": the service is restarted on its node.
+# - "move": the service has to leave its node.
+# - "lasting": the cluster cannot undo the recovery, as with a promotion elsewhere, a fenced node or a blocked service.
 RecoveryKind = Literal["polled", "restart", "move", "lasting"]
 
 _PROMOTED_RC = 8
@@ -30,7 +32,7 @@ _STAY_DOWN_MULTIPLE_ACTIVE_VALUES = ("block", "stop_only")
 
 
 def has_event_option(cib: Cib) -> bool:
-    """Return whether any resource may have events turned off. This is much cheaper than checking each resource."""
+    """Return whether `monitor-on-event` is set anywhere. This is much cheaper than checking each resource."""
     return bool(
         cib.root.xpath("boolean(configuration//meta_attributes/nvpair[@name=$name])", name=MONITOR_ON_EVENT_META)
     )

@@ -56,10 +56,9 @@ def remote_names(cib: Cib) -> frozenset[str]:
 
 
 def min_rules_version_for_remotes(cib: Cib) -> int:
-    """Return the lowest version of the rules for applying the replicated log that supports this CIB's remote nodes.
+    """Return the replication protocol version that every cluster node must support for this CIB's remote nodes.
 
-    Every cluster node must support that version. `BUNDLES` and `REMOTE_NODES` are the versions that introduced those
-    features.
+    `BUNDLES` and `REMOTE_NODES` are the versions that introduced those features.
     """
     return BUNDLES if has_guest_nodes(cib) else REMOTE_NODES
 

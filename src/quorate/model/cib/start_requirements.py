@@ -1,12 +1,13 @@
 """Relaxed start conditions for resources whose `requires` meta attribute is `quorum` or `nothing`.
 
 Usually a node may start or promote a resource only when failover is safe: it has quorum, and every lost node has been
-fenced or has had the time to stop its services. Only an explicit `requires` in the configuration relaxes that. The
-default value does not, because it is `quorum` even in a cluster that waits for lost nodes instead of fencing them, and
-such a cluster must not skip the wait.
+fenced or has had the time to stop its services. Only an explicit `requires` in the configuration relaxes that.
+
+The default value does not count. With fencing disabled, `requires` defaults to `quorum`, but such a cluster must still
+wait for lost nodes to stop their services.
 
 The scheduler writes the relaxed requirement into the meta attributes of the action, where the controller and the
-executor read it. Earlier quorate versions ignore it, and wait.
+executor read it. Earlier quorate versions ignore it, and always wait.
 
 Source: Pacemaker Explained, the resource meta attribute `requires`.
 """
