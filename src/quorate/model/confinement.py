@@ -12,8 +12,9 @@ from typing import Literal
 import msgspec
 
 APPARMOR, SELINUX = "AppArmor", "SELinux"
-# The confined processes: the messaging engine, the web console, the receiver of answers to alerts, the etcd gateway,
-# the lock service and the witness. `ps` shows them as quorate-ROLE.
+# The confined processes: the membership daemon ("engine"), the web console, the HTTP service that receives operators'
+# answers to alerts, the etcd gateway, and two tie-breakers (the lock service and the witness). `ps` shows them as
+# quorate-ROLE.
 CONFINED_ROLES = ("engine", "console", "answers", "etcd", "arbiter", "witness")
 OFF_FILE = "/etc/quorate/unconfined"  # While this file exists, no process enters its confinement.
 # The name of the forked process that tests a policy first. Its denials are harmless.
@@ -26,10 +27,10 @@ PathUse = Literal["read", "code", "log", "device", "run", "state", "store"]
 
 
 class Need(msgspec.Struct, frozen=True):
-    """A path that the settings may name, and how a process uses it.
+    """A path that a process needs, and how it uses it. The policy must allow that access.
 
-    `read` is a file to read, and `code` is a Python module. `run` and `state` are the directories of a node. `store` is
-    a directory of the lock service or the witness.
+    `read` is a file to read, `code` a Python module, `log` a log file, and `device` a serial line. `run` and `state`
+    are a node's run and state directories. `store` is the data directory of the lock service or the witness.
     """
 
     use: PathUse

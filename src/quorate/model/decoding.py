@@ -33,8 +33,8 @@ class Decoder(Protocol[_T_co]):
 def decoded(decoder: Decoder[_T_co], data: bytes | bytearray | memoryview | str) -> _T_co:
     """Decode untrusted data. Raises msgspec.DecodeError, which is a ValueError.
 
-    The depth of msgpack is not checked here, because all members must accept the same log entries, whatever their
-    release.
+    The depth of msgpack is not limited here. Cluster nodes exchange msgpack, and a new limit would make them reject
+    messages that nodes of an older release accept.
     """
     try:
         encoded = data.encode() if isinstance(data, str) else data

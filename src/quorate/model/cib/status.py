@@ -1,13 +1,14 @@
 """Read and write the status section in Pacemaker's format: node states, operation history, transient attributes and
 fail counts.
 
-Every replica calls these functions when it applies a log entry, so the outcome depends only on the document and the
-arguments. They return whether something changed, and leave incrementing the version to the code that applies the log.
+The nodes replicate the CIB through a log of changes. Each node (a *replica*) calls these functions when it applies a
+log entry, so their outcome must depend only on the document and the arguments. They return whether something changed,
+and the caller increments the CIB's version.
+
 Elements are reached by ID from the status section downwards, never by searching the document, because IDs repeat from
 node to node.
 
-Other modules decide whether an entry may be applied, and when a node is a member. A resource is *sought* on a node if
-it may run there and must be probed (see `status_marks`).
+`mark_sought` replaces a resource's history on a node with a mark that says "may be running here, must be probed".
 
 Source: status sections of Pacemaker 2.1.5 clusters; Pacemaker Explained, "Status"; Pacemaker Administration.
 """
@@ -144,8 +145,8 @@ def replace_node_state(cib: Cib, element: Element | bytes) -> bool:
 
 
 def node_state_bytes(cib: Cib, name: str) -> bytes | None:
-    """Return a node's node_state as XML for its `Hello` (its first message after a membership change), or None if there
-    is none.
+    """Return a node's node_state as XML, or None if there is none. It is sent to the peers after a membership
+    change.
     """
     state = find_node_state(cib, name)
     return None if state is None else etree.tostring(state)
@@ -217,10 +218,10 @@ def effective_rc(rc: int) -> int:
 
 
 def record_pending(cib: Cib, request: ActionRequest, feature_set: str = FEATURE_SET, requested_at: int = 0) -> bool:
-    """Record that an operation is pending, whatever `record-pending` says, because the next transition is computed from
-    the record.
+    """Record that an operation is pending.
 
-    `requested_at` is the time in wall-clock seconds, or 0 if not every replica knows it.
+    Unlike in Pacemaker, this ignores `record-pending`, because the scheduler needs the record for the next transition.
+    `requested_at` is the time in wall-clock seconds. It is 0 if the replicas have no common value for it.
     """
     if request.operation in _UNRECORDED_OPERATIONS:
         return False
@@ -247,9 +248,8 @@ def record_pending(cib: Cib, request: ActionRequest, feature_set: str = FEATURE_
     )
     values |= {"op-digest": digest}
     history = _ensure_history(cib, request.node, request.resource, request.agent_class, request.provider, request.agent)
-    if (
-        bundles.NODE in request.meta and "container" in request.meta
-    ):  # Once a bundle's replica is deleted, nothing else shows which container the connection led to.
+    # Remember the container of a bundle's connection. Once the replica is deleted, nothing else names it.
+    if bundles.NODE in request.meta and "container" in request.meta:
         history.set("container", request.meta["container"])
     record_id = _success_record_id(request.resource, request.operation, request.interval_ms)
     return _write_operation(history, record_id, values)
@@ -394,8 +394,9 @@ def _migration_attributes(operation: str, source: str | None, target: str | None
 
 
 def _success_record_id(resource: str, operation: str, interval_ms: int) -> str:
-    """Return the record ID for an operation that has not failed: that of the last operation, except for recurring
-    operations and migrations.
+    """Return the record ID for an operation that has not failed.
+
+    That is RESOURCE_last_0. Only recurring operations and migrations have records of their own.
     """
     if interval_ms or operation in _MIGRATIONS:
         return f"{resource}_{operation}_{interval_ms}"
@@ -572,9 +573,8 @@ def increment_fail_count(cib: Cib, result: ActionResult) -> bool:
         return False
     suffix = _failure_suffix(result.resource, result.operation, result.interval_ms)
     count = INFINITY if is_fatal else _parse_score(get_attribute(cib, result.node, f"fail-count-{suffix}")) + 1
-    failed_at = str(
-        (result.started_at or result.changed_at) + result.execution_ms // 1000
-    )  # The failure dates from the end of the operation.
+    # The failure dates from the end of the operation.
+    failed_at = str((result.started_at or result.changed_at) + result.execution_ms // 1000)
     changed = set_attribute(cib, result.node, f"fail-count-{suffix}", _format_score(count))
     return set_attribute(cib, result.node, f"last-failure-{suffix}", failed_at) or changed
 

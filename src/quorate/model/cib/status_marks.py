@@ -1,6 +1,6 @@
 """The marks that quorate adds to Pacemaker's status section. There are four kinds, each explained below:
-- pending: this cluster has requested the operation, and it has no result yet.
-- never seen: all that is known of a resource on a node is that its agent has failed since the node booted.
+- pending: quorate, and not Pacemaker, has requested the operation, and it has no result yet.
+- never seen: the agent has only failed on this node since it booted, so nothing suggests that the resource runs there.
 - sought: the resource may run on the node, nothing else is known, and it must be probed.
 - the reason why an operation failed, in a form that can be translated.
 """
@@ -26,33 +26,23 @@ PENDING_ORIGIN = "quorate"  # The value of crm-debug-origin, which is free text 
 # resource runs there, least of all while it runs on another node. So the records of that probe and stop are marked as
 # never seen.
 #
-# This is safe only if the cluster cannot have started the resource there unnoticed. So the node's state must have
-# `LOGGED_SINCE_BOOT_ATTRIBUTE`, which says that the replicated log holds everything that the cluster has done on the node since
-# its boot. `core/replication/unseen` writes the marks, and `core/scheduler/facts/unseen` interprets them.
+# This is safe only if the cluster cannot have started the resource there unnoticed. It therefore requires
+# `LOGGED_SINCE_BOOT_ATTRIBUTE`, which says that the cluster's record of the node has no gap since the node booted.
+# `core/replication/unseen` writes the marks, and `core/scheduler/facts/unseen` interprets them.
 
 LOGGED_SINCE_BOOT_ATTRIBUTE = "followed-since-boot"  # An attribute of a node_state.
 NEVER_SEEN_ATTRIBUTE = "never-seen"  # An attribute of an operation record.
-NEVER_SEEN_SUSPENDED_ATTRIBUTE = (
-    # Replaces `NEVER_SEEN_ATTRIBUTE` while a node of an earlier release is in the cluster. Only the scheduler uses it.
-    "never-seen-before"
-)
-RETRY_COUNT_ATTRIBUTE, RETRIED_AT_ATTRIBUTE = (
-    "asked-again",
-    "asked-at",
-    # Attributes of the same record: the number of retries on the node since its stop failed, and the time of the last
-    # one, in seconds of the DC's clock.
-)
-RESOLVES_NEVER_SEEN_META = (
-    # A meta attribute of a stop or probe whose success settles whether the resource runs there. A new transition is
-    # computed after it.
-    "ends_doubt"
-)
-NEVER_SEEN_HERE, RUNNING_ELSEWHERE = (
-    "here",
-    "served-elsewhere",
-    # The values of `NEVER_SEEN_ATTRIBUTE`. `RUNNING_ELSEWHERE` means that another node was running the resource while this node
-    # was asked to stop it.
-)
+# Replaces `NEVER_SEEN_ATTRIBUTE` while a node of an earlier release is in the cluster. Only the scheduler uses it.
+NEVER_SEEN_SUSPENDED_ATTRIBUTE = "never-seen-before"
+# Two more attributes of a never-seen record: how often the agent was retried since its stop failed, and when it was
+# last retried (in seconds of the DC's clock).
+RETRY_COUNT_ATTRIBUTE, RETRIED_AT_ATTRIBUTE = "asked-again", "asked-at"
+# A meta attribute of a stop or probe. If that action succeeds, the resource's state on the node is known, and a new
+# transition is computed.
+RESOLVES_NEVER_SEEN_META = "ends_doubt"
+# The values of `NEVER_SEEN_ATTRIBUTE`. `RUNNING_ELSEWHERE` means that the resource was running on another node when the
+# marked stop was requested.
+NEVER_SEEN_HERE, RUNNING_ELSEWHERE = "here", "served-elsewhere"
 
 
 def never_seen_mark(record: Element) -> str | None:

@@ -17,10 +17,8 @@ from .document import Cib, CibError, Element, parse_fragment
 # Agents that cannot work without the DLM. `dlm_users` finds other resources, which only usually need it.
 DLM_DAEMON_AGENTS = ("controld", "o2cb", "clvm")
 _RAID_AGENTS = ("Raid1", "mdraid")
-_KEYWORDS = (
-    b"rkt",
-    *(name.encode() for name in DLM_DAEMON_AGENTS),
-)  # XML that contains none of these needs no parsing.
+# XML that contains none of these needs no parsing.
+_KEYWORDS = (b"rkt", *(name.encode() for name in DLM_DAEMON_AGENTS))
 
 
 def unsupported_reason(cib: Cib, xml: bytes | None) -> tuple[Sentence, bool] | None:
@@ -78,8 +76,9 @@ def dlm_daemons(top: Element) -> Iterator[tuple[str, Sentence]]:
 
 
 def dlm_users(top: Element) -> Iterator[tuple[str, Sentence]]:
-    """Yield (ID, message) for the resources that usually need the DLM. Each can be set up without it, which the
-    configuration does not show.
+    """Yield (ID, message) for the resources that usually need the DLM, such as a GFS2 file system.
+
+    This is not certain, because they can be set up without the DLM in ways that the CIB does not show.
     """
     for resource in top.iter("primitive", "template"):
         if resource.get("class") == "ocf" and (setting := _dlm_setting(resource)):

@@ -1,11 +1,11 @@
-"""The state of a rolling update in the CIB, and its marks for the scheduler (docs/decisions/0410).
+"""Stores the state of a rolling update of the nodes in the CIB (docs/decisions/0410).
 
-The state is in an internal property set, which clients cannot read or replace (`core/replication/guard`). The same set
-holds two marks for the scheduler. One names the node that is being drained. The other names the services that prefer an
-updated node, so that they are tested there. The marks are separate from `standby`, which belongs to the user.
+The state is in an internal property set, which clients cannot read or replace. That set also holds two *marks* for the
+scheduler. One names the node that is being drained; `standby` is not used for this, because it belongs to the user. The
+other names services that should move to an updated node, so that they are tested there.
 
-In a client's copy of the CIB, the marks are attributes of `node_state` instead, so that a scheduler run by the client
-decides as the cluster's does.
+A client's copy of the CIB lacks that set, so it gets the marks as attributes of `node_state`. A simulation on that copy
+then gives the same result as the cluster's scheduler.
 """
 
 from __future__ import annotations

@@ -93,7 +93,8 @@ class _InterEngineMessage(msgspec.Struct, frozen=True, array_like=True, gc=False
     pass
 
 
-RosterViewId = tuple[int, int, int]  # The ID of the engine's view in which all nodes exchanged their rosters.
+# At the start of each view, every node sends a *roster*: the list of its local group members. This is that view's ID.
+RosterViewId = tuple[int, int, int]
 
 
 class Roster(_InterEngineMessage, frozen=True, array_like=True, gc=False, tag=1):

@@ -31,9 +31,8 @@ class PeerKeys(msgspec.Struct, frozen=True, kw_only=True):
     """What an engine knows about a peer's keys."""
 
     peer: str
-    sending_epoch: int = msgspec.field(
-        name="sends"
-    )  # The epoch that the peer encrypts with; 0 if it has not been heard since this engine started.
+    # The epoch that the peer encrypts with; 0 if it has not been heard since this engine started.
+    sending_epoch: int = msgspec.field(name="sends")
     newest_epoch: int = msgspec.field(name="holds")  # The newest epoch that the peer is known to have.
     is_up: bool = msgspec.field(name="is_heard")
 
@@ -45,9 +44,8 @@ class KeyStatus(msgspec.Struct, frozen=True, kw_only=True, tag="key-status"):
     accepted_epochs: tuple[int, ...] = msgspec.field(name="accepts")  # The epochs that it accepts, newest first.
     peers: tuple[PeerKeys, ...]
     problem: str = ""  # Why a reload was refused; empty if it was not.
-    retiring_epochs: tuple[int, ...] = msgspec.field(
-        default=(), name="leaving"
-    )  # The accepted epochs that are no longer in the key file.
+    # The accepted epochs that are no longer in the key file.
+    retiring_epochs: tuple[int, ...] = msgspec.field(default=(), name="leaving")
 
 
 class UnsupportedRequestReply(msgspec.Struct, frozen=True, kw_only=True, tag="unsupported"):

@@ -4,12 +4,12 @@ Every engine (the embedded `heartbeat`, or Corosync) uses exactly these values. 
 socket (`encode`, `decode_event`, `decode_request`), and the simulator passes them directly. A *view* is one agreed
 membership. The contract, tested by one suite for all engines:
 
-* `ViewChanged` ids grow at each node; every view contains the node itself; one id has one content.
-* `MessageDelivered` messages come in one agreed order. A message is delivered in the view in which its sender was a member, at
-  most once, and first-in first-out for each sender. Members that go together from one view to the next (`transitional`)
-  have delivered the same messages in the earlier one.
-* `members` are the nodes whose manager has joined; only they receive `MessageDelivered`. A manager's joining and leaving takes
-  its place in the agreed order, as a `ViewChanged` with the next `minor`.
+* View IDs grow on each node. Every view contains the node itself, and views with the same ID are equal on all nodes.
+* Messages are delivered in one agreed order, at most once, and first-in first-out for each sender. A message is
+  delivered in a view in which its sender is a member. Members that move together from one view to the next
+  (`transitional`) have delivered the same messages in the earlier one.
+* `members` are the nodes whose manager has joined, and only they receive messages. When a manager joins or leaves, a
+  `ViewChanged` is delivered in the agreed order, with the `minor` part of the view ID incremented.
 * Each `SubmitRequest` ends in exactly one of: `MessageDelivered` to the submitter (with its token) or `SubmissionLost`. Submissions
   are never refused below the bound given by the last `FlowControl`; above it they are answered by `SubmissionLost` with
   cause "overflow".
@@ -68,9 +68,8 @@ class SubmissionLost(msgspec.Struct, frozen=True, kw_only=True, tag="lost"):
     cause: str
 
 
-PEER_ENGINE_EXIT_CAUSES = frozenset(
-    {"the peer restarted", "the peer said good-bye"}
-)  # The causes of a link going down that show that the peer's machine is still alive.
+# The values of `LinkChanged.cause` that mean that the peer's engine exited while its machine stayed up.
+PEER_ENGINE_EXIT_CAUSES = frozenset({"the peer restarted", "the peer said good-bye"})
 
 
 class LinkChanged(msgspec.Struct, frozen=True, kw_only=True, tag="link"):
@@ -124,15 +123,16 @@ class EngineStatus(msgspec.Struct, frozen=True, kw_only=True, tag="status"):
     view: View | None
     links: tuple[LinkStatus, ...]
     counters: dict[str, int]
-    # The epoch of the settings that the engine uses. It is -1 if the engine is of a release that would close the
-    # connection on a `ReconfigureRequest`.
+    # The version number of the cluster settings that the engine uses. It is -1 for an old engine that does not support
+    # `ReconfigureRequest`.
     epoch: int = -1
 
 
 class KeyState(msgspec.Struct, frozen=True, kw_only=True, tag="keys"):
     """The state of the engine's keys. It is sent when it changes, and after `EngineStatusRequest`."""
 
-    newest_epoch: int = msgspec.field(name="newest")  # The newest key epoch that is accepted.
+    # The newest key epoch (the generation number of the cluster key) that is accepted.
+    newest_epoch: int = msgspec.field(name="newest")
     sending_epoch: int = msgspec.field(name="sends")  # The key epoch that is used for sending.
     # The nodes that are not known to use the newest epoch; empty while there is only one.
     lagging_nodes: tuple[NodeId, ...] = msgspec.field(name="behind")
@@ -148,8 +148,10 @@ class ReconfigureReply(msgspec.Struct, frozen=True, kw_only=True, tag="reconfigu
 
 
 class NewerSettingsSeen(msgspec.Struct, frozen=True, kw_only=True, tag="settings-heard"):
-    """A peer that shares no view with this node uses newer settings. Those settings affect only which nodes the engine
-    may talk to.
+    """Reports that a peer outside this node's view has newer cluster settings.
+
+    This node may have been offline while nodes were added. The settings tell it which nodes it may talk to, and have no
+    other effect.
     """
 
     settings: AgreedSettings = msgspec.field(name="agreed")  # The settings that all nodes share, as that peer has them.
@@ -185,7 +187,9 @@ class JoinRequest(msgspec.Struct, frozen=True, kw_only=True, tag="join"):
 
 
 class LeaveRequest(msgspec.Struct, frozen=True, kw_only=True, tag="leave"):
-    """The manager leaves the group, while the node stays up. An engine's goodbye is not a clean shutdown of the node."""
+    """The manager leaves the group, while the node stays up. This alone does not count as a clean shutdown of the
+    node.
+    """
 
 
 class SubmitRequest(msgspec.Struct, frozen=True, kw_only=True, tag="submit"):
