@@ -1,23 +1,13 @@
-"""The messages that the managers (the resource management daemons) of a cluster exchange in the agreed order, including
-the entries of the replicated log.
+"""The messages with which the nodes replicate the cluster's state. They are exchanged by the managers (the daemons that
+run resources), and reach all members in the same order.
 
-Terms:
-- view: one agreed membership. The engine (the membership and messaging layer) establishes it.
-- epoch: a number that each view gets, like a Raft term. A node *promises* an epoch by writing it to disk before it
-  answers.
-- lineage: the last epoch that counts when configurations are compared (see `Position`).
-- rule version: the version of the rules by which entries are applied. A newer rule is used only if all members support
-  it.
-- self-fencing promise: a node's commitment to reset itself within a given time when it is cut off. It is unrelated to
-  promising an epoch.
-- arbiter: an external tie-breaker that gives its grant to one partition.
-- agreed settings: the parts of quorate.toml that all nodes share. They have an epoch of their own.
-- fork: a saved configuration that has diverged from the cluster's.
+Most messages are *entries* of a replicated log, such as a CIB change, an action's result or a fencing request. Every
+member applies them in order, with the same outcome. Side effects, such as running an agent, happen only once the entry
+is committed (`core/replication`).
 
-*Synchronisation* messages (`Hello`, `Snapshot`, `Synced`, `Ack`, `Proceed`, `Part`) establish a common starting state
-for each view, and report each member's progress. *Entries* change the replicated state: every member applies them in
-the agreed order, with the same outcome. An entry is committed by the rule in `core/replication`, and side effects
-(running an agent, fencing) happen only then.
+The others (`Hello`, `Snapshot`, `Synced`, `Ack`, `Proceed`, `Part`) establish a common starting state after each
+membership change, and report each member's progress. One agreed membership is called a *view*. Each view gets an
+*epoch*, which is like a Raft term: a node *promises* the epoch by writing it to disk before it answers.
 
 All are msgspec values with short tags, and `encode` and `decode` are the only codec. Entries use node names instead of
 numbers, because the CIB does. A time that ends up in the status section (for display and failure-timeout) is in
@@ -37,10 +27,8 @@ from quorate.model.sentences import Sentence
 from quorate.model.shared_settings import SHARED_KEYS
 from quorate.model.words import readable
 
-MAJORITY_STEP = (
-    # The epochs of views with a majority are multiples of this. Other views get the consecutive epochs in between.
-    1_000_000
-)
+# The epochs of views with a majority are multiples of this. Other views get the consecutive epochs in between.
+MAJORITY_STEP = 1_000_000
 
 
 class Position(msgspec.Struct, frozen=True, array_like=True, order=True):
@@ -59,24 +47,23 @@ class Position(msgspec.Struct, frozen=True, array_like=True, order=True):
     index: int  # The number of configuration entries applied in that lineage.
 
 
-# The rule versions. Each constant is the version that introduced the behaviour in its comment, so several can have the
-# same value. Version 1 added remote nodes and the adaptive token timeout.
+# Rule versions. All members must apply entries in the same way, so each change to those rules has a version number, and
+# is used only once all members support it. Each constant below is the version that introduced the behaviour in its
+# comment. Several can have the same value.
+#
+# Version 1 added remote nodes and the adaptive token timeout.
 REMOTE_NODES = 1
 HANDOVERS = 2  # A node's history stays valid when `quorate reload` replaces its manager.
-TRUE_HISTORIES = (
-    # When a node returns from another partition, the remote nodes that it was connected to are probed again. A
-    # cancelled monitor is not shown as pending.
-    3
-)
+# When a node returns from another partition, the remote nodes that it was connected to are probed again. Also, a
+# cancelled monitor is not shown as pending.
+TRUE_HISTORIES = 3
 # Resources are probed on a node that was believed to be powered off and returns without a reboot.
 RETURNS_ALIVE = 4
 AWAITED_REMOTES = 5  # A remote node that has left is not connected until it answers again.
-REFUTED_FENCINGS = (
-    # If a fence device declared a node off and that node returns alive, this is remembered against the device. Also, a
-    # pending probe alone no longer means that a resource may run on a node that leaves.
-    6
-)
-ORDERS_END = 7  # A fencing that is in flight when its target boots runs to completion.
+# If a fence device reported a node as off and the node returns without a reboot, the device is recorded as unreliable.
+# Also, a pending probe alone no longer means that a resource may run on a node that leaves.
+REFUTED_FENCINGS = 6
+ORDERS_END = 7  # If a node reboots while it is being fenced, the fencing still runs to completion.
 # If a resource's agent has done nothing but fail on a node since its boot, the resource is not assumed to run there.
 UNSEEN_FAILURES = 7
 MEASURED_FENCINGS = 7  # The state records how long a fence device took.
@@ -87,25 +74,21 @@ COUNTED_QUESTIONS = 8
 LOCALIZED_REASONS = 8
 # A probe that began before a migration to its node does not show whether the resource has arrived.
 OUTDATED_PROBES = 8
-# Programs such as Patroni hold leader keys in the key-value store. When two partitions may both fence, those keys count
-# like services in deciding which partition fences first.
+# Programs such as Patroni keep leader keys in quorate's etcd-compatible store. When two partitions race to fence each
+# other, holding such a key gives the same advantage as running a service.
 WON_KEYS = 8
-# For drills (planned failover tests), the peer RPC service answers whether its node could start a service.
+# For planned failover tests (drills), a node can be asked whether it could start a service.
 DRILLS = 8
 # A rolling update is stored in an internal property set, and the scheduler obeys it: it drains the node that is being
 # updated.
 UPDATES = 8
 BUNDLES = 8  # The containers of bundles are guest nodes, and run their primitive.
 FORMER_NAMES = 9  # A node that joins under the name that it had before a rename brings no history.
-PROMISES = (
-    # Nodes state self-fencing promises. An absent node that is known to be stopped counts as lost again once it may
-    # have had an arbiter's grant (`ArbiterGrant.unsettles`).
-    10
-)
-MEMBERS_PRIVACY = (
-    # Only members decide which attributes are private on members; a remote node decides that for itself alone.
-    11
-)
+# Nodes state self-fencing promises (`PromiseStated`). Also, an absent node that was known to be stopped counts as lost
+# again if it may have obtained an arbiter's grant since (`ArbiterGrant.unsettles`).
+PROMISES = 10
+# Only members decide which attributes are private on members. A remote node decides that for itself alone.
+MEMBERS_PRIVACY = 11
 # The newest rule version that this release supports. Each shared setting has a rule version too.
 RULES = max(MEMBERS_PRIVACY, *(key.rules for key in SHARED_KEYS.values()))
 
@@ -120,7 +103,7 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     node: str
     node_id: int
     boot_id: str
-    # The incarnation of the manager. A new one means that the history is unknown and must be probed.
+    # A random ID of this run of the manager. After a restart, the node's resources must be probed.
     incarnation: int
     feature_set: str
     promised: int  # The highest epoch that it has promised on disk.
@@ -142,29 +125,31 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     fenced: tuple[tuple[str, str], ...] = ()
     voters: tuple[str, ...] = ()  # The current voters as far as it knows; empty means all nodes.
     majority: int = 0  # The number of their votes that make a majority.
-    # The epoch of the cluster settings that it has agreed on; 0 for none, -1 from a release without them.
+    # The cluster settings are the parts of quorate.toml that all nodes share. This is the version number of those that
+    # the sender has accepted: 0 for none, -1 from a release without shared settings.
     settings_epoch: int = -1
     identity: str = ""  # The identity of the cluster to which those settings belong.
     file: bytes = b""  # The settings in its own file, if they differ (`model.settings.agreed`, JSON).
     # The voters according to the settings, as (votes by node, majority). During a settings change there is more than
     # one entry, as in Raft's joint consensus. If every member sends this, it replaces `votes`, `voters` and `majority`.
     electorates: tuple[tuple[dict[str, int], int], ...] = ()
-    # How nodes count votes, as (node, description). It has an entry for this member. While no settings are agreed, it
-    # also has entries for the other nodes that this member has met (`core/quorum/agreement`).
+    # Each node's quorum configuration, as (node, description), so that disagreements can be detected. It has an entry
+    # for the sender. Until settings are agreed, it also covers the other nodes that the sender has met.
     counts: tuple[tuple[str, str], ...] = ()
     rules: int = 0  # The newest rule version that it supports (`RULES`); 0 from a release that knows none.
-    # Sent only if its configuration has remote nodes: the boot IDs of itself and of all nodes that it knows as members
-    # or as lost. A node whose release is too old for remote nodes is not excluded from the view if its boot ID is
-    # listed here.
+    # Sent only if its configuration has remote nodes: the boot IDs of the sender and of all nodes that it knows as
+    # members or as lost. A node whose release is too old for remote nodes is normally excluded from the view, but is
+    # tolerated if it is listed here.
     admits: tuple[str, ...] = ()
     # From a new manager: the resources that may run on its node, according to what the previous manager left behind.
     active: tuple[str, ...] = ()
     # The rule version that a member must support for the remote nodes of its configuration.
     least_rules: int = REMOTE_NODES
-    promises: bytes = b""  # Its table of self-fencing promises (`core/promises/table`), if it has one.
-    # It has been without quorum for so long that another partition may have had an arbiter's grant since.
+    promises: bytes = b""  # Its table of the nodes' self-fencing promises (see `PromiseStated`), if it has one.
+    # An arbiter is an external tie-breaker that gives its grant to one partition. This is true if the sender has been
+    # without quorum for so long that another partition may have had the grant since.
     may_be_overtaken: bool = False
-    # For this long from the start of this view, no other partition can have had an arbiter's grant.
+    # No other partition can obtain an arbiter's grant during this time, counted from the start of this view.
     continuity_ms: int = 0
 
 
@@ -247,7 +232,8 @@ class Change(msgspec.Struct, frozen=True, kw_only=True, tag="change"):
     xpath: str | None = None
     xml: bytes | None = None
     allow_create: bool = False
-    # The operator forced it without quorum, which creates a named fork of the configuration.
+    # The operator forced the change without quorum. The configuration then becomes a *fork*, which may diverge from the
+    # majority's.
     forced: bool = False
     at: int = 0  # Wall-clock seconds at the origin, for cib-last-written.
     command: str = ""  # The command as it was typed, without secrets, for the history.
@@ -259,11 +245,10 @@ class Change(msgspec.Struct, frozen=True, kw_only=True, tag="change"):
 
     @property
     def is_replayable(self) -> bool:
-        """Return whether replaying the request without the status, which is not stored on disk, gives the same
-        configuration.
+        """Return whether the change can be stored in the on-disk journal and replayed at startup.
 
-        The journal holds such requests. Three kinds are not replayable: patch sets, which name a version; XPaths, which
-        may test the status; and whole documents, which contain a status.
+        The status section is not stored, so the replay must give the same configuration without it. That excludes patch
+        sets (they name a version), XPaths (they may test the status), and whole documents (they contain a status).
         """
         replaces_whole_cib = self.kind == "replace" and self.section in (None, "all", "cib")
         return self.kind != "patch" and self.xpath is None and not replaces_whole_cib
@@ -283,8 +268,8 @@ class AttributeUpdate(msgspec.Struct, frozen=True, kw_only=True, tag="attribute"
     user: str = ""
 
 
-# A `meta` key of a probe. It says that the configuration has changed since the resource's history was cleared. The
-# resource then still runs with the parameters of its start, and not with those of the probe.
+# A `meta` key of a probe. It is set if the configuration has changed since the resource's history was cleared. A
+# resource that the probe finds active was then started with older parameters than the probe's.
 AS_STARTED = "as_started"
 
 
@@ -370,9 +355,8 @@ class ActionResult(msgspec.Struct, frozen=True, kw_only=True, tag="result"):
     # `reason` as a localized message. It is omitted if there is none, so that the encoding equals that of earlier
     # releases.
     said: Sentence | msgspec.UnsetType = msgspec.UNSET
-    event: ServiceEvent | msgspec.UnsetType = (
-        msgspec.UNSET
-    )  # Earlier releases ignore it, and it changes no replicated state.
+    # The event that preceded a failed monitor. Earlier releases ignore it, and it changes no replicated state.
+    event: ServiceEvent | msgspec.UnsetType = msgspec.UNSET
 
 
 def matches_resource(resource: str | None, id: str) -> bool:
@@ -452,7 +436,7 @@ class FenceResult(msgspec.Struct, frozen=True, kw_only=True, tag="fenced"):
     unknown: bool = False
     reason: str = ""
     at: int = 0
-    void: bool = False  # A newer boot ID arrived first.
+    void: bool = False  # The result does not count, because the target had already rejoined after a reboot.
     took_ms: int | msgspec.UnsetType = msgspec.UNSET  # How long the device took, by the executor's clock.
     said: Sentence | msgspec.UnsetType = msgspec.UNSET  # `reason` as a localized message.
 
@@ -462,8 +446,8 @@ class FenceResult(msgspec.Struct, frozen=True, kw_only=True, tag="fenced"):
 
 
 class ManagerLapsed(msgspec.Struct, frozen=True, kw_only=True, tag="lapsed"):
-    """The DC declares that the grace period of a node whose manager is absent has expired. The node now counts as lost,
-    and will be fenced.
+    """The DC declares that a node's manager has been absent for too long. The node now counts as lost, and is
+    fenced.
     """
 
     node: str
@@ -489,7 +473,7 @@ class ArbiterGrant(msgspec.Struct, frozen=True, kw_only=True, tag="arbiter"):
     """
 
     arbiter: str
-    key: int  # The key of the request; 0 if the holder withdraws its earlier report.
+    key: int  # Identifies the request to the arbiter. It is 0 if the sender withdraws its earlier report.
     verdict: str  # A value of `model.arbiters.Verdict`.
     # How long the answer was still valid when this was written; 0 if it is not. Each member counts by its own clock,
     # from when it applies this.
@@ -507,15 +491,16 @@ class ArbiterGrant(msgspec.Struct, frozen=True, kw_only=True, tag="arbiter"):
 
 
 class PromiseStated(msgspec.Struct, frozen=True, kw_only=True, tag="promise"):
-    """A node states its self-fencing promise: its commitment to reset itself within a given time.
+    """A node states its self-fencing promise: it will reset itself within a given time when it is cut off.
 
-    With `is_assumed` it withdraws the promise, and follows the cluster options as earlier releases do.
+    The other nodes can then fail over after that time without a fence device. This is unrelated to promising an epoch.
+    With `is_assumed`, the node withdraws its promise and follows the cluster options, as earlier releases do.
     """
 
     node: str
     promise: Promise
     is_assumed: bool = False
-    serial: int = 0  # Distinguishes equal statements of one manager.
+    serial: int = 0  # Tells two otherwise equal statements of one manager apart.
 
 
 class PromisesStored(msgspec.Struct, frozen=True, kw_only=True, tag="promises-stored"):
@@ -535,7 +520,8 @@ class LineageOpened(msgspec.Struct, frozen=True, kw_only=True, tag="lineage"):
 class TakeoverWord(msgspec.Struct, frozen=True, kw_only=True, tag="word"):
     """An operator's decision about the failover of a lost node's services, made once for this boot of the node.
 
-    It allows the failover now, or forbids it, regardless of any delays or operators that were being waited for.
+    A cluster can be set to wait for a delay or for an operator before it fails over. This entry ends that wait: it
+    either allows the failover now or forbids it.
     """
 
     request: str

@@ -1,20 +1,10 @@
-"""The wire format of the embedded engine (membership and ordered messaging): the cleartext header, the packets, and
-their codec.
+"""The wire format of quorate's built-in replacement for Corosync (the *engine*): the packet header and all packets.
 
-Terms:
-- view: one agreed membership. A *round* is an attempt to agree on the next view.
-- coordinator: the node that numbers all messages of a view, which defines their order.
-- manager: the resource management daemon that uses a node's engine.
-- submission: one message that a node has handed to its engine to be ordered.
-- block: the unit that the coordinator numbers. It holds whole submissions, or a fragment of one.
-- incarnation: a 128-bit number that identifies one start of an engine. A *run* is its low 63 bits; packets use it where
-  the whole incarnation would waste space. A manager has an incarnation of its own.
-- key epoch: the generation number of the cluster's key.
-- agreed settings: the settings that all nodes share. Their epoch is their version number.
+The packets serve two purposes. Heartbeats and view changes establish the *view*, which is the agreed list of members.
+Within a view, the members send their messages to one of them, the *coordinator*, which numbers the messages and so
+defines their order. The messages come from each node's *manager*, the daemon that runs resources.
 
-This module defines the 32-byte header (sent in clear, and bound to the body as associated data) and the packets with
-their msgpack form. The package `host` does the encryption, core/messaging/replay.py does replay protection and
-admission, and core/messaging/engine.py handles the packets.
+Encryption is done in `host/engine/seal`, and the packets are handled in `core/messaging`.
 
 A datagram is `header (32 bytes) || AEAD(key, nonce, associated data = header, body = encode(packet))`. The key depends
 on (cluster name, key file, sender, incarnation, key epoch). The nonce depends on (link, sequence), so a sequence number
@@ -40,12 +30,11 @@ from quorate.model.decoding import decoded
 MAGIC: Final = 0x51  # "Q"
 VERSION_OLDEST: Final = 1
 VERSION_NEWEST: Final = 2
-LARGE_BLOCKS_MIN_VERSION: Final = (
-    # From this version on, a packet may be larger than a frame, and is then sent in parts (host/engine/parts.py).
-    2
-)
+# From this version on, a packet may exceed the MTU, and is then sent in fragments (host/engine/parts.py).
+LARGE_BLOCKS_MIN_VERSION: Final = 2
 # The limit for the body. Control packets of many nodes may exceed an Ethernet frame, and IP then fragments them.
 PACKET_BYTES_MAX: Final = 8192
+# A *run* is the low 63 bits of an engine's incarnation (see `Header`). Packets use it to save space.
 RUN_MASK: Final = (1 << 63) - 1
 
 _HEADER: Final = struct.Struct(">BBHIBB16s6s")
@@ -54,7 +43,7 @@ AEAD_TAG_BYTES: Final = 16  # The size of the AEAD tag.
 
 
 class HeaderError(ValueError):
-    """A datagram does not start with a valid header. `code` is the Diagnosis code."""
+    """A datagram does not start with a valid header. `code` is the code under which the problem is reported."""
 
     def __init__(self, code: str, text: str) -> None:
         super().__init__(text)
@@ -71,8 +60,8 @@ class Header(msgspec.Struct, frozen=True, kw_only=True):
     cluster: int  # The `cluster_tag` of the cluster's name.
     source: int  # The sender's node ID.
     link: int  # The link's configured number.
-    key_epoch: int
-    incarnation: int
+    key_epoch: int  # The generation number of the cluster's key.
+    incarnation: int  # A random 128-bit number that identifies one start of the sender's engine.
     sequence: int
     version: int = VERSION_OLDEST  # The protocol version of the body, from 1 to 15.
     oldest_version: int = VERSION_OLDEST  # The oldest version that the sender supports, from 1 to 15.
@@ -122,7 +111,8 @@ class _Packet(msgspec.Struct, frozen=True, array_like=True, gc=False):
     pass
 
 
-ViewKey = tuple[int, int]  # The (counter, coordinator) of a view or a round. (0, 0) means none.
+# The (counter, coordinator) of a view, or of a *round*: an attempt to agree on the next view. (0, 0) means none.
+ViewKey = tuple[int, int]
 NO_VIEW_KEY: Final[ViewKey] = (0, 0)
 
 
@@ -133,7 +123,7 @@ class RelayedNodeState(_Packet, frozen=True, array_like=True, gc=False):
     view: ViewKey
     heard_peers: tuple[int, ...] = msgspec.field(name="hears")
     seniority: int = msgspec.field(default=0, name="since")  # As in `Heartbeat.seniority`.
-    is_rejoining: bool = False  # The node is returning from a pause.
+    is_rejoining: bool = False  # The node's process was stalled, and it is now rejoining.
 
 
 class Heartbeat(_Packet, frozen=True, array_like=True, gc=False, tag=1):
@@ -143,35 +133,29 @@ class Heartbeat(_Packet, frozen=True, array_like=True, gc=False, tag=1):
     timestamp_us: int = msgspec.field(name="stamp")  # The sender's clock, in microseconds.
     view: ViewKey
     counter: int  # The highest view counter that the sender has seen.
-    flags: int  # The FLAG_* bits, and the method by which the link sends.
+    flags: int  # The FLAG_* bits, and the link's transport (see `METHOD_SHIFT`).
     heard_peers: tuple[int, ...] = msgspec.field(name="hears")  # The peers that are up on any link.
-    heard_peers_on_link: tuple[int, ...] | None = msgspec.field(
-        name="hears_here"
-    )  # The peers that are up on this link; None if the same as `heard_peers`.
-    # The heard peers whose state matches the sender's, so that they need no entry in `relayed_states`. Such a peer has the
-    # sender's view, hears the same nodes (counting itself), and is not returning from a pause. None means all heard
-    # peers.
+    # The peers that are up on this link; None if the same as `heard_peers`.
+    heard_peers_on_link: tuple[int, ...] | None = msgspec.field(name="hears_here")
+    # A heartbeat also relays the state of each heard peer. To save space, peers whose state equals the sender's are
+    # only listed here: same view, same heard nodes, and not rejoining. None means all heard peers.
     matching_peers: tuple[int, ...] | None = msgspec.field(name="alike")
     relayed_states: tuple[RelayedNodeState, ...] = msgspec.field(name="rows")  # The state of the other heard peers.
     # For a few peers in turn: (peer, the last `timestamp_us` heard from it on this link, microseconds since then).
     echoes: tuple[tuple[int, int, int], ...]
-    received_up_to: int = msgspec.field(
-        name="received"
-    )  # The sender has received the messages of `view` up to this number.
+    # The sender has received the messages of `view` up to this number.
+    received_up_to: int = msgspec.field(name="received")
     highest_assigned: int = msgspec.field(name="top")  # From the coordinator: the highest number that it has assigned.
-    stable_up_to: int = msgspec.field(
-        name="stable"
-    )  # From the coordinator: the highest number that all members have received.
-    # The counter of the view since which the sender has been together with its current peers
-    # (core/membership/conclusion.py).
+    # From the coordinator: the highest number that all members have received.
+    stable_up_to: int = msgspec.field(name="stable")
+    # The counter of the view in which the sender joined its current peers (core/membership/conclusion.py).
     seniority: int = msgspec.field(default=0, name="since")
     # The `seniority` of each node in `matching_peers`, minus the sender's. Empty if all equal the sender's.
     matching_seniority_offsets: tuple[int, ...] = msgspec.field(default=(), name="alike_since")
-    version_range: tuple[int, int] = msgspec.field(
-        default=(1, 1), name="speaks"
-    )  # The oldest and the newest protocol version that the sender supports.
-    padding: bytes = b""  # Makes some heartbeats as large as the largest packets.
-    # The epoch of the agreed settings that the sender uses; 0 from a release that does not report it.
+    # The oldest and the newest protocol version that the sender supports.
+    version_range: tuple[int, int] = msgspec.field(default=(1, 1), name="speaks")
+    padding: bytes = b""  # Makes some heartbeats as large as the largest packets, to detect MTU problems.
+    # The version number of the cluster settings that the sender uses; 0 from a release that does not report it.
     settings_epoch: int = msgspec.field(default=0, name="epoch")
     # The token timeout that the sender's own links require: the silence after which it considers a peer lost. It is 0
     # from a release that does not report it.
@@ -220,7 +204,7 @@ class ProposalRefusal(_Packet, frozen=True, array_like=True, gc=False, tag=4):
     """The refusal of a proposal, for one of these reasons:
     - The sender has already answered the proposal of a higher round. `counter` is that round's counter.
     - The member list names a wrong run, or a node that the sender does not hear.
-    - The sender was paused, and the member list lacks a node that the sender will not abandon after that pause.
+    - The sender was stalled and is rejoining, and the member list lacks a node that it is still waiting for.
 
     `disputed_nodes` names the nodes that caused the refusal.
     """
@@ -231,8 +215,10 @@ class ProposalRefusal(_Packet, frozen=True, array_like=True, gc=False, tag=4):
 
 
 class StatePacket(_Packet, frozen=True, array_like=True, gc=False, tag=5):
-    """A member's reply to `ViewProposal`, with its position in its old view. It delivers nothing more there until the round
-    ends.
+    """A member's reply to `ViewProposal`, which says how far it got in its old view.
+
+    It delivers nothing more in that view until the round ends. A *submission* is one message that a node has handed to
+    its engine, and a `Block` is the numbered unit that carries submissions.
     """
 
     round: ViewKey
@@ -245,12 +231,10 @@ class StatePacket(_Packet, frozen=True, array_like=True, gc=False, tag=5):
     # How far the submissions of each node have been ordered, as (node, run, highest submission ordered up to
     # `received_up_to`, view counter of the last change).
     submission_marks: tuple[tuple[int, int, int, int], ...] = msgspec.field(name="marks")
-    manager_incarnation: int = msgspec.field(
-        name="manager"
-    )  # The incarnation of the manager that is joined now; 0 for none.
-    old_manager_incarnation: int = msgspec.field(
-        name="manager_before"
-    )  # The incarnation of the manager that was a member of the old view.
+    # A manager has a random incarnation number too. This is that of the sender's current manager; 0 for none.
+    manager_incarnation: int = msgspec.field(name="manager")
+    # The incarnation of the sender's manager when it was a member of the old view.
+    old_manager_incarnation: int = msgspec.field(name="manager_before")
     newest_version: int = msgspec.field(default=1, name="newest")  # The newest protocol version that it supports.
 
 
@@ -380,14 +364,13 @@ class ChallengeAnswer(_Packet, frozen=True, array_like=True, gc=False, tag=14):
 
 
 class SettingsPacket(_Packet, frozen=True, array_like=True, gc=False, tag=15):
-    """The agreed settings, sent to a peer that uses older ones and shares no view with the sender.
+    """The cluster settings, sent to a peer that uses older ones and is outside the sender's view.
 
     Such a peer may not know the nodes that were added since, and could otherwise never join them.
     """
 
-    compressed_settings: bytes = msgspec.field(
-        name="agreed"
-    )  # The sender's settings (`model.settings.agreed`), as JSON compressed with zlib.
+    # The sender's settings (`model.settings.agreed`), as JSON compressed with zlib.
+    compressed_settings: bytes = msgspec.field(name="agreed")
 
 
 Packet = Union[

@@ -101,10 +101,11 @@ def unfenceable_nodes(cib: Cib, now: int, *, has_watchdogs: bool) -> list[Unfenc
 def ways_to_fence(
     cib: Cib, node: str, devices: Sequence[FenceDevice], *, has_watchdogs: bool = False
 ) -> list[tuple[FenceDevice, ...]]:
-    """Return the fencing levels that may work, or else the single devices.
+    """Return the ways that may be able to fence a node: its usable fencing levels or, if it has no levels, single
+    devices.
 
-    Each way needs all of its devices, and at least one of them really stops the node. A device with a dynamic host list
-    is assumed to know the node.
+    A way is usable if at least one of its devices really stops the node. A device with a dynamic host list is assumed
+    to know the node.
     """
     return [
         way

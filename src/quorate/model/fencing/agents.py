@@ -1,10 +1,10 @@
 """What is known about fence agents from their names: which exist, and whether their success means that the node has
 stopped.
 
-Some agents report "off" although nothing has stopped the node, because a companion program is missing, or because they
-only check whether fencing makes sense. `AgentLimitation` gives the reason, as a message code of `model/words`. This
-module also decides whether a set of devices can fence a node despite that. An agent that is not listed is assumed to
-cut the power or stop the machine itself.
+Some agents report "off" although nothing has stopped the node. For example, fence_sbd needs the sbd daemon, and
+fence_heuristics_ping only checks whether fencing makes sense. `AgentLimitation` gives the reason. This module also
+decides whether a set of devices can fence a node despite that. An agent that is not listed is assumed to cut the power
+or stop the machine itself.
 
 - A *helper* agent confirms a fencing that it has not performed. It is useful on a fencing level together with a device
   that stops the node.
@@ -27,14 +27,10 @@ from quorate.model.sentences import Sentence, say
 
 from .devices import FenceDevice
 
-UNGUARDED_DISK_AGENTS_ATTRIBUTE = (
-    # A transient attribute: the agents that can revoke this node's disk access without the node noticing.
-    "#disk-unguarded"
-)
-GUARD_SCRIPT_PREFIXES = {
-    "fence_scsi": "fence_scsi_check",
-    "fence_mpath": "fence_mpath_check",
-}  # For each agent, the name prefix of its watchdog script.
+# A transient node attribute that lists the disk fence agents whose watchdog script is missing on that node.
+UNGUARDED_DISK_AGENTS_ATTRIBUTE = "#disk-unguarded"
+# For each disk fence agent, the name prefix of its watchdog script.
+GUARD_SCRIPT_PREFIXES = {"fence_scsi": "fence_scsi_check", "fence_mpath": "fence_mpath_check"}
 WATCHDOG_SCRIPT_DIRECTORY = "/etc/watchdog.d"
 
 
@@ -65,8 +61,8 @@ _HEURISTICS_PREFIX = "fence_heuristics_"
 def device_limitation(device: FenceDevice, cib: Cib, node: str) -> AgentLimitation | None:
     """Return why the device alone does not stop the node, or None if it does.
 
-    A node that reports nothing about its guard (the watchdog script) is assumed to have one. The reason is that nodes
-    of earlier releases never report it, and that a configuration without a status section has no reports at all.
+    A disk fence agent counts as effective unless the node reports that its watchdog script is missing. The lack of a
+    report proves nothing: earlier releases never send one, and a CIB may have no status section.
     """
     limitation = agent_limitation(device.agent)
     if (
