@@ -2,7 +2,8 @@
 be replayed.
 
 A file is one compressed stream, divided into frames with checksums. The first frame is the `RecordingHeader`. Each
-later frame holds about a second of inputs. `host/manager/recorder` writes the files, and `analysis/replay` and `tools/report` read them. This module does no I/O, and `core/recording` defines the contents of the frames.
+later frame holds about a second of inputs. `host/manager/recorder` writes the files, and `analysis/replay` and
+`tools/report` read them. This module does no I/O, and `core/recording` defines the contents of the frames.
 """
 
 from __future__ import annotations
