@@ -357,7 +357,7 @@ def _check_object(
         # the nvpairs whose value is the mask that `show` prints for a secret
         for pair in masked_pairs(obj.element):
             yield warning_finding(
-                f"{obj.id}: {pair.get('name')} is {HIDDEN_VALUE}, as `show` writes a secret; give the value itself"
+                f"{obj.id}: {pair.get('name')} is {HIDDEN_VALUE}, which is how `show` masks a secret; give the real value"
             )
     if obj.keyword in ("primitive", "rsc_template"):
         yield from check_against_agent(obj, objects_by_id, registry, default_op_timeout)

@@ -82,12 +82,12 @@ _NODE_LIST_HINT = (
 _HINT_BY_COMMAND = {
     "script": "there are no wizards; `crm configure assist` and `crm configure template` build common patterns",
     "cibstatus": "`crm_simulate --live-check --simulate` with --node-down, --node-fail or --op-inject shows what would happen",
-    "cluster.enable": "`systemctl enable quorate` starts this node with its machine",
-    "cluster.disable": "`systemctl disable quorate` leaves this node stopped when its machine starts",
-    "cluster.run": "commands on other nodes are run by ssh, not by the cluster",
-    "cluster.copy": "files are copied by scp; the configuration copies itself",
-    "cluster.diff": "files of other nodes are compared by ssh; the configuration is the same on all",
-    "cluster.crash_test": "`quorate doctor` says what is missing; `stonith_admin --reboot NODE` tries the fencing",
+    "cluster.enable": "`systemctl enable quorate` starts this node at boot",
+    "cluster.disable": "`systemctl disable quorate` leaves this node stopped at boot",
+    "cluster.run": "use ssh to run commands on other nodes",
+    "cluster.copy": "use scp to copy files; the cluster configuration is replicated automatically",
+    "cluster.diff": "use ssh to compare files; the cluster configuration is the same on all nodes",
+    "cluster.crash_test": "`quorate doctor` says what is missing; `stonith_admin --reboot NODE` tests fencing",
     "configure.graph": "`quorate dot --svg -o FILE` draws what the cluster would do",
     "resource.create": "`crm configure primitive NAME AGENT` makes a resource",
     "resource.update": "`crm resource param NAME set PARAMETER VALUE` changes a parameter",
@@ -277,7 +277,7 @@ class Navigator:
                 return 0, False
             case "up" | ".." | "end":
                 if not self.path:
-                    raise LanguageError("this is the top already")
+                    raise LanguageError("this is already the top level")
                 self._previous_path = list(self.path)
                 return self._leave_level(), True
             case "back":

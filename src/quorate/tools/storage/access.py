@@ -143,7 +143,7 @@ def set_chap_credentials(call: Invocation, state: StorageSetState, user: str, *,
             _store_secret(call, Secret(resource=export, parameter="password", value=password, changed_at=0))
 
     final_notes = [
-        f"Now {'give each client the password' if user else 'take the password from each client'}, and let it log in again through one "
+        f"Now {'give each client the password' if user else 'remove the password from each client'}, and let it log in again through one "
         "controller after the other. Until then, it cannot connect again if it loses a connection."
     ]
     return _apply_change(
@@ -235,7 +235,7 @@ def _apply_change(
         if before_commit is not None:
             if not session.is_live:
                 raise refusal_error(
-                    "a password is stored in a running cluster only; CIB_file or CIB_shadow is set", Exit.DISCONNECT
+                    "a password can be stored only in a running cluster; CIB_file or CIB_shadow is set", Exit.DISCONNECT
                 )
             before_commit()
         staged.commit()

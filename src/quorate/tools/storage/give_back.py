@@ -106,7 +106,7 @@ def _disk_problems(state: StorageSetState) -> Iterator[str]:
     if state.degraded_reason is None:
         yield f"the RAID {state.storage_set.name} has not been checked since it was started on {state.node}; wait for its monitor"
     elif state.degraded_reason:
-        yield f"{state.degraded_reason}; wait until that is over, or fix it"
+        yield f"{state.degraded_reason}; wait until it has recovered, or fix it"
 
 
 def _past_failure_problems(ws: WorkingSet, state: StorageSetState, home: Node) -> Iterator[str]:
@@ -247,9 +247,7 @@ def _announce_move(ws: WorkingSet, state: StorageSetState) -> None:
         detail = f"if a client has a file open, {state.storage_set.name} cannot leave {state.node}, and {state.node} is fenced"
         click.echo(f"warning: {detail}; `quorate doctor` shows what to add", err=True)
     estimate = (
-        ""
-        if pause_ms is None
-        else f"for about {max(1, round(pause_ms / 1000))} s, as long as its steps took the last time"
+        "" if pause_ms is None else f"for about {max(1, round(pause_ms / 1000))} s, judging by the last start and stop"
     )
     pause = estimate or "for some seconds"
     click.echo(

@@ -48,7 +48,7 @@ def run_system_command(command: Sequence[str]) -> None:
         )
     except FileNotFoundError:
         raise CommandFailed(
-            Exit.NOT_INSTALLED, f"{command[0]} is not installed: install the package that holds it"
+            Exit.NOT_INSTALLED, f"{command[0]} is not installed: install the package that provides it"
         ) from None
     if result.returncode:
         output = " ".join((result.stderr or result.stdout).split())[-OUTPUT_CHARS_MAX:]
@@ -123,14 +123,16 @@ def require_local_set(backend: Backend, name: str, now: int) -> StorageSetState:
     """Return the state of a set, which must be running on this controller. Raises CommandFailed."""
     if not backend.live:
         raise refusal_error(
-            "this works on the disks of a running cluster only; CIB_file or CIB_shadow is set", Exit.DISCONNECT
+            "this command needs the disks of a running cluster; CIB_file or CIB_shadow is set", Exit.DISCONNECT
         )
     state = find_set_state(backend, name, now)
     if (
         state.location not in (StorageSetLocation.HOME, StorageSetLocation.FAILED_OVER, StorageSetLocation.NO_HOME)
         or state.pending_task
     ):
-        raise refusal_error(f"{state.storage_set.name} {state.location_text}, and must run for this", Exit.UNSAFE)
+        raise refusal_error(
+            f"{state.storage_set.name} {state.location_text}, and must be running for this command", Exit.UNSAFE
+        )
     if state.node != (local_node := backend.local_node()):
         raise refusal_error(
             f"{state.storage_set.name} is on {state.node}, and this is {local_node}: type the command there",

@@ -79,7 +79,7 @@ def plan_volume_creation(state: StorageSetState, volume: VolumeRequest, devices:
         raise refusal_error(f"{state.storage_set.name} exports a volume {volume.name} already", Exit.EXISTS)
     if not state.storage_set.exported_names:
         raise refusal_error(
-            f"{state.storage_set.name} exports nothing by iSCSI or NFS, and volumes can be added to such sets only",
+            f"{state.storage_set.name} exports nothing by iSCSI or NFS, so no volume can be added to it",
             Exit.CONFIG,
         )
     volume_group = layout.volume_group_name(state.storage_set.name)
@@ -177,7 +177,7 @@ def check_can_stop(state: StorageSetState) -> None:
     """
     if any(not share.nfs_state_resource for share in state.storage_set.shares):
         reason = (
-            f"while a client has a file open, the files of {state.storage_set.name} cannot be stopped, "
+            f"while a client has a file open, the file systems of {state.storage_set.name} cannot be unmounted, "
             "and the controller would be fenced"
         )
         raise refusal_error(

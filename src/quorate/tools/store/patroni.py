@@ -31,11 +31,11 @@ etcd3:
   host: {host}
 bootstrap:
   dcs:                            # in a cluster that exists already: patronictl edit-config
-    synchronous_mode: true        # no acknowledged commit is lost; without it, the last ones die with the primary
+    synchronous_mode: true        # no acknowledged commit is lost; without it, a failover can lose the latest
     max_timelines_history: 100
     postgresql:
       parameters:
-        wal_sender_timeout: 5s    # so long commits wait for a standby whose network alone has failed
+        wal_sender_timeout: 5s    # how long commits wait for a standby that is up but unreachable
 watchdog:
   mode: {watchdog}"""
 

@@ -128,7 +128,10 @@ def resolve_set_id(name: str, tag: str, context: ParseContext) -> str:
 
 
 def parse_pairs(cursor: TokenCursor, element: Element, stop_keywords: Sequence[str] = ()) -> int:
-    """Parse name-value pairs, append them to `element`, and return their number. A bare name is a pair without a value."""
+    """Parse name-value pairs, append them to `element`, and return their number.
+
+    A bare name is a pair without a value.
+    """
     count = 0
     while True:
         text = cursor.peek()
@@ -218,7 +221,7 @@ def _parse_expression(cursor: TokenCursor) -> Element:
         return element
     attribute = _take_attribute_name(cursor)
     if attribute == "rsc_type" and "=" in (cursor.peek() or ""):
-        raise cursor.error("resource expressions are not written like this", near=cursor.peek())
+        raise cursor.error("this syntax for resource expressions is not supported", near=cursor.peek())
     operation = cursor.take("a comparison (lt, gt, lte, gte, eq, ne)")
     match = _OPERATION.fullmatch(operation)
     if match is None:

@@ -129,7 +129,7 @@ def _start(session: Session, args: list[str]) -> int:
     """Start the cluster on this node through systemd. For another node, tell the user to start it there."""
     if args:
         return session.error(
-            f"{', '.join(args)} cannot be reached before the program runs there; "
+            f"{', '.join(args)} cannot be reached until quorate runs there; "
             "run `crm cluster start` (or `quorate run`) on it"
         )
     try:
@@ -187,7 +187,7 @@ def _wait_until_stopped(session: Session, local_node: str, leaving_nodes: set[st
     """Wait until the nodes have left, so that the next command finds them stopped."""
     if remaining_nodes := wait_for_nodes_to_leave(leaving_nodes, lambda: _member_names(session, local_node)):
         return session.error(
-            f"{' '.join(remaining_nodes)}: did not leave within {LEAVE_TIMEOUT_S:g} s; `crm_mon -1` shows what holds it"
+            f"{' '.join(remaining_nodes)}: did not leave within {LEAVE_TIMEOUT_S:g} s; `crm_mon -1` shows what is blocking the shutdown"
         )
     return 0
 
@@ -211,7 +211,10 @@ def _member_names(session: Session, local_node: str) -> set[str]:
 
 
 def _confirm_stop(session: Session, status: protocol.StatusReply, leaving_nodes: list[str], force: bool) -> bool:
-    """Return whether to stop the nodes. If that would lose quorum or stop a service, the user must confirm or force it."""
+    """Return whether to stop the nodes.
+
+    If that would lose quorum or stop a service, the user must confirm or force it.
+    """
     if not leaving_nodes:
         return True
     try:
@@ -328,7 +331,7 @@ def _remove_member(session: Session, name: str, force: bool) -> int:
 def _init(session: Session, args: list[str]) -> int:
     if not args:
         return session.error(
-            "`quorate init` makes a cluster's first files; name the cluster and its nodes, as in `crm cluster init --cluster web "
+            "`quorate init` writes the initial configuration files; name the cluster and its nodes, as in `crm cluster init --cluster web "
             "--node a=10.0.0.1 --node b=10.0.0.2`"
         )
     return _run_quorate(session, "init", args)
@@ -340,7 +343,7 @@ def _invite(session: Session, args: list[str]) -> int:
 
 def _join(session: Session, args: list[str]) -> int:
     if not args or args[0] in ("-c", "--cluster-node"):  # crmsh's syntax
-        return session.error("`crm cluster invite`, on a node that has its files, prints the line to type here")
+        return session.error("`crm cluster invite`, on a configured node, prints the command to run here")
     return _run_quorate(session, "join", args)
 
 
@@ -430,7 +433,7 @@ LEVEL = Level(
             summary="Write the first files of this node",
             example="cluster init --cluster web --node a=10.0.0.1 --node b=10.0.0.2",
             run=_init,
-            details="The same as `quorate init`, which prints the next steps: the key, the other nodes. Nothing is started.",
+            details="The same as `quorate init`, which also prints the next steps. Nothing is started.",
         ),
         Command(
             name="invite",
@@ -443,7 +446,7 @@ LEVEL = Level(
         Command(
             name="join",
             usage="ADDRESS",
-            summary="Fetch quorate.toml and the key from a node that invites",
+            summary="Fetch quorate.toml and the key from an inviting node",
             example="cluster join 10.0.0.1",
             run=_join,
             details="Asks for the code that `crm cluster invite` shows on the other node. Nothing is started.",

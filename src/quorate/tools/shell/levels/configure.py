@@ -196,32 +196,32 @@ _OBJECT_COMMANDS = (
     _object_command(
         "rsc_template",
         "ID [CLASS:[PROVIDER:]]TYPE [params ...] [meta ...] [op ...]",
-        "What similar resources have in common",
+        "Define a template for similar resources",
         "rsc_template vm VirtualDomain op monitor interval=30s",
     ),
     _object_command(
         "location",
         "ID RESOURCE|/PATTERN/|{ SET } [role=...] SCORE: NODE | rule ...",
-        "Where a resource shall run, or never",
+        "Prefer or avoid nodes for a resource",
         "location web-home web 100: node1",
     ),
     _object_command(
         "colocation",
         "ID SCORE: RESOURCE[:ROLE] WITH[:ROLE] | SETS [node-attribute=...]",
-        "What runs on the same node, or never does",
+        "Keep resources together or apart",
         "colocation web-with-vip inf: web vip",
         deprecated_names=("collocation",),
     ),
     _object_command(
         "order",
         "ID [KIND:] FIRST[:ACTION] THEN[:ACTION] | SETS [symmetrical=...]",
-        "What is done before what",
+        "Order the actions of resources",
         "order vip-first Mandatory: vip web",
     ),
     _object_command(
         "rsc_ticket",
         "ID TICKET: RESOURCE[:ROLE] [...] [loss-policy=...]",
-        "What needs a ticket",
+        "Make resources depend on a ticket",
         "rsc_ticket web-ticket ticketA: web loss-policy=stop",
     ),
     _object_command(
@@ -239,7 +239,7 @@ _OBJECT_COMMANDS = (
     _object_command(
         "fencing_topology",
         "DEVICES ... | TARGET DEVICES ... [TARGET ...]",
-        "Fence devices, in what order",
+        "Define the order in which fence devices are tried",
         "fencing_topology node1: ipmi1 pdu1,pdu2",
     ),
     _object_command(
@@ -250,14 +250,16 @@ _OBJECT_COMMANDS = (
     ),
     _object_command("tag", "ID: OBJECT [OBJECT ...]", "A name for several objects", "tag web: vip apache"),
     _object_command(
-        "role", "ID RIGHT SPECIFICATION ...", "A role of the access control", "role starter write meta:web:target-role"
+        "role", "ID RIGHT SPECIFICATION ...", "Define an ACL role", "role starter write meta:web:target-role"
     ),
     _object_command("acl_target", "USER ROLE [ROLE ...]", "Roles of a user", "acl_target joe operator"),
-    _object_command("acl_group", "GROUP ROLE [ROLE ...]", "Roles of a group of the system", "acl_group staff operator"),
+    _object_command(
+        "acl_group", "GROUP ROLE [ROLE ...]", "Assign ACL roles to a system group", "acl_group staff operator"
+    ),
     _object_command(
         "user",
         "NAME role:ROLE ... | RIGHT ...",
-        "Access of a user in configurations of the first schema",
+        "Define an ACL user (pacemaker-1.x schemas only)",
         "user joe role:operator",
         hidden=True,
     ),
@@ -307,7 +309,7 @@ LEVEL = Level(
         Command(
             name="rename",
             usage="OLD-ID NEW-ID",
-            summary="Give an object another id, everywhere",
+            summary="Rename an object and update all references to it",
             example="configure rename web apache",
             run=_rename,
             complete=completions.first_argument_only(completions.object_ids),

@@ -143,7 +143,7 @@ def _set_operation(session: Session, obj: ConfigObject, path_parts: list[str], v
 def _erase(session: Session, args: list[str]) -> int:
     if args not in ([], ["nodes"]):
         raise session.usage_error("erase [nodes]")
-    scope = "all nodes" if args else "the whole configuration but the nodes"
+    scope = "all nodes" if args else "the whole configuration except the nodes"
     if not session.confirm(f"this removes {scope}; go on", default=True):
         return 1
     # every new cluster starts with `failover-time=auto`, so `erase` keeps that option
@@ -195,7 +195,7 @@ def _apply_advised_timeouts(session: Session, primitive: ConfigObject) -> None:
 
 def _assist(session: Session, args: list[str]) -> int:
     if not args:
-        session.print_text("assist template PRIMITIVE ...: one template for what the primitives have in common")
+        session.print_text("assist template PRIMITIVE ...: create one template for primitives that use the same agent")
         session.print_text(
             "assist weak-bond RESOURCE RESOURCE ...: keep them on the same node, without making one depend on another"
         )
@@ -260,7 +260,7 @@ def _create_weak_bond(session: Session, names: list[str]) -> None:
             )
     used_ids = ids_in_use(staged.configuration)
     dummy_id, constraint_id = unique_id("place-dummy-1", used_ids), unique_id("place-constraint-1", used_ids)
-    session.print_text("A bond of resources that stay independent of each other; this is made:")
+    session.print_text("To keep the resources together without dependencies between them, this creates:")
     session.print_text(f"   * a Dummy resource, {dummy_id}")
     session.print_text(f"   * a colocation, {constraint_id}")
     staged.create(["primitive", dummy_id, "ocf:heartbeat:Dummy"])

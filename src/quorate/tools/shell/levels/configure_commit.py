@@ -175,7 +175,7 @@ def _upgrade(session: Session, args: list[str]) -> int:
     if args not in ([], ["force"]):
         raise session.usage_error("upgrade [force]")
     if session.has_staged_changes:
-        raise LanguageError("commit or refresh first: an upgrade works on what is in the cluster")
+        raise LanguageError("commit or refresh first: an upgrade applies to the committed configuration")
     schema = session.staged.cib.root.get("validate-with") or ""
     if schema == SCHEMA_DEFAULT:
         return 0

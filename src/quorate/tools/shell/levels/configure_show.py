@@ -345,7 +345,7 @@ COMMANDS = (
     Command(
         name="show",
         usage="[xml] [ID|PATTERN|type:KIND|tag:TAG|related:OBJECT|changed|obscure:PATTERN ...]",
-        summary="Show the configuration, or some objects of it",
+        summary="Show the configuration or selected objects",
         example="configure show type:primitive",
         run=_show,
         complete=completions.show_filters,
@@ -369,7 +369,7 @@ COMMANDS = (
     Command(
         name="filter",
         usage="PROGRAM [xml] [ID ...|changed]",
-        summary="Send objects through a program",
+        summary="Edit objects by piping them through a program",
         example="configure filter 'sed s/10s/20s/' vip",
         run=_filter,
     ),

@@ -45,16 +45,14 @@ def _get(session: Session, args: list[str]) -> int:
 
 def _show(session: Session, args: list[str]) -> int:
     if _is_engine_embedded(session):
-        return session.error(
-            "the engine of this node is the embedded one, which has no corosync.conf; see quorate.toml"
-        )
+        return session.error("this node uses the embedded engine, which has no corosync.conf; see quorate.toml")
     session.print_text(session.call.read_file(COROSYNC_CONF_PATH).decode(errors="replace").rstrip())
     return 0
 
 
 def _reload(session: Session, args: list[str]) -> int:
     if _is_engine_embedded(session):
-        return session.error("the engine of this node is the embedded one; its settings are read at the start")
+        return session.error("this node uses the embedded engine, which reads its settings at startup")
     return session.run("corosync-cfgtool", "-R")
 
 
@@ -78,6 +76,8 @@ LEVEL = Level(
             run=_get,
         ),
         Command(name="show", summary="Corosync's configuration file", example="corosync show", run=_show),
-        Command(name="reload", summary="Let Corosync read its file again", example="corosync reload", run=_reload),
+        Command(
+            name="reload", summary="Make Corosync reload its configuration file", example="corosync reload", run=_reload
+        ),
     ),
 )

@@ -256,7 +256,7 @@ def _complete_nodes_and_resources(session: Session, args: list[str]) -> Iterable
 
 LEVEL = Level(
     name="history",
-    summary="What happened on all nodes, and what was decided",
+    summary="Past events on all nodes, and past transitions",
     commands=(
         Command(
             name="timeline",
@@ -275,7 +275,7 @@ LEVEL = Level(
             example="history takeovers",
             run=_show_failovers,
             complete=completions.nodes,
-            details="To the second; the DC's log has one line for each (`Takeover from NODE`) with milliseconds.",
+            details="Times are in whole seconds; the DC's log has a line for each failover (`Takeover from NODE`) with milliseconds.",
         ),
         Command(
             name="failures",
@@ -286,7 +286,7 @@ LEVEL = Level(
         Command(
             name="transitions",
             usage="[HOW-MANY]",
-            summary="What this node has decided, the newest last",
+            summary="List the transitions that this node computed, oldest first",
             example="history transitions 5",
             run=_transitions,
             aliases=("peinputs",),

@@ -67,7 +67,10 @@ def is_in_maintenance(session: Session, name: str) -> bool:
 
 
 def _run_action(session: Session, args: list[str]) -> int:
-    """Run an agent action on this node, bypassing the cluster. This is refused while the cluster manages the resource."""
+    """Run an agent action on this node, bypassing the cluster.
+
+    This is refused while the cluster manages the resource.
+    """
     if len(args) != 2 or args[1] not in _OPTION_BY_ACTION:
         raise session.usage_error(f"action RESOURCE {'|'.join(_OPTION_BY_ACTION)}")
     if not is_in_maintenance(session, args[0]):
@@ -79,12 +82,12 @@ _COMPLETE_RESOURCE = completions.first_argument_only(completions.resources)
 
 LEVEL = Level(
     name="maintenance",
-    summary="Leave the cluster or a resource alone; run an agent by hand",
+    summary="Maintenance mode, and running an agent by hand",
     commands=(
         Command(
             name="on",
             usage="[RESOURCE]",
-            summary="The cluster leaves everything, or the resource, alone",
+            summary="Put the cluster or a resource into maintenance mode",
             example="maintenance on",
             run=_make_mode_setter("true"),
             complete=_COMPLETE_RESOURCE,
@@ -92,7 +95,7 @@ LEVEL = Level(
         Command(
             name="off",
             usage="[RESOURCE]",
-            summary="The cluster resumes management",
+            summary="End maintenance mode",
             example="maintenance off web",
             run=_make_mode_setter("false"),
             complete=_COMPLETE_RESOURCE,

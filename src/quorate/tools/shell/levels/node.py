@@ -175,7 +175,7 @@ def _clearstate(session: Session, args: list[str]) -> int:
     if len(args) != 1:
         raise session.usage_error("clearstate NODE")
     name = _node_name(_require_node(session, args[0]))
-    if not session.confirm(f"this says that {name} is certainly off; if it is not, data will be lost; go on"):
+    if not session.confirm(f"you confirm that {name} is off; if it is not, data will be lost; go on"):
         return session.error(f"nothing was done; to skip the confirmation: crm -F node clearstate {name}")
     if not session.is_live:
         raise CommandFailed(Exit.DISCONNECT, "this needs a running cluster; CIB_file or CIB_shadow is set")
@@ -238,7 +238,7 @@ LEVEL = Level(
         Command(
             name="maintenance",
             usage="[NODE]",
-            summary="Leave a node's resources alone",
+            summary="Put a node into maintenance mode",
             run=_maintenance,
             example="node maintenance node1",
             complete=_COMPLETE_NODE,

@@ -61,15 +61,15 @@ def _make_option(
 
 OPTIONS = {
     "output": _Option(
-        description="how things are shown", values=DISPLAY_MODES, get=lambda s: s.options.display, set=_set_display
+        description="the output style", values=DISPLAY_MODES, get=lambda s: s.options.display, set=_set_display
     ),
     "wait": _make_option(
         "wait after each change until the cluster is idle", (*TRUE_WORDS, *FALSE_WORDS), _flag_accessors("wait")
     ),
     "force": _make_option("answer yes to all questions", (*TRUE_WORDS, *FALSE_WORDS), _flag_accessors("force")),
     "debug": _make_option("print more details", (*TRUE_WORDS, *FALSE_WORDS), _flag_accessors("debug")),
-    "editor": _make_option("what `edit` starts", (), _environment_accessors("EDITOR")),
-    "pager": _make_option("what long texts are shown with", (), _environment_accessors("PAGER")),
+    "editor": _make_option("the editor that `edit` starts", (), _environment_accessors("EDITOR")),
+    "pager": _make_option("the pager for long output", (), _environment_accessors("PAGER")),
 }
 
 

@@ -374,7 +374,7 @@ def _trace(session: Session, args: list[str]) -> int:
         f"the trace of {':'.join([args[0], *operation_args[:1]])} is written to {directory or TRACE_DIRECTORY + '/' + agent_type}"
     )
     if not operation_args or operation_args[0] != "monitor":
-        session.info(f"what is traced is the next start and stop: crm resource restart {args[0]}")
+        session.info(f"tracing begins with the next stop or start: crm resource restart {args[0]}")
     return 0
 
 
@@ -443,7 +443,7 @@ LEVEL = Level(
         Command(
             name="restart",
             usage="RESOURCE [RESOURCE ...]",
-            summary="Stop, wait, start",
+            summary="Restart resources",
             example="resource restart web",
             run=_restart,
             complete=_COMPLETE_RESOURCES,
@@ -483,7 +483,7 @@ LEVEL = Level(
         Command(
             name="maintenance",
             usage="RESOURCE [on|off]",
-            summary="Leave a resource alone altogether",
+            summary="Put a resource into maintenance mode, or take it out",
             example="resource maintenance web on",
             run=_maintenance,
             complete=completions.source_by_position(completions.resources, completions.fixed_choices("on", "off")),
@@ -517,7 +517,7 @@ LEVEL = Level(
         Command(
             name="status",
             usage="[RESOURCE ...]",
-            summary="All resources, or where some run",
+            summary="List all resources, or show where the named ones run",
             example="resource status web",
             run=_status,
             complete=_COMPLETE_RESOURCES,
@@ -550,7 +550,7 @@ LEVEL = Level(
         Command(
             name="utilization",
             usage="RESOURCE show|set|delete NAME [VALUE]",
-            summary="What a resource uses",
+            summary="Utilization attributes of a resource",
             example="resource utilization vm set memory 4096",
             run=_make_attribute_handler("--utilization", "utilization"),
             complete=_COMPLETE_ATTRIBUTE_COMMAND,

@@ -20,7 +20,7 @@ _OPTIONS_BY_ACTION = {
 }
 _CONFIRMATIONS = {  # The question that the user must answer with yes before each risky action.
     "grant": "another site must not hold this ticket; go on",
-    "revoke": "what depends on this ticket will be stopped; go on",
+    "revoke": "the resources that depend on this ticket will be stopped; go on",
     "delete": "the state of this ticket will be forgotten; go on",
 }
 
@@ -61,11 +61,11 @@ LEVEL = Level(
         Command(
             name="ticket",
             usage=f"{'|'.join(_OPTIONS_BY_ACTION)} TICKET",
-            summary="Grant, revoke, look at a ticket by hand",
+            summary="Grant, revoke or show a ticket manually",
             example="site ticket grant ticketA",
             run=_ticket,
             complete=_complete_ticket,
-            details="A ticket that is granted on two sites lets both run what depends on it: nothing here knows of the "
+            details="If two sites hold a ticket, both run the resources that depend on it. This command does not check the "
             "other site.",
         ),
     ),

@@ -53,7 +53,7 @@ TEMPLATES = {
         "group %id %id-ip %id-server",
     ),
     "ping": Template(
-        summary="Stay away from nodes that do not reach an address",
+        summary="Keep a resource off nodes that cannot ping an address",
         placeholders={
             "id": "prefix of the ids",
             "hosts": "addresses, separated by spaces",
@@ -134,7 +134,7 @@ LEVEL = Level(
         Command(
             name="show",
             usage="NAME",
-            summary="What a template makes, and its blanks",
+            summary="Show a template and its blanks",
             example="configure template show apache",
             run=_show,
             complete=fixed_choices(*TEMPLATES),
@@ -142,7 +142,7 @@ LEVEL = Level(
         Command(
             name="apply",
             usage="NAME BLANK=VALUE ...",
-            summary="Stage what a template makes",
+            summary="Fill in a template and stage the result",
             example="configure template apply virtual-ip id=vip ip=10.0.0.5 netmask=24",
             run=_apply,
             complete=_complete_apply,
