@@ -35,9 +35,9 @@ class Position(msgspec.Struct, frozen=True, array_like=True, order=True):
     """The progress of a replica. Positions compare lexicographically. When partitions merge, the replica with the
     greatest position supplies the configuration.
 
-    An epoch does not become the lineage merely because a minority has promised it. Nodes without a majority may go on
-    changing the configuration, but their epochs stay below the next multiple of `MAJORITY_STEP`. So the next majority's
-    lineage is greater than theirs, even if it forms without them.
+    The `lineage` is an epoch, but not every epoch qualifies (see below). Nodes without a majority may go on changing
+    the configuration, but their epochs stay below the next multiple of `MAJORITY_STEP`. The next majority therefore
+    gets a greater lineage, even if it has never heard of those changes.
     """
 
     # The highest epoch for which one of two things holds. Either its starting state is known to be durable on a

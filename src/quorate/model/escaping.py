@@ -72,9 +72,6 @@ def _character_reference(match: re.Match[str]) -> str:
     )
 
 
-# The output encoding, which is the same for every command.
-
-
 def set_output_encoding(*streams: TextIO | None) -> None:
     """Configure the encoding of output streams. None stands for a closed stream.
 

@@ -2,8 +2,8 @@
 the latest copy, and the node's promise in the replication protocol. The manager is the node's main cluster daemon.
 
 The nodes replicate the CIB through a log, as in Raft. An *epoch* corresponds to a Raft term, and a node *promises* to
-accept nothing from an older epoch. A *lineage* is the part of the log that was written in one epoch, and has that
-epoch's number. A `Position` is a lineage and an index in it.
+accept nothing from an older epoch. A *lineage* is a stretch of the log, numbered after the epoch in which it
+began. A `Position` is a lineage and an index in it.
 
 The directory holds:
 

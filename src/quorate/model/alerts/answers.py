@@ -1,12 +1,15 @@
-"""Signed tokens with which an operator answers the question in an alert: should the services of a lost node fail over?
+"""Signed tokens with which an operator answers an alert.
+
+A cluster can be set to ask before it fails over the services of a lost node. The alert then contains one token for each
+possible answer, and the operator sends one of them back.
 
 Each token is valid for one decision, one recipient and a limited time. It names the lost node and its boot ID, the
 decision ("now" to fail over, or "no"), the recipient, and the expiry time. A node can be lost several times, so the
 token also identifies the loss that it refers to.
 
 This module defines the format of a token, and checks that it is genuine, unexpired and from this cluster. Whether the
-decision can still be made is up to the replicated log. It records a decision as an `entries.TakeoverWord`, and accepts
-only one per loss of a node.
+question is still open is checked later, when the cluster records the decision. Only the first decision for each loss
+counts.
 
 A token is the base64url of the payload, a dot, and the base64url of its HMAC-SHA256 (truncated to 128 bits). The key is
 derived from the cluster's key, so any node can verify a token from any other, and the key can sign nothing else.
@@ -50,18 +53,17 @@ class SignedAnswer(msgspec.Struct, frozen=True, array_like=True):
 
     @property
     def request_id(self) -> str:
-        """Return the request ID of this answer in the replicated log. Using the same token twice gives the same
-        request.
-        """
+        """Return the ID under which the cluster records this answer. Sending a token twice gives the same ID."""
         return "answer-" + hashlib.sha256(_encoder.encode(self)).hexdigest()[:24]
 
 
 class AnswerError(Exception):
     """A token was rejected. `code` is malformed, forged, foreign or late. The message is one sentence for the sender."""
 
+    # `said` is the message, in a form that can be translated. `say` builds such messages from their codes.
     def __init__(self, code: str, said: LocalizedText) -> None:
         super().__init__(code, said)
-        self.code, self.said = code, said  # `said` is the localized message.
+        self.code, self.said = code, said
 
     def __str__(self) -> str:
         return in_words(self.said)

@@ -4,9 +4,11 @@ This module defines the kinds of arbiters and their powers (`Nature`), the optio
 requests to an arbiter (`Question`) and its replies (`ArbiterAnswer`). `core/arbitration` decides when to ask and what
 follows, and `host/arbiters` does the communication.
 
-An arbiter *votes* only if it can give a grant (a lease) to one partition at a time. The others can *veto* (no partition
-continues without their consent, but their consent alone counts for nothing) or *postpone* (a failover waits for a delay
-or for an operator).
+An arbiter has one of three powers:
+
+- It *votes* if it can give a grant (a lease) to one partition at a time. A quorum disk is an example.
+- It *vetoes* if it can only forbid a partition to continue, for example because the gateway does not answer.
+- It *postpones* if it makes a failover wait for a delay or for an operator.
 """
 
 from __future__ import annotations
@@ -25,8 +27,7 @@ ARBITERS_MAX = 8
 
 LEASE_MS_DEFAULT = 8_000
 TIMEOUT_MS_DEFAULT = 2_000
-# While a settings change that adds an arbiter is not yet in force, the new arbiter is asked under its name plus this
-# suffix.
+# A settings change may add an arbiter. Until that change is in force, the new arbiter's name carries this suffix.
 COMING = " (next)"
 DRIFT_PPM_DEFAULT = 10_000  # 1 %: how much faster or slower another machine's clock may run.
 
@@ -91,23 +92,25 @@ REBOOT_OPTION = KindOption(
     name="reboot",
     value_format=OptionFormat.BOOLEAN,
     default="false",
+    # A node's "rights" are its permission to keep resources, to fence and to fail over.
     description="If this arbiter objects and a node loses its rights, the node reboots at once instead of stopping its services first.",
 )
 
-# The options of each kind. The maintainer of a kind edits its entry. An option that is not listed is refused when the
-# file is read.
+# The options of each kind of arbiter. Any other option in quorate.toml is an error.
 KIND_OPTIONS: dict[str, tuple[KindOption, ...]] = {
     "lock": (
         KindOption(
             name="url", value_format=OptionFormat.URL, required=True, description="Address of the lock service."
         ),
         KindOption(
-            name="name", value_format=OptionFormat.TEXT, description="Name of the lock. Empty: the cluster's name."
+            name="name",
+            value_format=OptionFormat.TEXT,
+            description="Name of the lock. The default is the cluster's name.",
         ),
         KindOption(
             name="server_ca",
             value_format=OptionFormat.PATH,
-            description="For https: CA certificate that checks the lock service. Empty: the system's.",
+            description="For https: the CA certificate that verifies the lock service. Default: the system's CAs.",
         ),
         KindOption(
             name="token_file",
@@ -119,7 +122,7 @@ KIND_OPTIONS: dict[str, tuple[KindOption, ...]] = {
             name="insecure",
             value_format=OptionFormat.BOOLEAN,
             default="false",
-            description="The token may be sent without TLS (http).",
+            description="Allow the token to be sent without TLS (over http).",
         ),
     ),
     "disk": (
@@ -146,7 +149,7 @@ KIND_OPTIONS: dict[str, tuple[KindOption, ...]] = {
         KindOption(
             name="server_ca",
             value_format=OptionFormat.PATH,
-            description="For https: CA certificate that checks the witness. Empty: the system's.",
+            description="For https: the CA certificate that verifies the witness. Default: the system's CAs.",
         ),
         KindOption(
             name="token_file",
@@ -158,7 +161,7 @@ KIND_OPTIONS: dict[str, tuple[KindOption, ...]] = {
             name="insecure",
             value_format=OptionFormat.BOOLEAN,
             default="false",
-            description="The token may be sent without TLS (http).",
+            description="Allow the token to be sent without TLS (over http).",
         ),
         KindOption(
             name="report_ms",
@@ -236,7 +239,7 @@ KIND_OPTIONS: dict[str, tuple[KindOption, ...]] = {
             value_format=OptionFormat.NUMBER,
             default="0",
             maximum=86_400_000,
-            description="Time between the loss of a node and the alert that calls a person, in milliseconds.",
+            description="Time between the loss of a node and the alert to an operator, in milliseconds.",
         ),
     ),
 }
@@ -305,11 +308,8 @@ def _value_problem(option: KindOption, value: str) -> Sentence | None:
             return None
 
 
-_IDENTITY_OPTIONS = {
-    "lock": ("url", "name"),
-    "disk": ("device",),
-    "witness": ("url",),
-}  # The options that identify the third party.
+# The options that identify which lock service, disk or witness is meant.
+_IDENTITY_OPTIONS = {"lock": ("url", "name"), "disk": ("device",), "witness": ("url",)}
 
 
 class Arbiter(msgspec.Struct, frozen=True, kw_only=True):
@@ -352,8 +352,9 @@ class Arbiter(msgspec.Struct, frozen=True, kw_only=True):
         return self.option(name) == "true"
 
     def is_same_party(self, other: Arbiter) -> bool:
-        """Return whether both are the same third party, so that a grant from one is a grant from both. Times, votes and
-        tokens may differ.
+        """Return whether both settings describe the same lock, disk or other third party.
+
+        A grant under one is then valid under the other. Timeouts, votes and credentials may differ.
         """
         identity_options = _IDENTITY_OPTIONS.get(self.kind)
         own_identity, other_identity = (
@@ -379,7 +380,7 @@ class Arbiter(msgspec.Struct, frozen=True, kw_only=True):
         return self.interval_ms + 2 * self.timeout_ms
 
     def lease_for_token_timeout(self, token_ms: int) -> int:
-        """Return the lease to request, given the membership token timeout.
+        """Return the lease to request, given the membership token timeout (Corosync's `token`).
 
         One node asks the arbiter for its whole partition. The other members treat the grant as expiring one token
         timeout earlier. So a long token timeout needs a longer lease, or they would lose the arbiter's votes between
@@ -409,14 +410,15 @@ class Operation(enum.Enum):
 class Question(msgspec.Struct, frozen=True, kw_only=True):
     """A request to an arbiter.
 
-    `epoch` and `lineage` identify the version of the requester's configuration, by the rules of the replicated log. The
-    epoch grows with each new membership, like a Raft term. The lineage is the last epoch that counts for the
-    configuration. An epoch counts in either of two cases:
-    - Its starting state is known to be on the disks of a majority.
-    - All remaining nodes changed the configuration during it, while the absent nodes were known to be stopped.
+    `epoch` and `lineage` tell how recent the requester's configuration is, so that a node with an outdated one cannot
+    take over. The arbiter remembers both numbers from the last holder. It refuses a node with a lower lineage, or with
+    the same lineage and a lower epoch.
 
-    An arbiter records (epoch, lineage, holder). It refuses a node with an older lineage, or with an older epoch within
-    the same lineage.
+    The epoch grows with each new membership, like a Raft term. The lineage is the latest epoch for which one of these
+    is true:
+
+    - The configuration at its start is known to be on the disks of a majority.
+    - The remaining nodes changed the configuration during it, while the absent nodes were known to be stopped.
     """
 
     arbiter: str  # The name of the arbiter.
@@ -429,8 +431,8 @@ class Question(msgspec.Struct, frozen=True, kw_only=True):
     lease_ms: int
     token: int = 0  # The fencing token of the grant that is renewed or released.
     members: tuple[str, ...] = ()  # The nodes of the partition, for display.
-    # The settings of the arbiter that is meant. They are included if a settings change has given this arbiter's name to
-    # a different third party. `host/arbiters` may still know the previous one under that name.
+    # Set if a settings change has reused the name `arbiter` for a different third party, such as a new disk. It holds
+    # the new settings, because the code that sends the request may still have the old ones.
     party: Arbiter | None = None
 
 

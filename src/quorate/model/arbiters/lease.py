@@ -5,8 +5,8 @@ The holder counts from the time of its request, by its own BOOTTIME clock, which
 `drift_ppm`. The granter counts from the time of its decision, which is later. So a holder that has stopped within
 `usable_ms` of its request has stopped before the lease can be given to another.
 
-    request                      gives up                             usable end     lease end (granter's clock)
-      |--- renewals, timeouts -----|--- noticed --|--- slowest stop ---|--- drift ----|
+        request                      holder gives up                      usable end     lease end (granter's clock)
+          |--- renewals, timeouts -----|--- reaction -|--- slowest stop ---|--- drift ----|
 """
 
 from __future__ import annotations

@@ -57,8 +57,9 @@ _KINDS = {"read": Access.READ, "write": Access.WRITE, "deny": Access.DENY}
 class Permissions:
     """ACL rules, evaluated against the current state of one document. The result is kept even if the document changes.
 
-    `is_impostor` returns true for a new element that merely reuses an ID that a rule names. A grant by ID alone does
-    not extend to such an element (see `acl_changes`).
+    `is_impostor` returns true for a newly created element whose ID happens to be named in a rule. A rule that grants
+    access by ID alone does not apply to such an element. Otherwise a user could delete an nvpair that they may write,
+    and create a resource with the same ID.
     """
 
     __slots__ = ("attributes", "elements")
@@ -70,9 +71,8 @@ class Permissions:
         self.attributes: dict[Element, dict[str, Access]] = {}
         for rule in rules:
             targets = _targets(cib, rule)
-            if (
-                targets is None and rule.kind is Access.DENY
-            ):  # It is unknown what the rule should hide, so no grant counts anywhere.
+            # A deny rule with an unsupported XPath might cover anything, so deny everything.
+            if targets is None and rule.kind is Access.DENY:
                 self.elements, self.attributes = {cib.root: Access.DENY}, {}
                 return
             by_id = rule.xpath is None and rule.tag is None and rule.kind is not Access.DENY
@@ -132,9 +132,8 @@ def readable_view(cib: Cib, user: str | None, groups: Collection[str] = (), now:
         return
     assert user is not None
     with without_unreadable(cib.root, Permissions(cib, permissions_of(cib, user, groups))) as top:
-        yield (
-            None if top is None else Cib(top)
-        )  # A new `Cib`, so that nothing derived from the view is cached for the full document.
+        # Use a new `Cib`, so that nothing derived from the view is cached for the full document.
+        yield None if top is None else Cib(top)
 
 
 def readable_copy(cib: Cib, user: str | None, groups: Collection[str] = (), now: int = 0) -> Cib | None:
@@ -144,8 +143,9 @@ def readable_copy(cib: Cib, user: str | None, groups: Collection[str] = (), now:
 
 
 def permissions_of(cib: Cib, user: str, groups: Collection[str] = ()) -> list[AclRule]:
-    """Return the ACL rules for a user in document order, from acl_permission and from the read, write and deny of old
-    schemas.
+    """Return the ACL rules for a user, in document order.
+
+    They come from `acl_permission` elements, and from the `read`, `write` and `deny` elements of old schemas.
     """
     acls = cib.section("acls")
     if acls is None:
@@ -262,16 +262,13 @@ def xpath_refusal_reason(cib: Cib, xml: bytes | None) -> LocalizedText:
     )
 
 
-# A view of a document without the parts that a user may not read. They are removed, and put back when the view ends.
-# Only the elements that the ACLs name, and their ancestors, are examined one by one. Any other subtree has a single
-# access level, and is kept or removed as a whole. Nothing is copied, because copying a large document takes longer than
-# all other work for a reply.
-
-
 @contextmanager
 def without_unreadable(root: Element, permissions: Permissions) -> Iterator[Element | None]:
-    """Yield the readable part of a document without comments, or None if there is none. The original is incomplete
-    until the block ends.
+    """Yield the readable part of a document without comments, or None if there is none.
+
+    The unreadable parts are removed from the original and put back when the block ends, because copying a large
+    document is slow. Only the elements that the ACLs name, and their ancestors, are examined one by one. Any other
+    subtree has a single access level, and is kept or removed as a whole.
     """
     plan = _HidingPlan(permissions)
     if not plan.visit(root, Access.NOTHING):

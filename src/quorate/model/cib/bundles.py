@@ -15,10 +15,8 @@ from .document import Cib, Element
 
 RUNTIMES = ("docker", "podman", "rkt")
 INSTANCES_MAX = 256  # Per clone or bundle, unless the cluster has more nodes.
-NODE = (
-    # The meta attribute that names the guest node, in the actions of a container and its connection.
-    "bundle_node"
-)
+# The meta attribute that names the guest node. It is set on the actions of a container and of its connection.
+NODE = "bundle_node"
 # An attribute of the CIB's root that only the scheduler sees. It lists the cluster nodes whose quorate release is too
 # old to run resources inside bundles.
 OLD_MEMBERS_ATTRIBUTE = "bundles-rest"
@@ -82,8 +80,9 @@ def all_guest_nodes(top: Element) -> list[str]:
 
 
 def host_control_port(bundle: Element) -> str:
-    """Return the control port of a bundle whose replicas have no addresses of their own, else "". A host can use that
-    port only once.
+    """Return the bundle's control port if its replicas use their host's IP address, and "" otherwise.
+
+    Only one container per host can use such a port.
     """
     network = bundle.find("network")
     if network is None or network.get("ip-range-start") or bundle.find("primitive") is None:
@@ -99,8 +98,8 @@ def has_guest_nodes(cib: Cib) -> bool:
 def copy_with_old_members(cib: Cib, members: tuple[str, ...]) -> Cib:
     """Return a copy of the CIB that tells the scheduler that these cluster nodes run an older release of quorate.
 
-    The scheduler needs to know, because the DC role could alternate between older and newer nodes. Each DC would then
-    restart the containers with the command of its own release.
+    The DC role may alternate between older and newer nodes, and each release uses a different container command.
+    Without this information, each new DC would restart the containers.
     """
     marked_cib = cib.copy()
     marked_cib.root.set(OLD_MEMBERS_ATTRIBUTE, " ".join(members))

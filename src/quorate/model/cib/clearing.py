@@ -71,7 +71,7 @@ def _clear_operations(state: Element, cleanup: HistoryCleared) -> bool:
     for element in state.findall("lrm/lrm_resources/lrm_resource"):
         if not cleanup.concerns(element.get("id", "")):
             continue
-        # A "sought" history is already cleared: it only says that the resource may run there and must be probed.
+        # `is_sought`: the history was cleared earlier, and only a mark remains that requests a probe.
         if is_sought(element):
             continue
         if cleanup.operation is None and not cleanup.failures_only:

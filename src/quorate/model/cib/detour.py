@@ -1,17 +1,15 @@
 """Build the time-based location constraint that moves a resource to another node and back.
 
 A drill (a planned failover test) writes this constraint before anything moves. The resource prefers the target node
-until a return time, then its original ("home") node until an end time, and then no node. Whichever node is the DC
-enforces the constraint. So the resource returns home whatever happens to the node that started the drill, and nothing
-has to be undone. The constraint has the same ID as one from `crm resource move`, so `crm resource clear` removes it at
-any time, and a resource has only one.
+until a return time, and then its original ("home") node until an end time. After that the constraint has no effect.
 
-A drill may instead cut the home node's power. Then nothing may move before the cut, and after it the resource must go
-to the target node, however quickly the home node reboots. So both nodes get the same score. But the home node gets it
-only while it has a marker attribute, which it loses when it is powered off.
+The DC enforces the constraint, so the resource returns home even if the node that started the drill fails. A rolling
+update uses the constraint for the same reason. Its ID is the one that `crm resource move` uses, so `crm resource clear`
+removes it.
 
-A rolling update of the nodes can move services in the same way, so that they return home even if the node that leads
-the update is lost.
+Some drills cut the home node's power. The resource must then stay at home until the cut, and must move afterwards even
+if the home node reboots quickly. Both nodes therefore get the same score, but the home node gets it only while it has a
+transient marker attribute. The power cut erases that attribute.
 """
 
 from __future__ import annotations

@@ -41,9 +41,9 @@ def effective_option_name(cib: Cib | None, name: str) -> str:
 
 
 def literal_option_values(cib: Cib, name: str) -> list[str]:
-    """Return the literal values that any set has under any name of a cluster option.
+    """Return every value that is written for a cluster option, in any property set and under any of its aliases.
 
-    This is for code that preserves what is written, not for code that obeys the option.
+    Rules and precedence are ignored. Use `options_at` for the value that is in effect.
     """
     section = cib.section("crm_config")
     pairs = section.iterfind("cluster_property_set/nvpair") if section is not None else ()
