@@ -29,9 +29,8 @@ class Action(msgspec.Struct, frozen=True, kw_only=True):
 
     id: int
     kind: ActionKind
-    operation: (
-        str  # start, stop, monitor, promote, demote, notify, migrate_to, migrate_from, reload-agent, stonith, ...
-    )
+    # start, stop, monitor, promote, demote, notify, migrate_to, migrate_from, reload-agent, stonith, ...
+    operation: str
     key: str  # RESOURCE_OPERATION_INTERVALMS, or OPERATION-NODE for cluster events.
     node: str | None = None  # The name of the target node.
     node_uuid: str | None = None

@@ -91,7 +91,8 @@ class FenceDevice(msgspec.Struct, frozen=True, kw_only=True):
     def host_check(self, capabilities: AgentCapabilities) -> HostCheck:
         """Return how to determine whether the device can fence a node.
 
-        That is the configured method, or else the host lists if there are any, or else what the agent supports.
+        `pcmk_host_check` decides if it is set. Otherwise a configured host list is used, or else the best method that
+        the agent supports.
         """
         if self.self_fence_wait_ms:
             return HostCheck.STATIC if self.hosts else HostCheck.NONE
@@ -159,9 +160,8 @@ class FenceDevice(msgspec.Struct, frozen=True, kw_only=True):
             argument = self.options.get("pcmk_host_argument", "")
             if argument != "none" and (argument or capabilities.port_parameter):
                 name = argument or capabilities.port_parameter
-                if (
-                    self.parameters.get(name, "dynamic").lower() == "dynamic"
-                ):  # A fixed port= means that the device is for one node.
+                # A fixed `port=` means that the device is for one node, so it is not overridden.
+                if self.parameters.get(name, "dynamic").lower() == "dynamic":
                     parameters[name] = self.node_alias(node)
         return parameters
 
@@ -284,8 +284,9 @@ def _parse_hosts(pairs: Mapping[str, str]) -> dict[str, str]:
 
 
 def _banned_nodes(cib: Cib, device: str) -> frozenset[str]:
-    """Return the nodes from which a plain location constraint bans the device, with their names spelt as the cluster
-    does.
+    """Return the nodes on which a location constraint without rules bans the device.
+
+    The names are spelt as in the `nodes` section, whatever case the constraint uses.
     """
     constraints = cib.section("constraints")
     names = set()

@@ -39,7 +39,7 @@ class AuthKey(msgspec.Struct, frozen=True, kw_only=True):
 class AuthKeyError(SaidError):
     """The key file cannot be used. `place` is the file, with the line if there is one. `problem` includes the remedy.
 
-    Both are `LocalizedText`: a localized message, which `say` builds from its code, or plain text.
+    Each may be plain text or a translatable message, which `say` builds from its code.
     """
 
     def __init__(self, place: LocalizedText, problem: LocalizedText) -> None:

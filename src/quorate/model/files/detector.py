@@ -47,7 +47,7 @@ class NodeQueryCommand(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown
 
     - `addresses`: the node's addresses (`ip -o address`).
     - `dc`: the DC's name as the last word of a line (`crmadmin -D`).
-    - `lock`: no output; exit code 0 means yes, and 1 means no.
+    - `lock`: no output. Exit code 0 means that the node holds the lock, and 1 that it does not.
     - `keepalived`: the node's keepalived.conf.
     """
 

@@ -2,8 +2,8 @@
 with one.
 
 A file whose encoding is uncertain is refused, with the cause. Line endings are left unchanged. In a configuration
-(`text_of`), an invisible character is treated as the space that was meant, unless it is in a string or a
-comment.
+(`text_of`), invisible characters from pasted text, such as no-break spaces, are normalized outside strings and
+comments.
 """
 
 from __future__ import annotations
@@ -39,8 +39,8 @@ class NotText(SaidError):
     """
 
 
-# Do not rename this function. After an upgrade, a long-running process of an earlier release (the volume export keeper)
-# still has its old copy of this module loaded, and the new `toml.py` calls the function in that copy.
+# Do not rename this function. A process that outlives an upgrade (such as the one that serves exported volumes) still
+# has the old copy of this module loaded. It may then import the new `toml.py`, which calls this function by name.
 def text_of(data: bytes) -> str:
     """Decode a TOML configuration. Raises `NotText`."""
     text = decode_text(data)

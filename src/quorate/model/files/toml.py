@@ -48,8 +48,8 @@ class TomlTooDeepError(TomlSyntaxError):
     """The text nests lists or tables more deeply than the parser can follow."""
 
 
-# Do not rename this function. After an upgrade, a long-running process of an earlier release (the volume export keeper)
-# loads this file and calls it.
+# Do not rename this function. A process that outlives an upgrade (such as the one that serves exported volumes) may
+# import the new version of this file, and calls this function by name.
 def text_of(data: bytes, source: str, too_long_remedy: Sentence | str = WRONG_FILE_REMEDY) -> str:
     """Decode the content of a file, of which the caller has read up to FILE_BYTES_MAX + 1 bytes. Raises SettingsError."""
     if len(data) > FILE_BYTES_MAX:
