@@ -11,6 +11,7 @@ class RequestFields(msgspec.Struct, frozen=True, kw_only=True):
     """The fields of every request on the socket of the manager, quorate's main daemon (see `protocol`)."""
 
     serial: int  # Chosen by the client, and returned in the reply.
-    user: str = ""  # Set by a trusted proxy; empty for the socket peer's own user.
-    groups: tuple[str, ...] = ()  # The names of that user's groups, which the proxy must supply too.
+    # The user on whose behalf root sends the request. If empty, the request is from the connected user.
+    user: str = ""
+    groups: tuple[str, ...] = ()  # The names of that user's groups.
     client: str = ""  # The name of the program.

@@ -3,9 +3,9 @@
 Both run a handshake with the invitation code (`quorate.base.handshake`). After that, they exchange these encrypted
 messages:
 
-1. New node, `Proof`: it knows a node's code, and connects from that node's address.
+1. New node, `Proof`: shows that it knows the code. It must also connect from the invited node's address.
 2. Inviting node, `InvitationSettings`: its settings file, the invited nodes, and the key fingerprints.
-3. New node, `Choice`: which node it is. Nothing on its disk conflicts with that.
+3. New node, `Choice`: says which invited node it is, after checking that no local file conflicts with the settings.
 4. Inviting node, `ClusterKeyMessage` or `InvitationRefusal`. Each node gets the key only once.
 5. New node, `FilesWritten`: both files are on its disk.
 """
@@ -24,7 +24,7 @@ from quorate.model.sentences import say
 from quorate.model.settings import FILE_BYTES_MAX, SerialLink, Settings
 from quorate.model.words import SaidError
 
-PORT: Final = 5405  # TCP. The links usually have the same number, with UDP.
+PORT: Final = 5405  # TCP. The heartbeat links usually use the same port number with UDP.
 ANSWER_BYTES_MAX: Final = FILE_BYTES_MAX + 16_384  # The file, the node names, and the encoding overhead.
 REQUEST_BYTES_MAX: Final = 1024
 
@@ -64,8 +64,9 @@ class ClusterKeyMessage(msgspec.Struct, frozen=True, kw_only=True, tag="key"):
 
 
 class InvitationRefusal(msgspec.Struct, frozen=True, kw_only=True, tag="refusal"):
-    """The inviting node refuses, and says why. `addresses` are the allowed source addresses, if the node came from
-    another.
+    """The inviting node refuses, and says why.
+
+    If the new node connected from a wrong address, `addresses` lists the allowed ones.
     """
 
     reason: str = msgspec.field(name="why")

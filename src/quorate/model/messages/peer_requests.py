@@ -1,12 +1,12 @@
-"""The messages of the peer RPC service, through which a program asks other nodes to do something.
+"""The messages of the peer RPC service, through which a command on one node asks other nodes to do something.
 
-The requests (`PeerTask`) handle secrets, collect the files of a report, and check whether new settings suit a node. On the
-local socket (root only), a program sends a `PeerRequest` to its own node's service and gets `PeerAnswers`. Between the
-nodes, `PeerTaskMessage`, `AnswerPiece` and `SecretsOffer` are sent on the cluster's own channel, as messages of the group
-`quorate.courier`. "Courier" is the service's name in group and socket names.
+For example, `quorate doctor` asks every node to check itself, and a new secret is stored on all nodes. The command
+sends a `PeerRequest` to the service on its own node, over a socket that only root may use. That service multicasts a
+`PeerTaskMessage`, collects the nodes' `AnswerPiece` messages, and replies with `PeerAnswers`. In socket and group names
+the service is called "courier".
 
-`AgreedSettings` holds the settings that all nodes share. `LocalizedText` is a localized message (a `Sentence`, which `say` builds from
-its code) or plain text.
+Fields named `said` hold a message in a form that can be translated. `AgreedSettings` are the parts of quorate.toml that
+all nodes share.
 """
 
 from __future__ import annotations
@@ -128,8 +128,8 @@ class NodeExamination(msgspec.Struct, frozen=True, kw_only=True):
     action_stats: dict[str, ActionStats] = msgspec.field(default={}, name="took")  # How long its agents have taken.
     is_virtual: bool = False
     watchdog_identity: str = ""  # As its driver reports it.
-    # The longest time for which no majority confirmed this node while it ran services, as in its `StatusReply`. Each
-    # such confirmation renews the node's promise to self-fence.
+    # The longest time for which no majority confirmed this node's membership while it ran services. If such a gap gets
+    # too long, the node's watchdog resets it.
     renewal_gap_ms: int = 0
 
 
@@ -168,8 +168,8 @@ class RewriteSettingsFileRequest(msgspec.Struct, frozen=True, kw_only=True, tag=
 class RemoveNodeRequest(msgspec.Struct, frozen=True, kw_only=True, tag="see-out"):
     """Drain and stop the node `node`, and remove it from the settings.
 
-    The node that is to be removed sends this request. The answer is the reason why that is not possible. On success the
-    answer is "", but it never arrives, because the sender has been stopped by then.
+    The node that is to be removed sends this request to another node. If the removal fails, the answer gives the
+    reason. If it succeeds, the sender has been stopped and receives no answer.
     """
 
     node: str

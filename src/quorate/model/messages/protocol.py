@@ -5,18 +5,7 @@ each reply has its request's `serial`. The server checks the peer's credentials 
 members of the group haclient. The tool server, which runs commands on behalf of users, runs as root and passes the real
 user in `user`. Exit codes are Pacemaker's (`model.reports`).
 
-Terms:
-- engine: the membership and messaging layer.
-- view: one agreed membership.
-- arbiter: an external tie-breaker, whose grant lets one partition continue.
-- promise: a node's commitment to self-fence within a given time after its last *renewal*, which is a confirmation of
-  the node by a majority.
-- takeover: the failover of a lost node's services.
-- fork: a saved configuration that has diverged from the cluster's.
-- key epoch: the generation number of the cluster's key.
-
-Fields named `said` hold the localized form (a `Sentence`: a code with fields) of the English text beside them, if it
-has one.
+Fields named `said` repeat the English text beside them in a form that can be translated (a `Sentence`).
 """
 
 from __future__ import annotations
@@ -58,7 +47,8 @@ class CibChange(_Request, frozen=True, kw_only=True, tag="cib-change"):
     xpath: str | None = None
     xml: bytes | None = None
     allow_create: bool = False
-    forced: bool = False  # Write without quorum, which creates a named fork of the configuration.
+    # Write even without quorum. The configuration may then diverge from the majority's, and is called a *fork*.
+    forced: bool = False
     command: str = ""  # The command as it was typed, without secrets, for the history.
 
 
@@ -177,7 +167,7 @@ class FailoverDecisionRequest(_Request, frozen=True, kw_only=True, tag="takeover
 
 
 class ArbitersQuery(_Request, frozen=True, kw_only=True, tag="arbiters"):
-    """Request each arbiter's last answer, as this node knows it. `Reply.data` is a table of plain values."""
+    """Request the last answer of each arbiter (external tie-breaker). `Reply.data` is a table of plain values."""
 
 
 class NetworkProblemsQuery(_Request, frozen=True, kw_only=True, tag="troubles"):
@@ -188,10 +178,11 @@ class NetworkProblemsQuery(_Request, frozen=True, kw_only=True, tag="troubles"):
 
 
 class AnswerGiven(_Request, frozen=True, kw_only=True, tag="answer"):
-    """Submit the token that an operator has sent back in answer to an alert. The manager's process checks it.
+    """Submit an operator's answer to an alert that asked whether a lost node's services should fail over.
 
-    A reply with rc 0 means that it was executed. Otherwise nothing was done, and the data is {"code": "forged" |
-    "malformed" | "foreign" | "late" | "used" | "refused"}.
+    The alert contains one signed token for each possible answer. A reply with rc 0 means that the decision was
+    executed. Otherwise nothing was done, and the data is {"code": "forged" | "malformed" | "foreign" | "late" | "used"
+    | "refused"}.
     """
 
     token: str
@@ -356,23 +347,23 @@ class NodeInfo(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     in_view: bool  # The node is up.
     has_manager: bool = msgspec.field(name="manager")  # Its manager is a member.
-    synced: bool  # It has the replicated state of the current view.
+    synced: bool  # It has caught up with the replicated state since the last membership change.
     boot_id: str
     feature_set: str
     votes: int
-    # Its status according to the replicated log: the name of a `core.quorum.conditions.Presence` in lower case.
+    # Its state as the cluster has recorded it: the name of a `core.quorum.conditions.Presence` in lower case.
     presence: str = ""
     # The wall-clock second at which the replying node lost contact with it; 0 if it is not lost.
     lost_at: int = 0
     supports_remotes: bool = msgspec.field(default=True, name="knows_remotes")  # Its release supports remote nodes.
-    # Its release recognizes an engine or manager being replaced by `quorate reload`.
+    # Its release can tell a peer's `quorate reload` (a restart that leaves the services running) from a failure.
     supports_handovers: bool = msgspec.field(default=False, name="knows_handovers")
     # It can be asked which services it could start, as a drill (a planned failover test) needs.
     supports_drills: bool = msgspec.field(default=False, name="knows_drills")
 
 
 class ArbiterState(msgspec.Struct, frozen=True, kw_only=True):
-    """What the manager knows about one arbiter."""
+    """What the manager knows about one arbiter, an external tie-breaker that lets one partition continue."""
 
     name: str
     kind: str
@@ -430,15 +421,14 @@ class WaitReason(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class NodePromise(msgspec.Struct, frozen=True, kw_only=True):
-    """A node's last known promise to self-fence."""
+    """A node's last known promise to self-fence within a given time when it is cut off from the majority."""
 
     node: str
     promise: Promise
-    failover_ms: (
-        # The time from the loss of the node until its services may start elsewhere without a fence device; 0 for never.
-        int
-    )
-    is_assumed: bool  # The node has not stated it, and follows the cluster options as earlier releases do.
+    # The time from the loss of the node until its services may start elsewhere without a fence device; 0 for never.
+    failover_ms: int
+    # The node has made no explicit promise. It is derived from the cluster options, as for earlier releases.
+    is_assumed: bool
 
 
 class StatusReply(msgspec.Struct, frozen=True, kw_only=True, tag="status-reply"):
@@ -451,7 +441,7 @@ class StatusReply(msgspec.Struct, frozen=True, kw_only=True, tag="status-reply")
     cluster: str = ""
     node: str = ""
     node_id: int = 0
-    engine: str = ""
+    engine: str = ""  # The membership layer: "heartbeat" (quorate's own) or "corosync".
     version: str = ""
     dc: str | None = None
     quorate: bool = False
@@ -460,7 +450,7 @@ class StatusReply(msgspec.Struct, frozen=True, kw_only=True, tag="status-reply")
     # What the partition may do: "keep" (keep services running), "fence", "write" (change the configuration) and
     # "take-over" (start services).
     rights: tuple[str, ...] = ()
-    view: tuple[int, int, int] = (0, 0, 0)
+    view: tuple[int, int, int] = (0, 0, 0)  # The ID of the current membership.
     epoch: int = 0  # The epoch of the replicated log, which is like a Raft term.
     nodes: tuple[NodeInfo, ...] = ()
     links: tuple[LinkState, ...] = ()
@@ -470,7 +460,7 @@ class StatusReply(msgspec.Struct, frozen=True, kw_only=True, tag="status-reply")
     banners: tuple[str, ...] = ()
     controller_state: str = ""  # Pacemaker's names: S_IDLE, S_TRANSITION_ENGINE, S_NOT_DC, ...
     configuration_synced: bool = False
-    # The newest key epoch that the engine accepts; 0 if unknown, or if the key is not quorate's.
+    # The generation number of the newest cluster key in use; 0 if unknown, or if the key is Corosync's.
     key_epoch: int = 0
     nodes_with_old_key: tuple[str, ...] = msgspec.field(
         default=(), name="keys_behind"
@@ -488,15 +478,16 @@ class StatusReply(msgspec.Struct, frozen=True, kw_only=True, tag="status-reply")
         default=(), name="slow"
     )  # The resources with a slow action on this node, each with what it is waiting for.
     usage: tuple[NodeUsage, ...] = ()  # The resource usage of the members that report it.
-    updates: Updates | None = None  # None if this user may not see it, or from a release without updates.
-    # A node may act on `updates`, because they are committed and all members know them.
+    # The state of rolling updates. None if this user may not see it, or from a release without them.
+    updates: Updates | None = None
+    # True if `updates` is committed and known to all members, so that a node may act on it.
     is_update_committed: bool = msgspec.field(default=False, name="update_stands")
     # For each node that is or may be up, the leader keys that its programs (such as Patroni) hold in the key-value
     # store of a two-node cluster.
     leader_keys_by_node: tuple[tuple[str, WonKeysReport], ...] = msgspec.field(default=(), name="won")
     promises: tuple[NodePromise, ...] = ()  # Empty in a cluster without a watchdog or an arbiter.
-    # The longest time without a renewal while this node was running services, since the process that feeds its watchdog
-    # started.
+    # The longest time for which no majority confirmed this node's membership while it ran services. If such a gap gets
+    # too long, the node's watchdog resets it.
     renewal_gap_ms: int = 0
 
 

@@ -22,7 +22,7 @@ from . import protocol
 
 VERSION = 1  # Both ends use the lower of their versions.
 PORT = 3121  # The same as Pacemaker Remote.
-# The manager's clients on remote nodes are numbered from here; those of its own socket have lower numbers.
+# The manager numbers its clients. Commands on remote nodes get numbers from here upwards, and local ones stay below.
 FIRST_CLIENT = 1 << 40
 
 ForwardedEntry = Union[ActionRequest, ActionCancel, HistoryCleared]
@@ -60,7 +60,7 @@ class Begin(msgspec.Struct, frozen=True, kw_only=True, tag="begin"):
 
 
 class Ready(msgspec.Struct, frozen=True, kw_only=True, tag="ready"):
-    """The session is established. The results that the log has not recorded yet follow."""
+    """The session is established. The remote node then resends all results that the host has not acknowledged."""
 
 
 class CallerRefused(msgspec.Struct, frozen=True, kw_only=True, tag="refused"):

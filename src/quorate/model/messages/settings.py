@@ -31,7 +31,7 @@ class SettingsChange(RequestFields, frozen=True, kw_only=True, tag="settings-cha
     request: str  # An ID chosen by the client. Repeating the request with it does not repeat the change.
     # Its `epoch` is that of the settings that it was based on. The request is refused if others have been agreed since.
     next: AgreedSettings
-    # Also accept a change that loses quorum at once, if that is safe. A change that could let two partitions run the
+    # Accept the change even if the cluster loses quorum as a result. A change that could let two partitions run the
     # same services is still refused.
     force: bool = False
     # The node whose machine is to be replaced by another with the same name. `next` may then equal the current
@@ -43,10 +43,8 @@ class NodeSettings(msgspec.Struct, frozen=True, kw_only=True):
     """The settings that one node has."""
 
     node: str
-    is_member: bool = msgspec.field(
-        name="is_here"
-        # Its manager (quorate's main daemon) has joined the cluster. Otherwise nothing more is known about the node.
-    )
+    # Its main daemon has joined the cluster. Otherwise nothing more is known about the node.
+    is_member: bool = msgspec.field(name="is_here")
     epoch: int = 0  # The epoch of the settings that it uses.
     # The settings in its quorate.toml, if they differ (`model.settings.agreed.describe_differences` lists how).
     file_settings: AgreedSettings | None = msgspec.field(default=None, name="file")
@@ -58,9 +56,9 @@ class SettingsReply(msgspec.Struct, frozen=True, kw_only=True, tag="settings-rep
     serial: int
     rc: int = 0  # If it is not 0, nothing was changed.
     message: str = ""  # One sentence with the reason and the remedy.
-    # None if the nodes have not agreed yet, because some run earlier releases or their files differ; each then uses its
-    # own file. After a change it holds the new settings with their epoch. While an earlier change is unfinished, their
-    # field `former` holds the previous settings.
+    # The agreed settings; after a change, the new ones. While a change is still taking effect, their field `former`
+    # holds the previous settings. None if the nodes have not agreed yet, because some run earlier releases or their
+    # files differ.
     agreed: AgreedSettings | None = None
     nodes: tuple[NodeSettings, ...] = ()
     said: Sentence | None = None  # `message` as a localized message, if it has one.

@@ -1,9 +1,11 @@
-"""The authentication requests of the web console and of `quorate console open`, which the peer RPC service answers.
+"""The authentication requests of the web console and of `quorate console open`.
 
-The console cannot authenticate anyone itself. It forwards the credential that a browser or program has sent, called the
-`proof`: either the word `session` and a cookie, or the word `token` and a token. A request to the manager (quorate's
-main daemon) is wrapped in a `ForwardedRequest`, together with that credential. Without a credential, the console acts on its own
-behalf, and may do only what `peer_requests/visitors/console_socket` lists.
+The console runs unprivileged and cannot authenticate anyone itself. It sends these requests to a privileged local
+process (the peer RPC service), together with the credential that it has received. That credential is called the
+`proof`. It is either the word `session` and a cookie, or the word `token` and a token.
+
+A request for the manager (quorate's main daemon) is wrapped in a `ForwardedRequest`, together with the proof. Without a
+proof, the console may send only the few requests that `peer_requests/visitors/console_socket` lists.
 
 There are two kinds of links. A login link has a single-use `code`. The link in an alert lets the person on duty see
 that alert's incident.

@@ -1,9 +1,9 @@
 """Build the first CIB of a cluster that is migrated from Pacemaker: its configuration in maintenance mode, and what
 runs on each node.
 
-Until quorate has started on a node, the node counts as one that left the cluster with services running
-(docs/decisions/0260). So none of its services is started elsewhere before it has joined and reported them. quorate
-cannot reach a node that still runs Pacemaker, and must not fence it for that. So startup fencing is paused together
+The nodes are migrated one by one while their services keep running. Each node with services is therefore recorded as
+having left the cluster with those services running (docs/decisions/0260), so that none is started elsewhere. quorate
+cannot reach a node that still runs Pacemaker, and must not fence it for that. Startup fencing is therefore paused along
 with resource management (`PAUSE_OPTIONS`).
 
 This module also reports what behaves differently in quorate. Each `BehaviourDifference` has a localized message, which `say`
@@ -84,9 +84,10 @@ def _set_options(cib: Cib, values: dict[str, str]) -> None:
 
 
 def _drop_automatic_failover_time(cib: Cib) -> None:
-    """Remove quorate's option `failover-time=auto`, so that the default applies: a node gets the time for a clean stop.
+    """Remove the cluster option `failover-time=auto`.
 
-    The option may be there because the configuration began in a quorate cluster. Pacemaker has ignored it.
+    A configuration has this option if it was first created by quorate and later run by Pacemaker, which ignores it.
+    With `auto`, a node that is cut off resets within seconds. The default gives it time to stop its services cleanly.
     """
     for property_set in cib.configuration.iterfind("crm_config/cluster_property_set"):
         for pair in property_set.findall(f"nvpair[@name='{FAILOVER_TIME}'][@value='{AUTO}']"):
@@ -113,7 +114,7 @@ def _convert_nodes(cib: Cib, members: Sequence[ImportedNode]) -> None:
 
 
 def _convert_status(cib: Cib, members: Sequence[ImportedNode]) -> None:
-    """Keep only the resource history of the nodes on which something may run. Everything else will be discovered again."""
+    """Clear the status section, except for the resource history of nodes that may be running resources."""
     active_members = {member.name: member for member in members if possibly_active_resources(cib, member.name)}
     for child in list(cib.status):
         member = active_members.get(child.get("uname", "")) if child.tag == "node_state" else None
@@ -175,7 +176,7 @@ def configuration_differences(
 
 
 def ambiguous_dates(element: Element) -> Iterator[tuple[str, Sentence]]:
-    """Yield (ID, message) for each date expression that begins or ends with a month."""
+    """Yield (ID, warning) for each date expression whose start or end gives only a year and a month."""
     for expression in element.iter("date_expression"):
         for name in ("start", "end"):
             if (message := ambiguous_month_warning(expression.get(name) or "")) is not None:
