@@ -8,7 +8,8 @@ A mount and its file system each have a read-only flag. There are three cases to
 - A mount may be read-only for a reason of its own, as that of a snapshot is. It is then called *independently*
   read-only.
 
-One sample of the list cannot always distinguish the last case from an administrator's remount, but two can.
+A single reading of the list cannot always tell the last case from an administrator's remount, so the previous reading
+is used too.
 
 Source: proc_pid_mountinfo(5); fs/ext4/super.c and fs/btrfs/super.c of Linux, for what they show after an error.
 """
@@ -112,11 +113,11 @@ def _independently_read_only_ids(lines: Iterable[_MountinfoLine], previous: Mapp
 def _has_failed(mounts: Sequence[_MountinfoLine], independent_ids: Container[str]) -> bool:
     """Return whether an error has broken a file system, or made it read-only.
 
-    `mounts` are all mounts of one file system. If the file system is read-only while one of its mounts is writable, the
-    cause is an error, unless another mount shows that an administrator remounted it read-only.
+    `mounts` are all mounts of one file system. A read-only file system with a writable mount indicates an error. The
+    exception is an administrator's remount, which is recognized by the read-only mount that it leaves.
 
-    Two kinds of read-only mounts do not show that. One is in `independent_ids`: it is read-only for a reason of its own
-    (in the first sample none is known). The other is a subdirectory of a writable mount, as for a container.
+    Two kinds of read-only mounts are no evidence of such a remount: those in `independent_ids`, and bind mounts of a
+    subdirectory of a writable mount, as containers use them.
     """
     if any(not _ERROR_OPTIONS.isdisjoint(mount.super_options) for mount in mounts):
         return True

@@ -119,7 +119,7 @@ def parse_arp(frame: bytes) -> AddressHolder | None:
 
 
 def neighbour_solicitation(own_mac: bytes, target: str) -> bytes:
-    """Return an ICMPv6 neighbour solicitation, to be sent to `solicited_node(target)`. The kernel adds the checksum."""
+    """Return an ICMPv6 neighbour solicitation for `solicited_node_address(target)`. The kernel adds the checksum."""
     head = bytes((_SOLICITATION, 0, 0, 0)) + b"\0\0\0\0"
     return head + IPv6Address(target).packed + bytes((_SOURCE_LINK, 1)) + own_mac
 

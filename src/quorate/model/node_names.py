@@ -46,7 +46,7 @@ class ByNodeName(dict[str, Value]):
         self._spellings.setdefault(name.lower(), name)
 
     def __reduce__(self) -> tuple[type[ByNodeName[Value]], tuple[dict[str, Value]]]:
-        """Rebuild the dict from its items when it is copied, or pickled for a recording."""
+        """Rebuild the dict from its items when it is copied or pickled, so that `_spellings` is rebuilt too."""
         return type(self), (dict(self),)
 
     def __missing__(self, name: str) -> Value:

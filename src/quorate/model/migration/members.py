@@ -109,8 +109,9 @@ def _nodes_from_interfaces(root: Section, known_members: NodeLookup) -> Iterator
 
 
 def _uncertain_addresses(root: Section, members: Sequence[ImportedNode]) -> Iterator[BehaviourDifference]:
-    """Report rings without addresses, and addresses that may not be those of the ring, because Corosync had discovered
-    them itself.
+    """Report each ring without addresses, and each address that does not seem to belong to its ring's network.
+
+    This is for files without a node list, where the addresses had to be guessed.
     """
     for index, interface in enumerate(root.merged_section("totem").subsections("interface")):
         ring = _ring_number(interface, index)
@@ -148,9 +149,9 @@ def _ring_number(interface: Section, index: int) -> int:
 def _host_of_id(id: str, candidates: list[str], *, exact: bool) -> str:
     """Return the IPv4 address from which Corosync derived a node ID, or "".
 
-    Corosync derives a missing nodeid from the first ring's address. Older versions reversed the bytes, and may have
-    cleared the highest bit. An address is accepted if it is among `candidates` or, without `exact`, begins like one of
-    them.
+    Without a configured nodeid, Corosync uses the first ring's address as the ID. Older versions reversed the bytes,
+    and may have cleared the highest bit, so all variants are tried. With `exact`, the address must be one of
+    `candidates`. Otherwise its first two octets must match one of them.
     """
     if not id.isdecimal() or not AUTOMATIC_ID_MIN <= parse_digits(id) < 1 << 32:
         return ""

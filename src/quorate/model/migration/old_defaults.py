@@ -35,7 +35,7 @@ def old_defaults(root: etree._Element) -> dict[str, dict[str, str]]:
     defaults: dict[str, dict[str, str]] = {}
     for name, value in values_at(Cib(root), cluster_options_location()).items():
         section, new_name = NEW_LOCATION_BY_OLD_DEFAULT.get(name.replace("_", "-"), ("", ""))
-        # The old value was a score, which could stand for any number of failures.
+        # The old option was a score per failure. Only -INFINITY has an exact equivalent: a threshold of 1.
         if new_name == "migration-threshold":
             value = "1" if value.upper() == "-INFINITY" else ""
         if section and value and root.find(f"configuration/{section}//nvpair[@name='{new_name}']") is None:

@@ -360,9 +360,8 @@ NO_EFFECT_REASONS: dict[str, str] = {
     "pe-warn-series-max": "all inputs of the scheduler are kept in one series; set pe-input-series-max",
     "stonith-max-attempts": "a fencing that is needed is never given up; the pause between attempts grows to a minute",
 }
-SILENTLY_IGNORED_OPTIONS = frozenset(
-    {"last-lrm-refresh"}
-)  # Tools set this option automatically, so it gets no warning.
+# Tools set this option automatically, so it gets no warning.
+SILENTLY_IGNORED_OPTIONS = frozenset({"last-lrm-refresh"})
 _ALIASES = {
     "fencing-max-attempts": "stonith-max-attempts",
     "fencing-reaction": "fence-reaction",

@@ -215,8 +215,9 @@ def misspelling_hint(name: str, known_names: Iterable[str]) -> Sentence | None:
 
 
 def invalid_value_messages(root: etree._Element) -> list[LocalizedText]:
-    """Return messages about invalid values of cluster options and meta attributes, with the values used instead, for
-    status displays.
+    """Return a message for each invalid value of a cluster option or meta attribute, for status displays.
+
+    Each message also names the value that is used instead.
     """
     messages = [
         _message_without_location(diagnostic)
