@@ -34,21 +34,18 @@ class Action(msgspec.Struct, frozen=True, kw_only=True):
     key: str  # RESOURCE_OPERATION_INTERVALMS, or OPERATION-NODE for cluster events.
     node: str | None = None  # The name of the target node.
     node_uuid: str | None = None
-    router_node: str | None = msgspec.field(
-        default=None, name="router"
-    )  # The cluster node that executes the action for a remote or guest node.
+    # The cluster node that executes the action for a remote or guest node.
+    router_node: str | None = msgspec.field(default=None, name="router")
     resource: str | None = None  # The short ID that the status section and the agent use.
-    resource_long_id: str | None = msgspec.field(
-        default=None, name="resource_long"
-    )  # The ID with the instance number, if that differs.
+    # The ID with the instance number, if that differs.
+    resource_long_id: str | None = msgspec.field(default=None, name="resource_long")
     resource_class: str | None = None
     resource_provider: str | None = None
     resource_type: str | None = None
     # The content of the XML's <attributes>: the agent's parameters by plain name, and the CRM_meta_* values.
     attributes: dict[str, str] = {}
-    downed_nodes: tuple[str, ...] = msgspec.field(
-        default=(), name="downed"
-    )  # The nodes that are down once this action is done (fencing).
+    # The nodes that are down once this action is done (fencing).
+    downed_nodes: tuple[str, ...] = msgspec.field(default=(), name="downed")
     priority: int = 0
     # The transition key of the same operation, if it was requested earlier and is still in flight.
     in_flight_key: str = msgspec.field(default="", name="under_way")

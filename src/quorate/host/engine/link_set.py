@@ -3,7 +3,7 @@ process): opens and watches them, reopens them after a failure, and reconfigures
 
 A link is identified by its number, and an adapter (`Link`) is the object that holds its socket or device. When the
 settings change, an adapter keeps its socket if it can. Otherwise a new adapter is opened beside it, and both send and
-receive until every node has switched to the new settings. If the new adapter needs the port of the old one, it is
+receive until all live peers have switched to the new settings. If the new adapter needs the port of the old one, it is
 opened right after the old one closes.
 
 This module decides only what is open. What is sent, and what a silent link means, is decided in core/messaging.

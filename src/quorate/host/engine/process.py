@@ -84,7 +84,7 @@ def run_until_stopped(
 
 def main(run: Callable[[settings.Settings, bool], int], tolerant_help: str, arguments: list[str] | None) -> int:
     """Parse an engine's command line and call `run`. `tolerant_help` is the help text of `--tolerant` for this engine."""
-    parser = argparse.ArgumentParser(prog="quorate-engine", description="The group layer's process of one node.")
+    parser = argparse.ArgumentParser(prog="quorate-engine", description="The membership and messaging process.")
     parser.add_argument("--config", help="quorate.toml of the node")
     parser.add_argument("--tolerant", action="store_true", help=tolerant_help)
     parser.add_argument(WAIT, action="store_true", help="start up, but open nothing until SIGUSR1 arrives")

@@ -754,7 +754,7 @@ def _load_file_settings(local_settings: settings.Settings, log: Log) -> settings
 def main(arguments: list[str] | None = None) -> int:
     import argparse  # imported late: the supervisor also imports this module, and never parses arguments
 
-    parser = argparse.ArgumentParser(prog="quorated", description="The manager's process of one node.")
+    parser = argparse.ArgumentParser(prog="quorated", description="The main cluster daemon of a node.")
     parser.add_argument("--config", help="quorate.toml of the node")
     options = parser.parse_args(arguments)
     try:

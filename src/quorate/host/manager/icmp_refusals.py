@@ -6,7 +6,7 @@ and neither does one whose engine hangs. Heartbeats to a lost peer continue, so 
 second. It is read from a raw socket, because it is addressed to the sockets of the engine or of Corosync.
 
 The error may be invisible: without root privileges, behind a firewall, or on a multicast or serial link. Nothing is
-reported then, and the manager lacks this sign that the peer's machine is still up.
+reported then. Without this sign of life, the peer is considered dead a little sooner.
 
 An error counts only if it comes from the peer's own address and quotes a packet that this node sent to the link's port.
 """

@@ -4,7 +4,8 @@ The packets serve two purposes. Heartbeats and view changes establish the *view*
 Within a view, the members send their messages to one of them, the *coordinator*, which numbers the messages and so
 defines their order. The messages come from each node's *manager*, the daemon that runs resources.
 
-Encryption is done in `host/engine/seal`, and the packets are handled in `core/messaging`.
+Encryption is done in `host/engine/seal`, and the packets are handled in `core/messaging`. An *incarnation* is the
+random ID of one start of an engine, and the *key epoch* is the generation number of the cluster's key.
 
 A datagram is `header (32 bytes) || AEAD(key, nonce, associated data = header, body = encode(packet))`. The key depends
 on (cluster name, key file, sender, incarnation, key epoch). The nonce depends on (link, sequence), so a sequence number
@@ -34,7 +35,7 @@ VERSION_NEWEST: Final = 2
 LARGE_BLOCKS_MIN_VERSION: Final = 2
 # The limit for the body. Control packets of many nodes may exceed an Ethernet frame, and IP then fragments them.
 PACKET_BYTES_MAX: Final = 8192
-# A *run* is the low 63 bits of an engine's incarnation (see `Header`). Packets use it to save space.
+# A *run* is the low 63 bits of an engine's incarnation. Packets use it to save space.
 RUN_MASK: Final = (1 << 63) - 1
 
 _HEADER: Final = struct.Struct(">BBHIBB16s6s")
@@ -60,8 +61,8 @@ class Header(msgspec.Struct, frozen=True, kw_only=True):
     cluster: int  # The `cluster_tag` of the cluster's name.
     source: int  # The sender's node ID.
     link: int  # The link's configured number.
-    key_epoch: int  # The generation number of the cluster's key.
-    incarnation: int  # A random 128-bit number that identifies one start of the sender's engine.
+    key_epoch: int
+    incarnation: int
     sequence: int
     version: int = VERSION_OLDEST  # The protocol version of the body, from 1 to 15.
     oldest_version: int = VERSION_OLDEST  # The oldest version that the sender supports, from 1 to 15.

@@ -54,9 +54,8 @@ class AgentCapabilities(msgspec.Struct, frozen=True, kw_only=True):
     # Empty if the metadata is unknown; the usual actions are then assumed.
     actions: frozenset[str] = frozenset()
     port_parameter: str = "port"
-    unfences_on_target: bool = msgspec.field(
-        default=False, name="on_target"
-    )  # `on` is run by the target itself (unfencing).
+    # `on` is run by the target itself (unfencing).
+    unfences_on_target: bool = msgspec.field(default=False, name="on_target")
     unfences_on_join: bool = msgspec.field(default=False, name="automatic")  # `on` is run when a node joins.
     takes_boot_id: bool = False  # The agent accepts the boot ID of the target.
 
@@ -77,9 +76,8 @@ class FenceDevice(msgspec.Struct, frozen=True, kw_only=True):
     parameters: Mapping[str, str]  # The agent's own parameters.
     # For each node, the name or port by which the device knows it.
     hosts: Mapping[str, str] = msgspec.field(default_factory=dict)
-    banned_nodes: frozenset[str] = msgspec.field(
-        default=frozenset(), name="banned"
-    )  # The nodes that may not run the device.
+    # The nodes that may not run the device.
+    banned_nodes: frozenset[str] = msgspec.field(default=frozenset(), name="banned")
     # Set only for a virtual device, which stands for the target's self-fencing (`core/fencing/watchdog_fencing`): no
     # agent is run, and the fencing succeeds after this time.
     self_fence_wait_ms: int = msgspec.field(default=0, name="wait_ms")

@@ -188,7 +188,7 @@ EXAMPLE = """\
 # What `quorate detect` looks at; it may run on any machine that sees the network of the nodes.
 # Exit codes: 0 all well, 1 warning, 2 split brain, 3 something could not be seen.
 timeout_ms = 1000
-confirm = 2                       # a finding is told when two looks have seen it, its end when two in a row have not
+confirm = 2                       # report a finding after two polls see it; clear it after two in a row do not
 # alarm = ["/usr/local/sbin/page-me"]   # run when the state changes, with QUORATE_DETECT_STATE and _TEXT
 
 [[addresses]]
@@ -205,7 +205,7 @@ name = "web"
 kind = "http"
 port = 80
 
-# [[nodes.commands]]              # asks the node itself: what it holds, whom it takes for the DC, whether it has a lock
+# [[nodes.commands]]              # queries the node itself for its addresses, its DC or a lock
 # what = "addresses"
 # argv = ["ssh", "-o", "BatchMode=yes", "n1", "ip", "-o", "address"]
 

@@ -42,9 +42,8 @@ class InvitationSettings(msgspec.Struct, frozen=True, kw_only=True, tag="configu
 
     text: str  # The inviting node's quorate.toml.
     invited_nodes: tuple[str, ...] = msgspec.field(name="invited")
-    key_fingerprints: tuple[str, ...] = msgspec.field(
-        name="keys"
-    )  # The key fingerprints, for comparing with a key that the new node already has.
+    # The key fingerprints, for comparing with a key that the new node already has.
+    key_fingerprints: tuple[str, ...] = msgspec.field(name="keys")
     wall_ms: int = 0  # The inviting node's clock; 0 from a version that does not send it.
 
 

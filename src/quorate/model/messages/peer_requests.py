@@ -59,13 +59,11 @@ class CollectFilesRequest(msgspec.Struct, frozen=True, kw_only=True, tag="collec
 
     since: int  # This and `until` are wall-clock seconds.
     until: int
-    mask_patterns: tuple[str, ...] = msgspec.field(
-        default=(), name="masks"
-    )  # Regular expressions for the names whose values are masked.
+    # Regular expressions for the names whose values are masked.
+    mask_patterns: tuple[str, ...] = msgspec.field(default=(), name="masks")
     logs: tuple[str, ...] = ()
-    name_prefixes: tuple[str, ...] = msgspec.field(
-        default=(), name="parts"
-    )  # Collect only the files whose names begin with one of these; empty for all.
+    # Collect only the files whose names begin with one of these; empty for all.
+    name_prefixes: tuple[str, ...] = msgspec.field(default=(), name="parts")
 
 
 class ExamineNodeRequest(msgspec.Struct, frozen=True, kw_only=True, tag="examine"):
@@ -118,13 +116,11 @@ class NodeExamination(msgspec.Struct, frozen=True, kw_only=True):
     wall_ms: int  # Its clock at the end of the check.
     took_ms: int = 0  # How long the check took.
     problems: tuple[MachineProblem, ...] = ()
-    fencing_attempts: dict[str, FencingAttempts] = msgspec.field(
-        default={}, name="tried"
-    )  # The fencing attempts that it knows of.
+    # The fencing attempts that it knows of.
+    fencing_attempts: dict[str, FencingAttempts] = msgspec.field(default={}, name="tried")
     zone: str = ""  # Its time zone.
-    utc_offsets: tuple[int, ...] = msgspec.field(
-        default=(), name="offsets"
-    )  # The zone's offsets from UTC in the coming year.
+    # The zone's offsets from UTC in the coming year.
+    utc_offsets: tuple[int, ...] = msgspec.field(default=(), name="offsets")
     action_stats: dict[str, ActionStats] = msgspec.field(default={}, name="took")  # How long its agents have taken.
     is_virtual: bool = False
     watchdog_identity: str = ""  # As its driver reports it.
@@ -147,12 +143,10 @@ class CheckSettingsResult(msgspec.Struct, frozen=True, kw_only=True):
     # The problem of each arbiter (external tie-breaker) that the node could not use. Each problem is also in
     # `warnings`, for nodes of earlier releases.
     arbiter_problems: Mapping[str, str] = msgspec.field(default={}, name="arbiters")
-    key_fingerprints: tuple[str, ...] = msgspec.field(
-        default=(), name="keys"
-    )  # The fingerprints of the cluster keys that it has.
-    file_settings: AgreedSettings | None = msgspec.field(
-        default=None, name="file"
-    )  # The settings in its quorate.toml; None if that file is unusable.
+    # The fingerprints of the cluster keys that it has.
+    key_fingerprints: tuple[str, ...] = msgspec.field(default=(), name="keys")
+    # The settings in its quorate.toml; None if that file is unusable.
+    file_settings: AgreedSettings | None = msgspec.field(default=None, name="file")
     # That file differs only because it is out of date: it was not edited, and is about to be rewritten.
     is_file_outdated: bool = msgspec.field(default=False, name="is_behind")
     wall_ms: int = 0  # Its clock at the end of the check.

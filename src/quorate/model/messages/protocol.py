@@ -156,12 +156,10 @@ class FailoverDecisionRequest(_Request, frozen=True, kw_only=True, tag="takeover
     node: str
     decision: str = msgspec.field(name="word")  # Either "now" or "no".
     boot_id: str = ""  # "" for the boot that this node knows of.
-    decided_by: str = msgspec.field(
-        default="", name="by"
-    )  # Who decided, from a trusted proxy; empty for the user of the request.
-    refuse_repeat: bool = msgspec.field(
-        default=False, name="once"
-    )  # Refuse a request ID that is already known, instead of replying with its outcome.
+    # Who decided, from a trusted proxy; empty for the user of the request.
+    decided_by: str = msgspec.field(default="", name="by")
+    # Refuse a request ID that is already known, instead of replying with its outcome.
+    refuse_repeat: bool = msgspec.field(default=False, name="once")
     loss_number: int = msgspec.field(default=0, name="loss")  # Which loss of the node is meant; 0 for the current one.
     forced: bool = False  # Accept the decision despite signs that the node is alive.
 
@@ -385,9 +383,8 @@ class PendingDecision(msgspec.Struct, frozen=True, kw_only=True):
     text: str  # What is waiting for the decision.
     boot_id: str = ""
     loss_number: int = msgspec.field(default=0, name="loss")
-    deadline_at: int = msgspec.field(
-        default=0, name="until"
-    )  # The wall-clock second at which it is decided automatically; 0 for never.
+    # The wall-clock second at which it is decided automatically; 0 for never.
+    deadline_at: int = msgspec.field(default=0, name="until")
 
 
 class NodeLoss(msgspec.Struct, frozen=True, kw_only=True):
@@ -397,14 +394,12 @@ class NodeLoss(msgspec.Struct, frozen=True, kw_only=True):
     boot_id: str
     loss_number: int = msgspec.field(name="loss")
     lost_at: int
-    decision: str = msgspec.field(
-        default="", name="word"
-    )  # An operator's last decision about the failover: "now" or "no".
+    # An operator's last decision about the failover: "now" or "no".
+    decision: str = msgspec.field(default="", name="word")
     decided_by: str = msgspec.field(default="", name="by")  # Who made that decision.
     decided_at: int = msgspec.field(default=0, name="said_at")  # When it was made.
-    presumed_off_at: int = msgspec.field(
-        default=0, name="lapsed_at"
-    )  # Since this time the node counts as off without fencing.
+    # Since this time the node counts as off without fencing.
+    presumed_off_at: int = msgspec.field(default=0, name="lapsed_at")
     returned_at: int = msgspec.field(default=0, name="back_at")  # When the node returned.
 
 
@@ -414,9 +409,8 @@ class WaitReason(msgspec.Struct, frozen=True, kw_only=True):
     code: str
     text: str  # A sentence that names `command`, if there is one.
     command: str = ""  # The command that ends the wait.
-    blocks_all_starts: bool = msgspec.field(
-        default=False, name="stops_all"
-    )  # No resource at all is started here meanwhile.
+    # No resource at all is started here meanwhile.
+    blocks_all_starts: bool = msgspec.field(default=False, name="stops_all")
     said: Sentence | None = None  # `text` as a localized message.
 
 
@@ -462,21 +456,18 @@ class StatusReply(msgspec.Struct, frozen=True, kw_only=True, tag="status-reply")
     configuration_synced: bool = False
     # The generation number of the newest cluster key in use; 0 if unknown, or if the key is Corosync's.
     key_epoch: int = 0
-    nodes_with_old_key: tuple[str, ...] = msgspec.field(
-        default=(), name="keys_behind"
-    )  # During a key rotation, the nodes that are not known to use that epoch.
+    # During a key rotation, the nodes that are not known to use that epoch.
+    nodes_with_old_key: tuple[str, ...] = msgspec.field(default=(), name="keys_behind")
     wait_reasons: tuple[WaitReason, ...] = msgspec.field(default=(), name="waiting")
     arbiters: tuple[ArbiterState, ...] = ()
     pending_decisions: tuple[PendingDecision, ...] = msgspec.field(default=(), name="questions")
     # `banners` as localized messages, in the same order; empty from a node that has none.
     banner_messages: tuple[Sentence, ...] = msgspec.field(default=(), name="sentences")
     losses: tuple[NodeLoss, ...] = ()  # The most recent losses, oldest first.
-    polled_services: tuple[str, ...] = msgspec.field(
-        default=(), name="polled"
-    )  # This node's services whose exit is detected only by their next monitor.
-    slow_actions: tuple[tuple[str, Sentence], ...] = msgspec.field(
-        default=(), name="slow"
-    )  # The resources with a slow action on this node, each with what it is waiting for.
+    # This node's services whose exit is detected only by their next monitor.
+    polled_services: tuple[str, ...] = msgspec.field(default=(), name="polled")
+    # The resources with a slow action on this node, each with what it is waiting for.
+    slow_actions: tuple[tuple[str, Sentence], ...] = msgspec.field(default=(), name="slow")
     usage: tuple[NodeUsage, ...] = ()  # The resource usage of the members that report it.
     # The state of rolling updates. None if this user may not see it, or from a release without them.
     updates: Updates | None = None

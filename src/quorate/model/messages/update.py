@@ -25,9 +25,8 @@ class UpdateChange(RequestFields, frozen=True, kw_only=True, tag="update-change"
 
     request: str
     verb: Literal["plan", "begin", "resume", "abandon"]
-    run_id: str = msgspec.field(
-        default="", name="run"
-    )  # The ID of a new run, or of the run that is meant; "" for the current one.
+    # The ID of a new run, or of the run that is meant; "" for the current one.
+    run_id: str = msgspec.field(default="", name="run")
     requested_by: str = msgspec.field(default="", name="by")  # The real person behind the user, as with sudo.
     turns: tuple[NodeUpdateTurn, ...] = ()
     options: UpdateOptions = msgspec.field(default_factory=UpdateOptions)

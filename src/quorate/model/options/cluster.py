@@ -26,7 +26,7 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         kind=_STRING,
         default=None,
         generated=True,
-        summary="Name of the group layer (cluster engine) in use",
+        summary="Name of the membership and messaging layer in use",
     ),
     Option(
         name="cluster-name",
@@ -61,16 +61,16 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         default="20s",
         older_names=("dc_deadtime",),
         summary="How long a starting cluster waits for the other nodes",
-        description="Nodes that are not seen within this time count as absent. The option has a second use: a node "
-        "may leave while its resources "
-        "are not managed. When they are managed again, the node has this time to come back before it is fenced.",
+        description="Nodes that are not seen within this time count as absent. The option also applies to a node "
+        "that left while its resources were unmanaged. Once they are managed again, the node has this long to return "
+        "before it is fenced.",
     ),
     Option(
         name="node-pending-timeout",
         kind=_TIME,
         default="0",
         minimum=0,
-        summary="How long a node may be a member while its manager does not run, before it is fenced",
+        summary="How long a node may be a member without its main daemon (the manager) before it is fenced",
         description="0 means no limit.",
     ),
     Option(
@@ -160,7 +160,7 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         name="node-health-base",
         kind=_SCORE,
         default="0",
-        summary="Score that every node starts with under the strategy progressive",
+        summary="Score that every node starts with if node-health-strategy is progressive",
     ),
     Option(name="node-health-green", kind=_SCORE, default="0", summary="Score of a health attribute that is green"),
     Option(name="node-health-yellow", kind=_SCORE, default="0", summary="Score of a health attribute that is yellow"),
@@ -186,8 +186,8 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         older_names=("cluster_recheck_interval",),
         minimum=0,
         summary="After how long the scheduler runs again, even if nothing happens",
-        description="This is only for safety. For rules with dates and for failures that expire, the scheduler runs "
-        "at the right time anyway. "
+        description="This is only a safety net. Date-based rules and expiring failures trigger a scheduler run "
+        "by themselves. "
         "0 switches it off.",
     ),
     # transitions
@@ -247,10 +247,9 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         default=None,
         values=("refused", "accepted"),
         summary="Whether a cluster without protection against split brain starts resources that must not run twice",
-        description="The cluster itself sets refused if only fencing can keep both partitions of a split cluster from "
-        "running the same resources. It "
-        "then starts no such resource while fencing is disabled. Set accepted if both partitions may run everything. The option applies to "
-        "clusters of any size.",
+        description="If fencing is the cluster's only protection against split brain, the cluster sets this option to "
+        "refused. It then starts no such resource while fencing is disabled. Set it to accepted if both partitions may "
+        "safely run everything. Despite its name, the option applies to clusters of any size.",
     ),
     Option(
         name="stonith-action",
@@ -287,10 +286,10 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         default="clean-stop",
         values=("auto", "clean-stop", "compatible"),
         summary="How soon the services of a lost node start elsewhere if no fence device confirms that it is off",
-        description="A time, such as 15s. A node that is cut off for almost this long, and still runs a service, "
-        "resets itself. clean-stop leaves "
-        "a node the time to stop its services. auto, with which a new cluster begins, means about 10s without a fence device and "
-        "clean-stop with one. compatible gives the longer time of releases without this option; set it before you go back to one. The "
+        description="With a time, such as 15s, a node that is cut off and still runs a service resets itself shortly "
+        "before that time has passed. clean-stop gives the node enough time to stop its services. auto means about 10s "
+        "if there is no fence device, and clean-stop otherwise. New clusters are created with auto. "
+        "compatible gives the longer time of releases without this option; set it before you go back to one. The "
         "option has an effect only with a watchdog or an arbiter.",
     ),
     Option(
@@ -344,7 +343,7 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
 _OLD_SCHEMA_ONLY = "it counts only with a schema before pacemaker-3.0"
 
 NO_EFFECT_REASONS: dict[str, str] = {
-    "cluster-ipc-limit": "messages are not counted; a client is disconnected when too many bytes wait for it",
+    "cluster-ipc-limit": "messages are not counted; a client is disconnected when too much data is queued for it",
     "default-action-timeout": f"{_OLD_SCHEMA_ONLY}; set timeout in op_defaults",
     "default-resource-stickiness": f"{_OLD_SCHEMA_ONLY}; set resource-stickiness in rsc_defaults",
     "is-managed-default": f"{_OLD_SCHEMA_ONLY}; set is-managed in rsc_defaults",
@@ -352,7 +351,9 @@ NO_EFFECT_REASONS: dict[str, str] = {
     "join-integration-timeout": "joining has no time limit of its own; manager_stall_ms in quorate.toml limits a manager that hangs",
     "join-finalization-timeout": "joining has no time limit of its own; manager_stall_ms in quorate.toml limits a manager that hangs",
     "fence-reaction": "a node that learns of its own fencing always goes down at once, because other nodes start its resources",
-    "fence-remote-without-quorum": "a partition without quorum fences no remote node: the other one may have taken it over",
+    "fence-remote-without-quorum": (
+        "a partition without quorum fences no remote node: another partition may be using that node"
+    ),
     "last-lrm-refresh": "every change of the configuration starts the scheduler",
     "load-threshold": "load is not measured; node-action-limit limits how many actions run at once on a node",
     "no-quorum-panic": "set no-quorum-policy",

@@ -54,7 +54,7 @@ class Link(Protocol):
         """
 
     def adopt(self, following: Link) -> bool:
-        """Switch this open link to new settings. `new_link` is an unopened link that was built from them.
+        """Switch this open link to new settings. `following` is an unopened link that was built from them.
 
         Return False if the settings need a new socket. The peers' old addresses stay valid until `settle` is called.
         """

@@ -179,7 +179,7 @@ class SerialLink:
         return peer == self._peer
 
     def adopt(self, following: Link) -> bool:
-        """Switch to the settings of the unopened `new_link`. Return False if anything but the link's name differs."""
+        """Switch to the settings of the unopened `following`. Return False if anything but the link's name differs."""
         if not isinstance(following, SerialLink):
             return False
         if (following._device, following._peer, following._baud) != (self._device, self._peer, self._baud):

@@ -132,25 +132,27 @@ class SharedLink(UdpLink):
     def address_of(self, peer: int) -> str:
         return f"{super().address_of(peer)} by {self._target}"
 
-    def _socket_of(self) -> tuple[object, ...]:
-        return (*super()._socket_of(), self._target, self._ttl)
+    def _socket_settings(self) -> tuple[object, ...]:
+        return (*super()._socket_settings(), self._target, self._ttl)
 
     def receive(self, limit: int) -> list[tuple[bytes, str]]:
         """Read at most `limit` datagrams from each of the two sockets, and drop those that this node sent."""
         datagrams: list[tuple[bytes, str]] = []
         for sock in (self._group_socket, self._socket):
             if sock is not None:
-                datagrams += (pair for pair in read_datagrams(sock, limit, self._others) if pair[1] != self._own)
+                datagrams += (
+                    pair for pair in read_datagrams(sock, limit, self._other_port_limiter) if pair[1] != self._own
+                )
         return datagrams
 
     def send(self, peers: tuple[int, ...], datagrams: Sequence[bytes], priority: int) -> str | None:
         """Send the datagrams once to the group if they are for all peers, and otherwise to each peer."""
-        if self._socket is None or self._ways.keys() != frozenset(peers):
+        if self._socket is None or self._destinations.keys() != frozenset(peers):
             return super().send(peers, datagrams, priority)
         try:
             if self._needs_socket_setup:
                 self._configure_sockets()
-            for data, size in self._parts_of(datagrams):
+            for data, size in self._group_for_sending(datagrams):
                 self._send_part(self._socket, data, size, (self._target, self._port))
             self._needs_socket_setup = False
         except OSError as error:

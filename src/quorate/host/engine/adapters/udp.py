@@ -103,11 +103,11 @@ class UdpLink:
         self._senders = {address: peer for peer, (address, _) in self._peers.items()}
         # The destinations (address, port) of each peer. The current one comes first; during a settings change, the old
         # ones follow.
-        self._ways: dict[int, tuple[tuple[str, int], ...]] = {}
+        self._destinations: dict[int, tuple[tuple[str, int], ...]] = {}
         self.settle()
         self._socket: socket.socket | None = None
         self._sends_runs = False
-        self._others = OtherPortLimiter(port)
+        self._other_port_limiter = OtherPortLimiter(port)
         self.dropped = 0  # datagrams lost because the kernel's send buffer was full
 
     def open(self) -> None:
@@ -144,9 +144,9 @@ class UdpLink:
         return False
 
     def address_of(self, peer: int) -> str:
-        if peer not in self._ways:
+        if peer not in self._destinations:
             return "none"
-        address, port = self._ways[peer][0]
+        address, port = self._destinations[peer][0]
         return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
 
     def own_address(self) -> str:
@@ -157,34 +157,36 @@ class UdpLink:
         """Return the peer that has this address. Until `settle` is called, previous addresses count too."""
         peer = self._senders.get(address)
         return (
-            peer if peer is not None else next((former for former in self._ways if self.is_from(former, address)), None)
+            peer
+            if peer is not None
+            else next((former for former in self._destinations if self.is_from(former, address)), None)
         )
 
     def is_from(self, peer: int, address: str) -> bool:
-        return any(address == peer_address for peer_address, _ in self._ways.get(peer, ()))
+        return any(address == peer_address for peer_address, _ in self._destinations.get(peer, ()))
 
     def adopt(self, following: Link) -> bool:
-        """Switch to the settings of the unopened `new_link`. Return False if they need a new socket."""
-        if not isinstance(following, UdpLink) or self._socket_of() != following._socket_of():
+        """Switch to the settings of the unopened `following`. Return False if they need a new socket."""
+        if not isinstance(following, UdpLink) or self._socket_settings() != following._socket_settings():
             return False
         self.name = following.name
         self._peers, self._senders = following._peers, following._senders
         for peer, destination in following._peers.items():
-            previous = self._ways.get(peer, ())
-            self._ways[peer] = (destination, *(other for other in previous if other != destination))
+            previous = self._destinations.get(peer, ())
+            self._destinations[peer] = (destination, *(other for other in previous if other != destination))
         return True
 
-    def _socket_of(self) -> tuple[object, ...]:
+    def _socket_settings(self) -> tuple[object, ...]:
         """Return the settings that the open socket depends on."""
         return (self.kind, self._own, self._port)
 
     def settle(self) -> None:
         """Finish a settings change: forget the peers' previous addresses."""
-        self._ways = {peer: (destination,) for peer, destination in self._peers.items()}
+        self._destinations = {peer: (destination,) for peer, destination in self._peers.items()}
 
     def receive(self, limit: int) -> list[tuple[bytes, str]]:
         """Read at most `limit` datagrams with their sender's address."""
-        return [] if self._socket is None else read_datagrams(self._socket, limit, self._others)
+        return [] if self._socket is None else read_datagrams(self._socket, limit, self._other_port_limiter)
 
     def send(self, peers: tuple[int, ...], datagrams: Sequence[bytes], priority: int) -> str | None:
         """Send the datagrams to each peer. Return the cause if the kernel refused a send; a full buffer only counts as
@@ -192,10 +194,10 @@ class UdpLink:
         """
         if self._socket is None:
             return "the socket is closed"
-        parts = self._parts_of(datagrams)
+        parts = self._group_for_sending(datagrams)
         cause = None
         for peer in peers:
-            for destination in self._ways.get(peer, ()):
+            for destination in self._destinations.get(peer, ()):
                 try:
                     for data, size in parts:
                         self._send_part(self._socket, data, size, destination)
@@ -203,7 +205,7 @@ class UdpLink:
                     cause = f"sending to {self.address_of(peer)} failed: {error.strerror}"
         return cause
 
-    def _parts_of(self, datagrams: Sequence[bytes]) -> list[tuple[bytes, int]]:
+    def _group_for_sending(self, datagrams: Sequence[bytes]) -> list[tuple[bytes, int]]:
         """Group the datagrams into the (data, size) pairs that `_send_part` sends in one call each."""
         return join_runs(datagrams) if self._sends_runs else [(datagram, 0) for datagram in datagrams]
 
