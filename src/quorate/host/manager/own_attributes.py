@@ -218,7 +218,7 @@ class LeftoverProcessPublisher:
     ) -> None:
         self._loop, self._leftover_processes = loop, leftover_processes
         self._attribute = AttributePublisher(left_running.ATTRIBUTE, post, private=True)
-        leftover_processes.on_connectivity_change = self._publish  # called when the leftover processes change
+        leftover_processes.on_change = self._publish
 
     def forget(self) -> None:
         self._attribute.forget()

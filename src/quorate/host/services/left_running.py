@@ -37,7 +37,7 @@ class LeftRunningProcesses:
     def __init__(self, loop: Loop, file: Path, cgroups: Groups, is_started: Callable[[str], bool]) -> None:
         # the topmost processes: those whose parent is not left running too
         self.roots: dict[str, tuple[Process, ...]] = {}
-        self.on_connectivity_change: Callable[[], None] = lambda: None  # called whenever `roots` has changed
+        self.on_change: Callable[[], None] = lambda: None  # called whenever `roots` has changed
         self._loop, self._file, self._cgroups, self._is_started = loop, file, cgroups, is_started
         self._processes: dict[str, tuple[Process, ...]] = {}
         self._stored_roots: dict[str, tuple[Process, ...]] = {}  # what the file holds now
@@ -97,4 +97,4 @@ class LeftRunningProcesses:
             self._loop.call_later(POLL_S, self._poll)
         if roots != self.roots:
             self.roots = roots
-            self.on_connectivity_change()
+            self.on_change()

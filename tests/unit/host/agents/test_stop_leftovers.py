@@ -244,7 +244,7 @@ def test_leftover_processes_are_known_to_the_next_manager_until_they_exit(rig: A
 
     async def act(node: Node) -> None:
         left, changes = node.runner.services.left_running, []
-        left.on_connectivity_change = lambda: changes.append(left.roots)
+        left.on_change = lambda: changes.append(left.roots)
         assert [process.pid for process in left.roots["r"]] == [pid(rig, "helper")]
         node.kill("helper")
         assert await come(lambda: changes) == [{}]
