@@ -39,9 +39,8 @@ class JoinPlan(msgspec.Struct, frozen=True, kw_only=True):
 
     settings: Settings
     text: str  # The text of the new quorate.toml.
-    replaced_settings: Settings | None = msgspec.field(
-        default=None, name="former"
-    )  # The settings that are replaced, if they belong to another cluster.
+    # The settings that are replaced, if they belong to another cluster.
+    replaced_settings: Settings | None = msgspec.field(default=None, name="former")
 
 
 class JoinOptions(msgspec.Struct, frozen=True, kw_only=True):

@@ -74,7 +74,7 @@ def format_status(status: engine_control.KeyStatus) -> list[str]:
     if status.retiring_epochs:
         retiring_epochs = " and ".join(map(str, status.retiring_epochs))
         lines.append(
-            f"epoch {retiring_epochs} is refused once no reachable node sends with it: `quorate key reload` where it is used"
+            f"epoch {retiring_epochs} is refused as soon as no reachable node sends with it: `quorate key reload` where it is used"
         )
         return lines
     if any(peer.newest_epoch != newest_epoch for peer in reachable_peers):

@@ -94,9 +94,8 @@ class ReloadLock:
         reply = self._send_request(protocol.AttributeQuery(serial=1, name=RELOAD_ATTRIBUTE, node=""))
         if not isinstance(reply, protocol.AttributeReply):
             return "the manager of this node does not answer"
-        claimants = [
-            value.node for value in reply.values if value.node in self._members
-        ]  # members only: a remote node could otherwise block all others forever
+        # members only: a remote node could otherwise block all others forever
+        claimants = [value.node for value in reply.values if value.node in self._members]
         if claimants == [self._settings.node]:
             return ""
         self._set_claim(None)

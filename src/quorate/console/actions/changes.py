@@ -277,9 +277,8 @@ def target_cib(current_cib: Cib, xml: bytes) -> Cib:
     )
     if configuration is None:
         raise CommandFailed(ExitCode.DATAERR, f"Give a <cib> or a <configuration>, not <{uploaded_root.tag}>")
-    add_sections(
-        configuration, current_cib.configuration, only_empty=True
-    )  # ACLs may have hidden a whole section from the user's download.
+    # ACLs may have hidden a whole section from the user's download.
+    add_sections(configuration, current_cib.configuration, only_empty=True)
     target = current_cib.copy()
     if schema := uploaded_root.get("validate-with"):
         target.root.set("validate-with", schema)

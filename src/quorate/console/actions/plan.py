@@ -245,10 +245,11 @@ def _resolve_names(cib: Cib, action: ConsoleAction) -> ConsoleAction:
     """
     node, resource = getattr(action, "node", ""), getattr(action, "resource", "")
     if node:
+        # A remote node may have only a node_state element.
         node_elements = (
             *cib.configuration.iterfind("nodes/node"),
             *cib.status.iterfind("node_state"),
-        )  # A remote node may have only a node_state element.
+        )
         names = [entry.get("uname") or "" for entry in node_elements]
         cib_name = canonical_name(node, names)
         if cib_name not in names:

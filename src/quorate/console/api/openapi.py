@@ -141,9 +141,8 @@ def _body_schema(endpoint: Endpoint, action_schema: Schema) -> Schema:
         "properties": {name: action_schema["properties"][name] for name in names},
         "additionalProperties": False,
     }
-    required = [
-        name for name in action_schema.get("required", ()) if name in names and name != "confirm"
-    ]  # A dry run needs no confirmation.
+    # A dry run needs no confirmation.
+    required = [name for name in action_schema.get("required", ()) if name in names and name != "confirm"]
     return schema | ({"required": required} if required else {})
 
 

@@ -151,6 +151,7 @@ def _connection_lost_message(error: OSError | None) -> Sentence:
 # Refusals by the manager and by commands become HTTP errors. Pacemaker's exit code determines the status code.
 
 
+# Any other exit code gives 409: the request cannot be executed now.
 STATUS_BY_EXIT_CODE: Mapping[int, int] = {
     ExitCode.INSUFFICIENT_PRIV: 403,
     ExitCode.NOPERM: 403,
@@ -163,7 +164,7 @@ STATUS_BY_EXIT_CODE: Mapping[int, int] = {
     ExitCode.TEMPFAIL: 503,
     ExitCode.INDETERMINATE: 504,
     ExitCode.TIMEOUT: 504,
-}  # Any other exit code gives 409: the request cannot be executed now.
+}
 
 
 def refusal_for_code(rc: int, reason: LocalizedText, *, remedy: LocalizedText = "") -> RequestRefused:

@@ -180,9 +180,8 @@ class StatusViewer:
             visible_reply = full_reply = await _cached_status(cache, since, principal.credential)
         else:
             full_reply = await self.console_status(since)
-            visible_reply = await _cached_status(
-                cache, monotonic_seconds(), principal.credential
-            )  # Queried last, because patches are built from it, and a patch against an outdated CIB is refused.
+            # Queried last, because patches are built from it, and a patch against an outdated CIB is refused.
+            visible_reply = await _cached_status(cache, monotonic_seconds(), principal.credential)
         return VisibleStatus(
             full_status=full_reply,
             visible_status=visible_reply,

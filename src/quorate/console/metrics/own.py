@@ -77,15 +77,16 @@ RESOURCE_UP = _family(
 
 CLUSTER_SUMMARY = _family(
     "verdict",
-    "One statement of the cluster's health summary, as `quorate explain` prints it. The value is its rank: 1 is the most important",
+    "One statement of the cluster's health summary, as `quorate explain` prints it. "
+    "The value is its rank: 1 is the most important",
     "code",
     "level",
     "text",
 )
 RESOURCE_IN_TRANSITION = _family(
     "resource_under_way",
-    "Whether the cluster is starting, stopping or moving the service, and nothing has failed yet. Services that are disabled or unmanaged have no "
-    "sample",
+    "Whether the cluster is starting, stopping or moving the service, and nothing has failed yet. "
+    "Services that are disabled or unmanaged have no sample",
     "resource",
 )
 

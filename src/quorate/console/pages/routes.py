@@ -239,9 +239,8 @@ class _PageHandlers:
     async def on_proof(self, request: Request, principal: Principal) -> Response:
         change_id = request.query_params.get("change", "")
         if change_id:
-            await self._cluster.staged_change(
-                principal, change_id
-            )  # Checks that the change exists and that the user may see it.
+            # Checks that the change exists and that the user may see it.
+            await self._cluster.staged_change(principal, change_id)
         return _html_response(
             proof_page(await self._view(request, principal), change_id, await self._find_proof(principal, change_id))
         )
