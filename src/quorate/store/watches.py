@@ -5,8 +5,9 @@ A commit only appends to a history of recent changes. Each watch has a position 
 the watches in turn, by a bounded amount (a *slice*) per call. A watch gets every change once, in order and in whole
 revisions, or it is cancelled with `WatchEnded`.
 
-The history lets a program read everything and then watch from that revision on. After a restart, the history holds the
-last revision without its deletions. A program that has read everything already knows about those.
+The history lets a program read everything and then watch from that revision on. After a restart, the history starts
+with the last revision, but lacks the deletions of that revision. This does no harm, because a program that has read all
+keys has already seen that the deleted ones are gone.
 """
 
 from __future__ import annotations
@@ -21,18 +22,18 @@ from quorate.model.access.table import STORE, WATCHES
 from quorate.model.store.entries import KeyEvent, is_key_in_range
 from quorate.model.store.requests import RefusedReply, WatchEnded, WatchEvents, WatchRequest, WatchStarted
 
-# The history that is kept for watches that have not started yet.
+# How much history is kept so that a new watch can start at a past revision.
 HISTORY_EVENTS_MAX = 10_000
 HISTORY_BYTES_MAX = 8 * 1024 * 1024
-# The history that is kept for a watch that is behind: about 200 transactions of the largest size, which can be
-# committed at once.
+# How much history is kept for a watch that lags behind. It covers a burst of about 200 transactions of the largest
+# size.
 BACKLOG_BYTES_MAX = 24 * 1024 * 1024
 # Limits on the work of delivery, measured in bytes of the visited revisions. Each can be exceeded by one revision,
 # because a revision is never split.
 TURN_BYTES = 64 * 1024  # for one watch
 SLICE_BYTES = 512 * 1024  # for one call of `deliver`
 _EVENT_OVERHEAD_BYTES = 64  # the overhead of an event, besides its key and value
-_REVISION_OVERHEAD_BYTES = 256  # the overhead of a revision, and its whole cost for a watch of other keys
+_REVISION_OVERHEAD_BYTES = 256  # the overhead of a revision; also the cost of skipping one
 
 SendWatchReply = Callable[[WatchStarted | WatchEvents | WatchEnded | RefusedReply], None]
 
@@ -79,13 +80,11 @@ class ChangeFeed:
         self._reset(table)
 
     def _reset(self, table: KeyTable) -> None:
-        self._history: dict[
-            int, _Revision
-        ] = {}  # by position, from `_first_position` up to but excluding `_end_position`
+        # By position, from `_first_position` up to but excluding `_end_position`.
+        self._history: dict[int, _Revision] = {}
         self._first_position = self._end_position = self._event_count = self._byte_count = 0
-        self._oldest_revision = self._reset_revision = (
-            table.revision
-        )  # the first revision in the history, and the table's revision at the reset
+        # The first revision in the history, and the table's revision at the reset.
+        self._oldest_revision = self._reset_revision = table.revision
         events = (
             KeyEvent(row.mod_revision, key, row)
             for key, row in table.rows.items()
@@ -103,7 +102,7 @@ class ChangeFeed:
     ) -> bool:
         """Start a watch for the user `uid`, replacing any of the same name. Return whether it is running.
 
-        It gets events only while `has_room` says that its reader keeps up.
+        Events are sent only while `has_room()` is true, that is, while the client keeps up with reading them.
         """
         self.end_watch(name)
         limit, total = STORE.limits[WATCHES], len(self._watchers)
@@ -155,9 +154,7 @@ class ChangeFeed:
             self._cancel([name for name, watcher in self._watchers.items() if watcher.position < self._first_position])
 
     def deliver(self) -> bool:
-        """Give a turn to the watches that are behind and have room, until one slice of work is done. Return whether any
-        had a turn.
-        """
+        """Send pending events to each watch in turn, up to `SLICE_BYTES` in total. Return whether any watch advanced."""
         work_bytes = 0
         for name, watcher in tuple(self._watchers.items()):
             if watcher.position < self._end_position and watcher.has_room():
@@ -168,7 +165,7 @@ class ChangeFeed:
         return work_bytes > 0
 
     def cancel_all(self, table: KeyTable) -> None:
-        """Cancel all watches, because the next changes do not continue those that were delivered."""
+        """Cancel all watches and restart the history from `table`, which has replaced the previous contents."""
         self._reset(table)
         self._cancel(list(self._watchers))
 

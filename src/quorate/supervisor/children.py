@@ -1,8 +1,9 @@
 """The supervisor's child processes: which ones the node's settings call for, and how a change of the settings is
 detected.
 
-The children are the engine (messaging), the manager (the main cluster process), the scheduler, the tool server, and the
-peer RPC service ("courier"). Depending on the settings there are also:
+The supervisor is the parent of all quorate processes on a node. Its children are the engine (messaging), the manager
+(the main cluster process), the scheduler, the tool server (which speeds up command-line tools), and the "courier"
+(which serves requests from other nodes). Depending on the settings there are also:
 
 - a disk process for each quorum disk, which the settings list among the arbiters (external tie-breakers);
 - the feeder, which feeds the watchdog and makes the node self-fence;
@@ -41,7 +42,7 @@ from .engine_switch import module_command
 from .notify import Notifier
 
 _LOADING_NICE = 10  # the nice value of the web console while it loads
-# Unprivileged children are handed the open log.
+# These children run unprivileged and cannot open the log file, so the supervisor passes them its descriptor.
 UNPRIVILEGED_LOGS = {"answers": LogForOthers(), "console": LogForOthers(), "etcd": LogForOthers()}
 
 
@@ -51,8 +52,8 @@ class ChildProcess(msgspec.Struct):
     If `program` is a list of arguments, it is executed. If it is a function, it is called in a fork and returns the
     exit code. A child with `listen_addresses` is passed the bound sockets under the same names.
 
-    The manager is started with `STOP_SIGNALS` blocked, so that they stay pending until it reads them: it may be asked
-    to shut down from its first moment.
+    The manager is started with `STOP_SIGNALS` blocked. A shutdown request that arrives during its startup then stays
+    pending until the manager can handle it.
     """
 
     name: str
@@ -69,7 +70,7 @@ class ChildProcess(msgspec.Struct):
     # Set for a standby: a child that loads its code but opens nothing until it gets `START_SIGNAL`. The value names the
     # process or engine that it will become.
     standby_for: str = ""
-    node_name: str = ""  # The node name under which it joins the cluster, if other nodes know it by that name.
+    node_name: str = ""  # For the manager: the node name under which it joins the cluster.
     # Modules that the supervisor imports before it forks this child (`preloading`).
     modules: tuple[str, ...] = ()
     # The addresses that it listens on, by the name of the service.
@@ -95,7 +96,7 @@ def children_for_settings(node_settings: settings.Settings, config: Path) -> lis
     disk_names = [arbiter.name for arbiter in node_settings.arbiters if arbiter.kind == "disk"]
     upcoming_disks = [
         arbiter
-        # the quorum disks that are being added
+        # `coming.noted` returns the quorum disks that are being added.
         for arbiter in coming.noted(places.places(node_settings).run)
         if not any(arbiter.is_equivalent(configured_arbiter) for configured_arbiter in node_settings.arbiters)
     ]
@@ -211,7 +212,7 @@ class SettingsWatcher:
     """Polls for changes that affect the list of children.
 
     It detects newly agreed cluster settings, an edit of [console] or [store], and a quorum disk that is being added.
-    Settings for an engine that does not run here yet are not applied until it does.
+    New settings that name another engine are ignored until this node has switched to that engine.
     """
 
     def __init__(

@@ -1,12 +1,12 @@
 """Switches a running node to another engine (messaging layer): quorate's own ("heartbeat") or Corosync.
 
-The manager, the node's main process, writes a request file, and the supervisor acts on it. The file is in the run
-directory, so it does not survive a reboot. The switch becomes final when the nodes agree on settings that name the new
-engine.
+The manager, the node's main process, writes a request file, and the supervisor (the parent of all quorate processes)
+acts on it. The file is in the run directory, so it does not survive a reboot. The switch becomes final when the nodes
+agree on settings that name the new engine.
 
-If the nodes do not find each other on the new engine, the manager reverts the request. In case no manager is able to,
-the supervisor also reverts a switch that is not agreed within `AGREEMENT_TIMEOUT_NS`. Normally that timeout does not
-expire, because the cluster agrees on the engine or the manager repeats the request.
+If the nodes do not find each other on the new engine, the manager reverts the request. The manager may itself have
+failed. As a fallback, the supervisor therefore reverts any switch that the cluster has not agreed on within
+`AGREEMENT_TIMEOUT_NS`.
 """
 
 from __future__ import annotations
@@ -87,8 +87,9 @@ class EngineSwitch:
         return self._revert(self._agreed_engine, now) and self.is_due(now)
 
     def on_manager_exited(self, now: int) -> None:
-        """Revert a switch that is not agreed yet, because the next manager will know nothing of it. The other nodes
-        then see this one as missing.
+        """Revert a switch that is not agreed yet, because the restarted manager will not know about it.
+
+        Nodes that are already on the new engine then see the local node as missing.
         """
         if self._request is not None and self._request.engine != (agreed_engine := self._configured_engine()):
             self._revert(agreed_engine, now)
@@ -113,8 +114,8 @@ class EngineSwitch:
         return request.at if now < request.at else now + _POLL_NS
 
     def switch_to_requested_engine(self) -> Programs:
-        """Switch to the requested engine, and return its programs. If it cannot be started, return none; the manager
-        then reverts its request.
+        """Switch to the requested engine, and return its programs. If the engine cannot be started, return an empty
+        list. The manager then reverts its request.
         """
         assert self._request is not None
         self.engine = self._request.engine

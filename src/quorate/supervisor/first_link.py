@@ -1,12 +1,13 @@
-"""Delays the start of a node until one of its heartbeat links can be opened, as when the node boots before its network
-addresses or serial devices exist.
+"""Delays the start of a node until one of its heartbeat links can be opened.
+
+This matters at boot, when the network addresses or serial devices may not exist yet.
 
 Nothing else is started in the meantime, because a node without any link would consider the other nodes lost and might
 fence them. No watchdog is armed.
 
-If the cluster's stored settings contain one of the node's addresses, that address is merely late, and the node waits
-indefinitely. Otherwise the addresses may be typos, so the start fails after `MISSING_LINK_TIMEOUT_NS`, which is long
-enough for IPv6 duplicate address detection.
+If the cluster has used one of the node's addresses before, according to its stored settings, the address is assumed to
+be merely late, and the node waits indefinitely. Otherwise the addresses may be typos, so the start fails after
+`MISSING_LINK_TIMEOUT_NS`, which is long enough for IPv6 duplicate address detection.
 """
 
 from __future__ import annotations
@@ -54,7 +55,8 @@ def wait_for_first_link(
             is_overdue = clock.now() - started_at >= MISSING_LINK_TIMEOUT_NS
             if is_overdue and not _has_agreed_link(node_settings, paths.state_dir):
                 raise LinkError(problem)
-            # systemd holds up the boot until the unit is ready, and a later unit may bring the address.
+            # systemd holds up the boot until this unit is ready, but the address may come from a later unit. So report
+            # readiness after the timeout, and keep waiting.
             notifier.report_waiting(f"Waiting for a heartbeat link: {problem}", is_ready=is_overdue)
             signal_info = signal.sigtimedwait(_SIGNALS, _RETRY_SECONDS)
             if signal_info is not None and signal_info.si_signo != signal.SIGHUP:
@@ -73,8 +75,8 @@ def wait_for_first_link(
 def missing_links_problem(node_settings: settings.Settings) -> str:
     """Return why no link can be opened yet, or "" if there is no reason to wait.
 
-    There is no reason to wait if a link can be opened. Nor is there one if no link failed for a missing address or
-    device; the engine then reports the error.
+    Waiting helps only if every link fails, and at least one fails because its address or device is missing. Any other
+    error is reported later, by the heartbeat process.
     """
     errors = []
     for link in (

@@ -1,12 +1,12 @@
 """Hands a running node over to a new supervisor during `quorate reload`: the process execs the installed version.
 
-The PID stays the same, so the supervisor remains the process that systemd watches and the parent of its children, which
-keep running. At no point can the kernel or systemd see the node without a supervisor. The state that the new supervisor
-needs is passed in a file.
+The supervisor is the parent of all quorate processes on a node. Its PID stays the same across the exec, so systemd
+keeps watching it and its children keep running. At no point can the kernel or systemd see the node without a
+supervisor. The state that the new supervisor needs is passed in a file.
 
 If the new version cannot be imported because its files have disappeared, the exec is retried until the import succeeds.
-If the manager (the main cluster process) exits or hangs during that time, the node's engine (messaging process) and
-watchdog still deal with it.
+Nothing restarts a failed child during that time, but the heartbeat process and the watchdog still detect a main daemon
+that exits or hangs.
 """
 
 from __future__ import annotations
@@ -81,8 +81,9 @@ def child_record(child: ChildProcess) -> ChildRecord:
 
 
 def hand_over(run_dir: Path, python: str, handover: Handover) -> None:
-    """Exec the next supervisor in place of this one. This ends only by raising OSError, in which case nothing has
-    changed.
+    """Exec the new supervisor in this process.
+
+    This function never returns. If the exec fails, it raises OSError, and nothing has changed.
     """
     path = run_dir / FILE_NAME
     path.unlink(missing_ok=True)

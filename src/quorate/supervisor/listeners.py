@@ -1,11 +1,11 @@
 """The listening sockets of this node's processes.
 
-The supervisor owns them, so their ports stay bound while a process restarts. They also survive a reload, because the
-next supervisor inherits them.
+The supervisor (the parent of those processes) owns the sockets, so their ports stay bound while a process restarts.
+They also survive a reload, because the next supervisor inherits them.
 
-If a port is in use by another program, binding it is retried. Whenever the web console's socket is bound, an identifier
-for it is written to the run directory. The console's sessions use that identifier to tell whether the socket is still
-the same (`host/listening`).
+If a port is in use by another program, binding it is retried. Each time the web console's socket is bound, a new
+identifier for it is written to the run directory. Sessions without TLS expire when it changes, because another program
+may have received their cookies while the port was free (see `host/listening`).
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ class Listeners:
         for record in inherited:
             os.set_inheritable(record.fd, False)
             self._bound[record.name] = (record.address, socket.socket(fileno=record.fd))
-        if CONSOLE_LISTENER not in self._bound:  # `CONSOLE_LISTENER` names the socket of the web console.
+        if CONSOLE_LISTENER not in self._bound:
             remove_socket_id(run_dir)
 
     def bind_missing(self, addresses: Mapping[str, Address]) -> frozenset[str]:
@@ -59,10 +59,10 @@ class Listeners:
         return frozenset(new_names)
 
     def reserve_heartbeat_ports(self, addresses: Collection[Address]) -> None:
-        """Reserve the ports on which the engine receives heartbeats, also while no engine runs.
+        """Reserve the heartbeat ports, so that no other program takes them while the heartbeat process restarts.
 
-        A port cannot be reserved while its address is missing or an engine of an older release has it. It is tried
-        again at the next call.
+        A reservation fails if the address is missing, or if a heartbeat process of an older release has bound the port.
+        It is then retried at the next call.
         """
         for address in self._port_reservations.keys() - set(addresses):
             self._port_reservations.pop(address).close()

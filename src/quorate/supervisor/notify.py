@@ -29,8 +29,9 @@ class Notifier:
         return cls(os.environ.pop("NOTIFY_SOCKET", None), nodes)
 
     def report_members(self, view: int) -> None:
-        """Report the members of the manager's view (membership), given as one bit per node. The node is ready once it
-        has a view.
+        """Report the current cluster members. `view` is a bit mask with one bit for each entry of `nodes`.
+
+        The node counts as ready once the mask is not empty.
         """
         members = [name for index, name in enumerate(self.nodes) if view >> index & 1]
         if not members:

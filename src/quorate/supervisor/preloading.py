@@ -1,11 +1,11 @@
-"""Imports modules in the supervisor before it forks the other processes.
+"""Imports modules in the supervisor, the parent process of a node, before it forks the other processes.
 
 A fork that imports a module itself ends up with private copies of most memory pages: the import changes the reference
 counts of existing names and types, and those counts are stored in the objects. So the modules of all forks are imported
 first, and their pages stay shared.
 
-There is a second reason to import early. An upgrade replaces the files under a running node, and a scheduler that runs
-for the first time, or a restarted manager, must not mix two versions.
+There is a second reason to import early. A package upgrade replaces the files under a running node. A process that
+imported modules after that would mix two versions.
 """
 
 from __future__ import annotations
@@ -75,6 +75,7 @@ ETCD_MODULES = ("quorate.store.etcd.process", "quorate.model.words.english.store
 
 def shared_modules(node_settings: settings.Settings) -> tuple[str, ...]:
     """Return the modules to import before forking."""
+    # Each kind of arbiter (external tie-breaker) has a client module, except the kinds that only delay a failover.
     kinds = {arbiter.kind for arbiter in node_settings.arbiters if arbiter.nature is not Nature.POSTPONE}
     remotes = (
         ("quorate.host.remote.calls",) if _may_have_remotes(places.places(node_settings).state_dir / "cib") else ()
@@ -85,8 +86,8 @@ def shared_modules(node_settings: settings.Settings) -> tuple[str, ...]:
 def preload_modules(modules: Iterable[str]) -> None:
     """Import modules for the forks that follow.
 
-    No garbage is collected, because that takes time and leaves gaps in memory pages. Each fork would allocate in those
-    gaps, and so get private copies of the pages.
+    Garbage collection is off during the import, because it takes time and leaves gaps in memory pages. Each fork
+    would allocate in those gaps, and so get private copies of the pages.
     """
     gc.disable()
     try:
@@ -101,8 +102,8 @@ def preload_modules(modules: Iterable[str]) -> None:
 def _clear_type_cache() -> None:
     """Clear Python's cache of attribute lookups.
 
-    The cache holds references to the most recently used attribute names. A fork that looks up other names would release
-    these, and so copy the page of each. From Python 3.12 on, such names have no reference count.
+    The cache holds references to the most recently used attribute names. When a fork evicts an entry, it decrements the
+    name's reference count, which copies that memory page. From Python 3.12 on, such names have no reference count.
     """
     if sys.version_info < (3, 12):
         sys._clear_type_cache()

@@ -1,8 +1,8 @@
-"""The protocol between `quorate reload` and the supervisor. Each of them atomically writes one small file in the run
-directory.
+"""The protocol between `quorate reload` and the supervisor, the parent of a node's processes.
 
-The command's file names the installation that should take over. The supervisor's file says what is running, and how far
-a reload has come.
+A reload switches a running node to a newly installed version. Each side atomically writes one small file in the run
+directory. The command's file names the installation that should take over. The supervisor's file says which version is
+running, and how far the reload has come.
 """
 
 from __future__ import annotations
@@ -29,9 +29,8 @@ class ReloadRequest(msgspec.Struct, frozen=True):
 
     request_id: str = msgspec.field(name="request")  # The id of the request.
     python: str  # The interpreter of the installation that should take over.
-    inherits_sockets: bool = msgspec.field(
-        default=False, name="takes_sockets"
-    )  # That installation can inherit the listening sockets.
+    # Whether that installation can inherit the listening sockets.
+    inherits_sockets: bool = msgspec.field(default=False, name="takes_sockets")
 
 
 class SupervisorStatus(msgspec.Struct, frozen=True):
@@ -40,9 +39,8 @@ class SupervisorStatus(msgspec.Struct, frozen=True):
     pid: int = msgspec.field(name="process")  # The supervisor's PID.
     version: str = __version__
     format: int = HANDOVER_FORMAT
-    engine_replaced_at: int = msgspec.field(
-        default=0, name="engine_at"
-    )  # When the engine was started to replace another one, in BOOTTIME ns; 0 if it was not.
+    # When the engine (the membership and messaging process) was last restarted, in BOOTTIME ns; 0 if never.
+    engine_replaced_at: int = msgspec.field(default=0, name="engine_at")
     request_id: str = msgspec.field(default="", name="request")
     step: str = ""  # The step in progress.
     problems: tuple[str, ...] = ()  # What could not be done, and why.
@@ -55,9 +53,8 @@ class ReloadFiles:
 
     def __init__(self, run_dir: Path) -> None:
         self._run_dir = run_dir
-        self._request_file_version = file_version(
-            run_dir / _REQUEST_FILE
-        )  # Ignore a request that was meant for a previous run.
+        # Ignore a request that was meant for a previous run.
+        self._request_file_version = file_version(run_dir / _REQUEST_FILE)
         self.status = SupervisorStatus(os.getpid())
 
     def write_initial_status(self) -> None:

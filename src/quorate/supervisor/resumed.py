@@ -1,5 +1,6 @@
-"""The entry point of the new supervisor after a reload. It runs in the same process as the previous one (see
-`handover`).
+"""The entry point of the new supervisor (the parent of a node's processes) after `quorate reload`.
+
+The old supervisor saves its state in a handover file, and execs the newly installed version, which calls `main`.
 """
 
 from __future__ import annotations
@@ -19,7 +20,8 @@ def main(path: str) -> Callable[[], int]:
     """Build the new supervisor from the handover file at `path`, and return its `run` method. If this raises, it can
     safely be retried.
     """
-    warning = builds.pin_to_copy()  # Import only from a copy of the installed files from now on.
+    # From now on, import from a private copy of the installed files, so that an upgrade cannot mix two versions.
+    warning = builds.pin_to_copy()
     inherited = handover.read_handover(Path(path))
     config = Path(inherited.config)
     node_settings = kept_settings.node_settings(config)

@@ -40,9 +40,7 @@ class _AlreadyRunningError(places.PlaceError):
 
 
 def _warn_on_first_start(node_settings: settings.Settings, log: Log) -> None:
-    """Log the unsafe settings at a node's first start. After that, they are reported by `quorate doctor` and by the
-    banners of the cluster status.
-    """
+    """Log the unsafe settings at a node's first start. Later, `quorate doctor` and the cluster status report them."""
     # This imports much of the core, and is needed only at the first start.
     doctor = importlib.import_module("quorate.core.doctor")
     for finding in doctor.examine_cluster(doctor.DoctorFacts(settings=node_settings)).findings:
@@ -73,6 +71,7 @@ def _lock_run_dir(paths: places.Places) -> int:
             f"{paths.run}: quorate is already running here (process {holder}); stop it first, or choose another run_dir"
         ) from None
     os.ftruncate(descriptor, 0)
+    # If the file system is full, `with_room` frees space that was reserved for this case.
     run_reserve.with_room(paths.run / "supervisor.lock", lambda: os.pwrite(descriptor, f"{os.getpid()}\n".encode(), 0))
     return descriptor
 
@@ -126,7 +125,8 @@ def run_node(config: str | None) -> int:
     last_exit.clear_reason(paths.run)
     realtime.name_process("quorate")
     log = Log(node_settings.node, "supervisor", node_settings.log_file)
-    if warning := builds.pin_to_copy():  # Import only from a copy of the installed files from now on.
+    # From now on, import from a private copy of the installed files, so that an upgrade cannot mix two versions.
+    if warning := builds.pin_to_copy():
         log.write("warning", "settings", {"advice": warning})
     for warning in node_settings.warnings():
         log.write("warning", "settings", {"advice": warning})

@@ -34,11 +34,13 @@ from .children import ChildProcess, send_signal
 from .handover import BLOCKED_SIGNALS, Handover, child_record, hand_over
 from .listeners import Listeners
 
-# After a reload, the processes of the previous supervisor are replaced one at a time. The engine (messaging) comes
-# first, then the manager (the main cluster process) with its scheduler; after each, the node must be back in its view
-# (membership). Then come the disk processes and the watchdog feeder, and last the processes that only serve requests. A
-# new program must be ready before the old one is stopped. If it does not get ready, that is reported and the old one
-# keeps running, fully functional.
+# After a reload, the old processes are replaced one at a time, in this order:
+# 1. the engine (membership and messaging);
+# 2. the manager (the main cluster process) and its scheduler;
+# 3. the quorum disk processes and the watchdog feeder;
+# 4. the processes that only serve requests.
+# After steps 1 and 2, the reload waits until the previous membership, called the view, is restored. An old program is
+# stopped only when its successor is ready. If the successor fails to load, the old program keeps running.
 
 
 POLL_NS = 20 * MILLISECOND  # The interval between two steps.
@@ -114,7 +116,8 @@ class ProcessReplacement:
     def _may_lack_renewals(self) -> bool:
         """Return whether the node has a watchdog feeder and still runs the old engine.
 
-        That engine may not give the feeder the renewals (proof of contact with other nodes) that it needs.
+        The new feeder feeds the watchdog only while the engine sends it renewals, which prove contact with other nodes.
+        An old engine may not send them.
         """
         return "watchdog" in self._children and "engine" in self._old_pids and not self._is_replaced("engine")
 
@@ -195,7 +198,7 @@ class ProcessReplacement:
         self._children[name] = successor
         successor.program, successor.is_final, successor.standby_for = program, False, ""
         successor.started_at = self._now
-        # This marks it as a restart, so a failure to start does not shut the node down.
+        # A failure at the very first start shuts the node down. With an entry here, this counts as a restart instead.
         successor.failure_times = [self._now]
         send_signal(successor.pid, START_SIGNAL)
         self.is_between_engines = False
@@ -286,7 +289,7 @@ class ReloadCoordinator:
                 return
             self._request = reload_request
             options = ["--config", str(self._config), "--format", str(reloading.HANDOVER_FORMAT)]
-            # The installed version may be an earlier release, so use the name that all releases have.
+            # The installed version may be an earlier release, so use the module name that all releases have.
             program = [
                 reload_request.python,
                 python.interpreter_options(),

@@ -1,15 +1,16 @@
 """The supervisor: the parent process that starts, monitors and restarts the cluster processes of one node.
 
-It first starts the engine (messaging), the processes of the quorum disks, and the watchdog feeder. They are separate
-programs, so they stay small. It then imports the modules that the other children share, and forks them: the scheduler
-worker, the manager (the main cluster process), the tool server and the peer RPC service ("courier"). The forks start in
-milliseconds and share memory pages.
+The main children are the *engine* (membership and messaging, like Corosync) and the *manager* (the main cluster
+process, like Pacemaker's daemons). The engine, the quorum disk processes and the watchdog feeder are separate programs,
+so that they stay small, and start first. The supervisor then imports the shared modules, and forks the manager, the
+scheduler and helpers such as the "courier", which serves requests from other nodes. The forks start in milliseconds and
+share memory pages.
 
 A child that exits is restarted, at once the first time and then with growing delays. A manager whose liveness timestamp
 is too old is killed and restarted. Services keep running in the meantime, and the new manager adopts them.
 
 When the cluster agrees on new settings, the engine and the manager are notified and keep running. Other processes that
-depend on the settings (the disk processes, the peer RPC service) are restarted, and every program reads the new
+depend on the settings (the disk processes, the courier) are restarted, and every program reads the new
 settings at its next start. When the node switches to another engine, the new one is started once the old one has exited
 (`engine_switch`); the manager keeps running.
 
@@ -114,7 +115,8 @@ class Supervisor:
         # Reads the manager's liveness timestamp.
         self._liveness = StampReader(places.places(node_settings).stamp)
         self._manager_stall_ns = node_settings.manager_stall_ms * MILLISECOND
-        # When the supervisor itself last resumed from a stall. The manager's silence before then does not count.
+        # When the supervisor itself last resumed from a stall, such as a paused virtual machine. The manager was
+        # probably stalled too, so its liveness is measured only from this time on.
         self._awake_since = clock.now()
         self._checked_at = clock.now()
         self._pending_signals: list[int] = []
@@ -225,7 +227,8 @@ class Supervisor:
         signal.set_wakeup_fd(self._wakeup_writer.fileno(), warn_on_full_buffer=False)
         for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD):
             signal.signal(number, lambda received, _: self._pending_signals.append(received))
-        # Stop signals are read together with their sender. The handler is only for those that arrived earlier.
+        # Stop signals are blocked and read from `_stop_signals`, which also reports their sender. The handler above
+        # catches only those that arrive before this line.
         signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
         # Signals that arrived during a handover from the previous supervisor are delivered now.
         signal.pthread_sigmask(signal.SIG_UNBLOCK, BLOCKED_SIGNALS - STOP_SIGNALS)
@@ -427,16 +430,14 @@ class Supervisor:
                     name, [*program, "--tolerant"] if name == "engine" else program
                 )
                 self._start_child(child)
-            # This marks it as a restart, so a failure to start does not shut the node down; the old engine is restored
-            # instead.
+            # A failure at the very first start shuts the node down. With an entry here, this counts as a restart, and a
+            # failure leads back to the old engine.
             child.failure_times = [now]
         if spare is not None:
             send_signal(spare.pid, signal.SIGKILL)
 
     def _keep_spare_engine(self, switch: engine_switch.EngineSwitch) -> None:
-        """Keep the next engine loaded on standby, because loading takes longer than the cluster should be without an
-        engine.
-        """
+        """Keep the next engine loaded on standby, so that the switch does not have to wait for it to load."""
         spare = self._children.get(_SPARE_ENGINE)
         if spare is not None and spare.standby_for != switch.next_engine:
             send_signal(spare.pid, signal.SIGKILL)

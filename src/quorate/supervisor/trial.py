@@ -1,8 +1,8 @@
 """Checks, before a reload changes anything, whether the installed version can take over a running node.
 
 The check imports every module that the node's processes import, and reads the files that they read. `quorate reload`
-runs it first, so that it can explain a failure. The supervisor then runs it again, in a process that is started like
-the next supervisor.
+runs it first, so that it can explain a failure. The supervisor (the parent of the node's processes) then repeats it,
+with the interpreter and environment that the new supervisor would get.
 """
 
 from __future__ import annotations
@@ -78,7 +78,7 @@ def _import_modules(modules: tuple[str, ...]) -> None:
 
 
 def _check_stored_cib(directory: Path) -> None:
-    """Read the newest intact configuration, as the next manager will."""
+    """Read the newest intact configuration, as the new version will at its start."""
     generation_numbers = sorted(
         (int(match[1]) for path in directory.glob("cib-*") if (match := GENERATION_NAME.fullmatch(path.name))),
         reverse=True,
@@ -87,7 +87,7 @@ def _check_stored_cib(directory: Path) -> None:
         try:
             generation = decode_generation(number, (directory / f"cib-{number}.xml").read_bytes())
         except FileNotFoundError:
-            continue  # The manager has just deleted it.
+            continue  # The running node has just deleted it.
         if generation is not None:
             try:
                 replay_journal(generation.xml, ())
@@ -107,8 +107,8 @@ def main(arguments: list[str] | None = None) -> int:
     parser.add_argument("--config", required=True)
     parser.add_argument("--format", type=int, required=True)
     options = parser.parse_args(arguments)
-    # Copies the installed files while the running supervisor still guards the node. If that fails, the next supervisor
-    # logs it.
+    # The new version runs from a private copy of the installed files. Make that copy now, while the old supervisor
+    # still guards the node. If copying fails, the new supervisor logs a warning.
     builds.pin_to_copy()
     try:
         check_can_take_over(Path(options.config), options.format)

@@ -1,9 +1,10 @@
-"""The client connection to this node's manager daemon: blocking, framed requests over `RUN_DIR/manager.sock`, with
-timeouts.
+"""The client connection to the manager, this node's main daemon.
+
+Requests are blocking, have timeouts, and go over the Unix socket `RUN_DIR/manager.sock`.
 
 Request ids are generated here. If the reply to a change is lost because the manager restarts, the client reconnects and
 asks for the outcome of that request. It resends the change, under the same id, only if the manager does not know the
-id, so nothing is executed twice (DESIGN.md, rules of the log, 11).
+id, so nothing is executed twice (see rule 11 of the log in DESIGN.md).
 """
 
 from __future__ import annotations
@@ -36,8 +37,9 @@ AnswerT = TypeVar("AnswerT", bound=msgspec.Struct)
 
 
 def run_dir(environ: Mapping[str, str]) -> str:
-    """Return the runtime directory of the node to talk to: QUORATE_RUN, else `run_dir` in the file QUORATE_CONFIG, else
-    the default.
+    """Return the runtime directory of the node to talk to.
+
+    That is $QUORATE_RUN if it is set, else the key `run_dir` in quorate.toml, else the default.
     """
     if environ.get("QUORATE_RUN"):
         return environ["QUORATE_RUN"]
@@ -140,6 +142,7 @@ class Connection:
             try:
                 outcome_reply = _require_reply_type(
                     self._roundtrip(
+                        # `Fate` asks for the outcome of an earlier request.
                         protocol.Fate(
                             serial=self.next_serial(), request=request_key, user=self.user, client=self.client
                         ),

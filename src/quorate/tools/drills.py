@@ -1,4 +1,4 @@
-"""Reads and updates the record of drills (failure rehearsals), on this node and on its peers.
+"""Reads and updates the record of drills (test failovers with `quorate drill`), on this node and on its peers.
 
 Every node keeps the record in a file of its own, whose format is in `model/state/drills`.
 """

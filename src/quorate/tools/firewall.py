@@ -1,7 +1,7 @@
-"""Finds the ports of this node that its firewall blocks, each with the command that opens it.
+"""Finds the cluster ports that this node's firewall blocks, and the commands that open them.
 
 `quorate doctor` uses this. It evaluates the nftables and iptables rules that are loaded in the kernel, whichever tool
-wrote them. Only root can read these rules.
+wrote them. Only root can read these rules. `say` builds a message for the user from its code.
 """
 
 from __future__ import annotations
@@ -69,6 +69,7 @@ def _negate_if(is_negated: bool, match: MatchResult) -> MatchResult:
 def _address_match(address: str, network: str) -> MatchResult:
     try:
         subnet = ipaddress.ip_network(network, strict=False)
+        # An unknown address may be in any network except loopback.
         return ipaddress.ip_address(address) in subnet if address else False if subnet.is_loopback else None
     except ValueError:
         return None
@@ -252,6 +253,7 @@ _VERDICT_BY_IPTABLES_TARGET: Mapping[str, Verdict] = {
     "NFLOG": "next",
     "": "next",
 }
+# match extensions that have no condition besides their options
 _KNOWN_EXTENSIONS = (
     "tcp",
     "udp",
@@ -260,7 +262,7 @@ _KNOWN_EXTENSIONS = (
     "state",
     "comment",
     "addrtype",
-)  # match extensions that have no condition besides their options
+)
 
 
 def _is_closed_by_iptables(saved_rules: str, packet: Packet) -> bool:
@@ -318,10 +320,11 @@ def _iptables_match(option: str, value: str, packet: Packet) -> MatchResult:
 
 PROBLEM_CODE = "port-closed"
 FIREWALL_SERVICE_BY_PORT = {(5405, "udp"): "quorate", (7480, "tcp"): "quorate-console"}  # as in packages/firewall
+# pip does not install them
 _SERVICE_FILES = {
     "firewalld": "/usr/lib/firewalld/services/quorate.xml",
     "ufw": "/etc/ufw/applications.d/quorate",
-}  # pip does not install them
+}
 _PROGRAM_SEARCH_PATH = "/usr/sbin:/sbin:/usr/bin:/bin"
 _TIMEOUT_SECONDS = 5
 

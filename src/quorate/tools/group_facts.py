@@ -1,8 +1,8 @@
 """The data behind quorate's versions of corosync-quorumtool, corosync-cfgtool and corosync-cmapctl.
 
-If the node's settings say `engine = "heartbeat"` (quorate's embedded membership engine), the data comes from those
-settings and from the manager, the node's cluster daemon. Otherwise (no settings, or `engine = "corosync"`) Corosync's
-real command is run, so that quorate's version never hides it. This module also presents the data as cmap keys. The
+A node's membership layer, its *engine*, is either quorate's embedded one (`engine = "heartbeat"`) or Corosync. With the
+embedded engine, the data comes from quorate.toml and from the manager, the node's main daemon. With Corosync, or
+without a quorate.toml, Corosync's real command is run instead. This module also presents the data as cmap keys. The
 output formats follow corosync 3.1.7 and are in `pacemaker_commands/corosync_*`.
 """
 
@@ -102,7 +102,8 @@ def query_facts(environ: Mapping[str, str], settings: Settings) -> GroupFacts | 
 def run_real_command(call: Invocation, runs_until_interrupted: bool = False) -> int:
     """Run Corosync's real command, pass on its output, and return its exit code.
 
-    If the command `runs_until_interrupted` and this is the caller's own process, the command replaces this process.
+    A command that `runs_until_interrupted` cannot have its output captured. If `call.interactive` is set, it is
+    therefore exec'd in place of this process.
     """
     real_path = real_command_path(os.path.basename(call.name))
     if real_path is None:

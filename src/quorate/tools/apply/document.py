@@ -1,5 +1,6 @@
-"""Parse the document of `quorate apply`: a quorate.toml without `node`, plus a table `[resources]` with text in the crm
-shell's language.
+"""Parse the document of `quorate apply`, a file that declares the desired state of a cluster.
+
+It has the keys of quorate.toml except `node`, plus a table `[resources]` with text in the crm shell's language.
 
 The document is TOML, or JSON with the same keys. Its settings are validated by the reader of quorate.toml, so both
 follow the same rules. The crm text is not checked here: the module `resources` decides whether it fits a cluster.
@@ -38,9 +39,8 @@ class ResourcesTable(msgspec.Struct, frozen=True, kw_only=True):
     stopped: tuple[str, ...] = ()  # resources whose target role must be Stopped
     absent: tuple[str, ...] = ()  # objects that must be removed
     prune: bool = False  # whether objects that `crm` does not define are removed
-    crm_line_offset: int | None = msgspec.field(
-        default=None, name="lines_above"
-    )  # the number of lines in the file before the text of `crm`; None: unknown
+    # the number of lines in the file before the text of `crm`; None: unknown
+    crm_line_offset: int | None = msgspec.field(default=None, name="lines_above")
 
 
 class Document(msgspec.Struct, frozen=True, kw_only=True):
@@ -77,7 +77,7 @@ class _DocumentReader(SettingsReader):
             self._add_error(("node",), "the document is the same for all nodes", "remove this line")
         self._values = values
         self._check_unknown_keys(values)
-        if self.errors:  # a key that is missing only because of a misspelling is not a separate error
+        if self.errors:  # stop here, or a misspelled key would also be reported as missing
             raise SettingsError(sorted(self.errors, key=lambda error: error.line))
         if set(values) <= {"cluster"}:
             cluster = values.get("cluster", "")

@@ -1,8 +1,8 @@
-"""The state that operators set while they run a cluster, and how a document of `quorate apply` changes it.
+"""The state that operators set while they run a cluster, and how `quorate apply` changes it.
 
 This state consists of standby and maintenance of nodes, stopped and unmanaged resources, moves and bans, cluster-wide
-maintenance, and the secrets that `cibsecret` keeps. Applying a document changes only the operator state that the
-document mentions.
+maintenance, and the secrets that `cibsecret` keeps. `quorate apply` reads a *document* that declares the desired
+configuration. It changes only the operator state that the document mentions.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ def transient_pairs(cib: Cib, node: str, name: str) -> list[Element]:
 
 
 def _add_pair(used_ids: set[str], element: Element, tag: str, name: str, value: str) -> None:
-    """Add an nvpair to the first set without a rule. New ids are added to `used_ids`, the ids of the configuration."""
+    """Add an nvpair to the first set without a rule. `used_ids` holds all ids in use, and gets the new ones."""
     sets_without_rule = (
         attribute_set
         for attribute_set in element.iterchildren(tag)
@@ -99,9 +99,8 @@ def copy_operator_state(used_ids: set[str], old: Element, new: Element) -> None:
     ]
     for tag, pair in pairs_to_copy:
         parent_set, name = pair.getparent(), pair.get("name") or ""
-        has_rule = (
-            parent_set is not None and parent_set.find("rule") is not None
-        )  # no command writes a rule, so the pair is part of the definition
+        # Operator commands never write rules, so a pair with a rule belongs to the definition and is not copied.
+        has_rule = parent_set is not None and parent_set.find("rule") is not None
         if not has_rule and not _nvpairs(new, tag, name):
             _add_pair(used_ids, new, tag, name, pair.get("value") or "")
 

@@ -1,5 +1,6 @@
-"""Compare a document of `quorate apply` (a file that declares the desired settings and resources) with the running
-cluster, plan the changes, and execute them.
+"""Plan and execute `quorate apply`, which makes the running cluster match a *document*.
+
+The document is a file that declares the desired settings and resources.
 
 Everything is checked before anything changes. The cluster-wide settings (`AgreedSettings`) change first, on all nodes or on
 none. Then the CIB changes in one patch, which applies only to the CIB version on which the plan was made. After a
@@ -321,7 +322,7 @@ class ApplyRun:
         )
 
     def _status_if_ready(self) -> protocol.StatusReply:
-        """Return the status of a cluster that is ready for a change. Otherwise this raises NotReady.
+        """Return the status of a cluster that is ready for a change. Otherwise raise ClusterNotReady.
 
         A partition without quorum may hold an old configuration, so it cannot even confirm that nothing differs.
         """
@@ -355,8 +356,8 @@ def _absent_node_warnings(status: protocol.StatusReply, *, requires_known_state:
     """Yield a warning for each absent node. With `requires_known_state`, raise `ClusterNotReady` for a node whose state is
     unknown.
 
-    A node that is not known to be off may run services. If the change added the cluster's first fence device, that node
-    would be powered off.
+    An unreachable node may still run services. A change is risky then: if it adds the cluster's first fence device, for
+    example, that node is fenced at once.
     """
     for node in status.nodes:
         if node.presence in _UNREACHABLE_STATES:
@@ -372,8 +373,8 @@ def _absent_node_warnings(status: protocol.StatusReply, *, requires_known_state:
 def _without_new_nodes(new_cib: Cib, current_cib: Cib) -> Cib:
     """Return a copy of `new_cib` without the nodes that the change adds.
 
-    The scheduler would fence a node that is missing from the status section, but the cluster knows that a new node has
-    never run anything.
+    A new node has no status yet, so the simulation would predict that it is fenced. The real cluster does not fence it,
+    because it knows that the node has never run anything.
     """
     known_names = {
         element.get("uname")

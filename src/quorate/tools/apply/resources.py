@@ -1,9 +1,11 @@
 """Turn the `[resources]` table of a cluster document into one patch for the current CIB.
 
 The document is the TOML file given to `quorate apply`. Its crm lines are loaded as by `crm configure load update` and
-checked as at a commit. This module adds three rules. It decides which objects `absent` and `prune` remove. It leaves an
-object untouched if its meaning does not change. It treats a name that looks misspelt as an error, because nobody reads
-the warnings of an automated run.
+checked as at a commit. This module adds three rules:
+
+- The keys `absent` and `prune` select objects to remove.
+- An object whose meaning does not change is left untouched.
+- A name that looks misspelt is an error, because nobody reads the warnings of an automated run.
 """
 
 from __future__ import annotations
@@ -151,9 +153,7 @@ def _add_nodes(staged: StagedCib, node_ids: Mapping[str, int]) -> list[Element]:
 
 
 def _serialize_without_unconfigured_nodes(cib: Cib, new_nodes: list[Element], configured_nodes: list[Element]) -> bytes:
-    """Serialize the configuration, leaving out the new nodes that no crm line configures (those not in
-    `configured_nodes`).
-    """
+    """Serialize the configuration without those `new_nodes` that are not in `configured_nodes`."""
     unconfigured_names = {node.get("uname") for node in new_nodes if node not in configured_nodes}
     configuration = cib.copy().configuration if unconfigured_names else cib.configuration
     for node in configuration.findall("nodes/node"):
@@ -184,9 +184,8 @@ def _stage_table(session: _ApplySession, table: ResourcesTable) -> tuple[tuple[s
     Return the transient attributes to delete, as (node, attribute). Raises LanguageError.
     """
     staged = session.staged
-    lines = [
-        msgspec.structs.replace(line, comments=()) for line in lines_in_load_order(session, table.crm)
-    ]  # comments belong to the document and are not stored in the CIB
+    # Comments belong to the document and are not stored in the CIB.
+    lines = [msgspec.structs.replace(line, comments=()) for line in lines_in_load_order(session, table.crm)]
     defined_keys = defined_object_keys(lines) | {
         (element.tag, element.get("id") or "") for line in lines for element in _xml_members(staged, line)
     }
@@ -324,8 +323,8 @@ def is_set_by_cluster(pair: Element) -> bool:
 
 # Comparison of elements by meaning, so that an equivalent element in the cluster can stay as it is. crm, pcs and
 # crm_resource generate different ids for the same things and write them in a different order. The comparison ignores
-# both, as well as comments and empty sets. The order of members, of rules and of several sets of the same kind does
-# matter.
+# ids and that order, as well as comments and empty sets. The order of members, of rules and of several sets of the same
+# kind does matter.
 
 
 _UNORDERED_TAGS = ("nvpair", "op")

@@ -5,8 +5,8 @@ content of a whole quorate.toml. `AgreedSettings` is its cluster-wide part: node
 tie-breakers).
 
 A document must produce the same quorate.toml on every machine, including one that joins later. Therefore nothing is
-silently adopted from the cluster: a node id or link number that differs is refused. A change that needs steps on the
-machines is left to the dedicated command.
+silently adopted from the cluster: a node id or link number that differs is refused. A change that needs work on each
+machine, such as renaming a node, is refused too, and the error names the command to use.
 """
 
 from __future__ import annotations
@@ -116,6 +116,7 @@ def _unsupported_changes(current: AgreedSettings, proposed: AgreedSettings) -> I
         if numbers.get(link.name, link.number) != link.number:
             number = numbers[link.name]
             yield f"link {link.name} has the number {number} in the cluster; write number = {number} for it in the document"
+    # The engine is the membership layer: quorate's own ("heartbeat"), or Corosync.
     if proposed.engine != current.engine:
         engine = proposed.engine
         yield f'the cluster has the engine {current.engine}; write engine = "{current.engine}", or first `quorate engine {engine}`'

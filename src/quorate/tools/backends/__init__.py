@@ -56,8 +56,8 @@ class Backend(Protocol):
         """Execute one CIB operation (see `model.cib.KINDS`) atomically."""
 
     def status(self, *, cib: bool = True) -> protocol.StatusReply:
-        """Return the state that is not in the CIB: fencing history, links, banners, and permissions to run resources
-        and fence.
+        """Return the state that is not in the CIB: fencing history, heartbeat links, warnings, and permissions to run
+        resources and fence.
         """
 
     def set_attribute(
@@ -78,8 +78,9 @@ class Backend(Protocol):
         """Return the values of a transient attribute. `node` is None for this node and "" for all nodes."""
 
     def request(self, kind: str, *, timeout: float = 30.0, **fields: object) -> protocol.Reply:
-        """Send any other request of `model.messages.protocol`, selected by its tag. A request id is added if the
-        request has one.
+        """Send any other request of `model.messages.protocol`. `kind` names its type, such as "fence".
+
+        A request id is generated if that type needs one.
         """
 
     def close(self) -> None: ...
@@ -167,7 +168,7 @@ def open_backend(call: Invocation) -> Backend:
 
     user = _acting_user(call)
     groups = () if user in ("", *_ADMINISTRATORS) else groups_of(user)
-    # `manager_transport` is an existing connection to the manager.
+    # If set, `manager_transport` is an existing connection to the node's main daemon, so no socket is needed.
     directory = "" if call.manager_transport is not None else run_dir(call.environ)
     return LiveBackend(
         directory, client=call.name, user=user, groups=groups, transport=call.manager_transport, argv=call.args

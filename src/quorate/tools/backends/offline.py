@@ -2,7 +2,7 @@
 
 The file is rewritten in place, because the caller may keep reading it through an open descriptor (pcs does). Until that
 write is complete, a full copy of the new text is kept on disk next to it. The file may be a pipe
-(`crm_mon_no_validation` passes CIB_file that way), so it is read once, without seeking. The name `-` means standard
+(some scripts pass CIB_file that way), so it is read once, without seeking. The name `-` means standard
 input, which is read-only.
 
 ACLs apply only if CIB_user names a user: anyone who runs a command on their own file can read and write that file
@@ -181,9 +181,8 @@ class OfflineBackend:
                 file.write(data)
             return
         if os.path.exists(self.path):
-            os.close(
-                private_opener(self.path, os.O_RDONLY)
-            )  # refuse another user's link before creating anything next to its target
+            # `private_opener` refuses a symlink of another user. Check that before writing next to the link's target.
+            os.close(private_opener(self.path, os.O_RDONLY))
         # the user can recover from this copy after a power failure
         recovery_path = f"{os.path.realpath(self.path)}.{os.urandom(4).hex()}.tmp"
         _write_and_sync(recovery_path, "xb", data)

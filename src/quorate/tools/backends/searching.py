@@ -1,9 +1,10 @@
-"""Run potentially slow XPath searches in the client process, with a time limit, because the manager daemon does not run
-them.
+"""Run potentially slow XPath searches in the client process, with a time limit.
 
-If such a search selects the targets of a change, they are also found here. The cluster then receives the targets by id,
-together with the values that the search tested. If another client has changed those values in the meantime, the targets
-no longer match, and the result is the same as if the search had found nothing.
+The cluster daemon refuses such searches, because they could block it.
+
+If such a search selects the elements to change, as in `cibadmin --delete --xpath`, it also runs here. The cluster then
+receives these targets by id, together with the values that the search tested. If another client has changed those
+values in the meantime, the targets no longer match, and the result is the same as if the search had found nothing.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Access to the running cluster for the commands that change or list its settings.
 
-The local manager daemon provides the settings that the nodes have agreed on (`AgreedSettings`) and accepts changes to them.
-Individual nodes are queried through the peer RPC service: `CheckSettingsRequest` asks a node whether it could use proposed settings, and
-`RewriteSettingsFileRequest` makes it rewrite its quorate.toml. An arbiter is an external quorum tie-breaker.
+The manager, this node's main daemon, provides the cluster-wide settings (`AgreedSettings`) and accepts changes to them.
+Each node also runs a helper process for requests from other nodes, the *peer RPC service*. Through it, this module asks
+each node whether it could use proposed settings, or tells it to rewrite its quorate.toml.
 """
 
 from __future__ import annotations
@@ -28,18 +28,15 @@ from ..node_files import LEAVE_TIMEOUT_S, read_settings, wait_for_nodes_to_leave
 from ..peer_requests import ask_peers
 from .fitness import client_environment
 
-PEER_TIMEOUT_SECONDS = 30.0  # includes the time that the nodes need to test new arbiters
+PEER_TIMEOUT_SECONDS = 30.0  # includes the time that the nodes need to test new quorum tie-breakers
 CHANGE_TIMEOUT_SECONDS = 120.0
 RESTART_WAIT_SECONDS = 15.0  # how long to wait for a manager or a peer RPC service to come back
 _POLL_SECONDS = 0.2
-# "graced": the node is up, but its manager is gone for the moment
+# Node states that end by themselves. "graced" means that the node is up, but its manager is briefly absent.
 _REJOINING_STATES = ("joining", "graced")
 _TRANSIENT_REASONS = (peer_requests.NODE_OFFLINE_PROBLEM.code, peer_requests.NODE_LEFT_PROBLEM.code)
-_TRANSIENT_CODES = (
-    Exit.DISCONNECT,
-    Exit.PROTOCOL,
-    Exit.UNAVAILABLE,
-)  # the peer RPC service is not running, has just exited, or cannot reach its peers
+# The peer RPC service is not running, has just exited, or cannot reach its peers.
+_TRANSIENT_CODES = (Exit.DISCONNECT, Exit.PROTOCOL, Exit.UNAVAILABLE)
 
 
 class SettingsCheckReports(msgspec.Struct, frozen=True, kw_only=True):

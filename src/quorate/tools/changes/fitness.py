@@ -1,5 +1,6 @@
-"""Check whether this node could use proposed settings: its address, port and device, its key, its clock and its
-arbiters.
+"""Check whether this node could use proposed cluster settings.
+
+The checks cover its link addresses, ports and devices, its key, its clock and its arbiters (external tie-breakers).
 
 Each node runs these checks on request before the cluster changes its settings, and replies with a `CheckSettingsResult` report.
 Only what would be new on this node is tested. Nothing is changed.
@@ -112,7 +113,7 @@ def _engine_problems(current: Settings, proposal: AgreedSettings) -> Iterator[st
 
 
 def _is_corosync_supervised(current: Settings) -> bool:
-    """Return whether Corosync runs as a child of this node's supervisor."""
+    """Return whether Corosync runs as a child of the supervisor, the parent of this node's quorate processes."""
     try:
         supervisor_pid = Path(current.run_dir, "supervisor.lock").read_text(errors="replace").strip()
         children = Path(f"/proc/{supervisor_pid}/task/{supervisor_pid}/children").read_text(errors="replace").split()
@@ -140,8 +141,8 @@ def _arbiter_problems(config: Path, current: Settings, proposal: AgreedSettings)
 def _key_fingerprints(current: Settings, engine: str, objections: list[str]) -> tuple[str, ...]:
     """Return the key fingerprints of the embedded engine, or of Corosync if the cluster is switching to it.
 
-    The key of a running Corosync need not be compared: with a different key it would not receive anything from its
-    peers. If the embedded engine's key cannot be read, the error is appended to `objections`.
+    If Corosync is already the engine, the result is empty: a node with another key could not be a member. If the
+    embedded engine's key cannot be read, the error is appended to `objections`.
     """
     if engine == "corosync":
         return (

@@ -1,4 +1,7 @@
-"""Remove another node from the cluster at its own request (`quorate leave --forget`)."""
+"""Remove another node from the cluster at its own request (`quorate leave --forget`).
+
+A node cannot finish its own removal, because it must stop first. It therefore asks a peer, which runs this code.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,7 @@ from .proposal import check_removable
 
 
 def remove_leaving_node(config: Path, name: str, force: bool = False) -> str:
-    """Stop the node `name` and remove it from the settings. This runs on the peer that the leaving node asked.
+    """Stop the node `name` and remove it from the settings.
 
     Return the error message, or "" on success.
     """

@@ -1,7 +1,8 @@
 """The procedure that every change of the cluster-wide settings follows.
 
 A command reads the settings that the nodes have agreed on (`AgreedSettings`) and builds the next ones. This module then has all
-nodes check them, shows the difference, asks for confirmation, and proposes them to the manager.
+nodes check them, shows the difference, asks for confirmation, and proposes them to the manager, this node's main
+daemon.
 
 Nothing changes before the last step, which is atomic: the manager replies when every member uses the new settings.
 """
@@ -137,6 +138,7 @@ def check_proposal(
     objections.
     """
     current = cluster.shared_settings
+    # The engine is the membership layer. All nodes must switch it together.
     if new_settings.engine != current.engine and (
         offline_nodes := [name for name in current.node_names if name not in cluster.online_nodes]
     ):
@@ -200,7 +202,7 @@ def _objections(reports: SettingsCheckReports, expected_file: AgreedSettings | N
             yield _format_clock_skew(name, skew_ms)
         file_differences = (
             ()
-            # `is_file_outdated`: the file only lags behind the agreed settings.
+            # A file that merely has an older version of the agreed settings was not edited by hand.
             if expected_file is None or report.file_settings is None or report.is_file_outdated
             else describe_differences(expected_file.without_change_state, report.file_settings)
         )

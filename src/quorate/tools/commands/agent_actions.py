@@ -61,8 +61,8 @@ class AgentResult(msgspec.Struct, frozen=True, kw_only=True):
 def build_agent_call(
     working_set: WorkingSet, rsc: Resource, action: str, overrides: Mapping[str, str], node: str
 ) -> AgentCall:
-    """Build the agent call for a resource, using the first instance of a clone. A group or bundle causes
-    CommandFailed(3).
+    """Build the agent call for a resource, using the first instance of a clone. Raises CommandFailed for a group or
+    bundle.
     """
     if rsc.kind is ResourceVariant.CLONE and rsc.children and rsc.children[0].kind is ResourceVariant.PRIMITIVE:
         rsc = rsc.children[0]
@@ -84,8 +84,8 @@ def build_agent_call(
 def run_agent(call: AgentCall, environ: Mapping[str, str], *, timeout_s: float, check_level: str = "") -> AgentResult:
     """Run the agent and return its result.
 
-    Fail with CommandFailed(64) if there is no such agent, and with (4) if root would run validation with an agent that
-    another user can modify.
+    Raises CommandFailed with exit code 64 if there is no such agent. For validation as root, it also refuses (exit code
+    4) an agent that another user can modify.
     """
     path = _agent_path(call, environ)
     if call.action == "validate":

@@ -42,7 +42,7 @@ def list_standards() -> list[str]:
 
 
 def agent_directories(environ: Mapping[str, str]) -> AgentDirectories:
-    """Return the directories to search for agents, in the same order as the executor.
+    """Return the directories to search for agents, in the order that the running cluster uses.
 
     The distribution's OCF agents come before quorate's own, and a non-default OCF_ROOT is searched alone. quorate's own
     fence agents come before the system's.
@@ -61,9 +61,7 @@ def ocf_root(environ: Mapping[str, str]) -> str:
 
 
 def _shipped_directory(agent_kind: str) -> str:
-    """Return the directory of the agents that quorate ships: in the installed data or else in the source checkout, as
-    in the executor.
-    """
+    """Return the directory of the agents that quorate ships: the installed one, or else that of the source checkout."""
     subdirectory = {"resource": "ocf/resource.d", "fence": "fence"}[agent_kind]
     installed_dirs = [
         directory

@@ -1,10 +1,10 @@
 """Find, set and delete node attributes, cluster options and defaults, with the semantics of crm_attribute.
 
-Permanent attributes are nvpairs in the configuration. Transient attributes go through the attribute log of a live
-cluster, or into the status section of an offline CIB. This module decides in which set, and under which id, a new value
+Permanent attributes are nvpairs in the configuration. Transient attributes are sent to the running cluster, as with
+attrd, or written to the status section of a CIB file. This module decides in which set, and under which id, a new value
 is stored.
 
-The behaviour was measured on crm_attribute of Pacemaker 2.1.5. Unlike there, resource and operation defaults can be
+The behaviour matches what was observed with Pacemaker 2.1.5, except that resource and operation defaults can be
 accessed without naming a node.
 """
 
@@ -50,7 +50,7 @@ class AttributeSelection(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class MatchedAttribute(msgspec.Struct, frozen=True, kw_only=True):
-    """An attribute that matches a `AttributeSelection`."""
+    """An attribute that matches an `AttributeSelection`."""
 
     name: str
     value: str

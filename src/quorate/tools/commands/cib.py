@@ -101,7 +101,7 @@ def upgrade_schema(backend: Backend) -> None:
     """Upgrade the configuration to the current schema.
 
     An old configuration keeps some defaults among the cluster options, so those are moved first. Each step preserves
-    the meaning of the configuration, in case the next step fails.
+    the meaning of the configuration, so a failure halfway does no harm.
     """
     for step in old_default_move_operations(backend.cib()):
         backend.change(step.kind, section=step.section, xml=step.xml, allow_create=step.allow_create)

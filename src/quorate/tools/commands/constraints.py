@@ -382,8 +382,8 @@ def _new_location(id: str, resource: str, promoted: bool) -> etree._Element:
 def _add_rule(location: etree._Element, id: str, score: str, promoted: bool) -> etree._Element:
     """Add a rule to a location constraint, and return it.
 
-    The role of a location constraint does not apply to its rules, so it is repeated here. Pacemaker's command omits it,
-    with the result that its time-limited ban stops a resource that it should only demote.
+    The role of a location constraint does not apply to its rules, so it is repeated here. Pacemaker's crm_resource
+    omits it. As a result, its time-limited ban of the promoted role stops the resource instead of demoting it.
     """
     rule = etree.SubElement(location, "rule", id=id, score=score)
     rule.set("boolean-op", "and")

@@ -26,7 +26,7 @@ from . import agents
 
 AGENT_TIMEOUT_SECONDS = 20.0
 SECRET_PLACEHOLDER = "lrm://"  # the placeholder for a value that is stored outside the CIB
-TIMEOUT_MARGIN_SECONDS = 10.0  # added to the client's timeout, so that the manager's expires first
+TIMEOUT_MARGIN_SECONDS = 10.0  # added to the client's timeout, so that the cluster's timeout expires first
 
 
 def list_fence_devices(backend: Backend, target: str | None = None) -> list[str]:
@@ -79,9 +79,9 @@ def confirm_node_down(backend: Backend, target: str, *, forced: bool = False) ->
 def false_confirmation_warning(backend: Backend, target: str) -> str:
     """Return a warning about the consequences of wrongly confirming that a node is off.
 
-    The warning depends on what the node holds in quorate's two-node key-value store: the keys that make it the primary
-    of a service such as a database, or claims (the exclusive right to run a job). It is only advice, so the result is
-    "" if the node holds nothing, or if the query fails.
+    Programs can use quorate's key-value store to elect a primary, or to take a *claim* (an exclusive lock for a job).
+    If the node holds either and is in fact alive, the primary or the job would run twice. Return "" if the node holds
+    neither, or if the query fails.
     """
     try:
         values = backend.attributes(won.ATTRIBUTE, node=target)
@@ -169,8 +169,8 @@ def device_configuration(cib: Cib, device: str) -> tuple[str, dict[str, str]] | 
 
 
 def monitor_device(backend: Backend, device: str, timeout_s: float = AGENT_TIMEOUT_SECONDS) -> FenceAgentResult | None:
-    """Run a device's monitor action on this machine. Return None if its parameters are not available here, for example
-    secrets.
+    """Run a device's monitor action on this machine. Return None if a parameter, such as a secret, is not available
+    here.
     """
     require_device(backend, device)
     configuration = device_configuration(backend.cib(), device)

@@ -112,8 +112,8 @@ def remove_node(backend: Backend, name: str, *, forced: bool = False) -> None:
 
 
 # The check before a standby: which services could run nowhere if these nodes went into standby? At a terminal the user
-# is asked to confirm. A script gets a warning on standard error and continues, as with Pacemaker's crm_standby, which
-# never asks: a standby is undone with one command.
+# is asked to confirm. A script gets a warning on standard error and continues. Pacemaker's crm_standby never asks
+# either, and a standby is easy to undo.
 
 
 def confirm_standby(
@@ -125,8 +125,8 @@ def confirm_standby(
 ) -> bool:
     """Return whether to go on with putting the nodes `names` into standby.
 
-    If that leaves a service without a node, call `ask_confirmation`, or `warn` if that is None (nobody can answer). A
-    configuration in a file is not checked, because no service depends on it.
+    If that leaves a service without a node, call `ask_confirmation`. If there is no terminal, `ask_confirmation` is
+    None, and `warn` is called instead. A configuration in a file is not checked, because no service depends on it.
     """
     if not backend.live:
         return True

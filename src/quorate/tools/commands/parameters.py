@@ -3,8 +3,11 @@
 The members of a group, clone or bundle inherit its meta attributes unless they set their own value. When such an
 attribute is changed, the members' own values are changed too, so that the cluster does what the user asked for.
 
-Source: crm_resource of Pacemaker 2.1.5 on CIB_file. Deviations: members of a cloned group are changed too; a value that
-comes from a template or from a shared attribute set is overridden; a deletion deletes all values.
+The behaviour matches crm_resource of Pacemaker 2.1.5 on a CIB file, with three differences:
+
+- The members of a cloned group are changed too.
+- A value that comes from a template or from a shared attribute set is overridden.
+- A deletion also deletes the members' own values.
 """
 
 from __future__ import annotations
@@ -170,10 +173,9 @@ def require_meta_in_effect(ws: WorkingSet, resource: str, name: str, value: str)
 
 
 def format_no_effect_reason(ws: WorkingSet, resource: str, role: str) -> str:
-    """Explain why a target-role that was just set has no effect for now: primitives in `resource` are unmanaged or
-    blocked.
+    """Explain why a target-role that was just set has no effect yet, or return "" if it has one.
 
-    Return "" if it does take effect.
+    It has no effect on primitives that are unmanaged or blocked.
     """
     rsc = lookup_resource(ws, resource)
     unmanaged_primitives = (
@@ -229,9 +231,9 @@ def _elements_to_change(
 def _add_duplicates_note(
     targets: list[tuple[etree._Element, str]], name: str, set_tag: str, only_this_resource: bool
 ) -> list[tuple[etree._Element, str]]:
-    """Return `targets`, with a list of all values added to the first note if a clone and its members have several.
+    """Return `targets`, with a note added if both a clone and its members define the attribute.
 
-    Users easily mistake these values for a single one.
+    The note lists all those values, because users easily overlook that there is more than one.
     """
     element, note = targets[0]
     clone = next(

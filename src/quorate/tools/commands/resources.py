@@ -2,8 +2,8 @@
 
 Configuration changes go through the CIB. Whatever needs the running cluster (cleanup, refresh, fail, wait) is sent to
 it as a request. New attribute sets and pairs get the ids that crm_resource would give them. `ws` is the scheduler's
-working set (the unpacked CIB), and a `Backend` is the live cluster or a CIB file. Source: crm_resource's manual, its
-output on CIB_file.
+working set (the unpacked CIB), and a `Backend` is the live cluster or a CIB file. The behaviour follows crm_resource's
+manual and its output for CIB files.
 """
 
 from __future__ import annotations
@@ -62,8 +62,8 @@ def load_working_set(backend: Backend, now: int) -> WorkingSet:
 def require_status_visible(backend: Backend, ws: WorkingSet) -> WorkingSet:
     """Return `ws` if the user may see the cluster's status, else raise CommandFailed(4).
 
-    Resources that ACLs hide must not be reported as stopped. A node that has not joined the cluster yet has no status
-    to hide.
+    If ACLs hide the status section, every resource would wrongly appear stopped. An empty status section is not an
+    error on a node that has not joined the cluster yet.
     """
     if backend.live and ws.cib.find("status/node_state") is None:
         reply = backend.status()
@@ -204,7 +204,9 @@ def _entry_operations(
 
 
 def parameter_value(ws: WorkingSet, rsc: Resource, name: str, kind: str) -> tuple[str | None, bool]:
-    """Return an attribute's value, and whether the lookup ignored the node because the resource is active on several."""
+    """Return an attribute's value, and whether the resource is active on several nodes.
+
+    In that case, node-specific rules are not evaluated for any particular node."""
     if kind == XML_ATTRIBUTES:
         return rsc.xml.get(name), False
     nodes = active_nodes_of(rsc)
@@ -319,7 +321,7 @@ def running_nodes(ws: WorkingSet, name: str) -> list[Node]:
 
 
 def is_running_again(current: WorkingSet, before: WorkingSet, name: str, *, is_idle: bool) -> bool:
-    """Return whether at least as much of a resource runs as in `before`.
+    """Return whether at least as many instances of a resource run, and are promoted, as in `before`.
 
     Promotions are awaited only while the cluster is busy, because an agent may not set its promotion score until a
     later monitor.

@@ -1,9 +1,10 @@
 """Finds obsolete settings in a configuration: those that its schema no longer allows, or that Pacemaker ignores in that
 position.
 
-quorate uses one grammar for all CIB schemas (docs/decisions/0021-one-grammar-for-all-cib-schemas.md), so this module
-reports what later schemas removed. The severity follows crm_verify of Pacemaker 2.1.5: an error is what it would
-reject, and a warning is what is deprecated.
+quorate validates every CIB with one grammar, whatever its schema version (see
+docs/decisions/0021-one-grammar-for-all-cib-schemas.md). That grammar accepts old syntax, so this module reports what
+later schemas removed. The severity follows crm_verify of Pacemaker 2.1.5: an error is what it would reject, and a
+warning is what is deprecated.
 """
 
 from __future__ import annotations
@@ -89,9 +90,8 @@ def _check_options(configuration: etree._Element, *, is_new_schema: bool) -> Ite
             yield _warning(pair, "remove-after-stop=true is deprecated and dangerous; leave it out")
         elif name == "stonith-action" and value.lower() == "poweroff":
             yield _warning(pair, "stonith-action=poweroff is a deprecated alias of off")
-        elif (
-            name.startswith("pe-") and name in CLUSTER_OPTIONS_BY_NAME
-        ):  # the scheduler itself reports errors in the other options that it reads
+        # Only the pe-* options are validated here. The scheduler reports errors in the other options.
+        elif name.startswith("pe-") and name in CLUSTER_OPTIONS_BY_NAME:
             try:
                 CLUSTER_OPTIONS_BY_NAME[name].parse(value)
             except ValueError as error:

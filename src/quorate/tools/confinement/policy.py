@@ -22,9 +22,8 @@ APPARMOR_DIR = Path("/etc/apparmor.d")
 SELINUX_CONFIG = Path("/etc/selinux/config")
 LOADED_PROFILES_FILE = Path("/sys/kernel/security/apparmor/profiles")
 PROGRAM_SEARCH_PATH = "/usr/sbin:/sbin:/usr/bin:/bin"
-_SELINUX_MODULE_PRIORITY = (
-    "200"  # the priority of packaged modules: above the distribution's, below the administrator's
-)
+# The priority of packaged modules: above the distribution's, below the administrator's.
+_SELINUX_MODULE_PRIORITY = "200"
 _PERMISSIVE_MODULE = "quorate-permissive"
 _LABELLED_PATHS = ("/run/quorate*", "/run/private/quorate-*", "/var/lib/quorate*", "/var/lib/private/quorate-*")
 
@@ -34,7 +33,7 @@ class PolicyError(Exception):
 
 
 def install_policy() -> list[str]:
-    """Install the AppArmor and SELinux policies, and return for which of the two that was done. Raises PolicyError,
+    """Install the AppArmor and SELinux policies, and return the names of those that were installed. Raises PolicyError,
     OSError.
     """
     installed_modules = []
@@ -92,7 +91,8 @@ def remove_policy() -> bool:
 def _remove_profiles() -> None:
     """Unload and delete the AppArmor profiles. Their processes continue unconfined.
 
-    The profiles are unloaded by name, because the administrator's files may contain an error.
+    The profiles are unloaded by name, without parsing their files. Those include local additions, which may contain an
+    error.
     """
     loaded_profiles = (
         problems.read_text_or_empty(str(LOADED_PROFILES_FILE)) if _is_active_on_live_system(APPARMOR) else ""

@@ -1,9 +1,8 @@
-"""Finds processes that are not confined and accesses that were denied, each with the commands that fix it.
+"""Finds quorate processes that SELinux or AppArmor does not confine, and accesses that were denied.
 
-`quorate doctor` and `quorate confinement` use this. A role is a kind of quorate process that has its own SELinux domain
-or AppArmor profile. The roles "arbiter" and "witness" are the tie-breaker servers, which run as systemd units of their
-own. A `Need` is a path that a process must access, and what it uses the path for. `LocalizedText` is a translatable message, as
-`say` returns it.
+`quorate doctor` and `quorate confinement` show these problems, each with the commands that fix it. A *role* is a kind
+of quorate process that has its own SELinux domain or AppArmor profile, such as "console". `say(code)` builds a
+translatable message.
 """
 
 from __future__ import annotations
@@ -24,9 +23,6 @@ from quorate.model import confinement
 from quorate.model.confinement import APPARMOR, Need, Unconfined
 from quorate.model.sentences import LocalizedText, say, with_remedy
 from quorate.model.untrusted import decode_json
-
-# The local processes that should be confined, and whether they are, according to /proc.
-
 
 ROOT = Path("/")
 _REASON_BYTES_MAX = 16 * 1024
@@ -59,8 +55,9 @@ def active_security_module(root: Path = ROOT) -> str:
 
 
 def running_processes(security_module: str, root: Path = ROOT) -> list[ConfinedProcess]:
-    """Return the oldest running process of each role (the console forks). Processes in containers and test clusters are
-    left out.
+    """Return the main process of each role: the oldest one, since a process may fork workers.
+
+    Processes in containers and test clusters are left out.
     """
     processes = (
         _describe_process(security_module, int(name), root) for name in os.listdir(root / "proc") if name.isdecimal()
@@ -79,15 +76,14 @@ def _describe_process(security_module: str, pid: int, root: Path) -> ConfinedPro
         return None
     argv = read_text_or_empty(f"/proc/{pid}/cmdline", root).split("\0")
     if "quorate.host.engine.corosync" in argv or (role in ("arbiter", "witness") and "run" not in argv):
-        return None  # Corosync handles the network, or this is a one-off command such as `check`
+        return None  # neither the Corosync adapter nor a one-off command such as `check` is confined
     status = kernel.split_lines(read_text_or_empty(f"/proc/{pid}/status", root))
     namespace_pids = next((line.split()[1:] for line in status if line.startswith("NSpid:")), [])
     fields = read_text_or_empty(f"/proc/{pid}/stat", root).rpartition(")")[2].split()
     if len(namespace_pids) > 1 or len(fields) < 20 or fields[0] == "Z":
         return None
-    age = time.clock_gettime(time.CLOCK_BOOTTIME) - int(fields[19]) / os.sysconf(
-        "SC_CLK_TCK"
-    )  # proc_pid_stat(5): starttime
+    # fields[19] is `starttime` in proc_pid_stat(5)
+    age = time.clock_gettime(time.CLOCK_BOOTTIME) - int(fields[19]) / os.sysconf("SC_CLK_TCK")
     label = next(
         filter(None, (read_text_or_empty(file, root) for file in confinement.label_files(security_module, pid))), ""
     ).strip("\0\n")
@@ -164,8 +160,10 @@ def _recent_denials(log: Path = AUDIT_LOG) -> list[Denial]:
 
 
 def parse_denials(lines: Iterable[str]) -> Iterator[Denial]:
-    """Yield the denials in log lines. Skip violations that were only logged, and denials of the forked probe that tests
-    a policy.
+    """Yield the denials in log lines.
+
+    Violations that were only logged are skipped. So are the denials of the short-lived child with which a process tests
+    the policy before it confines itself.
     """
     for line in lines:
         if "quorate" not in line:
@@ -232,7 +230,8 @@ DENIAL_MAX_AGE_SECONDS = 24 * 3600
 ENABLE_COMMAND = "quorate confinement on"
 _LOCAL_PROFILE = "/etc/apparmor.d/local/quorate"
 _DIRECTORY_USES = ("run", "state", "store")
-# The AppArmor permissions for each use of a path (`Need.use`). `_SELINUX_TYPES` has the SELinux type for each use.
+# A `Need` is a path that a process must access, and `Need.use` says what for. These tables give the AppArmor
+# permissions and the SELinux type for each use.
 _APPARMOR_PERMISSIONS = {"read": "r", "log": "w", "device": "rwk"}
 _SELINUX_TYPES = {"read": "etc_t", "code": "lib_t", "log": "var_log_t", "device": "tty_device_t"}
 _SHOW_DENIALS_COMMANDS = {
@@ -295,6 +294,7 @@ def check_processes(
 
 
 def _restart_command(role: str) -> str:
+    # The two tie-breaker servers run as systemd units of their own.
     return f"systemctl restart quorate-{role}" if role in ("arbiter", "witness") else "quorate reload"
 
 
@@ -314,7 +314,7 @@ def _diagnose_unconfined(
     if reason.need is None:
         return reason.error, say("confinement.load"), (ENABLE_COMMAND,)
     need = reason.need
-    # a pipe or a socket, for instance its standard error
+    # No rule can name a pipe or a socket, such as the process's standard error.
     if not need.path.startswith("/") or not need.path.isprintable():
         return say("confinement.would-deny", path=ascii(need.path)), say("confinement.use-systemd"), ()
     commands = (

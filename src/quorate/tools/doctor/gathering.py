@@ -58,7 +58,7 @@ class GatheredFacts(msgspec.Struct, frozen=True, kw_only=True):
     facts: DoctorFacts
     sources: str  # The sources of the facts, as text for the user.
     uninspected: tuple[str, ...] = ()  # What could not be inspected, each with its remedy.
-    is_stopped: bool = False  # No cluster manager answers on this node.
+    is_stopped: bool = False  # The manager (quorate's main daemon) does not answer on this node.
 
 
 def gather_facts(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> GatheredFacts:
@@ -174,7 +174,7 @@ def _last_exit_problems(settings: Settings) -> Iterator[peer_requests.MachinePro
 def _is_permission_problem(problem: peer_requests.MachineProblem) -> bool:
     """Return whether a problem only means that the caller lacks permissions.
 
-    It then says nothing about the node. Monitoring, for example, usually does not run as root.
+    Such a problem is not a fault of the node. It is common, because monitoring usually does not run as root.
     """
     return os.geteuid() != 0 and problem.is_refused
 
@@ -192,7 +192,7 @@ def _read_fencing_record(settings: Settings, uninspected: list[str]) -> Mapping[
 
 
 def _read_drill_record(settings: Settings) -> DrillRecord | None:
-    """Return the record of drills (failure rehearsals), or None if it cannot be read."""
+    """Return the record of drills (test failovers), or None if it cannot be read."""
     try:
         return read_drills(settings.state_dir)
     except OSError:  # the same problem has already been reported for the fencing record next to it
@@ -237,7 +237,6 @@ def _query_network_problems(settings: Settings, uninspected: list[str]) -> tuple
     """
     try:
         with Connection(settings.run_dir, client="quorate doctor") as connection:
-            # the query for network problems
             query = protocol.NetworkProblemsQuery(serial=connection.next_serial())
             return connection.ask(query, protocol.NetworkProblemsReply, timeout=QUERY_TIMEOUT_SECONDS).problems
     except CommandFailed as failure:
@@ -343,10 +342,11 @@ def examine_for_peer(config: Path) -> peer_requests.NodeExamination:
 
 
 def _renewal_gap_ms(settings: Settings) -> int:
-    """Return the longest time for which this node's lease was not renewed. A node self-fences when its lease expires.
+    """Return the longest gap between two renewals of this node's watchdog lease.
 
-    The result is 0 if no process feeds a watchdog or enforces the lease here. It is also 0 if the manager does not
-    answer; the querying node notices a missing manager by itself.
+    The lease is renewed while the node is in contact with the cluster, and the node self-fences if it expires. A long
+    gap therefore warns of needless self-fencing. The result is 0 if this node has no such lease, or if its manager does
+    not answer.
     """
     if not has_feeder(settings.watchdog.timeout_ms if settings.watchdog.device else 0, settings.arbiters):
         return 0

@@ -1,5 +1,8 @@
 """The checks of `quorate doctor` on the local machine: NICs, time zone, cgroups, automatic updaters and quorate's
 key-value store.
+
+Each check yields `MachineProblem`s. `said` holds the message, which `say` builds from a message code, and `lines` holds
+shell commands that fix the problem.
 """
 
 from __future__ import annotations
@@ -27,16 +30,13 @@ from ..failure import CommandFailed
 from ..store import patroni
 from ..store.client import StoreConnection, StoreUnreachable
 
-# Which interface and which NIC has each address, according to `ip`. The result is empty if `ip` cannot be run.
-
-
 _IP_TIMEOUT_SECONDS = 5
 _STACKED_KINDS = ("vlan", "macvlan", "ipvlan")  # interfaces that share the NIC below them
 _AGGREGATED_KINDS = ("bond", "team")  # interfaces that combine several links
 
 
 def local_interfaces() -> dict[str, NetworkInterface]:
-    """Return this machine's network interfaces by IP address."""
+    """Return this machine's network interfaces by IP address. The result is empty if `ip` cannot be run."""
     try:
         return parse_interfaces(
             decode_json(run(["ip", "-details", "-json", "address"], seconds=_IP_TIMEOUT_SECONDS).data)
@@ -166,8 +166,8 @@ def _is_writable(mount_fields: str, fs_fields: str) -> bool:
 
 
 ROOT = Path("/")
-# the shortest acceptable InhibitDelayMaxSec: logind must be able to delay a reboot long enough for another node to
-# reboot
+# The shortest acceptable InhibitDelayMaxSec. Nodes reboot one at a time, so logind must be able to delay this node's
+# reboot until another node has finished its own.
 INHIBIT_DELAY_SECONDS_MIN = 600
 # sorts after the drop-in of unattended-upgrades, which sets 30 s
 LOGIND_DROP_IN = "/etc/systemd/logind.conf.d/zz-quorate.conf"
@@ -254,15 +254,16 @@ def _read_text(path: Path) -> str:
         return ""
 
 
-# Problems of this node's key-value store that need an operator: the store stays closed (refuses requests), it has set
-# values aside as no longer valid, or a Patroni that uses it has too short a retry timeout.
+# quorate has a replicated key-value store, which Patroni can use in place of etcd. Three problems need an operator: the
+# store refuses requests ("is closed"), it has moved discarded values to a file, or Patroni's retry timeout is too
+# short.
 
 
 STORE_CODE = "store-trouble"
 STORE_TIMEOUT_SECONDS = 2.0
-# The least `retry_timeout` that Patroni needs, because `quorate reload` takes the node out of the store's process group
-# twice.
+# The least `retry_timeout` that Patroni needs. `quorate reload` briefly interrupts the store twice.
 PATRONI_RETRY_TIMEOUT_SECONDS_MIN = 5
+# Reasons for a closed store that are not reported here, because the cluster status explains them better.
 UNREPORTED_STORE_CLOSED_REASONS = (
     "",
     "not-off",  # the other node is not yet known to be off
@@ -272,7 +273,7 @@ UNREPORTED_STORE_CLOSED_REASONS = (
     "leaving",
     "slow",
     "too-many",
-)  # reasons for a closed store that the cluster's own status explains better
+)
 
 
 def store_problems(settings: Settings) -> Iterator[MachineProblem]:

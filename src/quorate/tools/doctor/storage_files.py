@@ -1,8 +1,8 @@
 """Checks this machine's LVM, udev, mdadm and SCSI target configuration for settings that endanger storage sets.
 
 A storage set is a RAID with its volumes that fails over between nodes. A "front" is the device-mapper device
-(`front-*`) through which a volume is exported. These problems matter only if the cluster has storage sets;
-`core/doctor` drops them otherwise.
+(`front-*`) through which a volume is exported. These problems matter only if the cluster has storage sets, so `quorate
+doctor` does not show them otherwise. `say` builds a message for the user from its code.
 """
 
 from __future__ import annotations
@@ -182,9 +182,10 @@ def _check_reservations(root: Path) -> Iterator[MachineProblem]:
     if not _has_exports(root):
         return
     dbroot = _read_text(root / "sys/kernel/config/target/dbroot")
+    # the same order as in the kernel
     directory = (
         dbroot.strip().lstrip("/") if dbroot else "etc/target" if (root / "etc/target").is_dir() else "var/target"
-    )  # the same order as in the kernel
+    )
     if not (root / directory / "pr").is_dir():
         description = say("machine.no-reservations", path=f"/{directory}/pr")
         yield _problem(

@@ -35,7 +35,8 @@ COLOURS = (
 def exit_code(diagnosis: DoctorDiagnosis, gathered: GatheredFacts) -> int:
     """Return the exit code. An unsafe finding takes precedence, then an incomplete check, then warnings.
 
-    Transient findings and intended states do not count, because they are no reason to alert anybody.
+    Transient findings (such as a service that is starting) and states that the operator intended do not count, because
+    they are no reason to alert anybody.
     """
     worst_severity = max(
         (finding.severity for finding in diagnosis.findings if not (finding.is_transient or finding.is_intended)),
@@ -108,7 +109,7 @@ def _next_step(diagnosis: DoctorDiagnosis, gathered: GatheredFacts) -> str:
         return "Next: fix what keeps this node from running, then run `quorate doctor` again."
     if gathered.is_stopped:
         return "Next: start every node (`systemctl enable --now quorate`; without systemd `quorate run`), then run `quorate doctor` again."
-    return "Next: do the first of the above, then run `quorate doctor` again."
+    return "Next: fix the first finding above, then run `quorate doctor` again."
 
 
 def _format_finding(finding: Finding, width: int) -> list[str]:

@@ -1,7 +1,8 @@
 """The encrypted channel between `quorate invite` and `quorate join`, over which a new node gets its files.
 
-A handshake that is authenticated with the invitation code (`quorate.base.handshake`) is followed by encrypted,
-length-prefixed messages. Recorded traffic cannot be decrypted, even by someone who learns the code later.
+The two ends first run a handshake (`quorate.base.handshake`), authenticated with the one-time code that `quorate
+invite` shows. They then exchange encrypted, length-prefixed messages. In error messages, "it" is the peer. Recorded
+traffic cannot be decrypted, even by someone who learns the code later.
 
 The legacy protocol, up to version 0.1.0, derived its session keys from the code alone. A peer that speaks it is
 recognized by its first bytes. It does not get the cluster key, and is told that the versions differ.
@@ -34,7 +35,7 @@ class ChannelError(Exception):
 
 
 class VersionMismatchError(ChannelError):
-    """The peer, if it answers at all, does not speak this version of the invitation protocol."""
+    """The peer speaks another version of the invitation protocol, or closed the connection without answering."""
 
 
 class EnrolmentChannel:
@@ -72,7 +73,7 @@ class EnrolmentChannel:
         """
         magic = await self._read_exactly(MAGIC_BYTES)
         if magic == LEGACY_MAGIC:
-            await self._read_exactly(LEGACY_HELLO_REST_BYTES)  # with unread data, the kernel would discard the reply
+            await self._read_exactly(LEGACY_HELLO_REST_BYTES)  # closing with unread data would reset the connection
             self._writer.write(PROTOCOL_ID.magic + bytes(LEGACY_HELLO_REST_BYTES))
             raise VersionMismatchError(
                 "its quorate is older, and a recording of the exchange could be decrypted later. Nothing was given to it. "
@@ -107,7 +108,7 @@ class EnrolmentChannel:
         except msgspec.MsgspecError as error:
             raise ChannelError(f"a message of another version ({error})") from None
         if not isinstance(message, message_type | enrolment.InvitationRefusal):
-            raise ChannelError(f"{type(message).__name__} out of turn")
+            raise ChannelError(f"{type(message).__name__} was not expected")
         return message
 
     async def _read_exactly(self, count: int) -> bytes:

@@ -85,8 +85,8 @@ def explain_placement(plan: Schedule, rsc: Resource, visited_indexes: frozenset[
 def _nodes_to_explain(ws: WorkingSet, rsc: Resource) -> list[Node]:
     """Return the nodes that a resource's explanation covers.
 
-    A bundle's container node runs only its own instance, and that instance runs nowhere else. So container nodes are
-    left out, except that a bundle's instance gets its own container node instead of the other nodes.
+    Each container of a bundle is a guest node that runs exactly one instance. For such an instance, only its own guest
+    node is covered. For any other resource, the bundles' guest nodes are left out.
     """
     bundle = rsc.top_with_bundle.bundle
     container_nodes = (
@@ -103,10 +103,10 @@ def _nodes_to_explain(ws: WorkingSet, rsc: Resource) -> list[Node]:
 def _dependency_cause(
     plan: Schedule, rsc: Resource, placement: Explanation, visited_indexes: frozenset[int]
 ) -> ExplainedCause | None:
-    """If `rsc` depends on a resource that does not run either, return a "needs" cause that names that resource and says
-    why it does not run.
+    """Return a "needs" cause if `rsc` depends on another resource that does not run either.
 
-    `placement` is the explanation of `rsc`. In a chain of such dependencies, the last one is named.
+    The cause names that resource and says why it does not run. If A needs B and B needs C, the cause for A names C.
+    `placement` is the explanation of `rsc`.
     """
     ws = plan.working_set
     assert ws is not None
@@ -161,8 +161,8 @@ def _is_ban(cause: ExplainedCause) -> bool:
 def main_cause(placement: Explanation, reported_causes: Sequence[ExplainedCause] = ()) -> ExplainedCause | None:
     """Return the cause that best explains why a resource does not run.
 
-    Those of `placement.not_running` that are in `reported_causes` are skipped. Return None if no cause is left or the
-    cause lies with other resources.
+    Causes in `reported_causes` are not taken from `placement.not_running`. Return None if no cause is left, or if only
+    colocations with other resources explain it.
     """
     candidates = [cause for cause in placement.not_running if cause.kind != NO_NODE and cause not in reported_causes]
     candidates += placement.blocked

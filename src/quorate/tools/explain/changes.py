@@ -1,6 +1,7 @@
-"""Edits to a copy of the CIB, with which `quorate explain` asks the scheduler what a change would lead to (`trials`).
+"""Hypothetical edits to a copy of the CIB, such as removing a constraint or ending a standby.
 
-Some functions edit the CIB `root` directly. Those named `..._edit` return a function that does so. `ws` is the
+`quorate explain` applies one and reruns the scheduler, to learn whether it would move a resource (see `trials`). Some
+functions edit the CIB `root` directly. Those whose names end in `_edit` return a function that does so. `ws` is the
 scheduler's working set (the unpacked CIB).
 """
 

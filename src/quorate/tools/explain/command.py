@@ -42,8 +42,9 @@ def read_cib_from_file_or_cluster(call: Invocation, file: str | None) -> etree._
 
 
 def query_status(call: Invocation, file: str | None) -> protocol.StatusReply | None:
-    """Return the manager's status without the CIB, which includes what the cluster is waiting for. Return None for a
-    file.
+    """Return the status from the manager (the node's main daemon), or None if the CIB comes from a file.
+
+    The status includes the *wait reasons*: what the cluster is waiting for, such as the fencing of a lost node.
     """
     if file is not None or is_offline(call):
         return None
@@ -148,7 +149,8 @@ def is_start_delayed_by_wait(explanation: causes.Explanation, wait_reasons: tupl
 
 
 def _lost_node(wait_reason: protocol.WaitReason) -> object:
-    """Return the node that a wait concerns. A manager of an earlier release sends only a text, which begins with the
-    node's name.
+    """Return the name of the node that a wait reason is about.
+
+    It is a field of the structured message `said`. An earlier release sends only a text, which begins with the name.
     """
     return wait_reason.text.partition(" ")[0] if wait_reason.said is None else wait_reason.said.fields.get("node")

@@ -31,8 +31,8 @@ class ExplainedCause(msgspec.Struct, frozen=True, kw_only=True):
     """One cause in an explanation.
 
     `kind` determines what `subject` is: the id of a constraint, an attribute, an option, an operation or a resource.
-    `score` is the score that the cause contributes, or for a clone's limit or minimum the number of instances. `detail`
-    is a short phrase with the current values, such as "pingd is 0".
+    `score` is the score that the cause contributes. For clone-max and clone-min, it is a number of instances instead.
+    `detail` is a short phrase with the current values, such as "pingd is 0".
     """
 
     kind: str  # a `Cause` in lower case with dashes: location, colocation, fail-count, standby, ...
@@ -43,15 +43,14 @@ class ExplainedCause(msgspec.Struct, frozen=True, kw_only=True):
     score: int | None = None
     detail: str | None = None
     said: Sentence | msgspec.UnsetType = msgspec.UNSET  # `detail` as a localized message, with its code
-    is_permanent: bool = msgspec.field(
-        default=False, name="lasts"
-    )  # for a failure: it will recur until its cause is fixed
+    # for a failure: it will recur until its cause is fixed
+    is_permanent: bool = msgspec.field(default=False, name="lasts")
     # the underlying cause: why a needed resource does not run, or the last of several failures
     underlying_cause: ExplainedCause | None = msgspec.field(default=None, name="behind")
 
 
 def fencing_cause(kind: str, node: str, reason: LocalizedText | None) -> ExplainedCause:
-    """Build the cause that a node must be fenced, with the reason."""
+    """Build a cause that says that `node` must be fenced, and why."""
     message = reason if isinstance(reason, Sentence) else msgspec.UNSET
     return ExplainedCause(kind=kind, node=node, detail=None if reason is None else in_words(reason), said=message)
 
@@ -78,9 +77,8 @@ class Explanation(msgspec.Struct, kw_only=True):
     not_running: list[ExplainedCause] = msgspec.field(default_factory=list)  # why it will not run
     # why no instance of its clone is promoted
     not_promoted: list[ExplainedCause] = msgspec.field(default_factory=list)
-    prerequisites: list[ExplainedCause] = msgspec.field(
-        name="awaited", default_factory=list
-    )  # what its start waits for
+    # what its start waits for
+    prerequisites: list[ExplainedCause] = msgspec.field(name="awaited", default_factory=list)
     blocked: list[ExplainedCause] = msgspec.field(default_factory=list)  # what keeps the cluster from acting on it
     # failures in its history that no other cause mentions
     failures: list[ExplainedCause] = msgspec.field(default_factory=list)
@@ -111,9 +109,9 @@ def resources_sharing_failures(rsc: Resource) -> Sequence[Resource]:
 
 
 def newest_failures(resources: Iterable[Resource], node_index: int | None) -> list[ExplainedCause]:
-    """Return the latest failure of `resources` on a node that is still in the history, as a list of at most one cause.
+    """Return the latest recorded failure of `resources` on one node, as a list of at most one cause.
 
-    If `node_index` is None, take the latest failure on any node, and say that it counts for all nodes.
+    If `node_index` is None, take the latest failure on any node. The cause's text then says that it affects all nodes.
     """
     failures = [
         (failed_operation, part)
@@ -174,8 +172,9 @@ def find_constraint(ws: WorkingSet, constraint_id: str) -> etree._Element | None
 
 
 def format_rule_attributes(ws: WorkingSet, constraint_id: str, node: Node) -> str | None:
-    """Describe the node attributes that the matching rules of a location constraint test on `node`, or return None if
-    there are none.
+    """Describe the node attributes that make a location constraint match on `node`, such as "pingd is 0".
+
+    Return None if there are none.
     """
     element = find_constraint(ws, constraint_id)
     rule_input = RuleInput(now=ws.now, node_attributes=node.attributes)
@@ -248,9 +247,7 @@ def clone_min_shortfall(ws: WorkingSet, constraint_id: str) -> tuple[str, int, s
 
 
 def promotion_score_problems(ws: WorkingSet, clone: Resource) -> Iterator[tuple[str, str]]:
-    """Yield (attribute names, explanation) if no instance is promoted because of the promotion scores that the agents
-    set.
-    """
+    """Yield (attribute names, explanation) if all promotion scores are missing or negative."""
     placed_instances = [
         (part, part.assigned_node)
         for child in clone.children

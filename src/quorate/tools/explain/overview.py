@@ -1,7 +1,7 @@
 """`quorate explain` without a resource name: the state of all resources, problems first.
 
-For a running cluster, the output begins with the most important statements about the cluster as a whole (each a `VerdictPoint`
-from `core.doctor.summary`). Then each resource gets one line, with the cause if it does not run.
+For a running cluster, the output begins with a summary of the cluster's health. Each of its statements is a
+`VerdictPoint`, or *point*. Then each resource gets one line, with the cause if it does not run.
 """
 
 from __future__ import annotations
@@ -62,6 +62,7 @@ def format_overview(root: etree._Element, now: int, status: StatusReply | None, 
     """Return the complete output. `status` is None if the CIB comes from a file."""
     points = summarize_health(Cib(root), now, status) if status is not None else ()
     lines = [] if _are_nodes_hidden(points) else list(overview_lines(schedule(root, now, record_causes=True)))
+    # Notes on processes that a resource started and that were deliberately not killed when it stopped.
     left_running_notes = [
         in_words(sentence)
         for sentence in left_running.select_messages(status.banner_messages if status is not None else ())
@@ -82,7 +83,7 @@ def format_overview(root: etree._Element, now: int, status: StatusReply | None, 
 
 
 def _are_nodes_hidden(points: tuple[VerdictPoint, ...]) -> bool:
-    """Return whether ACLs hide the node states from this user, to whom all resources would then appear stopped."""
+    """Return whether ACLs hide the node states from this user. All resources would then wrongly appear stopped."""
     return any(point.code == "nodes-hidden" for point in points)
 
 

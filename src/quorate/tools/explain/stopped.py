@@ -22,8 +22,8 @@ from quorate.model.words import in_words
 from . import explanation
 from .explanation import FAILURE, ExplainedCause, Explanation, cause_kind, fencing_cause
 
-# For a resource that a failure keeps stopped: the setting to show to the user, by the subject of the scheduler's
-# reason.
+# A failure can keep a resource stopped. This maps the subject of the scheduler's reason to the setting that is
+# responsible.
 _FAILURE_SETTING_BY_SUBJECT = {"on-fail=stop": "on-fail=stop", "remote reset": "reconnect_interval"}
 
 
@@ -121,8 +121,9 @@ def _failure_stop_cause(rsc: Resource) -> ExplainedCause | None:
 
 
 def _common_exclusion_cause(rsc: Resource, placement: Explanation) -> ExplainedCause | None:
-    """Return the one kind of cause that excludes a resource from all available nodes, or None if the causes differ by
-    node.
+    """Return a summary cause if the resource has failed on every available node, or is banned from each.
+
+    Return None if the causes differ from node to node.
     """
     available_nodes = [node for node in placement.nodes if node.verdict == "forbidden"]
     failures_by_node = [[cause for cause in node.causes if cause.kind == FAILURE] for node in available_nodes]
@@ -131,9 +132,10 @@ def _common_exclusion_cause(rsc: Resource, placement: Explanation) -> ExplainedC
         # a single failure that counts for all nodes
         if len({(cause.subject, cause.node) for cause in latest_failures}) == 1 < len(latest_failures):
             return max(latest_failures, key=lambda cause: len(cause.detail or ""))
+        # the same choice as in the summary of `quorate doctor`
         newest_failure = max(
             rsc.failures, key=lambda operation: (operation.task == "stop", operation.last_change or 0), default=None
-        )  # the same choice as in the summary of `quorate doctor`
+        )
         underlying_cause = next(
             (
                 cause
@@ -154,7 +156,7 @@ def _common_exclusion_cause(rsc: Resource, placement: Explanation) -> ExplainedC
 
 
 def is_unsupported(rsc: Resource) -> bool:
-    """Return whether the scheduler places the resource although no executor can start it (`model/cib/unsupported`)."""
+    """Return whether the resource is of a kind that quorate can schedule but not run (see `model/cib/unsupported`)."""
     bundle = rsc.top_with_bundle.bundle
     unsupported_replicas = bundle.replicas if bundle is not None and not bundle.has_quorate_daemon else []
     return is_unsupported_connection(rsc) or any(
@@ -228,7 +230,8 @@ def why_not_started(ws: WorkingSet, rsc: Resource) -> Iterator[ExplainedCause]:
     """Yield why a resource that is assigned to a node does not start."""
     starts = find_actions(rsc, op_key(rsc.id, "start"))
     is_explained = False
-    # It is not started, because nothing in this two-node cluster would prevent it from running twice.
+    # In a two-node cluster without fencing or a tie-breaker, a split could run the resource on both nodes. The
+    # scheduler then refuses to start it.
     if rsc.index in ws.refused_resource_indexes:
         yield ExplainedCause(
             kind=cause_kind(Cause.UNDEFENDED), subject=TWO_NODE_DEFENCE_OPTION, resource=rsc.id, detail=REFUSED
@@ -284,9 +287,7 @@ def why_not_started(ws: WorkingSet, rsc: Resource) -> Iterator[ExplainedCause]:
 
 def why_blocked(ws: WorkingSet, rsc: Resource) -> Iterator[ExplainedCause]:
     """Yield what keeps the cluster from acting on a resource, and whether it is active on several nodes."""
-    # a node that left the cluster while running the resource, or was lost and may return with it
-    # a node that left the cluster while running the resource, or was lost and may return with the resource still
-    # running
+    # A node that left or was lost, and on which the resource may still be running.
     departed_node = departed_node_running(ws, rsc)
     if rsc.blocked and departed_node is not None:
         yield ExplainedCause(

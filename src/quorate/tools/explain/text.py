@@ -27,6 +27,7 @@ def format_lines(name: str, explanations: list[Explanation], trials: list[Trial]
         yield from _format_primitive(explanation, node)
     yield ""
     if trials and trials[0].parts:
+        # The sentence ends with the nodes on which the resource would then run.
         yield f"No single change of those tried would bring {name} back, but these together would, to {_format_outcome(trials[0])}:"
         yield from (line for trial in trials[0].parts for line in _format_trial(trial, ""))
     elif trials:
@@ -131,7 +132,7 @@ def cause_message(cause: ExplainedCause) -> Sentence:
             return say("why.health", node=node, value=value, subject=subject, points=score_text)
         case "location":
             return say("why.location", subject=subject, points=score_text)
-        # the colocation is implied by the configuration, and is not an explicit constraint
+        # an implicit colocation, such as between the members of a group
         case "colocation" if detail_text == "implied":
             return say("why.together", resource=resource, points=score_text)
         case "colocation":
@@ -146,7 +147,7 @@ def cause_message(cause: ExplainedCause) -> Sentence:
             return say("why.best", node=node, points=score_text)
         case "fencing":
             return say("why.fencing", detail=detail_text, subject=subject)
-        case "undefended":  # nothing in this two-node cluster would prevent the resource from running twice
+        case "undefended":  # a two-node cluster has no protection against split brain
             return say("why.undefended", subject=subject, detail=detail_text)
         case "quorum":
             return say("why.quorum", subject=subject, detail=detail_text)

@@ -1,8 +1,8 @@
-"""Finds out for `quorate explain` what would move a resource, by applying each likely change to a copy of the CIB and
-running the scheduler again.
+"""Finds out, for `quorate explain`, which changes would move a resource.
 
-One such run is a trial. Nothing is guessed: a change is reported only if the scheduler decides differently with it.
-`ws` is the scheduler's working set (the unpacked CIB).
+Each likely change, such as removing a constraint, is applied to a copy of the CIB, and the scheduler is run again. One
+such run is a *trial*. Nothing is guessed: a change is reported only if the scheduler decides differently with it. `ws`
+is the scheduler's working set (the unpacked CIB).
 """
 
 from __future__ import annotations
@@ -35,11 +35,8 @@ CLEANUP_KIND = "cleaned-up"
 # changes that steer the placement without removing a cause; tried last
 _PLACEMENT_CHANGE_KINDS = ("preference", "standby")
 FAILURE_KINDS = ("fail-count", "failure", "blocked", "on-fail")  # causes that a cleanup removes
-CLI_CONSTRAINT_PREFIXES = (
-    "cli-ban-",
-    "cli-prefer-",
-    "cli-standby-",
-)  # constraints of `crm_resource --ban` and `--move`
+# constraints of `crm_resource --ban` and `--move`
+CLI_CONSTRAINT_PREFIXES = ("cli-ban-", "cli-prefer-", "cli-standby-")
 DRBD_FENCING_PREFIXES = ("drbd-fence-by-handler",)  # DRBD's ban of a node with outdated data, which DRBD lifts itself
 
 
@@ -56,9 +53,8 @@ class Trial(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     # For a cleanup: the cause that must be fixed first, or the failure will recur.
     cause: ExplainedCause | None = None
     unblocks: bool = msgspec.field(default=False, name="frees")  # The cluster would act on the resource again.
-    reopened_nodes: tuple[str, ...] = msgspec.field(
-        default=(), name="opens"
-    )  # Nodes that the resource could use again, although it stays where it is.
+    # Nodes that the resource could use again, although it stays where it is.
+    reopened_nodes: tuple[str, ...] = msgspec.field(default=(), name="opens")
     parts: tuple[Trial, ...] = ()  # For kind "together": changes that help only in combination.
 
 
@@ -120,9 +116,8 @@ def find_moves(
     trials: list[Trial] = []
     tried_changes: dict[tuple[str, str, str | None], _CandidateChange] = {}
     has_found_fix = False
-    is_on_unclean_node = any(
-        active_node.unclean for part in primitives(rsc) for active_node in part.running_on
-    )  # that node must be fenced first, so neither waiting nor steering the placement would help
+    # that node must be fenced first, so neither waiting nor steering the placement would help
+    is_on_unclean_node = any(active_node.unclean for part in primitives(rsc) for active_node in part.running_on)
     if not is_on_unclean_node and (time_trial := _try_waiting(ws, rsc, now, current_placement)) is not None:
         trials.append(time_trial)
     for change in _candidate_changes(plan, rsc, explanations):
@@ -214,9 +209,9 @@ def _placement_after(change_set: Sequence[_CandidateChange], ws: WorkingSet, rsc
 
 
 def _try_combined(change_set: list[_CandidateChange], ws: WorkingSet, rsc: Resource, now: int) -> Iterator[Trial]:
-    """Yield one trial for a resource that is stopped for several causes.
+    """Try several changes together, for a resource that is stopped for more than one reason.
 
-    If all changes together bring it back, the trial holds a minimal set of them that still does.
+    If the resource then runs, drop each change that is not needed, and yield one trial with the rest.
     """
     change_set = change_set[:COMBINED_CHANGES_MAX]
     nodes = _placement_after(change_set, ws, rsc, now).target_nodes if len(change_set) > 1 else ()
@@ -286,12 +281,12 @@ def _changes_for_cause(
 ) -> Iterator[_CandidateChange]:
     """Yield the changes that remove one cause.
 
-    `dependencies` are the resources that `rsc` needs and that do not run. If a constraint refers to a resource that is
-    stopped on purpose, starting that resource comes before removing the constraint. If that resource has only failed,
-    the constraint is left alone.
+    `dependencies` are the resources that `rsc` needs and that do not run. Suppose that a constraint ties `rsc` to
+    another resource that does not run. If that resource is disabled, enabling it is tried before removing the
+    constraint. If it has failed, removing the constraint is not suggested.
 
-    No change deletes a safeguard for data. So nothing is offered for DRBD's ban of a node. For a ticket constraint, the
-    only change is to grant the ticket.
+    Constraints that protect data are never removed. DRBD's ban of an outdated node gets no suggestion, and for a ticket
+    constraint the only suggestion is to grant the ticket.
     """
     kind, subject, other_id = cause.kind, cause.subject, cause.resource
     stopped_resource = None
@@ -370,7 +365,7 @@ def _changes_for_cause(
         yield _CandidateChange(
             "quorum", "have-quorum", None, "bring back enough nodes", lambda root: root.set("have-quorum", "1")
         )
-    # nothing in this two-node cluster would prevent the resource from running twice
+    # The resource is not started because this two-node cluster has no protection against split brain.
     elif kind == "undefended" and subject is not None:
         yield _CandidateChange(
             "option",
@@ -405,7 +400,7 @@ def _format_removal(element: etree._Element, constraint_id: str) -> str:
 def _cleanup_change(
     ws: WorkingSet, rsc: Resource, failure_cause: ExplainedCause, node: str
 ) -> Iterator[_CandidateChange]:
-    """Yield the change that cleans up a failure on a node, if the node can report what runs on it.
+    """Yield the change that cleans up a failure on a node. Yield nothing if the node is offline or unclean.
 
     The failed resource is `rsc`, a part of it, or a resource that it needs.
     """

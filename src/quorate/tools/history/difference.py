@@ -53,7 +53,7 @@ def _settings_changes(old: Cib, new: Cib) -> Sequence[str]:
     try:
         old_settings, new_settings = agreed_settings(old), agreed_settings(new)
     except AgreedSettingsError:
-        return ["of a later release"]
+        return ["of a later release"]  # this release cannot parse them
     return (
         ()
         if old_settings is None or new_settings is None
@@ -117,8 +117,9 @@ def _diff_object(
 
 
 def _object_lines(config_object: ConfigObject | None, rendering: RenderOptions) -> list[str]:
-    """Return the lines of an object without continuation backslashes. With them, appending a line would make the
-    previous line differ too.
+    """Return the lines of an object, without continuation backslashes.
+
+    Otherwise, appending a line would add a backslash to the previous line, which would then show as changed.
     """
     return [
         line.rstrip(" \\")

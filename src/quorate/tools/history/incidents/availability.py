@@ -5,7 +5,7 @@ incidents. Monitors run only at intervals, so the exact time of a failure is unk
 reported it. An interruption therefore has two start times: when the service was last known to work, and when it was
 first known to be down.
 
-A node that goes silent counts as serving nothing, since the other nodes cannot know better. If it returns without
+When a node stops responding, its services count as down. If it returns without
 having rebooted, its services are assumed to have kept running.
 """
 
@@ -27,7 +27,8 @@ from .entries import (
 )
 
 ServiceKey = tuple[str, bool]
-"""A primitive, and whether its promoted role is meant."""
+"""A service, as (primitive name, is promoted). ("db", True) is the promoted role of db, and ("db", False) is any role.
+"""
 
 
 class Interruption(msgspec.Struct, frozen=True, kw_only=True):
@@ -84,8 +85,8 @@ def find_run_periods(facts: Iterable[Fact]) -> list[RunPeriod]:
 def sort_interruptions(interruptions_to_sort: Iterable[Interruption]) -> list[Interruption]:
     """Return the interruptions sorted by start time.
 
-    For a resource that was promoted, keep only the periods without a promoted instance. They include the periods
-    without any instance.
+    For a resource that was promoted, keep only the interruptions of its promoted role. These cover the times when no
+    instance ran at all.
     """
     candidates = list(interruptions_to_sort)
     promoted_resources = {interruption.resource for interruption in candidates if interruption.is_promoted}
@@ -123,7 +124,7 @@ class AvailabilityTracker:
         )
 
     def duplicate_nodes(self, fact: Fact) -> tuple[str, ...]:
-        """Return the other nodes that run a resource which was found on `fact.node` and may run only once."""
+        """Return the nodes besides `fact.node` that run the fact's resource, if it may run on only one node."""
         name = primitive_name(fact.resource)
         if (
             self._configuration is None
@@ -236,9 +237,8 @@ class AvailabilityTracker:
             case FactKind.ACTION_FAILED, "start" if not self._running_instances.get((name, False)):
                 self._open_gap((name, False), fact.at - fact.duration_ns, fact.at)
             case FactKind.ACTION_FAILED, "monitor" if fact.interval_ns and not self.is_failure_ignored(fact):
-                # A monitor that fails with RC_RUNNING has found an instance unpromoted that should be promoted, so only
-                # the promoted role is down. The service is not down before the time at which another instance was last
-                # known to work.
+                # If the monitor failed with RC_RUNNING, a promoted instance was found unpromoted, so only the promoted
+                # role is down. `noticed_at` is never earlier than the last time at which another instance worked.
                 for service in ((name, True),) if fact.rc == RC_RUNNING else _service_keys(name, is_promoted=True):
                     noticed_at = min(fact.at, max(fact.failed_at, self._last_ok_at.get(service, 0)))
                     self._mark_stopped(service, placement, fact.last_healthy_at, noticed_at, fact.key)
@@ -246,9 +246,7 @@ class AvailabilityTracker:
                 return
 
     def _on_migration_finished(self, fact: Fact) -> None:
-        """Handle the end of a live migration. The resource counts as having left its source node when it was sent from
-        there.
-        """
+        """Handle the end of a live migration. The source node is taken to have served until `migrate_to` completed."""
         sent_at = self._migration_sent_at.pop(fact.resource, fact.at)
         for placement in [
             placement

@@ -1,8 +1,9 @@
-"""Converts entries of the cluster's replicated log to facts: the single events, such as a failed action or a lost node,
-from which `grouping` builds incidents.
+"""Converts entries of the cluster's replicated log to *facts*.
 
-A fact is the same whether its entry was recorded or was rebuilt from the cluster's status (see `from_status`). The
-manager is a node's main cluster process, and `ws` is the scheduler's working set (the unpacked CIB).
+A fact is a single event, such as a failed action or a lost node. The module `grouping` combines facts into incidents
+for `quorate explain --incident`. The entries come from a node's recording, or are rebuilt from the cluster's status
+(see `from_status`). The manager is a node's main cluster process, and `ws` is the scheduler's working set (the unpacked
+CIB).
 """
 
 from __future__ import annotations
@@ -27,8 +28,6 @@ from quorate.model.state.fencings import SELF_FENCING_DEVICE
 from quorate.model.words import message_or_fallback
 from quorate.tools.monitor.formatting import RC_TEXT, result_message
 
-# What the configuration says should run, and what does run, in as much detail as incidents need.
-
 
 def primitive_name(resource: str) -> str:
     """Return the primitive's name without the instance number."""
@@ -46,19 +45,15 @@ class Placement(msgspec.Struct, frozen=True, order=True):
 class ConfigurationSummary(msgspec.Struct, frozen=True, kw_only=True):
     """A summary of the configuration. Primitives are identified by name."""
 
-    enabled_primitives: frozenset[str] = msgspec.field(
-        default=frozenset(), name="wanted"
-    )  # Primitives that should run.
-    single_instance: frozenset[str] = msgspec.field(
-        default=frozenset(), name="lonely"
-    )  # Primitives that may run on only one node.
+    # Primitives that should run.
+    enabled_primitives: frozenset[str] = msgspec.field(default=frozenset(), name="wanted")
+    # Primitives that may run on only one node.
+    single_instance: frozenset[str] = msgspec.field(default=frozenset(), name="lonely")
     promotable: frozenset[str] = frozenset()
-    ignored_failures: frozenset[tuple[str, str]] = msgspec.field(
-        default=frozenset(), name="ignored"
-    )  # (primitive, operation) pairs with on-fail=ignore.
-    placements: frozenset[Placement] | None = msgspec.field(
-        default=None, name="runs"
-    )  # What runs where; None if that is to be derived from the facts.
+    # (primitive, operation) pairs with on-fail=ignore.
+    ignored_failures: frozenset[tuple[str, str]] = msgspec.field(default=frozenset(), name="ignored")
+    # What runs where; None if that is to be derived from the facts.
+    placements: frozenset[Placement] | None = msgspec.field(default=None, name="runs")
 
 
 def summarize_configuration(ws: WorkingSet, *, with_placements: bool = True) -> ConfigurationSummary:
@@ -90,11 +85,11 @@ def summarize_configuration(ws: WorkingSet, *, with_placements: bool = True) -> 
     )
 
 
-STATE_CHANGING_OPERATIONS = frozenset(
-    {"start", "stop", "promote", "demote", "migrate_to", "migrate_from"}
-)  # operations that change a resource's location or role
+# operations that change a resource's location or role
+STATE_CHANGING_OPERATIONS = frozenset({"start", "stop", "promote", "demote", "migrate_to", "migrate_from"})
 RC_RUNNING, RC_NOT_RUNNING, RC_RUNNING_PROMOTED = 0, 7, 8  # OCF exit codes of a monitor
 
+# attributes that only reflect other events
 _DERIVED_ATTRIBUTE_PREFIXES = (
     "fail-count-",
     "last-failure-",
@@ -102,9 +97,10 @@ _DERIVED_ATTRIBUTE_PREFIXES = (
     "#",
     "probe_complete",
     "shutdown",
-)  # attributes that only reflect other events
+)
 # attributes with which an operator instructs the cluster
 _OPERATOR_ATTRIBUTES = frozenset({"standby", "maintenance", "terminate"})
+# the only XML tags that occur in a change of node attributes or cluster properties
 _ATTRIBUTE_CHANGE_TAGS = frozenset(
     {
         "cib",
@@ -159,7 +155,7 @@ class Fact(msgspec.Struct, frozen=True, kw_only=True):
     agent_output: str = msgspec.field(default="", name="said")  # The agent's output.
     actor: str = msgspec.field(default="", name="by")  # The user, node or fence device that acted.
     duration_ns: int = msgspec.field(default=0, name="took")  # The duration of an action, in ns.
-    key: str = ""  # An id that links the start of something to its result.
+    key: str = ""  # The id that links an action or a fencing request to its result.
     is_device: bool = False  # The resource is a fence device, so it provides no service.
     rc: int = 0
     is_timed_out: bool = msgspec.field(default=False, name="is_cut_off")  # The action timed out.
@@ -167,21 +163,16 @@ class Fact(msgspec.Struct, frozen=True, kw_only=True):
     # The log entry behind a COMMAND or ATTRIBUTE fact.
     change: entries.Change | entries.AttributeUpdate | None = None
     interval_ns: int = msgspec.field(default=0, name="interval")  # The interval of a recurring monitor.
-    last_healthy_at: int = msgspec.field(
-        default=0, name="well_at"
-    )  # When the service or node was last known to be healthy; 0 if unknown.
-    is_alive: bool = (
-        # Only the lost node's cluster daemons exited: its services still run, and it is not known to be stopped.
-        False
-    )
-    has_rebooted: bool = msgspec.field(
-        default=False, name="is_booted"
-    )  # The returning node has rebooted, so nothing runs on it.
+    # When the service or node was last known to be healthy; 0 if unknown.
+    last_healthy_at: int = msgspec.field(default=0, name="well_at")
+    # For a lost node: only its cluster daemons have exited. The machine is up, and its services still run.
+    is_alive: bool = False
+    # The returning node has rebooted, so nothing runs on it.
+    has_rebooted: bool = msgspec.field(default=False, name="is_booted")
     nodes: tuple[str, ...] = ()  # The nodes on which a service that may run only once was found.
-    configuration: ConfigurationSummary | None = msgspec.field(
-        default=None, name="configured"
-    )  # Set in a fact of the kind `CONFIGURATION`.
-    onset: Fact | None = None  # The event with which the failure of a monitor began.
+    # Set in a fact of the kind `CONFIGURATION`.
+    configuration: ConfigurationSummary | None = msgspec.field(default=None, name="configured")
+    onset: Fact | None = None  # For a failed monitor: the earlier report by the kernel or systemd, if any.
     event: entries.ServiceEvent | None = None  # Set in a fact of the kind `SERVICE_EVENT`.
     signal: entries.StopSignal | None = None  # The signal that made a node leave.
 
@@ -365,8 +356,8 @@ def _failure_message(message: entries.ActionResult) -> LocalizedText:
 def _change_facts(at: int, message: entries.Change, node_names: Mapping[str, str]) -> Iterator[Fact]:
     """Yield the facts for a configuration change.
 
-    A change that only sets node attributes, or properties that are not cluster options, may come from an agent:
-    database agents store their state that way. It yields ATTRIBUTE facts instead of a user's COMMAND.
+    Database agents store their state in node attributes and in custom cluster properties. A change that sets only those
+    may therefore come from an agent, so it yields ATTRIBUTE facts. Any other change yields a COMMAND fact.
     """
     attributes = _changed_attributes(message.xml)
     if attributes is None:

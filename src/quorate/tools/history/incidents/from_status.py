@@ -1,6 +1,7 @@
-"""Rebuilds facts (the single events from which incidents are built) from the cluster's current status.
+"""Reconstructs recent cluster events from the current status, so that they can be grouped into incidents.
 
-This is for callers that have no recording of the log, such as the console. The status section holds the last operation
+Each event, such as a failed action or a lost node, becomes a `Fact`. Facts normally come from a node's recorded log.
+This module serves callers that have no recording, such as the web console. The status section holds the last operation
 of each kind for each resource and node, with times in whole seconds. Fencings and node losses have their own histories.
 The status no longer says what ran on a lost or fenced node, so a resource that was started elsewhere afterwards is
 assumed to have run there.
@@ -78,8 +79,8 @@ def facts_from_status(reply: StatusReply, ws: WorkingSet) -> list[Fact]:
 def _sort_key(fact: Fact, loss_seconds: set[int]) -> tuple[int, bool, int, int]:
     """Return the sort key of a fact. Times are accurate only to the second.
 
-    `loss_seconds` are the seconds in which a node was lost and its loss was not yet resolved, for example by fencing.
-    No failover can begin in such a second, so its actions are sorted before the loss.
+    `loss_seconds` holds each second in which a node was lost but not yet fenced or otherwise known to be off. A
+    failover cannot have begun that early, so the resource actions of that second are sorted before the loss.
     """
     second = fact.at // SECOND
     sorts_last_in_second = not (second in loss_seconds and fact.resource)
@@ -210,8 +211,8 @@ def _node_facts(reply: StatusReply) -> Iterator[Fact]:
         if node.lost_at and (node.name, node.boot_id) not in reported_losses:
             reported_losses.add((node.name, node.boot_id))
             yield _lost_fact(node.name, node.boot_id, node.lost_at)
-    # Once a loss is resolved, only its fencing is on record. The fencing began right after the loss, so it gives the
-    # time.
+    # For an older loss, only the fencing may still be on record. Fencing begins right after a loss, so its start time
+    # stands in for the time of the loss.
     for fence in reply.fences:
         is_after_loss = (
             fence.action != "on"
@@ -257,9 +258,8 @@ def _loss_facts(loss: NodeLoss, *, has_rebooted: bool) -> Iterator[Fact]:
         yield from facts_of_entry(loss.decided_at * SECOND, decision)
     if loss.presumed_off_at:
         yield from facts_of_entry(
-            # the node is presumed to be off
             loss.presumed_off_at * SECOND,
-            entries.PeerLapsed(node=loss.node, boot_id=loss.boot_id, cause=""),
+            entries.PeerLapsed(node=loss.node, boot_id=loss.boot_id, cause=""),  # the node is presumed to be off
         )
     if loss.returned_at:
         yield Fact(
@@ -274,8 +274,8 @@ def _loss_facts(loss: NodeLoss, *, has_rebooted: bool) -> Iterator[Fact]:
 def _initial_placements(all_facts: list[Fact], single_instance: frozenset[str]) -> Iterator[Placement]:
     """Yield where resources ran before the first fact.
 
-    A resource that was stopped or failed on a node had been running there. A resource that was started after the loss
-    of another node, and stopped nowhere, had been running on the lost node.
+    This is inferred. If a resource's first fact on a node is a stop or a failure, it must have been running there. If
+    it was started soon after another node was lost, and was not stopped anywhere, it must have run on the lost node.
     """
     first_facts: dict[tuple[str, str], Fact] = {}
     for fact in all_facts:

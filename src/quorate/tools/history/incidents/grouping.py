@@ -1,13 +1,12 @@
-"""Groups facts into incidents, and finds the first cause of each, its service interruptions, and whether it is over.
+"""Groups single cluster events (*facts*) into *incidents*, for `quorate explain --incident` and the web console.
 
-A fact is a single cluster event (see `entries`), as one node, the reporting node, recorded it. An incident is something
-that went wrong or that moved a resource. A gap is an interruption of a service that later facts may still update (see
-`availability`). `quorate explain --incident`, the console and `quorate what-if` all show these incidents, wherever
-their facts come from.
+An incident is something that went wrong or moved a resource. For example, the facts "node lost", "node fenced" and
+"service started elsewhere" form one incident. All facts are as one node, the *reporting node*, recorded them. In the
+code, a `gap` is a service interruption that later facts may still update (see `availability`).
 
 An incident begins with a first cause. It is over when everything that should run does run, no lost node still needs
 fencing, and no action is in flight. Until then, every fact about the same service or node belongs to it, however long
-that takes. Anything else that happens after a quiet period has its own cause.
+that takes. An unrelated fact that follows a quiet period starts a new incident.
 """
 
 from __future__ import annotations
@@ -43,9 +42,10 @@ PROBLEM_KINDS = frozenset(
         FactKind.RECORDING_GAP,
     }
 )
+# the facts that resolve the loss of a node
 LOSS_RESOLVED_KINDS = frozenset(
     {FactKind.FENCED, FactKind.CONFIRMED_OFF, FactKind.WAIT_EXPIRED, FactKind.NODE_REJOINED}
-)  # the facts that resolve the loss of a node
+)
 _NODE_LOSS_KINDS = frozenset({FactKind.NODE_LOST, FactKind.WAIT_EXPIRED, FactKind.FENCING_REQUESTED})
 _LEAVING_OPERATIONS = frozenset({"stop", "demote", "migrate_to"})
 
@@ -91,8 +91,8 @@ def _first_cause(facts: Sequence[Fact]) -> tuple[int, IncidentCause]:
     """Return the index of the fact that is the first cause, and the kind of cause.
 
     A spontaneous event, such as a service failure or a lost node, is a cause itself. Any other failure or move is
-    attributed to the last trigger before it. A user's request takes precedence over a node that rejoined, and that over
-    an attribute change.
+    attributed to the last trigger before it. If there are several kinds of trigger, a user's request ranks first, then
+    a node that rejoined, then an attribute change.
     """
     first_index = next((index for index, fact in enumerate(facts) if is_problem(fact) or _is_leaving_action(fact)), 0)
     first_fact = facts[first_index]
@@ -142,7 +142,7 @@ def _loss_start_index(facts: Sequence[Fact], node: str) -> int | None:
 
 
 def _inherent_cause(fact: Fact) -> IncidentCause | None:
-    """Return the kind of cause that a fact is in itself, or None if it must follow from something else."""
+    """Return the kind of cause if the fact is a root cause, such as a lost node. Otherwise return None."""
     match fact.kind:
         case FactKind.NODE_LOST | FactKind.WAIT_EXPIRED:
             return IncidentCause.NODE_LOST
@@ -170,7 +170,7 @@ def _is_same_command(earlier: Fact, later: Fact) -> bool:
     )
 
 
-QUIET_PERIOD_NS = 15 * SECOND  # after this long without activity, the next fact has its own cause
+QUIET_PERIOD_NS = 15 * SECOND  # after this long without activity, an unrelated fact starts a new incident
 IN_FLIGHT_MAX_NS = 600 * SECOND  # how long an action counts as in flight; its result may have been lost
 _EXTERNAL_KINDS = frozenset(
     {
@@ -184,13 +184,13 @@ _EXTERNAL_KINDS = frozenset(
         FactKind.LINK_SILENT,
     }
 )
+# these do not count as activity, because they can occur at any time
 _BACKGROUND_KINDS = frozenset(
     {FactKind.ATTRIBUTE, FactKind.CONFIGURATION, FactKind.MONITOR_RESULT, FactKind.LINK_SILENT}
-)  # these do not count as activity, because they can occur at any time
+)
 _ARRIVING_OPERATIONS = frozenset({"start", "promote", "migrate_from"})
-_LATE_REPORTED_KINDS = frozenset(
-    {FactKind.NODE_LOST, FactKind.RECORDING_GAP}
-)  # these began some time before they were reported
+# these began some time before they were reported
+_LATE_REPORTED_KINDS = frozenset({FactKind.NODE_LOST, FactKind.RECORDING_GAP})
 _FENCING_OPERATION = "fencing"
 
 
@@ -378,7 +378,7 @@ class _IncidentBuilder:
                 fact, kind=FactKind.MULTIPLE_ACTIVE, reason_text=_format_nodes(nodes), nodes=nodes
             )
         gaps = self._availability.apply_fact(fact)
-        if fact.kind is FactKind.MONITOR_RESULT and gaps:  # it stopped while no monitor was watching
+        if fact.kind is FactKind.MONITOR_RESULT and gaps:  # a probe found the service unexpectedly stopped
             fact = msgspec.structs.replace(fact, kind=FactKind.ACTION_FAILED, reason_text=RC_TEXT[RC_NOT_RUNNING])
         if fact.kind not in (FactKind.CONFIGURATION, FactKind.MONITOR_RESULT):
             self._draft_for(fact).add_fact(fact, gaps)
@@ -388,8 +388,9 @@ class _IncidentBuilder:
         return self._incidents
 
     def _draft_for(self, fact: Fact) -> _IncidentDraft:
-        """Return the draft that a fact belongs to: the one about its service or node, else a recent one, else a new
-        one.
+        """Return the draft that a fact belongs to.
+
+        Prefer a draft about the same service or node, then a recently active draft. Otherwise create a new one.
         """
         related_draft = next((draft for draft in reversed(self._drafts) if draft.is_related_to(fact)), None)
         recent_draft = next((draft for draft in reversed(self._drafts) if draft.is_recent(fact.at)), None)
@@ -400,11 +401,11 @@ class _IncidentBuilder:
                 and recent_draft.has_only_triggers
                 and not _is_trigger(fact)
             ):
-                related_draft.facts += recent_draft.facts  # these triggers were a reaction to that incident
+                related_draft.facts += recent_draft.facts  # such as an operator's commands to fix the incident
                 self._drafts.remove(recent_draft)
             return related_draft
         if recent_draft is not None and _is_spontaneous(fact) and recent_draft.is_completed_request(fact.at):
-            recent_draft = None  # that was a requested change, and it is complete
+            recent_draft = None  # a new failure does not belong to a planned change that has already succeeded
         elif recent_draft is None and not _is_external(fact):
             recent_draft = next((draft for draft in reversed(self._drafts) if draft.has_work_in_flight(fact.at)), None)
         if recent_draft is None:
