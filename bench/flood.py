@@ -72,7 +72,7 @@ class Flood:
             self.send(*requests)
 
     def receive(self, timeout: float) -> None:
-        self._stamp.stamp(now())
+        self._stamp.write_timestamp(now())
         if not select.select([self._socket], [], [], timeout)[0]:
             return
         self._buffer += self._socket.recv(1 << 20)

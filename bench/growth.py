@@ -65,7 +65,7 @@ def change_s(existing: str, kind: str, xml: str) -> float:
     cib = Cib.parse(EMPTY.replace("<resources/>", existing).encode())
     section = None if kind == "patch" else "resources"
     entry = Change(
-        request="r",
+        request_id="r",
         origin="n1",
         client="bench",
         user="root",

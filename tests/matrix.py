@@ -125,7 +125,9 @@ def told(found: StatusReply) -> Iterator[tuple[str, str]]:
 def _doctor(found: StatusReply, cib: Cib) -> str:
     """Return the first two findings and the last line of `quorate doctor`, on an otherwise healthy machine."""
     silent = [
-        MachineProblem(is_fatal=False, place=f"arbiter {each.name}", said="it does not answer", code="arbiter-faulty")
+        MachineProblem(
+            is_fatal=False, place=f"arbiter {each.name}", localized_message="it does not answer", code="arbiter-faulty"
+        )
         for each in found.arbiters
         if each.last_verdict == "silent"
     ]

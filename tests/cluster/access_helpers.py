@@ -68,7 +68,7 @@ def samples(key: str, agreed: AgreedSettings) -> list[Sample]:
         Sample(protocol.AgentListQuery(**common)),
         Sample(protocol.SubscribeRequest(**common)),
         Sample(protocol.SettingsQuery(**common)),
-        Sample(protocol.SettingsChange(**named, next=agreed)),
+        Sample(protocol.SettingsChange(**named, new_settings=agreed)),
         Sample(protocol.UpdateChange(**named, verb="resume")),
     ]
 

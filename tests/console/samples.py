@@ -35,7 +35,7 @@ HOSTILE = "<img src=x onerror=alert(1)>\"'&amp;\x07\u202e{names}</script>"
 
 
 def told(text: str, code: str = "", level: Level = "notice", **fields: Field) -> Text:
-    return Text(text=text, code=code, level=level, said=say(code, **fields) if code else None)
+    return Text(text=text, code=code, level=level, localized_text=say(code, **fields) if code else None)
 
 
 def running(name: str, node: str, agent: str = "ocf:heartbeat:Dummy") -> Resource:
@@ -115,8 +115,8 @@ TAKEOVER = Question(
     node="db1",
     until=NOW + 1080,
     choices=(
-        Choice(word="now", text=told("Fail over now", "cluster.say-now", "warning", node="db1")),
-        Choice(word="no", text=told("Do not fail over", "cluster.say-no", node="db1")),
+        Choice(decision="now", text=told("Fail over now", "cluster.say-now", "warning", node="db1")),
+        Choice(decision="no", text=told("Do not fail over", "cluster.say-no", node="db1")),
     ),
 )
 LOSS = Incident(
@@ -167,7 +167,7 @@ CRASH = Failure(
     interval_ms=10_000,
     code=7,
     reason="not running",
-    said="FATAL: could not write to file",
+    exit_reason="FATAL: could not write to file",
     at=NOW - 90,
 )
 FAILED = replace(
@@ -197,7 +197,7 @@ FAILED = replace(
             ),
         ),
         STORAGE,
-        replace(WEB, failures=(replace(CRASH, resource="web", node="db1", said=""),)),
+        replace(WEB, failures=(replace(CRASH, resource="web", node="db1", exit_reason=""),)),
         *FENCES,
     ),
 )
@@ -209,7 +209,7 @@ def hostile() -> Status:
     bad = Text(text=HOSTILE, level="error", command=HOSTILE)
     place = (Place(node=HOSTILE, role=HOSTILE),)
     failure = replace(
-        CRASH, resource=HOSTILE, node=HOSTILE, operation=HOSTILE, code=99, reason=HOSTILE, said=HOSTILE * 9
+        CRASH, resource=HOSTILE, node=HOSTILE, operation=HOSTILE, code=99, reason=HOSTILE, exit_reason=HOSTILE * 9
     )
     inner = Resource(
         id=f"{HOSTILE}1", kind="primitive", agent=HOSTILE, state="failed", places=place, failures=(failure,), text=bad
@@ -221,7 +221,9 @@ def hostile() -> Status:
         verdict=bad,
         notes=(bad,),
         questions=(
-            Question(id=HOSTILE, text=bad, node=HOSTILE, choices=(Choice(word=HOSTILE, text=bad, confirm=HOSTILE),)),
+            Question(
+                id=HOSTILE, text=bad, node=HOSTILE, choices=(Choice(decision=HOSTILE, text=bad, confirm=HOSTILE),)
+            ),
         ),
         nodes=(
             replace(NODES[1], name=HOSTILE, attributes={HOSTILE: HOSTILE}),
@@ -345,7 +347,7 @@ EFFECTS = Effects(
         '+ <rsc_location id="cli-prefer-database" rsc="database" node="db1" score="INFINITY"/>',
     ),
     stopped_s={"database": 4.2},
-    leaves=(
+    leftovers=(
         Text(
             text="The constraint cli-prefer-database stays until somebody takes it back",
             command="crm resource clear database",
@@ -385,7 +387,7 @@ PROOFS = (
         ended_at=NOW - 60,
         faults=FAULTS,
         not_simulated=("bundle proxy",),
-        powerless=("fence-db2 fences nobody: the start has failed on every node",),
+        fencing_problems=("fence-db2 fences nobody: the start has failed on every node",),
         is_maintained=True,
     ),
     Proof(
@@ -394,6 +396,6 @@ PROOFS = (
         version="0.41",
         began_at=NOW - 50,
         ended_at=NOW - 20,
-        faults=(FAULTS[0], replace(FAULTS[1], change="worse", was="3 s"), FAULTS[2]),
+        faults=(FAULTS[0], replace(FAULTS[1], change="worse", previous_verdict="3 s"), FAULTS[2]),
     ),
 )

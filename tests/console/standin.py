@@ -100,7 +100,7 @@ class StandIn:
         if etag != self.status_now.etag and not isinstance(act, str):
             raise RequestRefused(412, "overtaken", "The cluster has changed.")
         self.done.append((act, etag))
-        return Done(request=request or "1", text=Text(text="It is done", level="ok"))
+        return Done(request_id=request or "1", text=Text(text="It is done", level="ok"))
 
 
 class Entrance:

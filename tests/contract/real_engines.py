@@ -82,7 +82,7 @@ class RealNode:
         if self.is_stamping and self.connection is not None:
             if self.stamp is None:
                 self.stamp = StampWriter(self.directory / "run" / "manager.stamp", clock.now())
-            self.stamp.stamp(clock.now())
+            self.stamp.write_timestamp(clock.now())
 
     def send(self, request: group.EngineRequest) -> None:
         assert self.connection is not None

@@ -55,7 +55,7 @@ def says(pid: int, code: str, *words: str, service: tuple[int, ...] = ()) -> str
     sample = look_at(pid, service)
     diagnosis = diagnose_wait(sample)
     assert diagnosis is not None, sample
-    text = in_words(diagnosis.said)
+    text = in_words(diagnosis.localized_message)
     assert diagnosis.code == code, (text, sample)
     assert [word for word in words if word not in text] == [], text
     return text
@@ -398,8 +398,10 @@ def test_an_open_file_description_lock(tmp_path: Path) -> None:
         with operation(f'{PYTHON} -IS -c "{program}"') as process:
             until(lambda: "fcntl_setlk" in _stacks(process.pid))
             diagnosis = diagnose_wait(look_at(process.pid))
-            assert diagnosis is not None and f"waited for a lock on {tmp_path}/lock" in in_words(diagnosis.said)
-            assert diagnosis.code == "lock-of-unknown" or f"PID {os.getpid()}" in in_words(diagnosis.said)
+            assert diagnosis is not None and f"waited for a lock on {tmp_path}/lock" in in_words(
+                diagnosis.localized_message
+            )
+            assert diagnosis.code == "lock-of-unknown" or f"PID {os.getpid()}" in in_words(diagnosis.localized_message)
 
 
 def test_a_deadlock_in_a_program_gets_no_diagnosis() -> None:

@@ -175,6 +175,7 @@ PLAUSIBLE: Plausible = {
     "target": (REMOTE, "n2"),
     "resource": ("site", "site", REMOTE, "db"),
     "request": ("@new",),
+    "request_id": ("@new",),
     "Question.request": lambda source: source.message(source.pick(rights.OPEN)),
     "pattern": (False, False, False, True),
     "private": (False, False, False, True),
@@ -200,7 +201,16 @@ PLAUSIBLE: Plausible = {
     "action": ("reboot", "off", "on"),
 }
 # An agent controls its exit code, its output and how it exits. The driver sets these other fields itself.
-_OF_THE_DRIVER = ("key", "agent", "said", "started_at", "execution_ms", "exit_code", "is_still_alive", "is_refused")
+_OF_THE_DRIVER = (
+    "key",
+    "agent",
+    "localized_reason",
+    "started_at",
+    "execution_ms",
+    "exit_code",
+    "is_still_alive",
+    "is_refused",
+)
 
 
 def _fields(source: Source, kind: type, skipped: tuple[str, ...] = ()) -> dict[str, Any]:
@@ -375,12 +385,12 @@ class FuzzedCluster:
             if name != REMOTE or verb == "begin":  # otherwise the plan waits for the remote node's result
                 SimulatedUpdater(self.cluster, node, UpdateTaskModel())
         turns = tuple(update.NodeUpdateTurn(node=name, has_work=name == REMOTE) for name in (REMOTE, *MEMBERS))
-        self._ask(MEMBERS[0], protocol.UpdateChange, request="plan", verb="plan", run_id="u", turns=turns)
+        self._ask(MEMBERS[0], protocol.UpdateChange, request="plan", verb="plan", run_id="u", node_turns=turns)
         if verb == "begin":
             self._run_until(
                 lambda: cluster_updates(self.cluster).run.step is update.UpdateStep.PLANNED, "the update is not planned"
             )
-            self._ask(MEMBERS[0], protocol.UpdateChange, request="begin", verb="begin", run_id="u", turns=turns)
+            self._ask(MEMBERS[0], protocol.UpdateChange, request="begin", verb="begin", run_id="u", node_turns=turns)
 
     def remote_says(self, tree: Any) -> None:
         host, call = self._session

@@ -25,7 +25,7 @@ from quorate.core.arbitration.disk import (
     DiskReply,
     Event,
     QuestionReceived,
-    Read,
+    ReadSlots,
     Setup,
     TimerFired,
     Write,
@@ -48,7 +48,7 @@ class Node(msgspec.Struct):
     machine: DiskNode
     boot: int = 1
     timers: dict[str, int] = msgspec.field(default_factory=dict)
-    pending: Write | Read | None = None
+    pending: Write | ReadSlots | None = None
     asked_at: dict[int, int] = msgspec.field(default_factory=dict)
     believes_until: int = -1  # by its own clock
     token: int = 0
@@ -108,7 +108,7 @@ class World:
 
     def give(self, node: Node, event: Event) -> None:
         for effect in node.machine.handle(event, self.clock(node)):
-            if isinstance(effect, Write | Read):
+            if isinstance(effect, Write | ReadSlots):
                 assert node.pending is None, "two operations at one time"
                 node.pending = effect
             elif isinstance(effect, DiskReply):

@@ -19,7 +19,7 @@ from quorate.model.options.option import OptionError
 from quorate.model.options.resource import FENCING_OPTIONS, OPERATION_OPTIONS, RESOURCE_OPTIONS
 from quorate.model.time import parse_duration, parse_interval_ms
 from quorate.model.values import INTEGER_MAX, parse_integer, parse_score
-from quorate.model.words import SaidError
+from quorate.model.words import LocalizedError
 from quorate.simulation.campaigns.life.cluster import AdministeredCluster
 from quorate.simulation.world import World
 from quorate.tools.failure import CommandFailed
@@ -177,5 +177,5 @@ def test_thousands_of_digits_in_settings_versions_and_durations():
         ).restart_parameters
         is None
     )
-    with pytest.raises(SaidError):
+    with pytest.raises(LocalizedError):
         parse_duration(f"P{digits}D")

@@ -90,7 +90,7 @@ def test_a_revocation_that_overtakes_the_restoring_entry_wins() -> None:
     for granted, is_refused in (("false", False), ("true", True)):
         xml = f'<tickets><ticket_state id="site" granted="{granted}"/></tickets>'.encode()
         change = entries.Change(
-            request=granted, origin="n1", client="", user="", kind="create", section="status", xml=xml
+            request_id=granted, origin="n1", client="", user="", kind="create", section="status", xml=xml
         )
         assert bool(apply_stored_change(state, change)) is is_refused
     assert [ticket.get("granted") for ticket in state.status.iter("ticket_state")] == ["false"]

@@ -51,7 +51,7 @@ def differences(one: Incident, truth: Told) -> list[str]:
     if not is_near(one.ended_at, None if truth.ends is None else wall(truth.ends)):
         problems.append(f"it ended at {truth.ends}, not {one.ended_at and one.ended_at - wall(0)}")
     reported = sorted(
-        (entry.resource, entry.is_promoted, entry.since, entry.noticed, entry.until) for entry in one.interruptions
+        (entry.resource, entry.is_promoted, entry.since, entry.detected_at, entry.until) for entry in one.interruptions
     )
     actual = sorted(
         (*service, wall(since), until and wall(until), truth.last_answer[service, since])

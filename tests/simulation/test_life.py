@@ -104,12 +104,16 @@ def test_a_lone_node_is_not_reset_after_its_arbiter_was_removed() -> None:
     serving = cluster.nodes["n1"]
     assert cluster.set_option("n1", "stonith-enabled", "false")
     world.run_until(35 * SECOND)
-    assert serving.manager.promises.owed.off_ms > 0
+    assert serving.manager.promises.binding_promise.off_ms > 0
     answer = cluster.request_settings("n1", remove_arbiter(cluster.query_settings("n1"), LOCK_ARBITER.name))
     assert answer is not None and answer.rc == 0
     cluster.arbiters.models[LOCK_ARBITER.name].is_down = True
     world.run_until(200 * SECOND)
-    assert (serving.machine.boot_count, cluster.owners("vip"), serving.manager.promises.owed.off_ms) == (1, ["n1"], 0)
+    assert (serving.machine.boot_count, cluster.owners("vip"), serving.manager.promises.binding_promise.off_ms) == (
+        1,
+        ["n1"],
+        0,
+    )
 
 
 def test_a_restarted_node_that_acquires_the_grant_does_not_suspect_the_node_that_has_just_left() -> None:

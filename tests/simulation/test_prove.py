@@ -339,7 +339,13 @@ def test_only_a_running_service_makes_its_stop_hang() -> None:
 
 
 def test_a_fault_that_cannot_be_simulated_does_not_count_as_survived() -> None:
-    hangs = {"id": "c1", "said": say("proving.hangs", node="db1"), "key": "db1 hangs", "kind": "node", "service": ""}
+    hangs = {
+        "id": "c1",
+        "localized_message": say("proving.hangs", node="db1"),
+        "key": "db1 hangs",
+        "kind": "node",
+        "service": "",
+    }
     unknown = build_verdict([CaseRun(seed=1, problem="a mistake")], (), fault_count=1, **hangs)
     known = build_verdict([CaseRun(seed=1, down_services=("web",))], ("web",), fault_count=1, **hangs)
     proofs = [Proof(verdicts=[verdict], services=("web",)) for verdict in (known, unknown)]

@@ -33,7 +33,7 @@ def test_a_planted_bug_is_caught(name: str) -> None:
     violations = (
         violation
         for seed in range(1, 9)
-        if (violation := run_seed(seed, run_crm, mutant.acts, mutant.pieces, mutant).violation)
+        if (violation := run_seed(seed, run_crm, mutant.scenarios, mutant.pieces, mutant).violation)
     )
     assert next(violations, "none").partition(":")[0] in CAUGHT[name].split()
 

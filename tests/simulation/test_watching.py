@@ -36,5 +36,5 @@ def test_no_rule_is_broken(act):
 @pytest.mark.parametrize("name", BUGS)
 def test_a_mutant_is_caught(name):
     seed, code = CATCHING_SEEDS[name]
-    assert run_seed(seed, BUGS[name].acts, BUGS[name]).violation.startswith(code)
-    assert run_seed(seed, BUGS[name].acts).violation == ""
+    assert run_seed(seed, BUGS[name].scenarios, BUGS[name]).violation.startswith(code)
+    assert run_seed(seed, BUGS[name].scenarios).violation == ""

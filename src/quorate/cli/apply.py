@@ -35,7 +35,7 @@ from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.installation.layout import start_command
 from quorate.tools.invocation import Invocation, invocation_from_process
 from quorate.tools.shell.configuration import DEFAULT_HIDDEN_PATTERNS, is_hidden
-from quorate.tools.shell.language.kinds import in_listing_order, objects
+from quorate.tools.shell.language.kinds import objects, sort_for_listing
 from quorate.tools.shell.language.render import is_rendered_as_xml, render
 from quorate.tools.shell.language.render_sets import RenderOptions
 from quorate.tools.shell.structure import detach
@@ -339,7 +339,7 @@ def _format_document(cluster_settings: AgreedSettings | None, cib: Cib) -> str:
     )
     exported_items = [
         item
-        for item in in_listing_order(objects(configuration))
+        for item in sort_for_listing(objects(configuration))
         if item.keyword not in ("node", "property") or len(item.element)
     ]
     texts = [(item.element, render(item, rendering)) for item in exported_items]

@@ -52,7 +52,7 @@ def _print_status() -> int:
         click.echo("No process of quorate that faces a network runs here.")
     found_problems = problems.confinement_problems()
     for problem in found_problems:
-        click.echo("\n".join(("", in_words(problem.said), *(f"    {line}" for line in problem.lines))))
+        click.echo("\n".join(("", in_words(problem.localized_message), *(f"    {line}" for line in problem.lines))))
     return Exit.ERROR if found_problems else Exit.OK
 
 

@@ -205,8 +205,7 @@ def _slot_state(
     slot_state["sees"] = [
         context.node_name(other_node_id)
         for other_slot, other_node_id in enumerate(quorum_disk.header.nodes)
-        # `sees` has one bit for each slot whose node is in this node's membership
-        if record.sees >> other_slot & 1
+        if record.view_bitmap >> other_slot & 1
     ]
     slot_state["manager"] = record.manager  # whether the node's main daemon has reported recently
     slot_state["watchdog_ms"] = record.watchdog_ms

@@ -173,7 +173,7 @@ def plan_import(
     if engine == "corosync":
         errors = [problem for problem in check_corosync_conf(conf_path, conversion) if problem.severity == "error"]
         if errors:
-            raise MigrationError(say("migration.corosync-unfit", problem=errors[0].said))
+            raise MigrationError(say("migration.corosync-unfit", problem=errors[0].localized_message))
     initial_cib = build_first_cib(
         source.cib, conversion.members, cluster=conversion.settings.cluster, version=__version__, engine=engine
     )

@@ -155,7 +155,7 @@ def _nonlocal_address_warnings(settings: Settings) -> Iterator[str]:
     for link in settings.links:
         if isinstance(link, UdpLink) and (address := link.addresses.get(settings.node)):
             for problem in examine_address(link.name, address, 0, lambda _address, _port: False):
-                yield f"link {link.name}: {in_words(problem.said)}"
+                yield f"link {link.name}: {in_words(problem.localized_message)}"
 
 
 def _next_steps(settings: Settings) -> Iterator[str]:

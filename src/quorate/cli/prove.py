@@ -50,7 +50,7 @@ def exit_code(inputs: ProofInputs, proof: Proof) -> int:
         verdict.outcome is FaultOutcome.UNSAFE
         or (
             verdict.fault_count == 1
-            and (verdict.is_grave or verdict.worst_run.unfenced_nodes or verdict.worst_run.wrongly_fenced)
+            and (verdict.is_severe or verdict.worst_run.unfenced_nodes or verdict.worst_run.wrongly_fenced)
         )
         for verdict in verdicts
     ):
@@ -158,7 +158,7 @@ def _compare_configurations(new_inputs: ProofInputs, old_inputs: ProofInputs) ->
     ]
     click.echo("\n".join(map(escape_one_line, format_comparison(*proofs))))
     worsened_verdicts, _ = changed_verdicts(*proofs)
-    if any(verdict.is_grave and verdict.fault_count == 1 for verdict in worsened_verdicts):
+    if any(verdict.is_severe and verdict.fault_count == 1 for verdict in worsened_verdicts):
         return EXIT_UNSAFE
     if not all(verdict.is_simulated for proof in proofs for verdict in proof.verdicts):
         return EXIT_INCOMPLETE

@@ -26,16 +26,16 @@ def _parse_decision_and_node(
 
 
 @click.command()
-@click.argument("said", nargs=2, metavar="now|no NODE", callback=_parse_decision_and_node)
+@click.argument("decision_and_node", nargs=2, metavar="now|no NODE", callback=_parse_decision_and_node)
 @click.option("--force", is_flag=True, help="Start it even if there is evidence that the node is alive.")
 @config_option
-def takeover(said: tuple[str, str], force: bool, config: str | None) -> int:  # `said` is (decision, node)
+def takeover(decision_and_node: tuple[str, str], force: bool, config: str | None) -> int:
     """Start the failover from the lost NODE now, or forbid it (no).
 
     Use it while the failover waits for a delay or for a decision. The latest decision applies until NODE boots again.
     It does not replace fencing or an arbiter: they must still allow the failover.
     """
-    decision, node = said
+    decision, node = decision_and_node
     request = protocol.FailoverDecisionRequest(
         serial=1,
         request=f"takeover-{os.urandom(8).hex()}",

@@ -243,7 +243,7 @@ def _run_update(
             return EXIT_REFUSED if plan is None else 0
         if not skip_confirmation and not ask_confirmation("Begin", "Nothing was installed or moved"):
             return EXIT_REFUSED
-        cluster.request_change("begin", run_id, plan.turns)
+        cluster.request_change("begin", run_id, plan.node_turns)
         has_started = True
     except (KeyboardInterrupt, click.Abort):
         click.echo("\nNothing was installed or moved", err=True)
@@ -300,7 +300,7 @@ def _make_and_show_plan(cluster: UpdateClient, run_id: str, is_verbose: bool) ->
         for node, result in cluster.query_updater_results().items()
         if result.survey is not None and result.order_key.startswith(run_id)
     }
-    if missing_nodes := [turn.node for turn in run.turns if turn.node not in surveys]:
+    if missing_nodes := [turn.node for turn in run.node_turns if turn.node not in surveys]:
         return _refuse([f"{' and '.join(missing_nodes)} has left the cluster meanwhile; begin again"])
     status, cib = cluster.status_and_cib()
     plan = make_plan(run, surveys, status, cib, cluster.settings(), int(time.time()))
@@ -483,7 +483,7 @@ def look(cluster: UpdateClient, what: str, node: str) -> int:
     if what == "clear":  # whether the cluster can do without the node
         unavailable_arbiters = tuple(faulty_arbiters(settings)) if settings is not None else ()
         # A replica on the previously updated node may still be catching up.
-        may_be_catching_up = run is not None and any(turn.ended_at for turn in run.turns)
+        may_be_catching_up = run is not None and any(turn.ended_at for turn in run.node_turns)
         deadline = clock.now() + (options.timeout_s // 2 * SECOND if may_be_catching_up else 0)
         while problem := in_words(
             objection_to_leaving(

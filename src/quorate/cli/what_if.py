@@ -55,7 +55,7 @@ def outcome_from_facts(facts: Sequence[Fact], interruptions: Iterable[Interrupti
         else:
             outages[interruption.resource] = (
                 # the minimum: from when the outage was noticed
-                total_ns[0] + interruption.until - interruption.noticed,
+                total_ns[0] + interruption.until - interruption.detected_at,
                 # the maximum: from when the service was last known to work
                 total_ns[1] + interruption.until - interruption.since,
             )

@@ -43,19 +43,25 @@ class Principal(msgspec.Struct, frozen=True):
 class RequestRefused(Exception):
     """A request was refused, and nothing was done.
 
-    `status` is the HTTP status code, and `rc` is Pacemaker's exit code. `said` is the message for the user: either
+    `status` is the HTTP status code, and `rc` is Pacemaker's exit code. `localized_message` is the message for the user: either
     plain text, or a `Sentence` (a message code with fields) that can be translated. `remedy` says what the user can do.
     """
 
-    def __init__(self, status: int, code: str, said: LocalizedText, *, remedy: LocalizedText = "", rc: int = 1) -> None:
-        text = in_words(said)
+    def __init__(
+        self, status: int, code: str, localized_message: LocalizedText, *, remedy: LocalizedText = "", rc: int = 1
+    ) -> None:
+        text = in_words(localized_message)
         super().__init__(text)
         self.status = status
         self.code = code
         self.remedy = in_words(remedy)
-        self.help = Text(text=self.remedy, said=remedy)
+        self.help = Text(text=self.remedy, localized_text=remedy)
         self.rc = rc
-        self.text = Text(text=text, code=said.code, said=said) if isinstance(said, Sentence) else Text(text=text)
+        self.text = (
+            Text(text=text, code=localized_message.code, localized_text=localized_message)
+            if isinstance(localized_message, Sentence)
+            else Text(text=text)
+        )
 
 
 class Cluster(Protocol):
@@ -117,4 +123,4 @@ class CommandRefused(CommandFailed):
 
     def __init__(self, code: int, reason: LocalizedText) -> None:
         super().__init__(code, in_words(reason))
-        self.said = reason
+        self.localized_message = reason

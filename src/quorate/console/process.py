@@ -134,8 +134,8 @@ class Console:
             else await self._retry(lambda: tls.server_context(path, path, checks_time=False))
         )
         self._log.write("notice", "started", {"process": f"The console at {self.base_url}", "version": __version__})
-        # `let_in` wraps the socket to enforce the connection limits.
-        listener = web.let_in(bound_socket, CONNECTIONS_MAX, CONNECTIONS_PER_CLIENT_MAX)
+        # `limit_listener` wraps the socket to enforce the connection limits.
+        listener = web.limit_listener(bound_socket, CONNECTIONS_MAX, CONNECTIONS_PER_CLIENT_MAX)
         await web.make_server(pages, context, (path, path), self._log_start_error, checks_validity_period=False).serve(
             [listener]
         )
@@ -143,7 +143,7 @@ class Console:
     async def _serve_metrics(self, bound_socket: socket.socket | None, metrics: Starlette) -> None:
         if bound_socket is not None:
             await web.make_server(metrics).serve(
-                [web.let_in(bound_socket, CONNECTIONS_MAX, CONNECTIONS_PER_CLIENT_MAX)]
+                [web.limit_listener(bound_socket, CONNECTIONS_MAX, CONNECTIONS_PER_CLIENT_MAX)]
             )
 
     async def _retry(self, attempt: Callable[[], T]) -> T:
@@ -235,8 +235,8 @@ def run(settings: Settings, log_channel: LogForOthers, sockets: Mapping[str, soc
     # the loaded objects are never freed, and scanning them would only cause shared pages to be copied
     gc.freeze()
     gc.enable()
-    # `let_go` closes every file that was inherited from the supervisor, except those listed.
-    unprivileged.let_go(log_channel.fileno(), *(listener.fileno() for listener in sockets.values()))
+    # `close_inherited_files` closes every file that was inherited from the supervisor, except those listed.
+    unprivileged.close_inherited_files(log_channel.fileno(), *(listener.fileno() for listener in sockets.values()))
     paths = places.places(settings)
     log = Log(settings.node, "console", settings.log_file)
     console = Console(settings, paths, log)

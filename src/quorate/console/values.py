@@ -1,8 +1,8 @@
 """The web console's data model. The API sends these values as JSON, and the pages display them.
 
 Within `/api/v1`, fields are only added. They are never renamed, removed or given another meaning. The class docstrings
-appear in the OpenAPI description. A field whose name contains `said` normally holds a localized message (a code and
-fields) for the English text beside it. Times are wall-clock seconds.
+appear in the OpenAPI description. They therefore use the JSON names of the fields, such as `said` for
+`localized_text`. Times are wall-clock seconds.
 
 Terms:
 - two-node store: quorate's key-value store for two-node clusters.
@@ -32,7 +32,7 @@ class Text(msgspec.Struct, frozen=True, kw_only=True):
     text: str
     level: Level = "notice"
     code: str = ""
-    said: LocalizedText | None = None
+    localized_text: LocalizedText | None = msgspec.field(default=None, name="said")
     command: str = ""  # A command that fixes the problem, if there is one.
 
 
@@ -85,7 +85,9 @@ class Arbiter(msgspec.Struct, frozen=True, kw_only=True):
     # "granted": this partition has the arbiter's votes or consent. "silent": the arbiter does not answer.
     state: Literal["granted", "free", "refused", "silent", "unknown"]
     text: str = ""
-    said: LocalizedText | None = None  # `text` as a localized message, if there is one.
+    localized_text: LocalizedText | None = msgspec.field(
+        default=None, name="said"
+    )  # `text` as a localized message, if there is one.
 
 
 class Failure(msgspec.Struct, frozen=True, kw_only=True):
@@ -104,10 +106,12 @@ class Failure(msgspec.Struct, frozen=True, kw_only=True):
     interval_ms: int
     code: int  # The agent's exit code.
     reason: str
-    said: str = ""  # The agent's exit reason.
+    exit_reason: str = msgspec.field(default="", name="said")  # The agent's exit reason.
     at: int | None = None
     said_reason: LocalizedText | None = None
-    told: LocalizedText | None = None  # `said` as a localized message.
+    localized_exit_reason: LocalizedText | None = msgspec.field(
+        default=None, name="told"
+    )  # `exit_reason` as a localized message.
 
 
 class Place(msgspec.Struct, frozen=True, kw_only=True):
@@ -139,7 +143,7 @@ class Resource(msgspec.Struct, frozen=True, kw_only=True):
 class Choice(msgspec.Struct, frozen=True, kw_only=True):
     """A possible answer to a question."""
 
-    word: str  # The answer as the API takes it: "now", "no" or "off".
+    decision: str = msgspec.field(name="word")  # The answer as the API takes it: "now", "no" or "off".
     text: Text
     confirm: str = ""  # The text that the operator must type to confirm: the node's name.
 
@@ -313,7 +317,7 @@ class Run(msgspec.Struct, frozen=True, kw_only=True, tag_field="act", tag="run")
 
 class Answer(msgspec.Struct, frozen=True, kw_only=True, tag_field="act", tag="answer"):
     question: str  # The id of the question.
-    word: str  # The `word` of the chosen `Choice`.
+    decision: str = msgspec.field(name="word")  # The `decision` of the chosen `Choice`.
     confirm: str = ""
 
 
@@ -345,14 +349,16 @@ class Effects(msgspec.Struct, frozen=True, kw_only=True):
     actions: tuple[Text, ...] = ()  # In the order in which the cluster would execute them.
     difference: tuple[str, ...] = ()  # Configuration lines, prefixed with "+ " or "- ".
     stopped_s: dict[str, float] = {}  # The estimated downtime of each resource.
-    leaves: tuple[Text, ...] = ()  # What remains afterwards, such as a constraint.
+    leftovers: tuple[Text, ...] = msgspec.field(
+        default=(), name="leaves"
+    )  # What remains afterwards, such as a constraint.
     findings: tuple[Text, ...] = ()  # New findings of the doctor (the configuration checker).
 
 
 class Done(msgspec.Struct, frozen=True, kw_only=True):
     """The result of an executed action. `request` is the id of the request, with which the result can be queried later."""
 
-    request: str
+    request_id: str = msgspec.field(name="request")
     text: Text
     version: str = ""
     is_idle: bool = False
@@ -386,9 +392,9 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True):
     why: str = ""
     remedy: tuple[str, ...] = ()  # Commands.
     change: Literal["", "better", "worse"] = ""
-    was: str = ""
-    said: LocalizedText | None = None  # `text` as a localized message.
-    said_why: LocalizedText | None = None  # `why` as a localized message.
+    previous_verdict: str = msgspec.field(default="", name="was")
+    localized_text: LocalizedText | None = msgspec.field(default=None, name="said")  # `text` as a localized message.
+    localized_why: LocalizedText | None = msgspec.field(default=None, name="said_why")  # `why` as a localized message.
 
 
 class Proof(msgspec.Struct, frozen=True, kw_only=True):
@@ -408,8 +414,10 @@ class Proof(msgspec.Struct, frozen=True, kw_only=True):
     ended_at: int | None = None
     faults: tuple[Fault, ...] = ()
     not_simulated: tuple[str, ...] = ()
-    powerless: tuple[str, ...] = ()
+    fencing_problems: tuple[str, ...] = msgspec.field(default=(), name="powerless")
     is_maintained: bool = False
     problem: str = ""
-    said_problem: LocalizedText | None = None  # `problem` as a localized message.
+    localized_problem: LocalizedText | None = msgspec.field(
+        default=None, name="said_problem"
+    )  # `problem` as a localized message.
     is_stale: bool = False  # The configuration has changed since the proof.

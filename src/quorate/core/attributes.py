@@ -91,7 +91,7 @@ class AttributeDampener(ManagerPart):
 
     def on_applied(self, update: entries.AttributeUpdate) -> None:
         key = _key_of(update)
-        if key in self._in_flight and self._in_flight[key].request == update.request:
+        if key in self._in_flight and self._in_flight[key].request_id == update.request_id:
             del self._in_flight[key]
 
     def on_lost(self, update: entries.AttributeUpdate, now: int, *, is_queue_full: bool) -> Sequence[fx.Effect]:

@@ -120,8 +120,8 @@ class AgentExited(msgspec.Struct, frozen=True, kw_only=True):
     )  # the machine is shutting down, which may have stopped the service
     is_polled: bool = False  # the service runs, but its exit would cause no event, so only a monitor can detect it
     # the reason as a localized message, if it comes from quorate and not the agent
-    said: Sentence | None = None
-    is_refused: bool = False  # the driver did not run the agent, for the reason in `said`
+    localized_reason: Sentence | None = msgspec.field(default=None, name="said")
+    is_refused: bool = False  # the driver did not run the agent, for the reason in `localized_reason`
     is_recovering: bool = False  # the service's own supervisor is restarting it
 
 
@@ -217,7 +217,7 @@ class StopRequested(msgspec.Struct, frozen=True, kw_only=True):
     services running.
     """
 
-    at_once: bool = False
+    is_immediate: bool = msgspec.field(default=False, name="at_once")
     signal: entries.StopSignal | None = None
 
 

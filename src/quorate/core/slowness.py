@@ -34,7 +34,7 @@ class WaitCause(msgspec.Struct, frozen=True):
 
     code: str  # The kind of wait at the end of the chain of waiting processes.
     subject: tuple[str, ...]  # Equal for all processes that wait for the same thing.
-    said: Sentence  # The localized explanation.
+    localized_message: Sentence = msgspec.field(name="said")  # The localized explanation.
 
     @classmethod
     def of(cls, code: str, process: ProcessSample, subject: str = "", /, **fields: Field) -> WaitCause:
@@ -52,7 +52,11 @@ class WaitCause(msgspec.Struct, frozen=True):
         return (
             self
             if dependent_wait is None
-            else WaitCause(self.code, self.subject, say("slowness.behind", what=dependent_wait.said, why=self.said))
+            else WaitCause(
+                self.code,
+                self.subject,
+                say("slowness.behind", what=dependent_wait.localized_message, why=self.localized_message),
+            )
         )
 
     def with_full_file_systems(self, file_systems: tuple[str, ...]) -> WaitCause:
@@ -60,7 +64,9 @@ class WaitCause(msgspec.Struct, frozen=True):
         are related.
         """
         return WaitCause(
-            "full", ("full", *file_systems), say("slowness.and-full", what=self.said, places=", ".join(file_systems))
+            "full",
+            ("full", *file_systems),
+            say("slowness.and-full", what=self.localized_message, places=", ".join(file_systems)),
         )
 
 

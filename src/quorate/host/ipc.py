@@ -259,13 +259,13 @@ class IpcServer:
             and client_number in self._clients
         ):
             client.is_reading = True
-            self._read_deadlines.heard(client_number, client.reader, clock.now())
+            self._read_deadlines.on_activity(client_number, client.reader, clock.now())
             self._loop.add_reader(client.descriptor, self._on_readable, client)
 
     def drop_stuck_clients(self, now: int) -> None:
         """Disconnect clients that do not read their replies or do not complete a request. This is called periodically."""
         self._client_group_watcher.poll()
-        for number in self._read_deadlines.late(now):
+        for number in self._read_deadlines.expired_connections(now):
             client = self._clients[number]
             is_caller_resolved = client.caller is not None
             cause = (
@@ -303,7 +303,7 @@ class IpcServer:
                 self._log.write("notice", "client-refused", {"uid": str(uid), "group": CLIENT_GROUP})
                 self._refuse(client, _RC_NO_PERMISSION, f"only root and the group {CLIENT_GROUP} may ask this cluster")
             elif self._reserve_connection(client):
-                self._read_deadlines.heard(client.number, client.reader, clock.now())
+                self._read_deadlines.on_activity(client.number, client.reader, clock.now())
                 groups: frozenset[int] = (
                     frozenset() if client.is_trusted else frozenset({gid, *peer_groups(connection)})
                 )
@@ -355,10 +355,10 @@ class IpcServer:
             return
         if client.number not in self._clients:  # disconnected while it was being answered
             return
-        self._read_deadlines.heard(client.number, client.reader, clock.now())
+        self._read_deadlines.on_activity(client.number, client.reader, clock.now())
         if client.unanswered_count >= _UNANSWERED_REQUESTS_MAX and client.is_reading:
             client.is_reading = False
-            self._read_deadlines.gone(client.number)  # no deadline until reading resumes
+            self._read_deadlines.on_closed(client.number)  # no deadline until reading resumes
             self._loop.remove_reader(client.descriptor)
 
     def _reserve_request_bytes(self, client: IpcClient) -> bool:
@@ -421,7 +421,7 @@ class IpcServer:
     def _disconnect(self, client: IpcClient) -> None:
         if self._clients.pop(client.number, None) is None:
             return
-        self._read_deadlines.gone(client.number)
+        self._read_deadlines.on_closed(client.number)
         self._loop.remove_reader(client.descriptor)
         self._loop.remove_writer(client.descriptor)
         client.connection.close()

@@ -50,7 +50,7 @@ class Places(msgspec.Struct, frozen=True, kw_only=True):
         return self.run / "scheduler.sock"
 
     @property
-    def stamp(self) -> Path:
+    def liveness_file(self) -> Path:
         """The shared-memory file with the manager's liveness timestamp."""
         return self.run / "manager.stamp"
 

@@ -3,7 +3,7 @@
 A node must still write small files there when the file system has no space or no inodes left. Deleting a spare file to
 make room would not help, because whatever fills /run also takes every page that is freed. So `write` overwrites a spare
 file and renames it into place. Spare files are deleted only to make room for things that a rename cannot create, such
-as a socket (`with_room`).
+as a socket (`create_using_reserve`).
 
 Every process of a node may use spare files. The manager (the node's main cluster daemon), or the daemon of a remote
 node, recreates them when there is room again.
@@ -69,10 +69,10 @@ def write(path: Path, data: bytes, mode: int, *, recycles: bool = False, run: Pa
         if error.errno not in NO_SPACE_ERRNOS:
             raise
         if not _write_into_spare_file(_spare_files_for(path_in_run), path, data, mode, recycles):
-            with_room(path_in_run, lambda: atomic_file.write(path, data, mode, durable=False))
+            create_using_reserve(path_in_run, lambda: atomic_file.write(path, data, mode, durable=False))
 
 
-def with_room(path: Path, create: Callable[[], Result]) -> Result:
+def create_using_reserve(path: Path, create: Callable[[], Result]) -> Result:
     """Call `create`, which creates `path`. While it fails for lack of space, delete a spare file and retry. Raises
     OSError.
     """

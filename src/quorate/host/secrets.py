@@ -28,13 +28,13 @@ from quorate.model.secrets import (
     validate_secret,
 )
 from quorate.model.sentences import say, with_remedy
-from quorate.model.words import SaidError
+from quorate.model.words import LocalizedError
 
 SECRETS_DIRECTORY = "secrets"
 _DIGEST_SUFFIX, _TOMBSTONE_SUFFIX, _NEW_SUFFIX = ".sign", ".gone", ".new"
 
 
-class SecretError(SaidError):
+class SecretError(LocalizedError):
     """A secret cannot be read or stored. The message never contains the value."""
 
 
@@ -155,10 +155,10 @@ class SecretStore:
         try:
             if self._stored_version(secret) >= secret.changed_at:
                 return False
-            run_reserve.with_room(
+            run_reserve.create_using_reserve(
                 path, lambda: directories.own(self.directory, 0o700)
-            )  # a remote node stores secrets in /run; if that is full, `with_room` frees reserved space
-            run_reserve.with_room(path, lambda: directories.own(path.parent, 0o700))
+            )  # a remote node stores secrets in /run; if that is full, `create_using_reserve` frees reserved space
+            run_reserve.create_using_reserve(path, lambda: directories.own(path.parent, 0o700))
             if (
                 _mtime_ns(path) < 0
                 and _mtime_ns(tombstone) < 0
@@ -204,7 +204,7 @@ def _mtime_ns(path: Path) -> int:
 
 
 def _write_versioned_file(path: Path, data: bytes, version: int) -> None:
-    run_reserve.with_room(
+    run_reserve.create_using_reserve(
         path,
         lambda: atomic_file.write(
             path, data, 0o600, prepare=lambda descriptor: os.utime(descriptor, ns=(version, version))

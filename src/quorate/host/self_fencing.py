@@ -30,7 +30,7 @@ LOG_WAIT_SECONDS = 0.2  # how long a log message may delay self-fencing
 SYSRQ_TRIGGER_FILE = "/proc/sysrq-trigger"
 
 
-def end_node(action: str, command: tuple[str, ...], log: Log) -> None:
+def self_fence(action: str, command: tuple[str, ...], log: Log) -> None:
     """Self-fence this node. `action` is "reboot" or "off". Return only if the node is still up."""
     if command:
         try:
@@ -40,7 +40,7 @@ def end_node(action: str, command: tuple[str, ...], log: Log) -> None:
         if not error:
             return
         fields = {"command": " ".join(command), "error": error}
-        at_once(lambda: log.write("critical", "self-fencing-failed", fields))
+        call_with_short_wait(lambda: log.write("critical", "self-fencing-failed", fields))
     if clock.in_own_pid_namespace():
         refusal = realtime.end_pid_namespace(action == "off")
         log.write("critical", "self-fencing-failed", {"command": "reboot(2)", "error": refusal})
@@ -52,7 +52,7 @@ def end_node(action: str, command: tuple[str, ...], log: Log) -> None:
         log.write("critical", "self-fencing-failed", {"command": "sysrq", "error": str(error.strerror)})
 
 
-def at_once(action: Callable[[], None]) -> None:
+def call_with_short_wait(action: Callable[[], None]) -> None:
     """Call `action` in a thread, and wait for it only briefly, because self-fencing must not wait for a disk."""
     thread = threading.Thread(target=action, name="last words", daemon=True)
     thread.start()

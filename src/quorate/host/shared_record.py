@@ -46,13 +46,13 @@ class RecordWriter:
     """The writer's end. The constructor raises OSError."""
 
     def __init__(self, path: Path) -> None:
-        # If /run is full, `with_room` deletes a spare file that was reserved for this case, and retries.
-        descriptor = run_reserve.with_room(
+        # If /run is full, `create_using_reserve` deletes a spare file that was reserved for this case, and retries.
+        descriptor = run_reserve.create_using_reserve(
             path, lambda: os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
         )
         try:
             # Allocate now, so that a full file system cannot kill the writer later with SIGBUS.
-            run_reserve.with_room(path, lambda: os.posix_fallocate(descriptor, 0, 2 * SLOT_BYTES))
+            run_reserve.create_using_reserve(path, lambda: os.posix_fallocate(descriptor, 0, 2 * SLOT_BYTES))
             self._memory = mmap.mmap(descriptor, 2 * SLOT_BYTES)
         finally:
             os.close(descriptor)

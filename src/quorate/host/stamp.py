@@ -47,7 +47,7 @@ class StampWriter:
         with open(path, "r+b") as file:
             self._memory = mmap.mmap(file.fileno(), _FILE_BYTES)
 
-    def stamp(self, now: int, status: int = 0) -> None:
+    def write_timestamp(self, now: int, status: int = 0) -> None:
         """Write the time and the status.
 
         Each number is copied as a whole, because `pack_into` first writes zeros, which a reader could see.

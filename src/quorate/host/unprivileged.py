@@ -54,7 +54,7 @@ def _has_name(number: int) -> bool:
     return False
 
 
-def let_go(*keep_fds: int) -> None:
+def close_inherited_files(*keep_fds: int) -> None:
     """Release the files that this process inherited from the supervisor (its parent), except the descriptors in
     `keep_fds`.
 

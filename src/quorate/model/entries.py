@@ -5,7 +5,7 @@ Most messages are *entries* of a replicated log, such as a CIB change, an action
 member applies them in order, with the same outcome. Side effects, such as running an agent, happen only once the entry
 is committed (`core/replication`).
 
-The others (`Hello`, `Snapshot`, `Synced`, `Ack`, `Proceed`, `Part`) establish a common starting state after each
+The others (`Hello`, `Snapshot`, `Synced`, `Ack`, `Proceed`, `MessageFragment`) establish a common starting state after each
 membership change, and report each member's progress. One agreed membership is called a *view*. Each view gets an
 *epoch*, which is like a Raft term: a node *promises* the epoch by writing it to disk before it answers.
 
@@ -85,7 +85,7 @@ UPDATES = 8
 BUNDLES = 8  # The containers of bundles are guest nodes, and run their primitive.
 FORMER_NAMES = 9  # A node that joins under the name that it had before a rename brings no history.
 # Nodes state self-fencing promises (`PromiseStated`). Also, an absent node that was known to be stopped counts as lost
-# again if it may have obtained an arbiter's grant since (`ArbiterGrant.unsettles`).
+# again if it may have obtained an arbiter's grant since (`ArbiterGrant.no_longer_known_stopped`).
 PROMISES = 10
 # Only members decide which attributes are private on members. A remote node decides that for itself alone.
 MEMBERS_PRIVACY = 11
@@ -192,7 +192,7 @@ class Proceed(msgspec.Struct, frozen=True, kw_only=True, tag="proceed"):
     without: tuple[int, ...]
 
 
-class Part(msgspec.Struct, frozen=True, kw_only=True, tag="part"):
+class MessageFragment(msgspec.Struct, frozen=True, kw_only=True, tag="part"):
     """A fragment of an encoded message that is too long for one datagram of the engine. The fragments of one sender
     arrive in order.
     """
@@ -204,7 +204,7 @@ class Part(msgspec.Struct, frozen=True, kw_only=True, tag="part"):
 
 
 def localized_field(message: Sentence | str) -> Sentence | msgspec.UnsetType:
-    """Return the value for the `said` field that accompanies an English text: the localized message, or unset for plain
+    """Return the value for the `localized_reason` field that accompanies an English text: the localized message, or unset for plain
     text.
     """
     return message if isinstance(message, Sentence) else msgspec.UNSET
@@ -213,7 +213,7 @@ def localized_field(message: Sentence | str) -> Sentence | msgspec.UnsetType:
 _SECTION_SCOPED_KINDS = frozenset({"create", "modify", "replace", "delete", "delete-all"})
 
 
-def is_of_status(kind: str, section: str | None, xpath: str | None) -> bool:
+def changes_only_status(kind: str, section: str | None, xpath: str | None) -> bool:
     """Return whether a CIB operation can change only the status section. An XPath overrides the section, and other
     kinds ignore it.
     """
@@ -223,7 +223,9 @@ def is_of_status(kind: str, section: str | None, xpath: str | None) -> bool:
 class Change(msgspec.Struct, frozen=True, kw_only=True, tag="change"):
     """One CIB operation (see `model.cib.Operation`, encoded by `model.cib`), requested by a client or the DC."""
 
-    request: str  # An ID chosen by the client, with which it can ask for the outcome.
+    request_id: str = msgspec.field(
+        name="request"
+    )  # An ID chosen by the client, with which it can ask for the outcome.
     origin: str  # The node on which it was requested.
     client: str  # The program, for update-client.
     user: str
@@ -240,8 +242,8 @@ class Change(msgspec.Struct, frozen=True, kw_only=True, tag="change"):
     groups: tuple[str, ...] = ()  # The user's groups at the origin. Every node evaluates the ACLs with them.
 
     @property
-    def is_of_status(self) -> bool:
-        return is_of_status(self.kind, self.section, self.xpath)
+    def changes_only_status(self) -> bool:
+        return changes_only_status(self.kind, self.section, self.xpath)
 
     @property
     def is_replayable(self) -> bool:
@@ -257,7 +259,7 @@ class Change(msgspec.Struct, frozen=True, kw_only=True, tag="change"):
 class AttributeUpdate(msgspec.Struct, frozen=True, kw_only=True, tag="attribute"):
     """Set a transient node attribute, or delete it if `value` is None."""
 
-    request: str
+    request_id: str = msgspec.field(name="request")
     node: str
     name: str
     value: str | None
@@ -354,7 +356,7 @@ class ActionResult(msgspec.Struct, frozen=True, kw_only=True, tag="result"):
     migrate_target: str | None = None
     # `reason` as a localized message. It is omitted if there is none, so that the encoding equals that of earlier
     # releases.
-    said: Sentence | msgspec.UnsetType = msgspec.UNSET
+    localized_reason: Sentence | msgspec.UnsetType = msgspec.field(default=msgspec.UNSET, name="said")
     # The event that preceded a failed monitor. Earlier releases ignore it, and it changes no replicated state.
     event: ServiceEvent | msgspec.UnsetType = msgspec.UNSET
 
@@ -374,7 +376,7 @@ class HistoryCleared(msgspec.Struct, frozen=True, kw_only=True, tag="clear"):
     that is None matches everything.
     """
 
-    request: str
+    request_id: str = msgspec.field(name="request")
     node: str | None
     resource: str | None
     operation: str | None = None
@@ -387,7 +389,7 @@ class HistoryCleared(msgspec.Struct, frozen=True, kw_only=True, tag="clear"):
     # Match only this ID. Otherwise a clone's plain name also matches its numbered instances.
     exact: bool = False
 
-    def concerns(self, resource: str) -> bool:
+    def applies_to(self, resource: str) -> bool:
         """Return whether this applies to the resource that has this ID in the status section."""
         return self.resource == resource if self.exact else matches_resource(self.resource, resource)
 
@@ -414,11 +416,11 @@ class FenceRequest(msgspec.Struct, frozen=True, kw_only=True, tag="fence"):
     attempt: int = 1
     # `cause` as a localized message. It is omitted if there is none, so that the encoding equals that of earlier
     # releases.
-    said: Sentence | msgspec.UnsetType = msgspec.UNSET
+    localized_reason: Sentence | msgspec.UnsetType = msgspec.field(default=msgspec.UNSET, name="said")
 
     @property
     def why(self) -> Sentence | str:
-        return readable(self.said, self.cause)
+        return readable(self.localized_reason, self.cause)
 
 
 class FenceResult(msgspec.Struct, frozen=True, kw_only=True, tag="fenced"):
@@ -436,13 +438,17 @@ class FenceResult(msgspec.Struct, frozen=True, kw_only=True, tag="fenced"):
     unknown: bool = False
     reason: str = ""
     at: int = 0
-    void: bool = False  # The result does not count, because the target had already rejoined after a reboot.
+    is_obsolete: bool = msgspec.field(
+        default=False, name="void"
+    )  # The result does not count, because the target had already rejoined after a reboot.
     took_ms: int | msgspec.UnsetType = msgspec.UNSET  # How long the device took, by the executor's clock.
-    said: Sentence | msgspec.UnsetType = msgspec.UNSET  # `reason` as a localized message.
+    localized_reason: Sentence | msgspec.UnsetType = msgspec.field(
+        default=msgspec.UNSET, name="said"
+    )  # `reason` as a localized message.
 
     @property
     def why(self) -> Sentence | str:
-        return readable(self.said, self.reason)
+        return readable(self.localized_reason, self.reason)
 
 
 class ManagerLapsed(msgspec.Struct, frozen=True, kw_only=True, tag="lapsed"):
@@ -454,7 +460,7 @@ class ManagerLapsed(msgspec.Struct, frozen=True, kw_only=True, tag="lapsed"):
     incarnation: int
 
 
-class PeerLapsed(msgspec.Struct, frozen=True, kw_only=True, tag="peer-lapsed"):
+class PeerLeaseExpired(msgspec.Struct, frozen=True, kw_only=True, tag="peer-lapsed"):
     """The DC declares that an absent node's permission to run resources has expired.
 
     `cause` names the rule: stonith-enabled=false, lease or watchdog.
@@ -483,7 +489,7 @@ class ArbiterGrant(msgspec.Struct, frozen=True, kw_only=True, tag="arbiter"):
     detail: str = ""
     lineage: int = 0  # The lineage that the arbiter has recorded with this grant.
     # Absent nodes that were known to be stopped, but may have had the grant since then. They count as lost again.
-    unsettles: tuple[str, ...] = ()
+    no_longer_known_stopped: tuple[str, ...] = msgspec.field(default=(), name="unsettles")
 
     @property
     def is_withdrawal(self) -> bool:
@@ -517,17 +523,17 @@ class LineageOpened(msgspec.Struct, frozen=True, kw_only=True, tag="lineage"):
     """
 
 
-class TakeoverWord(msgspec.Struct, frozen=True, kw_only=True, tag="word"):
+class FailoverDecisionMade(msgspec.Struct, frozen=True, kw_only=True, tag="word"):
     """An operator's decision about the failover of a lost node's services, made once for this boot of the node.
 
     A cluster can be set to wait for a delay or for an operator before it fails over. This entry ends that wait: it
     either allows the failover now or forbids it.
     """
 
-    request: str
+    request_id: str = msgspec.field(name="request")
     node: str
     boot_id: str
-    word: str  # Either "now" or "no".
+    decision: str = msgspec.field(name="word")  # Either "now" or "no".
     user: str = ""
     at: int = 0  # Wall-clock seconds.
     once: bool = False  # This is an answer to an alert, and is refused if a decision has already been made.
@@ -564,19 +570,19 @@ class ShutdownDone(msgspec.Struct, frozen=True, kw_only=True, tag="left"):
     node: str
 
 
-class IdleAsked(msgspec.Struct, frozen=True, kw_only=True, tag="idle"):
+class IdleWaitRequested(msgspec.Struct, frozen=True, kw_only=True, tag="idle"):
     """A client waits until the cluster is idle. This entry changes nothing.
 
-    Only the DC knows when the cluster is idle, and it then answers with a `Noted` for this request.
+    Only the DC knows when the cluster is idle, and it then answers with a `RequestOutcomeRecorded` for this request.
     """
 
-    request: str
+    request_id: str = msgspec.field(name="request")
 
 
-class Noted(msgspec.Struct, frozen=True, kw_only=True, tag="note"):
+class RequestOutcomeRecorded(msgspec.Struct, frozen=True, kw_only=True, tag="note"):
     """The outcome of a request (refused, superseded) that all nodes must know, but that changes nothing else."""
 
-    request: str
+    request_id: str = msgspec.field(name="request")
     rc: int
     message: str
 
@@ -591,13 +597,13 @@ Entry = Union[
     FenceRequest,
     FenceResult,
     ManagerLapsed,
-    PeerLapsed,
+    PeerLeaseExpired,
     ArbiterGrant,
-    TakeoverWord,
+    FailoverDecisionMade,
     ShutdownAsked,
     ShutdownDone,
-    IdleAsked,
-    Noted,
+    IdleWaitRequested,
+    RequestOutcomeRecorded,
     PromiseStated,
     PromisesStored,
     LineageOpened,
@@ -612,13 +618,13 @@ ENTRY_TYPES = (
     FenceRequest,
     FenceResult,
     ManagerLapsed,
-    PeerLapsed,
+    PeerLeaseExpired,
     ArbiterGrant,
-    TakeoverWord,
+    FailoverDecisionMade,
     ShutdownAsked,
     ShutdownDone,
-    IdleAsked,
-    Noted,
+    IdleWaitRequested,
+    RequestOutcomeRecorded,
     PromiseStated,
     PromisesStored,
     LineageOpened,
@@ -628,7 +634,7 @@ _VIEW_BOUND_TYPES = (
     ActionCancel,
     FenceRequest,
     ManagerLapsed,
-    PeerLapsed,
+    PeerLeaseExpired,
     ArbiterGrant,
     ShutdownDone,
     PromiseStated,
@@ -641,7 +647,7 @@ Message = Union[
     Synced,
     Ack,
     Proceed,
-    Part,
+    MessageFragment,
     Change,
     AttributeUpdate,
     ActionRequest,
@@ -651,13 +657,13 @@ Message = Union[
     FenceRequest,
     FenceResult,
     ManagerLapsed,
-    PeerLapsed,
+    PeerLeaseExpired,
     ArbiterGrant,
-    TakeoverWord,
+    FailoverDecisionMade,
     ShutdownAsked,
     ShutdownDone,
-    IdleAsked,
-    Noted,
+    IdleWaitRequested,
+    RequestOutcomeRecorded,
     PromiseStated,
     PromisesStored,
     LineageOpened,

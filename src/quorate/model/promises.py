@@ -156,15 +156,15 @@ class FeederTerms(msgspec.Struct, frozen=True, kw_only=True):
     """The instructions that the manager sends to the feeder. Times are BOOTTIME ns."""
 
     node_id: int
-    owed: Promise  # the promise that the other nodes may rely on
-    # The promise that the feeder is asked to enforce. It is at least as strong as `owed`. The manager announces it once
+    binding_promise: Promise = msgspec.field(name="owed")  # the promise that the other nodes may rely on
+    # The promise that the feeder is asked to enforce. It is at least as strong as `binding_promise`. The manager announces it once
     # the feeder enforces it.
     requested: Promise
     needs_watchdog: bool  # the other nodes accept `requested` only if a watchdog enforces it
     fresh_ms: int  # the watchdog is always fed for this long after a renewal
     is_serving: bool  # a service may be running here
     # The time at which this node was found to be running services that were not started under this promise, or 0.
-    found_at: int = 0
+    services_found_at: int = msgspec.field(default=0, name="found_at")
     rules: tuple[VoteRule, ...] = ()  # Normally one rule. During a settings change, the old and the new one.
     # the manager's view; set if the engine receives the answers and reports them in `Renewals`
     view: ViewId | None = None

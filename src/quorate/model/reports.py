@@ -141,10 +141,10 @@ class Location(msgspec.Struct, frozen=True, kw_only=True):
     file: str | None = None
 
     def __str__(self) -> str:
-        return in_words(self.said)
+        return in_words(self.localized_message)
 
     @property
-    def said(self) -> LocalizedText:
+    def localized_message(self) -> LocalizedText:
         """Return the location as a localized message."""
         location: LocalizedText = "" if self.id is None else repr(self.id)
         if self.element is not None:
@@ -174,7 +174,7 @@ class Diagnostic(msgspec.Struct, frozen=True, kw_only=True):
     exit_code: int = 1
 
     def __str__(self) -> str:
-        return in_words(self.said)
+        return in_words(self.localized_message)
 
     @property
     def message(self) -> str:
@@ -182,8 +182,8 @@ class Diagnostic(msgspec.Struct, frozen=True, kw_only=True):
         return in_words(self.problem)
 
     @property
-    def said(self) -> LocalizedText:
+    def localized_message(self) -> LocalizedText:
         """Return the complete localized message: the location, the problem and the remedy."""
-        location = self.location.said
+        location = self.location.localized_message
         located_problem = say("flaws.at", place=location, problem=self.problem) if location else self.problem
         return say("flaws.with-remedy", problem=located_problem, remedy=self.remedy) if self.remedy else located_problem

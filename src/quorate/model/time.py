@@ -16,7 +16,7 @@ from typing import NamedTuple
 from .patterns import lazy_pattern
 from .sentences import Sentence, say
 from .values import parse_integer
-from .words import SaidError
+from .words import LocalizedError
 from .zones import UTC, LocalTime, Zone, fixed_zone, zone_of
 
 EPOCH_DAY = datetime.date(1970, 1, 1).toordinal()
@@ -73,9 +73,9 @@ def _parse_day(text: str) -> datetime.date:
         start = datetime.date(int(first), 1, 1)
         day = start + datetime.timedelta(days=int(second) - 1)
         if day.year != start.year:
-            raise SaidError(say("values.no-day", text=text, day=second))
+            raise LocalizedError(say("values.no-day", text=text, day=second))
         return day
-    raise SaidError(say("values.no-date", text=text, instead=_suggest_iso_date(text)))
+    raise LocalizedError(say("values.no-date", text=text, instead=_suggest_iso_date(text)))
 
 
 def ambiguous_month_warning(text: str) -> Sentence | None:
@@ -114,20 +114,20 @@ def _parse_time(text: str) -> tuple[int, int | None]:
         if sign_index > 0:
             zone = _ZONE.match(text[sign_index:].strip())
             if zone is None:
-                raise SaidError(say("values.no-zone", text=text[sign_index:]))
+                raise LocalizedError(say("values.no-zone", text=text[sign_index:]))
             hours, minutes = int(zone[2]), int(zone[3] or 0)
             if hours > 23 or minutes > 59:
-                raise SaidError(say("values.no-zone", text=text[sign_index:]))
+                raise LocalizedError(say("values.no-zone", text=text[sign_index:]))
             offset = hours * 3600 + minutes * 60
             if zone[1] == "-":
                 offset = -offset
             text = text[:sign_index].strip()
     match = _TIME.match(text)
     if match is None:
-        raise SaidError(say("values.no-time", text=text))
+        raise LocalizedError(say("values.no-time", text=text))
     hours, minutes, seconds = int(match[1]), int(match[2] or 0), int(match[3] or 0)
     if hours > 24 or minutes > 59 or seconds > 60 or (hours == 24 and (minutes or seconds)):
-        raise SaidError(say("values.no-time", text=text))
+        raise LocalizedError(say("values.no-time", text=text))
     return hours * 3600 + minutes * 60 + seconds, offset
 
 
@@ -146,7 +146,7 @@ def parse_moment_with_zone(text: str, now: int | None = None, zone: Zone | None 
     zone = zone_of(now) if zone is None else zone
     text = text.strip()
     if not text:
-        raise SaidError(say("values.empty-date"))
+        raise LocalizedError(say("values.empty-date"))
     if text == "epoch":
         return 0, UTC
     for separator in ("T", " "):
@@ -182,7 +182,7 @@ def parse_duration(text: str) -> Duration:
     """Parse an ISO 8601 duration such as P1Y2M3DT4H5M6S. Each part may be negative, as in P-1M. Raises ValueError."""
     text = text.strip()
     if not text.startswith("P") or len(text) < 2:
-        raise SaidError(say("values.no-duration", text=text))
+        raise LocalizedError(say("values.no-duration", text=text))
     day_part, has_time, time_part = text[1:].partition("T")
     fields: dict[str, int] = {}
     for part, names in (
@@ -193,13 +193,13 @@ def parse_duration(text: str) -> Duration:
         (time_part, {"H": "hours", "M": "minutes", "S": "seconds"}),
     ):
         if "".join(number + unit for number, unit in _DURATION.findall(part)) != part:
-            raise SaidError(say("values.no-duration", text=text))
+            raise LocalizedError(say("values.no-duration", text=text))
         for number, unit in _DURATION.findall(part):
             if unit not in names:
-                raise SaidError(say("values.no-duration", text=text))
+                raise LocalizedError(say("values.no-duration", text=text))
             fields[names[unit]] = int(number)
     if has_time and not time_part:
-        raise SaidError(say("values.no-duration", text=text))
+        raise LocalizedError(say("values.no-duration", text=text))
     return Duration(**fields)
 
 
@@ -223,7 +223,7 @@ def add_duration(moment: int, span: Duration) -> int:
         day = add_months(day, span.years * 12)
         day = add_months(day, span.months)
     except OverflowError:
-        raise SaidError(say("values.beyond-calendar")) from None
+        raise LocalizedError(say("values.beyond-calendar")) from None
     result = (
         midnight_moment(day)
         + seconds_of_day
@@ -233,7 +233,7 @@ def add_duration(moment: int, span: Duration) -> int:
         + span.seconds
     )
     if not _MOMENT_MIN <= result < _MOMENT_END:
-        raise SaidError(say("values.beyond-calendar"))
+        raise LocalizedError(say("values.beyond-calendar"))
     return result
 
 

@@ -119,7 +119,7 @@ class UpdateRun(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     id: str
     requested_by: str = msgspec.field(name="by")
     began_at: int
-    turns: tuple[NodeUpdateTurn, ...]
+    node_turns: tuple[NodeUpdateTurn, ...] = msgspec.field(name="turns")
     options: UpdateOptions = msgspec.field(default_factory=UpdateOptions)
     step: UpdateStep = UpdateStep.SURVEYING
     order_number: int = msgspec.field(
@@ -142,7 +142,7 @@ class UpdateRun(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     is_abandon_pending: bool = msgspec.field(
         default=False, name="is_ending"
     )  # the run was abandoned while a node was offline
-    has_completed_node: bool = msgspec.field(
+    has_started_node: bool = msgspec.field(
         default=False, name="has_begun"
     )  # a node's turn has begun since the start or the last `resume`
     stop_reasons: tuple[LocalizedText, ...] = msgspec.field(
@@ -156,11 +156,11 @@ class UpdateRun(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     @property
     def remaining_turns(self) -> tuple[NodeUpdateTurn, ...]:
-        return tuple(turn for turn in self.turns if not turn.is_done)
+        return tuple(turn for turn in self.node_turns if not turn.is_done)
 
     @property
     def current_turn(self) -> NodeUpdateTurn | None:
-        return next((turn for turn in self.turns if turn.node == self.node), None)
+        return next((turn for turn in self.node_turns if turn.node == self.node), None)
 
     @property
     def trial_placements(self) -> tuple[tuple[str, str], ...]:
@@ -168,7 +168,7 @@ class UpdateRun(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         if self.step is UpdateStep.FINISHING:
             return ()
         return tuple(
-            (service, turn.node) for turn in self.turns if turn.is_trial_started for service in turn.trial_services
+            (service, turn.node) for turn in self.node_turns if turn.is_trial_started for service in turn.trial_services
         )
 
 

@@ -89,7 +89,11 @@ class OpenPeerRequests:
             self._record_answer(pending, sender, peer_requests.refusal_answer(say("errands.too-long")))
         elif piece.is_last:
             self._record_answer(
-                pending, sender, peer_requests.NodeAnswer(problem=piece.problem, said=piece.said, data=b"".join(pieces))
+                pending,
+                sender,
+                peer_requests.NodeAnswer(
+                    problem=piece.problem, localized_problem=piece.localized_problem, data=b"".join(pieces)
+                ),
             )
 
     def on_view(self, members: tuple[str, ...]) -> None:
@@ -120,7 +124,9 @@ def split_answer(key: str, answer: peer_requests.NodeAnswer) -> list[peer_reques
     *leading_parts, last_part = parts
     return [
         *(peer_requests.AnswerPiece(id=key, is_last=False, data=part) for part in leading_parts),
-        peer_requests.AnswerPiece(id=key, is_last=True, problem=answer.problem, said=answer.said, data=last_part),
+        peer_requests.AnswerPiece(
+            id=key, is_last=True, problem=answer.problem, localized_problem=answer.localized_problem, data=last_part
+        ),
     ]
 
 

@@ -149,7 +149,7 @@ class SimulatedArbiters:
         # the suffix `COMING` marks an arbiter that is still being added to the settings
         name = arbiter.name.removesuffix(COMING)
         for model in (self.models.get(name), *self.models.values()):
-            if model is not None and model.arbiter.is_same_party(arbiter):
+            if model is not None and model.arbiter.is_same_third_party(arbiter):
                 return model
         self.add(
             msgspec.structs.replace(arbiter, name=f"{name}-{len(self.models) + 1}" if name in self.models else name)

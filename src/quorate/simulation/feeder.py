@@ -4,7 +4,7 @@ A node promises the others that it will self-fence if it is cut off for too long
 (a renewal) restarts that time. The feeder feeds the watchdog only while the node keeps its promise. Its decisions are
 made by the real code (`PromiseEnforcer` in `core/promises/feeding`).
 
-The manager, the node's main process, instructs the feeder with `FeederTerms`. In them, `owed` is the promise on which
+The manager, the node's main process, instructs the feeder with `FeederTerms`. In them, `binding_promise` is the promise on which
 the other nodes may rely now. `requested` is the promise that the manager will announce once the feeder enforces it.
 """
 
@@ -71,9 +71,9 @@ class SimulatedFeeder:
             self._is_running, self._has_watchdog = True, self.watchdog_ms > 0 and not self.is_watchdog_missing
             self._unarmed_report_at = self._world.now + UNARMED_REPORT_INTERVAL_NS
             self._schedule_iteration(REACTION_DELAY_NS)
-        elif previous_terms is not None and (previous_terms.requested, previous_terms.owed) != (
+        elif previous_terms is not None and (previous_terms.requested, previous_terms.binding_promise) != (
             terms.requested,
-            terms.owed,
+            terms.binding_promise,
         ):
             self._schedule_iteration(REACTION_DELAY_NS)
 

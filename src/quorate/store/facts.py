@@ -143,10 +143,11 @@ def store_wait_reason(
     blockers = (
         item
         for item in status.wait_reasons
-        # `said` is the message. `blocks_all_starts` means that no resource at all is started meanwhile.
-        if item.blocks_all_starts or (item.said is not None and item.said.fields.get("node") == peer)
+        # `blocks_all_starts` means that no resource at all is started meanwhile.
+        if item.blocks_all_starts
+        or (item.localized_text is not None and item.localized_text.fields.get("node") == peer)
     )
-    return next((item.said for item in blockers), None)
+    return next((item.localized_text for item in blockers), None)
 
 
 CLIENT_NAME = "store"

@@ -96,8 +96,7 @@ def children_for_settings(node_settings: settings.Settings, config: Path) -> lis
     disk_names = [arbiter.name for arbiter in node_settings.arbiters if arbiter.kind == "disk"]
     upcoming_disks = [
         arbiter
-        # `coming.noted` returns the quorum disks that are being added.
-        for arbiter in coming.noted(places.places(node_settings).run)
+        for arbiter in coming.read_pending_disks(places.places(node_settings).run)
         if not any(arbiter.is_equivalent(configured_arbiter) for configured_arbiter in node_settings.arbiters)
     ]
     all_settings = msgspec.structs.replace(node_settings, source="")

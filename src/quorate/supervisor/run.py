@@ -71,8 +71,10 @@ def _lock_run_dir(paths: places.Places) -> int:
             f"{paths.run}: quorate is already running here (process {holder}); stop it first, or choose another run_dir"
         ) from None
     os.ftruncate(descriptor, 0)
-    # If the file system is full, `with_room` frees space that was reserved for this case.
-    run_reserve.with_room(paths.run / "supervisor.lock", lambda: os.pwrite(descriptor, f"{os.getpid()}\n".encode(), 0))
+    # If the file system is full, `create_using_reserve` frees space that was reserved for this case.
+    run_reserve.create_using_reserve(
+        paths.run / "supervisor.lock", lambda: os.pwrite(descriptor, f"{os.getpid()}\n".encode(), 0)
+    )
     return descriptor
 
 

@@ -113,7 +113,7 @@ class Supervisor:
         self._shared_modules = shared_modules
         self._run_dir = places.places(node_settings).run
         # Reads the manager's liveness timestamp.
-        self._liveness = StampReader(places.places(node_settings).stamp)
+        self._liveness = StampReader(places.places(node_settings).liveness_file)
         self._manager_stall_ns = node_settings.manager_stall_ms * MILLISECOND
         # When the supervisor itself last resumed from a stall, such as a paused virtual machine. The manager was
         # probably stalled too, so its liveness is measured only from this time on.

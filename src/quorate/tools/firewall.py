@@ -362,7 +362,7 @@ def firewall_problems(
             yield MachineProblem(
                 code=PROBLEM_CODE,
                 place=say("confinement.firewall"),
-                said=with_remedy(description, fix[0]),
+                localized_message=with_remedy(description, fix[0]),
                 lines=fix[1],
                 is_fatal=False,
             )

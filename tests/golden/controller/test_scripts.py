@@ -222,11 +222,13 @@ def render(item: object, rig: ControllerRig) -> str:
             how = f"{item.action} by {item.executor} with {devices} attempt {item.attempt}"
             return f"log fence {item.target} ({item.boot_id}) {how}"
         case entries.FenceResult():
-            kinds = [kind for kind in ("confirmed", "unknown", "void", "by_hand") if getattr(item, kind)] or ["failed"]
+            kinds = [kind for kind in ("confirmed", "unknown", "is_obsolete", "by_hand") if getattr(item, kind)] or [
+                "failed"
+            ]
             return f"log fence-result {item.target} {' '.join(kinds)} {item.reason}".rstrip()
         case entries.HistoryCleared():
             return f"log clear {item.resource} on {item.node} history={item.history} failcounts={item.failcounts}"
-        case entries.ManagerLapsed() | entries.PeerLapsed() | entries.ShutdownDone():
+        case entries.ManagerLapsed() | entries.PeerLeaseExpired() | entries.ShutdownDone():
             return f"log {type(item).__name__} {item.node}"
         case entries.AttributeUpdate():
             return f"log attribute {item.name} of {item.node}"

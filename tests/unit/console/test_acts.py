@@ -238,7 +238,7 @@ def test_a_cleanup_forgets_the_failure(tmp_path: Path) -> None:
     async def work(found: LiveCluster) -> None:
         (failure,) = (await found.status(ROOT)).resources[0].failures
         assert (failure.operation, failure.code) == ("probe", 1) or failure.code == 1
-        assert "s3cret" not in failure.said and "no answer" in failure.said
+        assert "s3cret" not in failure.exit_reason and "no answer" in failure.exit_reason
         assert (await post(found, "/resources/web/cleanup")).status == 200
         assert (await found.status(ROOT)).resources[0].failures == ()
 
@@ -311,7 +311,7 @@ def test_a_question_is_answered_once(tmp_path: Path, monkeypatch: pytest.MonkeyP
         link = Principal(user="", incident="n3-b-n3")
         assert (await post(found, "/nodes/n2/standby", who=link)).status == 403
         (shown,) = (await found.incident_timeline(link, link.incident)).questions
-        assert shown.id == question.id and [choice.word for choice in shown.choices] == ["now", "no"]
+        assert shown.id == question.id and [choice.decision for choice in shown.choices] == ["now", "no"]
         assert (await post(found, path, {"word": "now"}, who=link)).status == 200
         assert (await found.status(ROOT)).questions == ()
         assert (await post(found, path, {"word": "no"})).status == 404

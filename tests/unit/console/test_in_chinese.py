@@ -114,7 +114,7 @@ def failed(said: LocalizedText, rc: int = 1, op_status: int = 0) -> str:
             key="k",
             rc=5,
             is_not_installed=True,
-            said=say("reasons.agent-not-found", agent="ocf:p:a", file="p/a", folders=("/x",)),
+            localized_reason=say("reasons.agent-not-found", agent="ocf:p:a", file="p/a", folders=("/x",)),
         ),
         AgentExited(key="k", rc=3),
         AgentExited(key="k", rc=6),
@@ -177,7 +177,9 @@ def test_a_fencing_that_fails(result: Sentence) -> None:
 def test_an_arbiter_that_postpones_a_failover() -> None:
     """The arbiter's state carries the message code, so that any front end can translate it."""
     sentence = say("manager.postpones", nodes=("n2",))
-    waits = ArbiterState(name="person", kind="manual", granted=False, detail=in_words(sentence), said=sentence)
+    waits = ArbiterState(
+        name="person", kind="manual", granted=False, detail=in_words(sentence), localized_detail=sentence
+    )
     seen = replace(reply(RUNNING, node(2, state=LOST), presences=("online", "lost")), arbiters=(waits,))
     assert read_all(Seen(seen)) == []
 
@@ -219,9 +221,9 @@ def test_the_page_of_the_proof_has_no_english() -> None:
         Fault(
             id=sentence.code,
             text=in_words(sentence),
-            said=sentence,
+            localized_text=sentence,
             why=in_words(sentence),
-            said_why=sentence,
+            localized_why=sentence,
             kind="node",
             verdict="stays-down",
         )

@@ -158,7 +158,7 @@ def test_a_link_user_can_answer_the_question_of_its_incident() -> None:
     tree = html.document_fromstring(ask(app, "GET", address).text)
     assert texts(tree, "//main//button") == ["Fail over now"] and "shop" not in tree.text_content()
     answer = send(app, "/act/answer", fields(tree))
-    assert cluster.done[0][0] == Answer(question="17", word="now") and answer.headers["location"].startswith(
+    assert cluster.done[0][0] == Answer(question="17", decision="now") and answer.headers["location"].startswith(
         f"{path}?done="
     )
     assert "It is done" in ask(app, "GET", answer.headers["location"]).text
@@ -228,7 +228,7 @@ def test_commands_in_a_text_are_marked_and_a_button_takes_the_place_of_one() -> 
 
 def test_manager_warnings_are_shown_in_the_language_of_the_reader() -> None:
     known, new = say("manager.watchdog-unarmed", node="db2"), say("manager.of-tomorrow")
-    notes = (Text(text=in_words(known), said=known), Text(text="Something new", said=new))
+    notes = (Text(text=in_words(known), localized_text=known), Text(text="Something new", localized_text=new))
     shown = replace(samples.HEALTHY, notes=notes)
     tree = page(StandIn(shown), "/", headers=CHINESE)
     assert texts(tree, "//main/section[1]/p") == [in_words(known, "chinese"), "Something new"]
@@ -308,7 +308,7 @@ def test_a_question_is_answered() -> None:
     tree = html.document_fromstring(ask(app, "GET", path).text)
     assert texts(tree, "//main//button") == ["Fail over now"]
     assert send(app, "/act/answer", fields(tree)).status == 303
-    assert cluster.done[0][0] == Answer(question="17", word="now")
+    assert cluster.done[0][0] == Answer(question="17", decision="now")
 
 
 def test_a_staged_change_is_made_or_dropped() -> None:
@@ -382,7 +382,9 @@ def test_a_remedy_is_a_command_or_a_sentence() -> None:
 def test_a_refusal_of_the_manager_is_shown_in_the_language_of_the_reader() -> None:
     sentence = say("refusals.no-history", resource="web", node="token=hunter2")
     cluster = StandIn()
-    cluster.refuses = refusal_for_answer(protocol.Reply(serial=1, rc=105, message=in_words(sentence), said=sentence))
+    cluster.refuses = refusal_for_answer(
+        protocol.Reply(serial=1, rc=105, message=in_words(sentence), localized_message=sentence)
+    )
     answer = ask(application(cluster), "POST", "/act/standby", headers=FORM | CHINESE, body=b"node=db1&etag=41-7")
     assert (
         answer.status == 404
@@ -463,7 +465,7 @@ def test_a_proof_says_which_fencing_does_not_work_and_that_the_cluster_is_in_mai
 
 
 def test_the_outcome_without_the_change_is_shown_in_the_language_of_the_reader(monkeypatch: pytest.MonkeyPatch) -> None:
-    worse = replace(samples.FAULTS[0], change="worse", was="SURVIVES")
+    worse = replace(samples.FAULTS[0], change="worse", previous_verdict="SURVIVES")
     monkeypatch.setattr(samples, "PROOFS", (replace(samples.PROOFS[1], faults=(worse,)),))
     (fault,) = texts(page(StandIn(), "/proof?change=faster-checks", headers=CHINESE), "//main//section//li")
     assert "（现在：没有服务中断）" in fault

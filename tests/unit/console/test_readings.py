@@ -216,7 +216,7 @@ def test_a_manager_warning_carries_its_code() -> None:
         status.verdict.text, "manager.scheduler-fails", node="n1"
     )
     assert [(note.code, note.level) for note in status.notes] == [("manager.vetoed", "warning"), ("", "warning")]
-    assert isinstance(status.notes[0].said, Sentence) and status.notes[1].text == "OLD WORDS"
+    assert isinstance(status.notes[0].localized_text, Sentence) and status.notes[1].text == "OLD WORDS"
     assert "hunter2" not in str(status)
 
 

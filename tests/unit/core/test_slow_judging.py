@@ -89,7 +89,7 @@ def look(*processes: ProcessSample, **device: object) -> WaitSample:
 )
 def test_the_cause_of_slowness_has_its_sentence(seen: WaitSample, text: str) -> None:
     diagnosis = diagnose_wait(seen)
-    assert diagnosis is not None and in_words(diagnosis.said) == text
+    assert diagnosis is not None and in_words(diagnosis.localized_message) == text
 
 
 def readers(*more: ProcessSample) -> WaitSample:
@@ -172,14 +172,15 @@ CLIENT_WAITS = "psql (PID 2) waited for an answer from nslcd (PID 9)"
     ],
 )
 def test_a_wait_that_may_be_that_of_an_idle_thread_ends_the_sentence(server: ProcessSample, rest: str) -> None:
-    assert in_words(diagnose_wait(look(PSQL, server)).said) == CLIENT_WAITS + rest
+    assert in_words(diagnose_wait(look(PSQL, server)).localized_message) == CLIENT_WAITS + rest
 
 
 def test_the_sleeping_parent_of_workers_is_not_blamed() -> None:
     client = changed(PSQL, sockets=(msgspec.structs.replace(DATABASE, peer_pids=(9, 10)),))
     worker = changed(SERVER, pid=10, parent=9, requested_sleep_s=0, call="futex")
     assert (
-        in_words(diagnose_wait(look(client, SERVER, worker)).said) == "psql (PID 2) waited for an answer from /run/pg"
+        in_words(diagnose_wait(look(client, SERVER, worker)).localized_message)
+        == "psql (PID 2) waited for an answer from /run/pg"
     )
 
 

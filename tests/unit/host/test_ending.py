@@ -29,7 +29,7 @@ def ended(monkeypatch: pytest.MonkeyPatch) -> list[bool]:
 def test_a_failed_command_is_logged_and_followed_by_the_fallback(
     command: tuple[str, ...], then: list[bool], tmp_path: Path, ended: list[bool]
 ) -> None:
-    self_fencing.end_node("reboot", command, Log("n1", "manager", str(tmp_path / "log")))
+    self_fencing.self_fence("reboot", command, Log("n1", "manager", str(tmp_path / "log")))
     assert ended == then
     if command and then:
         assert command[0] in (tmp_path / "log").read_text()
@@ -48,7 +48,7 @@ def test_the_kernel_ends_the_node_at_once_and_no_disk_is_waited_for(
     monkeypatch.setattr(self_fencing, "SYSRQ_TRIGGER_FILE", str(trigger))
     log = Log("n1", "manager", str(tmp_path / "log"))
     monkeypatch.setattr(log, "write", lambda *words: gate.wait())
-    self_fencing.end_node(how, ("/bin/false",), log)
+    self_fencing.self_fence(how, ("/bin/false",), log)
     assert trigger.read_text() == "b" and not gate.is_set()
     gate.set()
 
@@ -66,7 +66,9 @@ def test_a_command_that_hangs_is_left_behind(
     os.mkfifo(gate)
     monkeypatch.setattr(os, "fork", lambda: pids.append(fork()) or pids[-1])
     monkeypatch.setattr(self_fencing, "COMMAND_MS", 50)
-    self_fencing.end_node("off", ("/bin/sh", "-c", f"read word < {gate}"), Log("n1", "manager", str(tmp_path / "log")))
+    self_fencing.self_fence(
+        "off", ("/bin/sh", "-c", f"read word < {gate}"), Log("n1", "manager", str(tmp_path / "log"))
+    )
     assert ended == [True]
     assert "did not exit within" in (tmp_path / "log").read_text()
     assert os.waitpid(pids[0], os.WNOHANG) == (0, 0)

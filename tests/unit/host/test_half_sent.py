@@ -148,16 +148,18 @@ def test_the_scheduler_worker_moves_on_to_the_next_client(tmp_path: Path, monkey
 def test_each_pipelined_request_gets_the_full_timeout() -> None:
     """A client that sends continuously always has a partial request pending."""
     deadlines, reader, now = Deadlines(), frames.FrameReader(1000), clock.now()
-    deadlines.heard(1, reader, now)
-    assert deadlines.late(now + REQUEST_TIMEOUT_NS) == [] and deadlines.late(now + REQUEST_TIMEOUT_NS + 1) == [1]
+    deadlines.on_activity(1, reader, now)
+    assert deadlines.expired_connections(now + REQUEST_TIMEOUT_NS) == [] and deadlines.expired_connections(
+        now + REQUEST_TIMEOUT_NS + 1
+    ) == [1]
     stream = frames.frame(b"x" * 10)
     for step in range(1, 5):
         reader.feed(stream[5:] + stream[:5] if step > 1 else stream + stream[:5])
-        deadlines.heard(1, reader, now + step * REQUEST_TIMEOUT_NS)
-        assert deadlines.late(now + (step + 1) * REQUEST_TIMEOUT_NS) == []
+        deadlines.on_activity(1, reader, now + step * REQUEST_TIMEOUT_NS)
+        assert deadlines.expired_connections(now + (step + 1) * REQUEST_TIMEOUT_NS) == []
     reader.feed(stream[5:7])
-    deadlines.heard(1, reader, now + 5 * REQUEST_TIMEOUT_NS)
-    assert deadlines.late(now + 5 * REQUEST_TIMEOUT_NS + 1) == [1]
+    deadlines.on_activity(1, reader, now + 5 * REQUEST_TIMEOUT_NS)
+    assert deadlines.expired_connections(now + 5 * REQUEST_TIMEOUT_NS + 1) == [1]
     reader.feed(stream[7:])
-    deadlines.heard(1, reader, now + 6 * REQUEST_TIMEOUT_NS)
-    assert deadlines.late(now + 99 * REQUEST_TIMEOUT_NS) == []
+    deadlines.on_activity(1, reader, now + 6 * REQUEST_TIMEOUT_NS)
+    assert deadlines.expired_connections(now + 99 * REQUEST_TIMEOUT_NS) == []

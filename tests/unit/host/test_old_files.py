@@ -79,7 +79,7 @@ def test_a_quorum_disk(written: Path) -> None:
     letter = disk.read_letter(1)
     disk.file.close()
     assert disk.header.nodes[:2] == (1, 2)
-    assert isinstance(first, form.Record) and (first.node_id, first.sequence, first.sees) == (1, 7, 3)
+    assert isinstance(first, form.Record) and (first.node_id, first.sequence, first.view_bitmap) == (1, 7, 3)
     assert isinstance(second, form.Record) and (second.node_id, second.sequence) == (2, 0)
     assert isinstance(letter, form.Letter) and (letter.how, letter.by, letter.cause) == ("off", 1, "lost")
 

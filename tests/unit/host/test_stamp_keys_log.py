@@ -29,7 +29,7 @@ def test_a_timestamp_round_trips_and_a_new_writer_replaces_it(tmp_path: Path) ->
     assert reader.read() is None
     writer = StampWriter(tmp_path / "stamp", 5)
     assert reader.read() == (os.getpid(), 5)
-    writer.stamp(2**60)
+    writer.write_timestamp(2**60)
     assert reader.read() == (os.getpid(), 2**60)
     StampWriter(tmp_path / "stamp", 9)
     assert reader.read() == (os.getpid(), 9)

@@ -13,7 +13,7 @@ PROGRAM = """
 import os, sys
 from quorate.host import unprivileged
 lock = open(sys.argv[1], "r+")
-unprivileged.let_go()
+unprivileged.close_inherited_files()
 print(sorted({os.readlink(f"/proc/self/fd/{lock.fileno()}"), os.readlink("/proc/self/fd/1").partition(":")[0]}))
 lock.close()
 """

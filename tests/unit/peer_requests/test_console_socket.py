@@ -182,8 +182,8 @@ def test_the_scope_operate_permits_each_action_and_nothing_else(tmp_path: Path) 
 
     async def work(courier: Courier, found: LiveCluster) -> None:
         for act in ACTS:
-            assert (await found.run_action(visitor("root", "operate"), act)).request, act
-        assert (await found.run_action(visitor("mover", "operate"), Move(resource="web", node="n2"))).request
+            assert (await found.run_action(visitor("root", "operate"), act)).request_id, act
+        assert (await found.run_action(visitor("mover", "operate"), Move(resource="web", node="n2"))).request_id
         document = await found.configuration(visitor("root", "configure"))
         operator = Principal(
             "root", "configure", credential=proof("root", "operate")
@@ -228,7 +228,7 @@ def test_the_link_of_an_alert_gives_the_one_answer(tmp_path: Path) -> None:
         ):
             answer = await courier.ask(visits.ForwardedRequest(proof=who.credential, request=request))
             assert isinstance(answer, protocol.Reply) and answer.rc == 4
-        assert (await found.run_action(other, Answer(question=question.id, word="no"))).request, (
+        assert (await found.run_action(other, Answer(question=question.id, decision="no"))).request_id, (
             "it is about the node of the alert"
         )
 

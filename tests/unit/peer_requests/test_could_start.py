@@ -126,7 +126,7 @@ def test_the_command_compares_the_nodes_that_can_answer(
     status = told()
     checked = checking.check_readiness({}, status, pair_cib(POWER, DUMMY, status=started("power")))
     assert [service.id for service in checked.services] == ["shop"]
-    problems = [(lack.node, lack.services, lack.said.code) for lack in checked.problems]
+    problems = [(lack.node, lack.services, lack.localized_message.code) for lack in checked.problems]
     assert problems == [(name, ("gone",), "drill.no-agent") for name in ("n1", "n2")]
     assert checked.unchecked == ("n3: its release is too old to answer; upgrade it",)
 

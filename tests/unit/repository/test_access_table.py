@@ -25,7 +25,7 @@ from tests import REPO_ROOT
 SOURCE = REPO_ROOT / "src/quorate"
 LEFT_OUT = ("core", "model", "simulation", "lab")  # the first three use no sockets, and the last creates test machines
 OPENING = re.compile(
-    r"\b(listen|listen_for_group|start_server|start_unix_server|create_server|create_unix_server|let_in|PerUserListener|bind|\w*(HTTP|TCP)Server)\("
+    r"\b(listen|listen_for_group|start_server|start_unix_server|create_server|create_unix_server|limit_listener|PerUserListener|bind|\w*(HTTP|TCP)Server)\("
 )
 NOT_SERVED = {
     "host/sockets/__init__.py": (2, "the functions that open Unix sockets"),

@@ -85,7 +85,7 @@ def test_no_other_state_counts_as_off(reply: StatusReply) -> None:
 )
 def test_a_refused_client_learns_what_the_cluster_waits_for(presence: str, is_maintenance: bool, words: str) -> None:
     sentences = [say("manager.being-fenced", node=name, devices=("power",)) for name in ("n3", "n2")]
-    waiting = [protocol.WaitReason(code="device", text="", said=message) for message in sentences]
+    waiting = [protocol.WaitReason(code="device", text="", localized_text=message) for message in sentences]
     because = store_wait_reason(
         msgspec.structs.replace(status(presence), wait_reasons=tuple(waiting)),
         "n2",

@@ -58,7 +58,7 @@ def test_a_url_without_a_secret_stays(text: str) -> None:
 def test_the_history_masks_a_command_that_an_earlier_release_recorded() -> None:
     command = "crm configure alert a /bin/true to https://anna:{}@example.org/"
     change = entries.Change(
-        request="r", origin="n1", client="crm", user="root", kind="patch", xml=b"", command=command.format("tiger")
+        request_id="r", origin="n1", client="crm", user="root", kind="patch", xml=b"", command=command.format("tiger")
     )
     entry = reader._change_entry(entries.encode_change(change), entries.Position(1, 1), 1)
     assert entry.command == command.format("******")
@@ -67,7 +67,13 @@ def test_the_history_masks_a_command_that_an_earlier_release_recorded() -> None:
 def test_an_incident_masks_a_command_that_an_earlier_release_recorded() -> None:
     command = "crm configure alert a /bin/true to https://anna:{}@example.org/"
     change = entries.Change(
-        request="r", origin="n1", client="crm", user="root", kind="patch", xml=b"<a/>", command=command.format("tiger")
+        request_id="r",
+        origin="n1",
+        client="crm",
+        user="root",
+        kind="patch",
+        xml=b"<a/>",
+        command=command.format("tiger"),
     )
     assert [fact.reason_text for fact in incident_entries._change_facts(1, change, {})] == [command.format("******")]
 

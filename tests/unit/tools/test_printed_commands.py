@@ -44,7 +44,7 @@ def test_every_documented_command_is_valid() -> None:
 
 @pytest.mark.parametrize("words", [["now", "n2"], ["n2", "now"]])
 def test_a_takeover_takes_its_words_in_either_order(words: list[str]) -> None:
-    assert takeover.make_context("takeover", words).params["said"] == ("now", "n2")
+    assert takeover.make_context("takeover", words).params["decision_and_node"] == ("now", "n2")
 
 
 @pytest.mark.parametrize(

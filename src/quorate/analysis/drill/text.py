@@ -1,7 +1,7 @@
 """Formats the output of `quorate drill`: the result of a readiness check, and the report of a drill (a test failover).
 
 A readiness check compares the nodes without starting anything. Each problem that it finds could keep a node from
-starting a service. The problem's field `said` is its localized description.
+starting a service.
 
 A drill has two steps: the failover to another node ("take-over"), and the return to the original node.
 """
@@ -45,7 +45,7 @@ def format_check(result: ReadinessCheckResult) -> Iterator[str]:
         for severity, label in SEVERITY_LABELS.items():
             for problem in result.problems:
                 if (problem.node, problem.severity) == (node, severity):
-                    yield f"{label:<13} {' '.join(problem.services)} on {node}: {in_words(problem.said)}"
+                    yield f"{label:<13} {' '.join(problem.services)} on {node}: {in_words(problem.localized_message)}"
     for item in result.unchecked:
         yield f"{'NOT CHECKED':<13} {item}"
     yield from (f"{'NOTE':<13} {note}" for note in result.notes)
@@ -86,8 +86,8 @@ def format_json(result: ReadinessCheckResult) -> str:
                     "node": problem.node,
                     "services": problem.services,
                     "severity": problem.severity,
-                    "code": problem.said.code,
-                    "text": in_words(problem.said),
+                    "code": problem.localized_message.code,
+                    "text": in_words(problem.localized_message),
                 }
                 for problem in result.problems
             ],
@@ -142,7 +142,7 @@ def format_deviations(drill: Drill, result: ReadinessCheckResult) -> Iterator[st
         if step.predicted_ms >= 0 and step.measured_ms > 2 * max(step.predicted_ms, 500):
             yield f"The {format_row(step)[0]} took {format_seconds(step.measured_ms)}; {format_seconds(step.predicted_ms)} was predicted"
     for problem in result.problems:
-        yield f"{problem.node}: {in_words(problem.said)}"
+        yield f"{problem.node}: {in_words(problem.localized_message)}"
 
 
 def format_text_report(drill: Drill, cluster: str, result: ReadinessCheckResult) -> str:

@@ -209,12 +209,12 @@ class FactReader:
             if (
                 isinstance(message, entries.FenceResult)
                 and message.confirmed
-                and not message.void  # a result is void if a newer boot id of the target arrived first
+                and not message.is_obsolete  # a result is void if a newer boot id of the target arrived first
                 and message.action != "on"
             ):
                 if self._cib is None or stops_node_immediately(self._cib, message.device):
                     self._confirmed_fencings[message.target, message.boot_id] = message.id
-            if isinstance(message, entries.Change) and not message.is_of_status:
+            if isinstance(message, entries.Change) and not message.changes_only_status:
                 yield from self._on_change(at, message)
             yield from facts_of_entry(at, message, {str(node_id): name for node_id, name in self._node_names.items()})
 

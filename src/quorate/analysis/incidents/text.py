@@ -59,7 +59,7 @@ def format_incident(incident: Incident, recording_node: str) -> Iterator[str]:
     timeline = incident.timeline
     if started_at < timeline[0].at and incident.cause is IncidentCause.NODE_LOST:
         yield _format_line(started_at, started_at, f"{incident.cause_fact.node} was heard for the last time")
-    fence_targets: set[str] = set()  # nodes that are to be fenced; used only for membership tests
+    fence_targets: set[str] = set()  # nodes that are to be fenced
     previous_step_text = ""
     for fact, count in _without_repeats(timeline):
         if fact.kind is FactKind.FENCING_REQUESTED:
@@ -121,7 +121,7 @@ def _ongoing_reasons(incident: Incident) -> Iterator[str]:
     open_outages = incident.open_interruptions
     if open_outages:
         names = list(dict.fromkeys(_service_label(outage) for outage in open_outages))
-        yield f"{_format_names_with_verb(names)} down since {format_time_of_day(min(outage.noticed for outage in open_outages))}"
+        yield f"{_format_names_with_verb(names)} down since {format_time_of_day(min(outage.detected_at for outage in open_outages))}"
     if incident.unfenced_nodes:
         yield f"{_format_names_with_verb(incident.unfenced_nodes)} lost and not fenced"
     if incident.has_work_in_flight and not open_outages:
@@ -310,7 +310,7 @@ def _service_label(outage: Interruption) -> str:
 
 def _has_uncertain_start(outage: Interruption) -> bool:
     """Return whether the outage may have begun noticeably earlier than it was detected."""
-    return outage.noticed - outage.since > OUTAGE_TOLERANCE_NS
+    return outage.detected_at - outage.since > OUTAGE_TOLERANCE_NS
 
 
 def _format_outages(interruptions: Sequence[Interruption]) -> Iterator[str]:
@@ -318,7 +318,7 @@ def _format_outages(interruptions: Sequence[Interruption]) -> Iterator[str]:
     for service in dict.fromkeys(map(_service_label, interruptions)):
         outages = [outage for outage in interruptions if _service_label(outage) == service]
         duration_bounds = [
-            (outage.until - outage.noticed, outage.until - outage.since)
+            (outage.until - outage.detected_at, outage.until - outage.since)
             for outage in outages
             if outage.until is not None
         ]
@@ -333,7 +333,7 @@ def _format_outages(interruptions: Sequence[Interruption]) -> Iterator[str]:
             parts.append(
                 f"for {duration_text}" + (f" in {len(duration_bounds)} parts" if len(duration_bounds) > 1 else "")
             )
-        parts += [f"since {format_time_of_day(outage.noticed)}" for outage in outages if outage.until is None]
+        parts += [f"since {format_time_of_day(outage.detected_at)}" for outage in outages if outage.until is None]
         yield f"{service} {', and '.join(parts)}"
 
 

@@ -154,7 +154,7 @@ def verdict_for_case(fault: FaultCase, runs: Sequence[CaseRun], service_names: S
         runs,
         service_names,
         id=fault.id,
-        said=fault.description,
+        localized_message=fault.description,
         key=fault.key,
         kind=fault.kind,
         fault_count=fault.fault_count,

@@ -103,10 +103,10 @@ class SimulatedUserCluster(SimulatedCluster):
         )
         hosts = dict.fromkeys(external_hosts)
         self.network_segments = network_segments(settings, tuple(self.fence_devices.values()), hosts)
-        self.silent_hosts: set[str] = set()  # external hosts that do not answer; used only for membership tests
-        self.unreachable_networks: set[tuple[str, str]] = set()  # (node, network) pairs; used only for membership tests
-        self.broken_devices: set[str] = set()  # fence devices; used only for membership tests
-        self.broken_arbiters: set[str] = set()  # used only for membership tests
+        self.silent_hosts: set[str] = set()  # external hosts that do not answer
+        self.unreachable_networks: set[tuple[str, str]] = set()  # (node, network) pairs
+        self.broken_devices: set[str] = set()  # fence devices
+        self.broken_arbiters: set[str] = set()
         self.longest_stop_ms = longest_stop_ms(cib)
         # each node's guarantee to self-fence within a known time after it loses contact
         promises = planned_promises(settings, cib, options_at(cib, 0))

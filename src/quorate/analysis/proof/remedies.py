@@ -175,12 +175,16 @@ def is_avoidable(verdict: FaultVerdict, proof: Proof) -> bool:
     """
     if verdict.outcome is FaultOutcome.AT_RISK:
         return True
-    if verdict.is_grave:  # services do not recover by themselves, or run twice
+    if verdict.is_severe:  # services do not recover by themselves, or run twice
         return verdict.fault_count == 1 or (
             verdict.kind in ("service", "network")
             and (verdict.worst_run.were_all_nodes_off or not verdict.worst_run.pending_fence_targets)
         )
-    if verdict.outcome is not FaultOutcome.OUTAGE or verdict.kind == "device" or _is_inherent_failure(verdict.said):
+    if (
+        verdict.outcome is not FaultOutcome.OUTAGE
+        or verdict.kind == "device"
+        or _is_inherent_failure(verdict.localized_message)
+    ):
         return False
     affects_clone = any(name in proof.clone_services for name in verdict.affected_services)
     has_slow_monitor = proof.monitor_intervals_ms.get(verdict.service, 0) >= LONG_MONITOR_MS

@@ -134,7 +134,7 @@ def format_proof(inputs: ProofInputs, proof: Proof, remedies: dict[str, Remedy],
     # The effect on programs such as Patroni, which elect their primary through quorate's key-value store.
     store_effects = worst_store_effects(inputs.settings.store.nodes, proof.verdicts)
     output += [
-        f"{'STORE':<{LABEL_WIDTH}}{effect.verdict.text:<{width - 1}} {in_words(effect.said)}"
+        f"{'STORE':<{LABEL_WIDTH}}{effect.verdict.text:<{width - 1}} {in_words(effect.localized_message)}"
         for effect in store_effects
     ]
     survived_faults = [
@@ -436,7 +436,7 @@ def _longest_per_kind(outages: Sequence[FaultVerdict]) -> list[FaultVerdict]:
     by_kind: dict[str, FaultVerdict] = {}
     for verdict in outages:
         by_kind.setdefault(
-            f"{verdict.kind}{verdict.kind == 'service' and verdict.said.code == 'proving.dies'}", verdict
+            f"{verdict.kind}{verdict.kind == 'service' and verdict.localized_message.code == 'proving.dies'}", verdict
         )
     return list(by_kind.values())
 
@@ -462,14 +462,14 @@ def changed_verdicts(old_proof: Proof, new_proof: Proof) -> tuple[list[FaultVerd
     removed_verdicts = [
         verdict
         for verdict in old_proof.verdicts
-        if verdict.key not in {new_verdict.key for new_verdict in new_proof.verdicts} and verdict.is_grave
+        if verdict.key not in {new_verdict.key for new_verdict in new_proof.verdicts} and verdict.is_severe
     ]
     return worse_verdicts, [*better_verdicts, *removed_verdicts]
 
 
 def is_worse(verdict: FaultVerdict, baseline: FaultVerdict | None) -> bool:
     if baseline is None:
-        return verdict.is_grave
+        return verdict.is_severe
     if not (verdict.is_simulated and baseline.is_simulated):
         return False
     if verdict.outcome is not baseline.outcome:

@@ -44,7 +44,7 @@ class FaultVerdict(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     id: str  # such as "c3"; `quorate prove --show` takes it
-    said: Sentence  # the localized description of the fault
+    localized_message: Sentence = msgspec.field(name="said")  # the localized description of the fault
     key: str  # identifies the same fault under another configuration, in which its id may differ
     kind: str  # the category of the fault, such as "node", "network", "device" or "service"
     # the number of independent faults in the case; 2 for a double fault
@@ -60,7 +60,7 @@ class FaultVerdict(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def text(self) -> str:
-        return in_words(self.said)
+        return in_words(self.localized_message)
 
     @property
     def is_simulated(self) -> bool:
@@ -68,7 +68,7 @@ class FaultVerdict(msgspec.Struct, frozen=True, kw_only=True):
         return not self.worst_run.problem
 
     @property
-    def is_grave(self) -> bool:
+    def is_severe(self) -> bool:
         """Return whether services do not recover by themselves, or run twice."""
         return self.outcome >= FaultOutcome.STAYS_DOWN
 
@@ -101,7 +101,7 @@ def build_verdict(
     """Return the verdict for the runs of one case.
 
     `service_order` lists the services in configuration order. The keyword arguments are the fields of `FaultVerdict` that
-    describe the case: `id`, `said`, `key`, `kind` and `service`.
+    describe the case: `id`, `localized_message`, `key`, `kind` and `service`.
     """
     simulated_runs = [run for run in runs if not run.problem] or list(runs)
     worst_run = max(
@@ -149,7 +149,7 @@ class StoreEffect(msgspec.Struct, frozen=True, kw_only=True):
     )  # the outage of a primary on the lost node; None: until an operator acts
 
     @property
-    def said(self) -> Sentence:
+    def localized_message(self) -> Sentence:
         """Return the effect as a localized message."""
         if self.outage_ms is None:
             return say("proving.primary-waits", lost=self.lost_node, other=self.other_node)

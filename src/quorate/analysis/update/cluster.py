@@ -106,7 +106,7 @@ class UpdateClient:
                 request=request_key,
                 verb=verb,
                 run_id=run,
-                turns=turns,
+                node_turns=turns,
                 options=options or UpdateOptions(),
                 requested_by=os.environ.get("SUDO_USER", "")[:64],
                 client="quorate update",

@@ -39,7 +39,7 @@ class UpdatePlan(msgspec.Struct, frozen=True, kw_only=True):
     """The plan of an update."""
 
     run: UpdateRun
-    turns: tuple[NodeUpdateTurn, ...]  # one per node, in order
+    node_turns: tuple[NodeUpdateTurn, ...] = msgspec.field(name="turns")  # one per node, in order
     surveys: Mapping[str, PackageSurvey]
     risks: Mapping[str, NodeAbsenceRisk]
     objections: tuple[str, ...]  # reasons not to start, each with its remedy
@@ -47,14 +47,14 @@ class UpdatePlan(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def turns_with_work(self) -> tuple[NodeUpdateTurn, ...]:
-        return tuple(turn for turn in self.turns if turn.has_work)
+        return tuple(turn for turn in self.node_turns if turn.has_work)
 
 
 def make_plan(
     run: UpdateRun, surveys: Mapping[str, PackageSurvey], status: StatusReply, cib: Cib, settings: Settings, now: int
 ) -> UpdatePlan:
     all_services = find_services(cib, now)
-    turns = _with_trials(_order_turns(run.turns, all_services, status.dc or ""), all_services, cib, now)
+    turns = _with_trials(_order_turns(run.node_turns, all_services, status.dc or ""), all_services, cib, now)
     nodes_to_update = [turn.node for turn in turns if turn.has_work]
     unavailable_arbiters = tuple(faulty_arbiters(settings)) if nodes_to_update else ()
     objections = (
@@ -63,7 +63,7 @@ def make_plan(
     )
     return UpdatePlan(
         run=run,
-        turns=turns,
+        node_turns=turns,
         surveys=surveys,
         risks={
             node: _absence_risk(node, all_services, status, cib, settings, now, unavailable_arbiters)
@@ -178,4 +178,4 @@ def readiness_problems(
         yield f"{node} could not be checked: {'; '.join(unchecked for unchecked in result.unchecked if unchecked.startswith(node))}"
     for problem in result.problems:
         if problem.severity == "error" and node in (None, problem.node):
-            yield f"{' '.join(problem.services)} would not start on {problem.node}: {in_words(problem.said)}"
+            yield f"{' '.join(problem.services)} would not start on {problem.node}: {in_words(problem.localized_message)}"

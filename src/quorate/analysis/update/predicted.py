@@ -87,7 +87,7 @@ def predict_update(inputs: ProofInputs, plan: UpdatePlan, now: int) -> UpdatePre
         stoppable_primitives=plan.run.options.stoppable_primitives,
         timeout_s=plan.run.options.timeout_s,
     )
-    if refusal := _request_change(cluster, "plan", plan.turns, options):
+    if refusal := _request_change(cluster, "plan", plan.node_turns, options):
         return UpdatePrediction(problem=refusal)
     moves: list[PredictedMove] = []
     previous_step, old_placements, allowed_ms = (
@@ -95,12 +95,12 @@ def predict_update(inputs: ProofInputs, plan: UpdatePlan, now: int) -> UpdatePre
         _placements(cluster),
         _allowed_move_ms(cluster, inputs.cib),
     )
-    deadline = cluster.world.now + (len(plan.turns) + 1) * (FORM_TIMEOUT_NS + 3 * cluster.total_start_ns)
+    deadline = cluster.world.now + (len(plan.node_turns) + 1) * (FORM_TIMEOUT_NS + 3 * cluster.total_start_ns)
     while cluster.world.now < deadline:
         cluster.world.run_until(cluster.world.now + STEP_NS)
         if (run := _current_run(cluster)) is None:
             continue
-        if run.step is UpdateStep.PLANNED and (refusal := _request_change(cluster, "begin", plan.turns, options)):
+        if run.step is UpdateStep.PLANNED and (refusal := _request_change(cluster, "begin", plan.node_turns, options)):
             return UpdatePrediction(problem=refusal)
         if (run.node, run.step) != previous_step and previous_step[1] in _STEPS_WITH_MOVES:
             new_placements = _placements(cluster)
@@ -135,7 +135,7 @@ def _request_change(
 ) -> str:
     serial, request_key = cluster.new_request("update")
     change = protocol.UpdateChange(
-        serial=serial, request=request_key, verb="plan", run_id=_RUN_ID, turns=turns, options=options
+        serial=serial, request=request_key, verb="plan", run_id=_RUN_ID, node_turns=turns, options=options
     )
     return _send_request(cluster, msgspec.structs.replace(change, verb=verb))
 

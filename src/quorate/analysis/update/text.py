@@ -47,7 +47,7 @@ def format_plan(plan: UpdatePlan, prediction: UpdatePrediction | None, *, is_ver
         if number == options.pause_after_nodes and number < len(plan.turns_with_work):
             yield "The run is held here, until `quorate update resume`"
     yield from (f"At the end {_format_move(move)}" for move in prediction.moves if not move.node)
-    for turn in plan.turns:
+    for turn in plan.node_turns:
         if not turn.has_work:
             yield f"{turn.node} has nothing to install{_format_kept_back(plan.surveys[turn.node], '; ')}"
     if plan.guest_nodes:
@@ -154,8 +154,8 @@ def format_run(run: UpdateRun) -> Iterator[str]:
 
 
 def format_turns(run: UpdateRun) -> Iterator[str]:
-    width = max((len(turn.node) for turn in run.turns), default=0)
-    for turn in run.turns:
+    width = max((len(turn.node) for turn in run.node_turns), default=0)
+    for turn in run.node_turns:
         yield f"  {turn.node:<{width}}  {_format_turn(run, turn)}"
         yield from (f"  {'':<{width}}  note: {note}" for note in turn.notes)
 
@@ -200,7 +200,7 @@ def _run_to_json_values(run: UpdateRun) -> dict[str, object]:
             "rebooted": turn.has_rebooted,
             "notes": turn.notes,
         }
-        for turn in run.turns
+        for turn in run.node_turns
     ]
     return {
         "id": run.id,

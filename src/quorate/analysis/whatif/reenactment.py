@@ -65,7 +65,7 @@ class _RecordedAgents(SimulatedAgents):
             if not results[-1].rc
         }
         self._assumed_ns = assumed_ns
-        self.failing_monitors: set[tuple[str, str]] = set()  # (node, primitive); used only for membership tests
+        self.failing_monitors: set[tuple[str, str]] = set()  # (node, primitive)
 
     def outcome(self, node: str, effect: fx.RunAgent, service: RunningService | None) -> SimulatedResult:
         resource, operation = primitive_id(effect.resource), effect.operation
@@ -100,7 +100,7 @@ class _FactRecorder(Observer):
         self._cluster = cluster
         self._cib = cib.copy()
         self._started_at: dict[tuple[str, str], int] = {}
-        # fencing requests seen so far, because every node reports each; used only for membership tests
+        # fencing requests seen so far, because every node reports each
         self._seen_fence_requests: set[str] = set()
         self.facts: list[Fact] = []
         self._add_configuration(with_placements=True)

@@ -3,8 +3,7 @@
 `/duty` opens the incident that an alert is about. `/answer` accepts the answer to an alert's question:
 `host.alerts.answering` decides what the request does, and this module shows the result as a console page.
 
-In these links, the query parameter `t` is the link's token, and `s` is its signature. A field named `said` holds a
-message for the user, and `say` builds one from its code.
+In these links, the query parameter `t` is the link's token, and `s` is its signature.
 """
 
 from __future__ import annotations
@@ -63,11 +62,11 @@ def routes(authenticator: SessionAuthenticator, cluster: Cluster, manager_socket
         try:
             response = await answering.respond(manager_socket, http_request, "console")
         except answering.ManagerUnavailable as error:
-            raise RequestRefused(error.status, "no-manager", error.said, remedy="quorate answer") from None
+            raise RequestRefused(error.status, "no-manager", error.localized_message, remedy="quorate answer") from None
         except answering.Refused as refusal:
-            raise RequestRefused(refusal.status, "malformed", refusal.said) from None
+            raise RequestRefused(refusal.status, "malformed", refusal.localized_message) from None
         if http_request.wants_json:
-            return JSONResponse(response.as_json(localize(request, response.said)), response.status)
+            return JSONResponse(response.as_json(localize(request, response.localized_message)), response.status)
         return _answer_page(request, response)
 
     return [
@@ -100,7 +99,7 @@ def _was_in_progress(incident: Incident, alert_time: int) -> bool:
 
 
 def _answer_page(request: Request, response: answering.Response) -> Response:
-    text = localize(request, response.said)
+    text = localize(request, response.localized_message)
     if not response.button:
         return page(request, text, status=response.status)
     form_fields = {"t": response.token, "s": request.query_params.get("s", "")}

@@ -210,13 +210,13 @@ class SessionAuthenticator:
 class _RefusalData(msgspec.Struct):
     """The part of a refusal's data that holds its localized message."""
 
-    said: LocalizedText = ""
+    localized_message: LocalizedText = msgspec.field(default="", name="said")
 
 
 def _refusal_message(refusal: protocol.Reply) -> LocalizedText:
     """Return the localized message of a refusal, or its plain text if this release does not know the message."""
     try:
-        message = msgspec.convert(refusal.data, _RefusalData).said
+        message = msgspec.convert(refusal.data, _RefusalData).localized_message
         return message if in_words(message) == refusal.message else refusal.message
     except (msgspec.ValidationError, LookupError):
         return refusal.message

@@ -8,8 +8,7 @@ take anyway do not count. If the ETag has changed since the preview, the console
 The requests go to the manager, the node's main daemon. A configuration change is sent as one patch. The manager applies
 it atomically, or refuses it if the configuration has changed in the meantime.
 
-`effect_text(level, key)` and `say(code)` look up messages for the user in the message tables. The field `said` of a
-`Text` holds its translatable form.
+`effect_text(level, key)` and `say(code)` look up messages for the user in the message tables.
 """
 
 from __future__ import annotations
@@ -83,7 +82,7 @@ def _text_of_finding(finding: Finding) -> Text:
         text=f"{in_words(finding.problem)}. {in_words(finding.remedy)}".strip(),
         level=_LEVEL_BY_SEVERITY.get(finding.severity, "error"),
         code=f"doctor.{finding.code}",
-        said=finding.problem,
+        localized_text=finding.problem,
         command=finding.remedy_lines[0] if finding.remedy_lines else "",
     )
 
@@ -232,7 +231,7 @@ def plan_action(context: PlanContext, action: ConsoleAction) -> ActionPlan:
         repr(action),
     )
     return ActionPlan(
-        effects=msgspec.structs.replace(effects, leaves=_leftover_notes(context, action, lines)),
+        effects=msgspec.structs.replace(effects, leftovers=_leftover_notes(context, action, lines)),
         patch=patch,
         extra_requests=dry_run.extra_requests,
         command_line=command_line,
@@ -361,7 +360,7 @@ def _additional_actions(context: PlanContext, actions: Sequence[Text]) -> list[s
 
 
 def _without_reason(text: Text) -> str:
-    return in_words(text.said) if text.said is not None else text.text
+    return in_words(text.localized_text) if text.localized_text is not None else text.text
 
 
 def _redact(text: Text, hidden_names: frozenset[str]) -> Text | None:
@@ -483,23 +482,23 @@ def _plan_answer(context: PlanContext, action: Answer) -> ActionPlan:
     )
     if question is None:
         raise CommandRefused(ExitCode.NOSUCH, say("reasons.no-question", question=action.question))
-    if action.word not in question.choices:
+    if action.decision not in question.choices:
         raise CommandRefused(
-            ExitCode.USAGE, say("reasons.no-answer-to-this", word=action.word, words=tuple(question.choices))
+            ExitCode.USAGE, say("reasons.no-answer-to-this", word=action.decision, words=tuple(question.choices))
         )
     node = question.node
-    if action.word == "off":
+    if action.decision == "off":
         return _plan_confirm_off(context, node)
     request = protocol.FailoverDecisionRequest(
         serial=0,
         request="",
         node=node,
-        decision=action.word,
+        decision=action.decision,
         boot_id=question.boot_id,
         loss_number=question.loss_number,
     )
     return ActionPlan(
-        effects=_node_event_effects(context, "node-down" if action.word == "now" else "", node, action.word),
+        effects=_node_event_effects(context, "node-down" if action.decision == "now" else "", node, action.decision),
         extra_requests=(request,),
     )
 

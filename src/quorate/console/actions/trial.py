@@ -170,7 +170,7 @@ class DryRunConnection:
 
     def _on_change(self, request: protocol.CibChange) -> protocol.Reply:
         entry = entries.Change(
-            request=request.request,
+            request_id=request.request,
             origin="",
             client=self.client,
             user=self.user,
@@ -188,7 +188,7 @@ class DryRunConnection:
 def history_cleared_entry(request: protocol.ClearHistory) -> entries.HistoryCleared:
     """Return the log entry that the manager would create for a request to clear the operation history."""
     return entries.HistoryCleared(
-        request=request.request,
+        request_id=request.request,
         node=request.node,
         resource=request.resource,
         operation=request.operation,
@@ -252,5 +252,5 @@ def difference_between(current: Cib, target: Cib, now: int, *, can_read_all: boo
 
 def patch_log_entry(patch: bytes, now: int, user: str = "root", groups: tuple[str, ...] = ()) -> entries.Change:
     return entries.Change(
-        request="", origin="", client="console", user=user, kind="patch", xml=patch, at=now, groups=groups
+        request_id="", origin="", client="console", user=user, kind="patch", xml=patch, at=now, groups=groups
     )

@@ -301,7 +301,7 @@ class ActionService:
             raise
         version = parse_cib((await self._fresh_view(principal)).full_status).version
         return Done(
-            request=action_id,
+            request_id=action_id,
             text=effect_text("ok", "done"),
             version=f"{version.admin_epoch}.{version.epoch}.{version.num_updates}",
         )
@@ -433,7 +433,7 @@ def _require_permission(principal: Principal, action: ConsoleAction) -> None:
         require_scope(principal, "operate")
     elif (
         not isinstance(action, Answer)
-        or action.word not in ALERT_LINK_ANSWERS
+        or action.decision not in ALERT_LINK_ANSWERS
         or principal.incident != incident_id_of_question(action.question)
     ):
         raise incident_only_error(principal)

@@ -33,11 +33,11 @@ CONNECT_TIMEOUT_SECONDS = 5.0
 
 
 class ManagerUnavailable(Exception):
-    """The manager does not answer. `said` is the reason, as one sentence for the user."""
+    """The manager does not answer. `localized_message` is the reason, as one sentence for the user."""
 
-    def __init__(self, said: LocalizedText) -> None:
-        super().__init__(in_words(said))
-        self.said = said
+    def __init__(self, localized_message: LocalizedText) -> None:
+        super().__init__(in_words(localized_message))
+        self.localized_message = localized_message
 
 
 class ManagerConnection:
@@ -181,5 +181,5 @@ def refusal_for_code(rc: int, reason: LocalizedText, *, remedy: LocalizedText = 
 def refusal_for_answer(answer: protocol.Answer) -> RequestRefused:
     """Return the refusal for an answer that reports an error or has an unexpected type."""
     if isinstance(answer, protocol.Reply):
-        return refusal_for_code(answer.rc, answer.said or answer.message or say("reasons.refused"))
+        return refusal_for_code(answer.rc, answer.localized_message or answer.message or say("reasons.refused"))
     return RequestRefused(503, "protocol", say("reasons.no-sense"), rc=76)

@@ -241,10 +241,10 @@ class ProofRunner:
             state="failed" if result.problem else "done",
             ended_at=self._now(),
             problem=result.problem,
-            said_problem=result.said_problem,
+            localized_problem=result.localized_problem,
             faults=result.faults,
             not_simulated=result.not_simulated,
-            powerless=result.powerless,
+            fencing_problems=result.fencing_problems,
             is_maintained=result.is_maintained,
         )
 

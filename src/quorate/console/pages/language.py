@@ -1,7 +1,7 @@
 """Localizes the web console's pages: messages, times and durations in the browser's language.
 
 A message (`Sentence`) is a code with fields, which a table for each language turns into text. `say` builds one. A
-`Text` holds an English string and, in its field `said`, the `Sentence` that it came from, if any.
+`Text` holds an English string and, in its field `localized_text`, the `Sentence` that it came from, if any.
 """
 
 from __future__ import annotations
@@ -63,7 +63,11 @@ class Localizer(msgspec.Struct, frozen=True):
 
     def _translatable_message(self, text: Text) -> Sentence | None:
         """Return the text's localized message if it has a translation in the reader's language, and otherwise None."""
-        return text.said if isinstance(text.said, Sentence) and tables.can_localize(text.said, self.language) else None
+        return (
+            text.localized_text
+            if isinstance(text.localized_text, Sentence) and tables.can_localize(text.localized_text, self.language)
+            else None
+        )
 
     def english(self, text: str) -> Child:
         """Return untranslated text, such as output of an agent or a message from a node of another release, marked as

@@ -169,4 +169,4 @@ def format_arbiter_state(i18n: Localizer, arbiter: Arbiter) -> str:
 
 def format_failure(i18n: Localizer, failure: Failure) -> str:
     """Format the result of a failed operation."""
-    return i18n.plain(Text(text=failure.reason, said=failure.said_reason))
+    return i18n.plain(Text(text=failure.reason, localized_text=failure.said_reason))

@@ -120,7 +120,7 @@ def _question_section(view: PageView, question: Question) -> Element:
     choices: Child = [
         button(
             i18n.text(choice.text),
-            paths.action_preview(Answer(question=question.id, word=choice.word)),
+            paths.action_preview(Answer(question=question.id, decision=choice.decision)),
             "main" if not number else "",
         )
         for number, choice in enumerate(question.choices)
@@ -253,7 +253,7 @@ def _node_row(view: PageView, node: Node) -> Element:
 
 
 def _arbiter_message(view: PageView, arbiter: Arbiter) -> Child:
-    return view.i18n.text(Text(text=arbiter.text, said=arbiter.said)) if arbiter.text else None
+    return view.i18n.text(Text(text=arbiter.text, localized_text=arbiter.localized_text)) if arbiter.text else None
 
 
 def arbiters_section(view: PageView) -> Element | None:

@@ -5,9 +5,8 @@ A fault's *verdict* is its outcome; "not-played" means that it could not be simu
 
 A proof is either of the current configuration or of a *staged change*, an uploaded configuration that is not committed
 yet. `proof.change` is the id of that staged change, or "". If the staged change alters a fault's outcome,
-`fault.change` is "better" or "worse", and `fault.was` is the previous outcome.
+`fault.change` is "better" or "worse", and `fault.previous_verdict` is the previous outcome.
 
-Fields whose names begin with `said` hold localized messages.
 """
 
 from __future__ import annotations
@@ -71,7 +70,9 @@ def headline(i18n: Localizer, proof: Proof | None) -> str:
     if bad_count := sum(_is_bad(proof, fault) for fault in proof.faults):
         return i18n("pages.proof-worse" if proof.change else "pages.proof-grave", count=bad_count)
     if unsimulated_faults := [
-        i18n.plain(Text(text=fault.text, said=fault.said)) for fault in proof.faults if fault.verdict == "not-played"
+        i18n.plain(Text(text=fault.text, localized_text=fault.localized_text))
+        for fault in proof.faults
+        if fault.verdict == "not-played"
     ]:
         return i18n(
             "pages.proof-without",
@@ -96,7 +97,7 @@ def _is_bad(proof: Proof, fault: Fault) -> bool:
 def _proof_icon(proof: Proof | None) -> IconName:
     if proof is None or proof.state != "done":
         return "notice" if proof is None else "busy" if proof.state == "running" else "warning"
-    has_problems = bool(proof.powerless) or any(  # `powerless` has warnings about fence devices that cannot work
+    has_problems = bool(proof.fencing_problems) or any(
         _is_bad(proof, fault) or fault.verdict == "not-played" for fault in proof.faults
     )
     return "warning" if has_problems else "ok"
@@ -108,13 +109,13 @@ def _summary(i18n: Localizer, proof: Proof | None) -> Child:
     if proof.state == "running":
         return element("p", i18n("pages.proof-runs", at=i18n.format_time(proof.began_at)))
     if proof.state == "failed":
-        return element("p", i18n.text(Text(text=proof.problem, said=proof.said_problem)))
+        return element("p", i18n.text(Text(text=proof.problem, localized_text=proof.localized_problem)))
     stale_note = element("p", i18n("pages.proof-old"), class_="soft") if proof.is_stale else None
     summary = i18n("pages.proof-at", at=i18n.format_time(proof.ended_at or proof.began_at), count=len(proof.faults))
     not_simulated_text = ", ".join(proof.not_simulated)
     return [
         stale_note,
-        [element("p", i18n("pages.proof-powerless"), " ", i18n.english(warning)) for warning in proof.powerless],
+        [element("p", i18n("pages.proof-powerless"), " ", i18n.english(warning)) for warning in proof.fencing_problems],
         # the cluster is in maintenance mode, and was simulated as if it were not
         element("p", i18n("pages.proof-maintained")) if proof.is_maintained else None,
         element("p", summary, class_="soft"),
@@ -180,14 +181,14 @@ def _fault_row(view: PageView, fault: Fault) -> Element:
         outcome = i18n(
             "pages.worse" if fault.change == "worse" else "pages.better",
             end=outcome,
-            was=_format_previous_outcome(i18n, fault.was),
+            was=_format_previous_outcome(i18n, fault.previous_verdict),
         )
     remedy = [element("code", line) for line in fault.remedy]
     return status_row(
         _ICONS_BY_VERDICT[fault.verdict],
-        i18n.text(Text(text=fault.text, said=fault.said)),
+        i18n.text(Text(text=fault.text, localized_text=fault.localized_text)),
         outcome,
-        i18n.text(Text(text=fault.why, said=fault.said_why)) if fault.why else None,
+        i18n.text(Text(text=fault.why, localized_text=fault.localized_why)) if fault.why else None,
         [i18n("pages.remedy"), " ", remedy] if remedy else None,
     )
 

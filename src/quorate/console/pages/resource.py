@@ -113,8 +113,9 @@ def _failures_section(view: PageView, resource: Resource) -> Element | None:
         status_row(
             "warning",
             i18n("pages.failure", operation=failure.operation, node=failure.node, reason=format_failure(i18n, failure)),
-            # `said` is the agent's exit reason, and `told` is the same as a localized message
-            element("q", i18n.text(Text(text=failure.said, said=failure.told))) if failure.said else None,
+            element("q", i18n.text(Text(text=failure.exit_reason, localized_text=failure.localized_exit_reason)))
+            if failure.exit_reason
+            else None,
             i18n.time(failure.at) if failure.at is not None else None,
         )
         for failure in failures

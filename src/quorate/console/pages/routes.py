@@ -58,11 +58,11 @@ class RecentActionResults:
 
     def store(self, principal: Principal, result: Done) -> str:
         """Store a result and return its id. Only the same user can retrieve it."""
-        self._by_request.pop(result.request, None)
-        self._by_request[result.request] = principal, result
+        self._by_request.pop(result.request_id, None)
+        self._by_request[result.request_id] = principal, result
         while len(self._by_request) > RESULTS_MAX:
             del self._by_request[next(iter(self._by_request))]
-        return result.request
+        return result.request_id
 
     def find(self, principal: Principal, request_id: str) -> Done | None:
         owner, result = self._by_request.get(request_id, (None, None))

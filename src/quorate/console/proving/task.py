@@ -24,11 +24,15 @@ class ProofResult(msgspec.Struct, frozen=True, kw_only=True):
 
     faults: tuple[Fault, ...] = ()
     not_simulated: tuple[str, ...] = ()
-    powerless: tuple[str, ...] = ()  # One sentence for each reason why fence devices cannot work.
+    fencing_problems: tuple[str, ...] = msgspec.field(
+        default=(), name="powerless"
+    )  # One sentence for each reason why fence devices cannot work.
     is_maintained: bool = False  # The cluster is in maintenance mode, and was simulated as if it were not.
     problem: str = ""  # Why nothing could be proved.
-    said_problem: Sentence | str | None = None  # `problem` as a localized message.
+    localized_problem: Sentence | str | None = msgspec.field(
+        default=None, name="said_problem"
+    )  # `problem` as a localized message.
 
 
 def failed_result(reason: Sentence | str) -> ProofResult:
-    return ProofResult(problem=in_words(reason), said_problem=reason)
+    return ProofResult(problem=in_words(reason), localized_problem=reason)

@@ -65,7 +65,7 @@ def run_task(task: Task) -> ProofResult:
         msgspec.structs.replace(
             _fault_of_verdict(verdict, proof),
             change="worse" if verdict.key in worse_keys else "better" if verdict.key in better_keys else "",
-            was=previous_outcomes.get(verdict.key, ""),
+            previous_verdict=previous_outcomes.get(verdict.key, ""),
         )
         for verdict in proof.verdicts
     ]
@@ -76,14 +76,13 @@ def _result(inputs: ProofInputs, faults: list[Fault]) -> ProofResult:
     return ProofResult(
         faults=tuple(sorted(faults, key=lambda fault: not fault.change)),
         not_simulated=inputs.not_simulated,
-        powerless=tuple(warning.reason for warning in inputs.broken_devices),
+        fencing_problems=tuple(warning.reason for warning in inputs.broken_devices),
         is_maintained=inputs.is_in_maintenance,
     )
 
 
 def _fault_of_verdict(verdict: FaultVerdict, proof: Proof, remedy: tuple[str, ...] = ()) -> Fault:
-    # Fields named `said` hold translatable messages.
-    message = verdict.said if verdict.text != NO_FAULT_KEY else say("proving.nothing-fails")
+    message = verdict.localized_message if verdict.text != NO_FAULT_KEY else say("proving.nothing-fails")
     reason = verdict.problem or detail_message(verdict, proof)
     return Fault(
         id=verdict.id,
@@ -95,8 +94,8 @@ def _fault_of_verdict(verdict: FaultVerdict, proof: Proof, remedy: tuple[str, ..
         services=verdict.affected_services,
         why=in_words(reason),
         remedy=remedy,
-        said=message,
-        said_why=reason if isinstance(reason, Sentence) else None,
+        localized_text=message,
+        localized_why=reason if isinstance(reason, Sentence) else None,
     )
 
 

@@ -64,12 +64,11 @@ def _failure(failed_operation: ShownFailure) -> Failure:
         interval_ms=failed_operation.interval_ms,
         code=failed_operation.rc,
         reason=rc_text(failed_operation.rc) if failed_operation.status == 0 else status_text(failed_operation.status),
-        # `said` is the agent's exit reason as plain text, and `told` is the same as a localized message.
-        said=mask_secrets(failed_operation.reason),
+        exit_reason=mask_secrets(failed_operation.reason),
         at=failed_operation.last_change,
         # `said_reason` is `reason` as a localized message.
         said_reason=result_message(failed_operation.rc, failed_operation.status),
-        told=mask_message(failed_operation.localized_reason)
+        localized_exit_reason=mask_message(failed_operation.localized_reason)
         if isinstance(failed_operation.localized_reason, Sentence)
         else None,
     )
@@ -133,9 +132,14 @@ def _problem_text(
         return cluster_text("error", "where-unknown", nodes=tuple(node.name for node in rsc.running_on))
     if own_failures and state in ("failed", "blocked", "stopped"):
         last_failure = max(own_failures, key=lambda failure: failure.at or 0)
-        # Prefer the agent's exit reason (`told` is localized, `said` is plain text) to the name of the result
+        # Prefer the agent's exit reason to the name of the result
         # (`said_reason` is localized, `reason` is plain text).
-        reason = last_failure.told or last_failure.said or last_failure.said_reason or last_failure.reason
+        reason = (
+            last_failure.localized_exit_reason
+            or last_failure.exit_reason
+            or last_failure.said_reason
+            or last_failure.reason
+        )
         return cluster_text(
             "error",
             "failed-there",
@@ -168,7 +172,7 @@ def explain_placement(snapshot: ClusterSnapshot, name: str) -> Why | None:
     if (
         scheduler_failure := next((reason for reason in wait_reasons if reason.code == "scheduler"), None)
     ) is not None:  # The cluster's last scheduler run failed, so a run here would fail too.
-        return Why(resource=name, text=manager_text(scheduler_failure.text, scheduler_failure.said, "error"))
+        return Why(resource=name, text=manager_text(scheduler_failure.text, scheduler_failure.localized_text, "error"))
     schedule_result = schedule(parse_cib(snapshot.reply).root, snapshot.now, record_causes=True)
     ws = schedule_result.working_set
     assert ws is not None

@@ -4,7 +4,7 @@ The input is a snapshot that holds a status reply of the *manager*, the node's m
 the *verdict*. It is a ranked list of statements (`VerdictPoint`), such as that a node is lost, each with a reason and a
 next step for the operator. An *arbiter* is a tie-breaker for quorum, which lends its votes as a lease (a *grant*).
 
-A `Sentence` is a localized message, made of a code and fields. Fields named `said...` hold such messages.
+A `Sentence` is a localized message, made of a code and fields.
 """
 
 from __future__ import annotations
@@ -177,9 +177,9 @@ def is_covered_by_verdict(message: Sentence | None, points: Sequence[Text]) -> b
     if message is None:
         return False
     quoted_warnings = [
-        point.said.fields.get("first")
+        point.localized_text.fields.get("first")
         for point in points
-        if isinstance(point.said, Sentence) and point.code == "cluster.warned"
+        if isinstance(point.localized_text, Sentence) and point.code == "cluster.warned"
     ]
     equivalent_code = _EQUIVALENT_CODES.get(message.code)
     return any(point.code == equivalent_code for point in points) or any(
@@ -343,7 +343,7 @@ def arbiters(reply: protocol.StatusReply) -> Iterator[Arbiter]:
             kind=arbiter.kind,
             state=_arbiter_state(arbiter),
             text=mask_secrets(arbiter.detail),
-            said=arbiter.said,
+            localized_text=arbiter.localized_detail,
         )
 
 

@@ -24,7 +24,7 @@ def effect_text(level: Level, code: str, /, *, command: str = "", **fields: Fiel
 
 
 def _text(level: Level, message: Sentence, command: str) -> Text:
-    return Text(text=in_words(message), level=level, code=message.code, said=message, command=command)
+    return Text(text=in_words(message), level=level, code=message.code, localized_text=message, command=command)
 
 
 def plain_text(text: str, level: Level = "notice", command: str = "") -> Text:
@@ -38,7 +38,9 @@ def manager_text(text: str, message: Sentence | None, level: Level) -> Text:
     """
     if message is None:
         return plain_text(mask_secrets(text), level)
-    return Text(text=mask_secrets(text), level=level, code=message.code, said=map_texts(message, mask_secrets))
+    return Text(
+        text=mask_secrets(text), level=level, code=message.code, localized_text=map_texts(message, mask_secrets)
+    )
 
 
 def message_text(message: Sentence, level: Level) -> Text:

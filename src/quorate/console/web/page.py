@@ -94,7 +94,7 @@ class Problem(msgspec.Struct, frozen=True, kw_only=True):
     code: str
     remedy: str = ""
     rc: int = 1
-    said: LocalizedText | None = None
+    localized_detail: LocalizedText | None = msgspec.field(default=None, name="said")
 
 
 def refusal_response(request: Request, error: RequestRefused) -> Response:
@@ -114,7 +114,7 @@ def refusal_response(request: Request, error: RequestRefused) -> Response:
             code=error.code,
             remedy=error.remedy,
             rc=error.rc,
-            said=error.text.said,
+            localized_detail=error.text.localized_text,
         )
         return Response(msgspec.json.encode(problem), error.status, headers, "application/problem+json")
     if error.status == 429 and request.method == "GET":
@@ -124,7 +124,7 @@ def refusal_response(request: Request, error: RequestRefused) -> Response:
     )
     return page(
         request,
-        localize(request, error.text.said or error.text.text),
+        localize(request, error.text.localized_text or error.text.text),
         remedy_paragraph,
         status=error.status,
         headers=headers,

@@ -167,8 +167,7 @@ def attribute_limit_refusal(xml: bytes | None) -> ChangeRefusal | None:
         return None  # The error is reported when the change is applied.
     for element in root.iter(etree.Element):
         if (len(element) if element.tag == "change-list" else len(element.attrib)) > ATTRIBUTES_MAX:
-            # `said` is the diagnostic's localized message.
-            return ChangeRefusal(RC_DATA, too_many_attributes_diagnostic(element, ATTRIBUTES_MAX).said)
+            return ChangeRefusal(RC_DATA, too_many_attributes_diagnostic(element, ATTRIBUTES_MAX).localized_message)
     return None
 
 
@@ -225,9 +224,9 @@ def _dry_run_refusal(cib: Cib, entry: entries.Change) -> ChangeRefusal | None:
         # `RC_INTERNAL_ERROR` is the return code for an unexpected exception.
         return ChangeRefusal(RC_INTERNAL_ERROR, say("refusals.fault", kind=type(error).__name__, error=str(error)))
     if reports and reports[0].code == TOO_MANY_ATTRIBUTES_CODE:
-        return ChangeRefusal(RC_DATA, reports[0].said)
+        return ChangeRefusal(RC_DATA, reports[0].localized_message)
     if reports:
-        return ChangeRefusal(RC_PERMISSION, say("refusals.denied", reason=reports[0].said))
+        return ChangeRefusal(RC_PERMISSION, say("refusals.denied", reason=reports[0].localized_message))
     if not entry.kind.startswith("delete") and _IS_TOO_DEEP(after.root):
         return ChangeRefusal(RC_DATA, say("refusals.too-deep", most=DEPTH_MAX))
     if _exceeds_size_limit(after.configuration, before.configuration) or _exceeds_size_limit(

@@ -390,13 +390,13 @@ class Alerts(ManagerPart):
             self._on_fence_result(entry, state)
         elif isinstance(entry, entries.ActionResult):
             self._report_fail_count(entry, applied.is_own, state)
-        elif isinstance(entry, entries.TakeoverWord):
+        elif isinstance(entry, entries.FailoverDecisionMade):
             self._on_failover_decision(entry, state)
         elif isinstance(entry, entries.AttributeUpdate) and applied.changed:
             self._on_attribute_update(entry, applied.is_own, state)
 
     def _on_fence_result(self, result: entries.FenceResult, state: ReplicatedState) -> None:
-        if result.void or f"fence:{result.id}" in self._last_reported:
+        if result.is_obsolete or f"fence:{result.id}" in self._last_reported:
             return
         self._set_reported(f"fence:{result.id}", "told")  # "told" marks the fencing as reported
         fence = state.fences.get(result.id)
@@ -424,7 +424,7 @@ class Alerts(ManagerPart):
         """
         for fence in state.fences.values():
             result = fence.result
-            if result is None or result.void or f"fence:{result.id}" in self._last_reported:
+            if result is None or result.is_obsolete or f"fence:{result.id}" in self._last_reported:
                 continue
             if self._last_journal_wall_time and result.at >= self._last_journal_wall_time:
                 self._on_fence_result(result, state)
@@ -577,19 +577,19 @@ class Alerts(ManagerPart):
             questioned_lanes = self._questions.close(question.id, self._alerts)
             self._enqueue("takeover", values, report=report, lanes=[*lanes, *questioned_lanes])
 
-    def _on_failover_decision(self, decision: entries.TakeoverWord, state: ReplicatedState) -> None:
-        """Handle an operator's answer (`decision.word`) about a postponed failover.
+    def _on_failover_decision(self, decision: entries.FailoverDecisionMade, state: ReplicatedState) -> None:
+        """Handle an operator's answer about a postponed failover.
 
         The recipients who were asked are notified, and the question is not escalated any further.
         """
         situation, presence = self._situation, state.presence(decision.node)
         if situation is None or situation.dc != self._node or presence is not Presence.LOST:
             return
-        fields = {"target": decision.node, "boot_id": decision.boot_id, "word": decision.word, "by": decision.user}
+        fields = {"target": decision.node, "boot_id": decision.boot_id, "word": decision.decision, "by": decision.user}
         report = fx.Report(severity="notice", code="takeover-decided", fields=fields)
         rule = RULES_BY_CODE["takeover-decided"]
         self._set_reported(rule.subject_of(fields), rule.task)
-        values = {"task": f"decided-{decision.word}", "node": decision.node}
+        values = {"task": f"decided-{decision.decision}", "node": decision.node}
         self._report_failover(report, rule, values)
 
     def _enqueue_question(self, question: model.TakeoverQuestion, lane: tuple[str, str], previous_count: int) -> None:

@@ -106,7 +106,9 @@ def carry_over_states(arbiters: Collection[Arbiter], states: Mapping[str, Arbite
 
 def _claim_state(unclaimed: dict[str, ArbiterState], arbiter: Arbiter, names: Iterable[str]) -> ArbiterState | None:
     """Remove and return the first state under one of `names` that belongs to the same third party as `arbiter`."""
-    name = next((name for name in names if name in unclaimed and unclaimed[name].arbiter.is_same_party(arbiter)), None)
+    name = next(
+        (name for name in names if name in unclaimed and unclaimed[name].arbiter.is_same_third_party(arbiter)), None
+    )
     if name is None:
         return None
     state = unclaimed.pop(name)

@@ -8,7 +8,7 @@ to self-fence.
 
 This module decides when the node writes its slot and reads all slots, how it reacts to a poison pill, whether it counts
 as healthy, and what it logs about its peers. The lease is in `disk_lease` and the on-disk format in `disk_format`. This
-module only returns *effects*, such as `Write` and `Read`. The *driver*, a separate process, executes them.
+module only returns *effects*, such as `Write` and `ReadSlots`. The *driver*, a separate process, executes them.
 
 Every `interval_ms` there is a heartbeat: the node writes its slot and then, even if the write failed, reads all slots
 and its mailbox. Only one I/O operation is in flight at a time, and the next waits however long that takes. An arbiter
@@ -96,7 +96,7 @@ class TimerFired(msgspec.Struct, frozen=True, kw_only=True):
 class ManagerStatus(msgspec.Struct, frozen=True, kw_only=True):
     """Event: the latest status report from the manager, the node's main cluster process."""
 
-    sees: int = 0  # The nodes in its view, one bit per slot.
+    view_bitmap: int = msgspec.field(default=0, name="sees")  # The nodes in its view, one bit per slot.
     majority: bool = False  # Those nodes have a majority of the nodes' votes.
     at: int = 0  # The time of the report in BOOTTIME ns; 0 if there is no report.
     armed: bool = False  # This node's watchdog is armed.
@@ -122,7 +122,7 @@ class Write(msgspec.Struct, frozen=True, kw_only=True):
     copy: int
 
 
-class Read(msgspec.Struct, frozen=True, kw_only=True):
+class ReadSlots(msgspec.Struct, frozen=True, kw_only=True):
     """Effect: read all slots and this node's mailbox. `DiskDone(key)` follows."""
 
     key: int
@@ -135,7 +135,7 @@ class DiskReply(msgspec.Struct, frozen=True, kw_only=True):
     answer: ArbiterAnswer
 
 
-class EndNode(msgspec.Struct, frozen=True, kw_only=True):
+class SelfFence(msgspec.Struct, frozen=True, kw_only=True):
     """Effect: self-fence. `how` is "off" or "reboot"."""
 
     how: str
@@ -157,7 +157,7 @@ class LogMessage(msgspec.Struct, frozen=True, kw_only=True):
     fields: dict[str, Sentence | str]
 
 
-Effect = Union[Write, Read, DiskReply, EndNode, Alarm, LogMessage]
+Effect = Union[Write, ReadSlots, DiskReply, SelfFence, Alarm, LogMessage]
 
 
 class _Peer(msgspec.Struct):
@@ -190,7 +190,7 @@ class DiskNode:
         self._peers = [_Peer() for _ in self._names]
         self._manager_status = ManagerStatus()
         self._io_key = 0  # The number of the latest I/O operation.
-        self._in_flight: Write | Read | None = None
+        self._in_flight: Write | ReadSlots | None = None
         # The record that was just written and has not been verified by a read yet.
         self._unverified_record: Record | None = None
         # Which of the slot's two copies was last verified. The next write goes to the other.
@@ -262,7 +262,7 @@ class DiskNode:
             return self._start_read(now)
         self._heartbeat_base_time = now
         self._beat_at_once = False
-        members_mask, reported_at = self._manager_status.sees, self._manager_status.at
+        members_mask, reported_at = self._manager_status.view_bitmap, self._manager_status.at
         self._record = msgspec.structs.replace(
             self._record,
             sequence=self._record.sequence + 1,
@@ -271,7 +271,7 @@ class DiskNode:
             watchdog_ms=self._setup.watchdog_ms if self._manager_status.armed else 0,
             death_ms=self._setup.death_ms if self._manager_status.armed else 0,
             end_ms=self._setup.end_ms,
-            sees=members_mask,
+            view_bitmap=members_mask,
             complete=self._manager_status.is_majority(now),
             manager=reported_at > 0 and now - reported_at <= MANAGER_STATUS_NS_MAX,
         )
@@ -287,7 +287,7 @@ class DiskNode:
         self._issued_at = now
         if not self._has_read_own_slot or self._halt_reason:
             self._heartbeat_base_time = now
-        self._in_flight = Read(key=self._io_key)
+        self._in_flight = ReadSlots(key=self._io_key)
         return [self._in_flight]
 
     def _on_io_done(self, event: DiskDone, now: int) -> list[Effect]:
@@ -485,7 +485,9 @@ class DiskNode:
                 messages.append(say("disk.peer-unknown" if is_unknown else "disk.peer-silent", node=name))
                 continue
             peer_members = tuple(
-                self._names[peer_slot] for peer_slot in range(len(self._peers)) if peer.record.sees >> peer_slot & 1
+                self._names[peer_slot]
+                for peer_slot in range(len(self._peers))
+                if peer.record.view_bitmap >> peer_slot & 1
             )
             manager_message = say("disk.manager-silent")
             if peer.record.manager:
@@ -521,7 +523,7 @@ class DiskNode:
         if self._pill is None or self._is_self_fencing:
             return []
         self._is_self_fencing = True
-        return [EndNode(how=self._pill.how, cause=say("disk.letter", cause=self._pill.cause))]
+        return [SelfFence(how=self._pill.how, cause=say("disk.letter", cause=self._pill.cause))]
 
     def _log(self, severity: str, code: str, **fields: Sentence | str) -> LogMessage:
         return LogMessage(severity=severity, code=code, fields={"arbiter": self._setup.arbiter, **fields})

@@ -115,7 +115,9 @@ class Record(msgspec.Struct, frozen=True, kw_only=True):
     interval_ms: int = 0
     watchdog_ms: int = 0  # The watchdog timeout; 0 if no watchdog is armed.
     death_ms: int = 0  # The node's own bound on the time from a poison pill until it is certainly off.
-    sees: int = 0  # One bit for each slot whose node is in this node's view (membership).
+    view_bitmap: int = msgspec.field(
+        default=0, name="sees"
+    )  # One bit for each slot whose node is in this node's view (membership).
     complete: bool = False  # Those nodes have a majority of the votes.
     manager: bool = False  # The node's main cluster process has recently reported that it is alive.
     ending: bool = False  # The node has read a poison pill and is self-fencing.
@@ -214,7 +216,7 @@ def encode_record(record: Record, slot: int, header: Header) -> bytes:
         record.interval_ms,
         record.watchdog_ms,
         record.death_ms,
-        record.sees,
+        record.view_bitmap,
         record.lease_ms,
         flags,
         record.answered,
@@ -401,7 +403,7 @@ def _decode_record_copy(data: bytes, slot: int, node_id: int, header: Header) ->
         interval_ms=interval_ms,
         watchdog_ms=watchdog_ms,
         death_ms=death_ms,
-        sees=members_mask,
+        view_bitmap=members_mask,
         complete=bool(flags & 1),
         manager=bool(flags & 2),
         ending=bool(flags & 4),

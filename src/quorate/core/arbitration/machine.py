@@ -205,7 +205,7 @@ class Arbitration:
         self.arbiters, self.electorate, self.leaving_arbiters = arbiters, electorate, leaving_arbiters
         current_names = {
             arbiter.name: next(
-                (current_arbiter.name for current_arbiter in arbiters if arbiter.is_same_party(current_arbiter)),
+                (current_arbiter.name for current_arbiter in arbiters if arbiter.is_same_third_party(current_arbiter)),
                 arbiter.name,
             )
             for arbiter in incoming_arbiters
@@ -220,7 +220,8 @@ class Arbitration:
             arbiter.name
             for arbiter in all_arbiters
             if not (
-                arbiter.name in self._initial_arbiters and self._initial_arbiters[arbiter.name].is_same_party(arbiter)
+                arbiter.name in self._initial_arbiters
+                and self._initial_arbiters[arbiter.name].is_same_third_party(arbiter)
             )
         }
         self._states = carry_over_states(
@@ -511,8 +512,10 @@ class Arbitration:
             self._note_continuity(now)
             self._renew_for_new_lineage(now)
         # These absent nodes may have held the grant in the meantime, so they count as lost again.
-        if entry.unsettles:
-            self._report("warning", "settled-no-more", arbiter=entry.arbiter, nodes=" ".join(entry.unsettles))
+        if entry.no_longer_known_stopped:
+            self._report(
+                "warning", "settled-no-more", arbiter=entry.arbiter, nodes=" ".join(entry.no_longer_known_stopped)
+            )
         if previous_verdict is None or previous_verdict.verdict is not verdict:
             severity = "warning" if verdict in (Verdict.OBJECTS, Verdict.STALE) else "notice"
             code = "arbiter-objects" if verdict is Verdict.OBJECTS else "arbiter-says"
@@ -933,7 +936,7 @@ class Arbitration:
             holder=answer.holder or (self.node if answer.verdict is Verdict.GRANTED or not state.is_voter else ""),
             detail=answer.detail[:200],
             lineage=pending.request.lineage if answer.verdict is Verdict.GRANTED else 0,
-            unsettles=self._possible_interim_holders(state, answer.token, now)
+            no_longer_known_stopped=self._possible_interim_holders(state, answer.token, now)
             if answer.verdict is Verdict.GRANTED
             else (),
         )

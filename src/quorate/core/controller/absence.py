@@ -11,7 +11,7 @@ cases (`arbitration/lost_node_waits` defines for how long):
 A lost node whose fencing is held back is called *spared*.
 
 With fencing disabled, no device confirms that a node is off. An absent node *lapses* when the DC begins to count it as
-stopped anyway. The DC records that with a `PeerLapsed` entry in the replicated log. There are three cases:
+stopped anyway. The DC records that with a `PeerLeaseExpired` entry in the replicated log. There are three cases:
 - The node has made a *promise*, a guarantee to self-fence within a known time. It lapses when that time is over.
 - The cluster uses promises, but no wait can prove that this node has stopped. It is *unproven*, and does not lapse.
 - The cluster uses no promises. The node is assumed to be off because of `stonith-enabled=false`, with a warning.
@@ -49,7 +49,7 @@ class AbsentNodeWaits:
         self._effects = effects
         self.started_at: int | None = None  # when this manager started, in ns
         self.awaits_lapse = False  # whether an absent node is still waited for before it counts as stopped
-        self._lapse_entries_in_flight: set[tuple[str, str]] = set()  # (node, boot id) of each PeerLapsed entry
+        self._lapse_entries_in_flight: set[tuple[str, str]] = set()  # (node, boot id) of each PeerLeaseExpired entry
         # The nodes that were marked as spared in the last scheduler input.
         self._spared: frozenset[str] = frozenset()
         self._could_fence = True  # as of the last agreed membership
@@ -145,7 +145,7 @@ class AbsentNodeWaits:
         state: ReplicatedState,
         within_deadtime: bool,
     ) -> None:
-        """Log a `PeerLapsed` entry for each absent node that may now count as stopped without fencing."""
+        """Log a `PeerLeaseExpired` entry for each absent node that may now count as stopped without fencing."""
         self.awaits_lapse = False
         if not situation.absent or not situation.rights.may_fence or options.stonith_enabled:
             return
@@ -176,10 +176,10 @@ class AbsentNodeWaits:
             else:
                 self._effects.report("warning", "fencing-disabled", node=name, option="stonith-enabled=false")
             cause = "lapse" if lapsed_at is not None else "stonith-disabled"
-            self._effects.log(entries.PeerLapsed(node=name, boot_id=record.boot_id, cause=cause))
+            self._effects.log(entries.PeerLeaseExpired(node=name, boot_id=record.boot_id, cause=cause))
 
-    def on_lapse_entry_done(self, entry: entries.PeerLapsed) -> None:
-        """Stop tracking a `PeerLapsed` entry, because it was applied or lost."""
+    def on_lapse_entry_done(self, entry: entries.PeerLeaseExpired) -> None:
+        """Stop tracking a `PeerLeaseExpired` entry, because it was applied or lost."""
         self._lapse_entries_in_flight.discard((entry.node, entry.boot_id))
 
 

@@ -88,7 +88,7 @@ class ActionBackoff:
         """Reset the counts that a cleanup names, because the operator wants those actions tried again."""
         for records in (self._attempts, self._refused_attempts):
             for key in list(records):
-                if cleanup.concerns(key[1]) and key[0] in (ALL_NODES, cleanup.node or key[0]):
+                if cleanup.applies_to(key[1]) and key[0] in (ALL_NODES, cleanup.node or key[0]):
                     del records[key]
 
     def forget_refusals(self) -> None:

@@ -294,7 +294,7 @@ class ActionDispatcher:
         if action.operation != "stonith" or record is None or stop_evidence(record.presence) is not None:
             return False
         transition.begin(InFlightAction(action=action, key=lapse_key(node), blocks_abort=False))
-        self._effects.log(entries.PeerLapsed(node=node, boot_id=record.boot_id, cause="its host was stopped"))
+        self._effects.log(entries.PeerLeaseExpired(node=node, boot_id=record.boot_id, cause="its host was stopped"))
         return True
 
     def _request_operation(self, transition: Transition, action: Action, key: str, state: ReplicatedState) -> None:

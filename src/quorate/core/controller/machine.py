@@ -289,7 +289,7 @@ class Controller(ManagerPart):
                     )
             case entries.AttributeUpdate():
                 if (
-                    not self._confirm_action_by_key(entry.request)
+                    not self._confirm_action_by_key(entry.request_id)
                     and event.changed
                     and not is_private_on(state.cib, entry.node, entry.name)
                 ):
@@ -306,7 +306,7 @@ class Controller(ManagerPart):
                 self._confirm_action_by_key(entry.key)
             case entries.HistoryCleared():
                 # probe the cleared resources at once, whatever is in flight
-                if not self._confirm_action_by_key(entry.request):
+                if not self._confirm_action_by_key(entry.request_id):
                     self._request_schedule("history was cleared", ABORT_AT_ONCE)
                     self._clear_multiple_active(entry, state)
             case entries.ShutdownDone():
@@ -318,20 +318,26 @@ class Controller(ManagerPart):
                     self._on_fence_result(entry, state)
             case entries.ManagerLapsed() | entries.ShutdownAsked():
                 self._request_schedule(f"{type(entry).__name__} of {entry.node}", ABORT_AFTER_WAIT)
-            case entries.PeerLapsed() if self._confirm_action_by_key(lapse_key(entry.node)):
+            case entries.PeerLeaseExpired() if self._confirm_action_by_key(lapse_key(entry.node)):
                 pass  # a guest node, as the graph expects
-            case entries.PeerLapsed():
+            case entries.PeerLeaseExpired():
                 self._absent_node_waits.on_lapse_entry_done(entry)
                 self._request_schedule(f"{entry.node} is taken for off ({entry.cause})", ABORT_AT_ONCE)
-            # An arbiter (a quorum tie-breaker) may have lent its votes to the absent nodes in `unsettles`. They may
+            # An arbiter (a quorum tie-breaker) may have lent its votes to the absent nodes in `no_longer_known_stopped`. They may
             # have started resources, so they count as lost again.
-            case entries.ArbiterGrant() if entry.unsettles:
+            case entries.ArbiterGrant() if entry.no_longer_known_stopped:
                 self._request_schedule(
-                    f"{' '.join(entry.unsettles)} may have had the grant of {entry.arbiter}", ABORT_AT_ONCE
+                    f"{' '.join(entry.no_longer_known_stopped)} may have had the grant of {entry.arbiter}",
+                    ABORT_AT_ONCE,
                 )
             case entries.PromiseStated() | entries.PromisesStored() | entries.LineageOpened():
                 pass  # bookkeeping for self-fencing and arbiters, which does not affect the schedule
-            case entries.IdleAsked() | entries.Noted() | entries.ArbiterGrant() | entries.TakeoverWord():
+            case (
+                entries.IdleWaitRequested()
+                | entries.RequestOutcomeRecorded()
+                | entries.ArbiterGrant()
+                | entries.FailoverDecisionMade()
+            ):
                 pass  # their consequences arrive with the next `ClusterSituation` event
             case _:
                 assert_never(entry)
@@ -426,11 +432,11 @@ class Controller(ManagerPart):
 
         They are kept if the cluster itself clears a history, or if only the fencing history is cleared.
         """
-        if entry.fences or not entry.request or requests.is_internal_cleanup(entry):
+        if entry.fences or not entry.request_id or requests.is_internal_cleanup(entry):
             return
         for duplicate in multiple_active_findings(state.cib.root):
             if entry.resource in (None, duplicate.resource):
-                for update in cleanup_updates(duplicate, f"copies:{entry.request}"):
+                for update in cleanup_updates(duplicate, f"copies:{entry.request_id}"):
                     self._effects.log(update)
 
     def _check_remote_connection(self, entry: entries.ActionResult) -> None:
@@ -465,8 +471,8 @@ class Controller(ManagerPart):
                 self._schedule_reason = self._schedule_reason or f"{entry.target} is fenced"
             self.transition.confirm(in_flight_action.action)
             return
-        # there is no known outcome; `void` means that the request became obsolete
-        if entry.void or entry.unknown:
+        # there is no known outcome
+        if entry.is_obsolete or entry.unknown:
             reason = f"fencing of {entry.target} has no known outcome: {entry.reason}"
         else:
             reason = f"fencing of {entry.target} failed: {entry.reason}"
@@ -483,7 +489,9 @@ class Controller(ManagerPart):
                 values[attribute] = value
         for name, value in values.items():
             request = f"unfence:{action.node}:{name}:{self._transition_count}:{self._transition_uuid()}"
-            self._effects.log(entries.AttributeUpdate(request=request, node=action.node or "", name=name, value=value))
+            self._effects.log(
+                entries.AttributeUpdate(request_id=request, node=action.node or "", name=name, value=value)
+            )
 
     def _confirm_action_by_key(self, key: str) -> bool:
         """Confirm the action whose log entry has been applied. Return whether the transition had an action with this
@@ -498,7 +506,7 @@ class Controller(ManagerPart):
     def _on_entry_lost(self, event: ev.EntryLost, now: int) -> None:
         entry = event.entry
         match entry:
-            case entries.PeerLapsed():
+            case entries.PeerLeaseExpired():
                 self._absent_node_waits.on_lapse_entry_done(entry)
             case entries.ManagerLapsed():
                 self._manager_grace.on_entry_lost(entry)
@@ -513,7 +521,7 @@ class Controller(ManagerPart):
             entries.ActionCancel,
             entries.HistoryCleared,
             entries.ShutdownDone,
-            entries.PeerLapsed,
+            entries.PeerLeaseExpired,
             entries.ManagerLapsed,
         )
         if isinstance(entry, controller_entry_types):

@@ -112,7 +112,7 @@ def history_cleanup_entry(action: Action, key: str) -> entries.HistoryCleared:
     """
     is_deletion = is_delete(action)
     return entries.HistoryCleared(
-        request=key,
+        request_id=key,
         node=action.node,
         resource=action.resource,
         failcounts=not is_deletion,
@@ -136,13 +136,13 @@ def is_orphaned_probe(result: entries.ActionResult, state: ReplicatedState) -> b
 def internal_cleanup(result: entries.ActionResult) -> entries.HistoryCleared:
     """Return the entry by which the cluster itself removes this result from the history."""
     return entries.HistoryCleared(
-        request=f"{_INTERNAL_CLEANUP_PREFIX}{result.key}", node=result.node, resource=result.resource, exact=True
+        request_id=f"{_INTERNAL_CLEANUP_PREFIX}{result.key}", node=result.node, resource=result.resource, exact=True
     )
 
 
 def is_internal_cleanup(cleanup: entries.HistoryCleared) -> bool:
     """Return whether the entry comes from the cluster itself (`internal_cleanup`) and not from a user's request."""
-    return cleanup.request.startswith(_INTERNAL_CLEANUP_PREFIX)
+    return cleanup.request_id.startswith(_INTERNAL_CLEANUP_PREFIX)
 
 
 def unanswered_action_result(request: entries.ActionRequest, wall: int) -> entries.ActionResult:
@@ -170,7 +170,7 @@ def unanswered_action_result(request: entries.ActionRequest, wall: int) -> entri
         execution_ms=request.timeout_ms,
         migrate_source=request.meta.get("migrate_source"),
         migrate_target=request.meta.get("migrate_target"),
-        said=reason,  # the reason as a localized message
+        localized_reason=reason,  # the reason as a localized message
     )
 
 

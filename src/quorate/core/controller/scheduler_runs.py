@@ -87,7 +87,7 @@ class SchedulerFailures(msgspec.Struct):
         self.request_counter += 1
         request = f"scheduler:{self.node}:{state.record(self.node).incarnation}:{self.request_counter}"
         return entries.AttributeUpdate(
-            request=request, node=self.node, name=SCHEDULER_FAILURE_ATTRIBUTE, value=text, private=True
+            request_id=request, node=self.node, name=SCHEDULER_FAILURE_ATTRIBUTE, value=text, private=True
         )
 
     def _format_changes(self, cib: Cib) -> str:

@@ -33,7 +33,7 @@ def ticket_restore_entries(cib: Cib, situation: ev.ClusterSituation, wall: int, 
         request, xml = f"held-tickets:{node}:{run_id}", unexpired_tickets(text, wall)
         if xml is not None and cib.status.find("tickets") is None:
             change = entries.Change(
-                request=f"{request}:grant",
+                request_id=f"{request}:grant",
                 origin=situation.node,
                 client=CONTROLLER_CLIENT_NAME,
                 user="",
@@ -43,5 +43,7 @@ def ticket_restore_entries(cib: Cib, situation: ev.ClusterSituation, wall: int, 
                 at=wall,
             )
             log_entries.append(change)
-        log_entries.append(entries.AttributeUpdate(request=request, node=node, name=HELD_TICKETS_ATTRIBUTE, value=None))
+        log_entries.append(
+            entries.AttributeUpdate(request_id=request, node=node, name=HELD_TICKETS_ATTRIBUTE, value=None)
+        )
     return log_entries

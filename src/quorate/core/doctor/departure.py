@@ -288,7 +288,7 @@ def objection_to_reload(cib: Cib, status: protocol.StatusReply, settings: Settin
     if joining_nodes:
         return say("doctor.just-coming", nodes=tuple(joining_nodes))
     if status.wait_reasons:
-        return status.wait_reasons[0].said or status.wait_reasons[0].text
+        return status.wait_reasons[0].localized_text or status.wait_reasons[0].text
     members = [node for node in nodes if node.has_manager]
     remaining_nodes = [node.name for node in members if node.name != status.node]
     arbiter_votes = 0 if settings is None else sum(arbiter.quorum_votes for arbiter in settings.arbiters)

@@ -5,7 +5,7 @@ unhealthy, and problems of each machine.
 
 `points` are the statements of the cluster's health summary, such as that a service is down. A *wait* is something that
 the manager (a node's main cluster process) is waiting for, such as fencing. `say` builds a localized message from its
-code, and fields named `said` hold such messages. A node is `in_view` if it is in the current membership.
+code. A node is `in_view` if it is in the current membership.
 
 Among the codes of network problems, "wire-..." is a symptom and "cause-..." is its diagnosed cause.
 """
@@ -84,10 +84,12 @@ def machine_findings(facts: DoctorFacts, points: Sequence[VerdictPoint] = ()) ->
 def _problem_finding(problem: MachineProblem, node: str) -> Finding:
     description: LocalizedText
     remedy: LocalizedText
-    if isinstance(problem.said, str) and problem.said:  # plain text in the form "problem; remedy"
-        description, remedy = split_remedy(problem.said, separators=";")
-    elif problem.said:
-        description, remedy = unpack_remedy(problem.said)
+    if (
+        isinstance(problem.localized_message, str) and problem.localized_message
+    ):  # plain text in the form "problem; remedy"
+        description, remedy = split_remedy(problem.localized_message, separators=";")
+    elif problem.localized_message:
+        description, remedy = unpack_remedy(problem.localized_message)
         description, remedy = as_sentence(description), as_sentence(remedy) if remedy else ""
     else:  # from a node with an earlier version of quorate
         description, remedy = split_remedy(problem.text, separators=";")
@@ -167,7 +169,7 @@ def waiting_findings(facts: DoctorFacts, points: Sequence[VerdictPoint] = ()) ->
 
 def _awaited_node(wait: protocol.WaitReason) -> str:
     """Return the lost node that a wait concerns, or "". It becomes the location of the finding."""
-    node = wait.said.fields.get("node") if wait.said is not None else ""
+    node = wait.localized_text.fields.get("node") if wait.localized_text is not None else ""
     return node if isinstance(node, str) else ""
 
 
@@ -187,15 +189,15 @@ def _cut_links(running: RunningClusterFacts) -> tuple[str, ...]:
 
 def _blocks_services(wait: protocol.WaitReason, points: Sequence[VerdictPoint]) -> bool:
     """Return whether a service stays down until this wait is over."""
-    if wait.said is None:  # from a manager that sends no message codes
+    if wait.localized_text is None:  # from a manager that sends no message codes
         return wait.code in _OPERATOR_WAIT_CODES
-    node = wait.said.fields.get("node")
+    node = wait.localized_text.fields.get("node")
     lost_node_groups = [
         point.message.fields["nodes"]
         for point in points
         if point.code in ("down-unseen", "down-fencing", "down-asked", "down-lost")
     ]
-    return wait.said.code == "manager.unfenced-member" or any(node in nodes for nodes in lost_node_groups)  # type: ignore[operator]  # names
+    return wait.localized_text.code == "manager.unfenced-member" or any(node in nodes for nodes in lost_node_groups)  # type: ignore[operator]  # names
 
 
 def _split_message(wait: protocol.WaitReason) -> tuple[LocalizedText, LocalizedText]:
@@ -204,8 +206,8 @@ def _split_message(wait: protocol.WaitReason) -> tuple[LocalizedText, LocalizedT
     A manager that runs another version of quorate may send no message code, or a code that this version has no text
     for.
     """
-    if wait.said is not None and can_localize(wait.said, LANGUAGES[0]):
-        return problem_and_remedy(wait.said)
+    if wait.localized_text is not None and can_localize(wait.localized_text, LANGUAGES[0]):
+        return problem_and_remedy(wait.localized_text)
     description, _, remedy = wait.text.partition(". ")
     return description, remedy
 
@@ -494,7 +496,10 @@ def run_directory_problem(
         "doctor.run-directory-full", directory=directory, kilobytes=free_bytes // 1024, inodes=free_inodes
     )
     return MachineProblem(
-        is_fatal=False, place=directory, said=with_remedy(description, say("doctor.free-room")), code=DISK_FULL_CODE
+        is_fatal=False,
+        place=directory,
+        localized_message=with_remedy(description, say("doctor.free-room")),
+        code=DISK_FULL_CODE,
     )
 
 
@@ -507,5 +512,8 @@ def disk_space_problem(directory: str, free_bytes: int, total_bytes: int) -> Mac
         return None
     description = say("doctor.disk-full", directory=directory, percent=percent, megabytes=free_bytes // 1_000_000)
     return MachineProblem(
-        is_fatal=False, place=directory, said=with_remedy(description, say("doctor.free-room")), code=DISK_FULL_CODE
+        is_fatal=False,
+        place=directory,
+        localized_message=with_remedy(description, say("doctor.free-room")),
+        code=DISK_FULL_CODE,
     )

@@ -213,7 +213,7 @@ def drill_findings(facts: DoctorFacts) -> Iterator[Finding]:
             shortcoming.node for shortcoming in check.problems if shortcoming.severity == "error"
         ):
             shortcomings = [
-                shortcoming.said
+                shortcoming.localized_message
                 for shortcoming in check.problems
                 if shortcoming.node == node and shortcoming.severity == "error"
             ]

@@ -216,7 +216,11 @@ def _failing_device(reply: StatusReply, nodes: Collection[str]) -> str:
     """Return the device that failed to fence one of the nodes, or "" if the manager names none."""
     for wait in reply.wait_reasons:
         # the field "look" holds a nested message that says where to look
-        hint = wait.said.fields.get("look") if wait.said is not None and wait.said.fields.get("node") in nodes else None
+        hint = (
+            wait.localized_text.fields.get("look")
+            if wait.localized_text is not None and wait.localized_text.fields.get("node") in nodes
+            else None
+        )
         while isinstance(hint, Sentence) and hint.code != "manager.fencing-fails":
             hint = hint.fields.get("look")
         if isinstance(hint, Sentence):
@@ -236,7 +240,9 @@ def _failover_fields(reply: StatusReply, names: tuple[str, ...], nodes: Collecti
 def _lost_node_step(reply: StatusReply, nodes: Collection[str]) -> LocalizedText:
     """Return the manager's advice for the first of these lost nodes."""
     messages = (
-        wait.said for wait in reply.wait_reasons if wait.said is not None and wait.said.fields.get("node") in nodes
+        wait.localized_text
+        for wait in reply.wait_reasons
+        if wait.localized_text is not None and wait.localized_text.fields.get("node") in nodes
     )
     return next((step for message in messages if (step := problem_and_remedy(message)[1])), "")
 
@@ -252,7 +258,11 @@ def _cluster_blocked_point(reply: StatusReply) -> VerdictPoint:
     point = make_point("error", "stands-still" if reply.quorate else "no-quorum")
     if blocking_wait is None:
         return point
-    reason, step = (blocking_wait.text, "") if blocking_wait.said is None else problem_and_remedy(blocking_wait.said)
+    reason, step = (
+        (blocking_wait.text, "")
+        if blocking_wait.localized_text is None
+        else problem_and_remedy(blocking_wait.localized_text)
+    )
     if blocking_wait.code == "votes":  # `point` already says this
         reason = ""
     elif blocking_wait.code == "scheduler":

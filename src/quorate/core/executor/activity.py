@@ -302,7 +302,7 @@ class ResourceActivity:
         """
         for requests in (self.active, self._uncertain):
             for (node, resource), request in requests.items():
-                if cleanup.node in (None, node) and cleanup.concerns(resource):
+                if cleanup.node in (None, node) and cleanup.applies_to(resource):
                     if request.operation in PARAMETER_APPLYING_OPERATIONS:
                         self._cleared_requests[node, resource] = request
                     requests[node, resource] = msgspec.structs.replace(request, operation="monitor")

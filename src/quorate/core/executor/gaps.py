@@ -303,7 +303,7 @@ class ServiceGapTracker:
         self._effects.report("notice", "failed-start-forgotten", resource=resource)
         self._effects.log(
             HistoryCleared(
-                request="", node=self._node, resource=resource, operation="start", failures_only=True, exact=True
+                request_id="", node=self._node, resource=resource, operation="start", failures_only=True, exact=True
             )
         )
         self._effects.set_timer(BAN_TIMER + resource, now + BAN_DURATION_NS)
@@ -342,7 +342,7 @@ class ServiceGapTracker:
         if cleanup.node not in (None, self._node):
             return
         if cleanup.failcounts and cleanup.operation in (None, "start"):
-            for resource in [banned_resource for banned_resource in self._bans if cleanup.concerns(banned_resource)]:
+            for resource in [banned_resource for banned_resource in self._bans if cleanup.applies_to(banned_resource)]:
                 del self._bans[resource]
                 self._effects.cancel_timer(BAN_TIMER + resource)
         if cleanup.resource in self._gaps and cleanup == self._build_refresh(cleanup.resource):
@@ -352,7 +352,7 @@ class ServiceGapTracker:
 
     def _build_refresh(self, resource: str) -> HistoryCleared:
         """Return the log entry that clears the resource's history on this node, so that the cluster probes it again."""
-        return HistoryCleared(request="", node=self._node, resource=resource, exact=True)
+        return HistoryCleared(request_id="", node=self._node, resource=resource, exact=True)
 
     def _begin_probes(self, resource: str, gap: ServiceGap, now: int) -> None:
         if (

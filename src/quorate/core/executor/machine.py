@@ -363,7 +363,7 @@ class Executor(ManagerPart):
             self._activity.on_history_cleared(cleanup)
         for resource_key, resource_queue in list(self._queues.items()):
             node, resource = resource_key
-            if cleanup.node not in (None, node) or not cleanup.concerns(resource):
+            if cleanup.node not in (None, node) or not cleanup.applies_to(resource):
                 continue
             for monitor in list(resource_queue.recurring_monitors.values()):
                 if cleanup.operation not in (None, monitor.request.operation):

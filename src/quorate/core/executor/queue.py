@@ -133,7 +133,7 @@ def diagnose(sample: WaitSample, previous: SlowDiagnosis | None, elapsed_ns: int
             if previous is not None
             else SlowDiagnosis(None, (), elapsed_ns, is_service_alive=False)
         )
-    return SlowDiagnosis(finding.said, finding.subject, elapsed_ns, is_merely_slow(sample, finding))
+    return SlowDiagnosis(finding.localized_message, finding.subject, elapsed_ns, is_merely_slow(sample, finding))
 
 
 def format_slow_action(request: ActionRequest, diagnosis: SlowDiagnosis) -> Sentence:

@@ -107,7 +107,7 @@ def exit_outcome(event: AgentExited, request: ActionRequest) -> ActionOutcome:
     # a notification always counts as a success, because the action that it announces must not depend on it
     if request.operation == "notify":
         return OCF_OK, COMPLETE, ""
-    exit_reason = event.said or event.reason  # `said` is a localized reason from quorate, not from the agent
+    exit_reason = event.localized_reason or event.reason
     if event.is_refused:
         return refused_outcome(exit_reason)
     if event.is_not_installed:
@@ -259,7 +259,7 @@ def action_result(action: FinishedAction, parameter_metadata: ParameterMetadata 
         migrate_source=request.meta.get("migrate_source"),
         migrate_target=request.meta.get("migrate_target"),
         # the reason as a localized message, unless it is too long (an agent may print a whole file)
-        said=localized_field(reason if len(text) <= REASON_CHARACTERS_MAX else text),
+        localized_reason=localized_field(reason if len(text) <= REASON_CHARACTERS_MAX else text),
         event=action.onset_event or msgspec.UNSET,
     )
 

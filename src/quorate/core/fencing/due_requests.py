@@ -104,7 +104,7 @@ def manual_confirmation(
         by_hand=True,
         reason=in_words(reason),
         at=wall_time,
-        said=entries.localized_field(reason),  # `reason` as a localized message.
+        localized_reason=entries.localized_field(reason),  # `reason` as a localized message.
     )
 
 

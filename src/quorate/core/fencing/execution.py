@@ -772,20 +772,20 @@ class FenceExecution:
             case "settled":
                 self._drop_job(job)
             case "booted":
-                self._fail_job(job, now, reason=say("reasons.booted-since", node=job.request.target), void=True)
+                self._fail_job(job, now, reason=say("reasons.booted-since", node=job.request.target), is_obsolete=True)
             case "back":
-                self._fail_job(job, now, reason=say("reasons.member-again", node=job.request.target), void=True)
+                self._fail_job(job, now, reason=say("reasons.member-again", node=job.request.target), is_obsolete=True)
             case "postponed":
-                self._fail_job(job, now, reason=say("reasons.postponed", node=job.request.target), void=True)
+                self._fail_job(job, now, reason=say("reasons.postponed", node=job.request.target), is_obsolete=True)
             case "no-right":
                 self._fail_job(job, now, reason=say("reasons.right-lost"))
             case _:
                 self._fail_job(job, now, reason=join_reasons(job.level_failure_reasons) or say("reasons.time-used"))
         return True
 
-    def _fail_job(self, job: FenceJob, now: int, *, reason: LocalizedText, void: bool = False) -> None:
-        """End the job without success. `void` marks the request as obsolete instead of failed."""
-        self._submit_result(job, now, confirmed=False, device="", reason=reason, void=void)
+    def _fail_job(self, job: FenceJob, now: int, *, reason: LocalizedText, is_obsolete: bool = False) -> None:
+        """End the job without success. `is_obsolete` marks the request as obsolete instead of failed."""
+        self._submit_result(job, now, confirmed=False, device="", reason=reason, is_obsolete=is_obsolete)
         self._drop_job(job)
 
     def _submit_result(
@@ -796,7 +796,7 @@ class FenceExecution:
         confirmed: bool,
         device: str,
         reason: LocalizedText = "",
-        void: bool = False,
+        is_obsolete: bool = False,
         took_ms: int = 0,
     ) -> None:
         request = job.request
@@ -810,9 +810,9 @@ class FenceExecution:
             confirmed=confirmed,
             reason=in_words(reason)[:REASON_CHARS_MAX],
             at=self._wall.seconds(now),
-            void=void,
+            is_obsolete=is_obsolete,
             took_ms=took_ms or msgspec.UNSET,
-            said=entries.localized_field(truncate_reason(reason)),  # The reason as a localized message.
+            localized_reason=entries.localized_field(truncate_reason(reason)),  # The reason as a localized message.
         )
         job.is_result_submitted = True
         self.unapplied_results[request.id] = result

@@ -168,7 +168,7 @@ class Fencer(ManagerPart):
                 continue
             if result.confirmed:
                 return None
-            if not result.void and not result.by_hand:
+            if not result.is_obsolete and not result.by_hand:
                 return request.why, result_reason(result) or say("reasons.unknown-reason")
         due_request = self._due_requests.get(required_state_of(target, "reboot", False))
         if due_request is None or (target, boot_id, False) not in self._failures:
@@ -219,7 +219,7 @@ class Fencer(ManagerPart):
         """Return whether a failed result is final for the operator who asked. Only a request that never began is tried
         again.
         """
-        return result.id not in self._operator_requests or not result.void
+        return result.id not in self._operator_requests or not result.is_obsolete
 
     def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> list[fx.Effect]:
         now, state = moment.now, moment.state
@@ -329,7 +329,7 @@ class Fencer(ManagerPart):
         The other nodes rely on this node being down, so it goes down at once. `fence-reaction` offers no milder option,
         because merely stopping the cluster stack would leave the services running while they are started elsewhere.
         """
-        if result.target != self.node or not result.confirmed or result.void or result.action == "on":
+        if result.target != self.node or not result.confirmed or result.is_obsolete or result.action == "on":
             return
         if result.boot_id != state.boot_ids.get(self.node, "") or result.device == SELF_FENCING_DEVICE:
             # Nothing is wrong: the result concerns an earlier boot, or only says that this node's services stopped.
@@ -358,7 +358,7 @@ class Fencer(ManagerPart):
         operator_request = self._operator_requests.pop(result.id, None)
         if (
             operator_request is not None
-            and result.void
+            and result.is_obsolete
             and state.boot_ids.get(operator_request.target, "") == operator_request.boot_id
         ):
             # Nothing was done, and the target has not rebooted.
@@ -366,11 +366,11 @@ class Fencer(ManagerPart):
         failure_key = (result.target, result.boot_id, result.action == "on")
         if result.confirmed:
             self._failures.pop(failure_key, None)
-        elif not result.void:
+        elif not result.is_obsolete:
             count, _ = self._failures.get(failure_key, (0, 0))
             self._failures[failure_key] = (count + 1, now)
         severity, code = ("notice", "fenced") if result.confirmed else ("error", "fencing-failed")
-        if result.void:
+        if result.is_obsolete:
             severity, code = "notice", "fencing-void"
         fence = state.fences.get(result.id)
         took_s = (
@@ -716,7 +716,7 @@ class Fencer(ManagerPart):
             cause=in_words(due_request.cause),
             at=self._wall.seconds(now),
             attempt=attempt,
-            said=entries.localized_field(due_request.cause),  # `cause` as a localized message.
+            localized_reason=entries.localized_field(due_request.cause),  # `cause` as a localized message.
         )
         self._submitted_requests[request.id] = due_request
         if due_request.by_operator:
@@ -758,7 +758,7 @@ class Fencer(ManagerPart):
             if fence is None or fence.result is None:
                 # It was lost in a merge with another partition. Its outcome is unknown, so it is not repeated.
                 continue
-            if fence.result.void and state.boot_ids.get(due_request.target, "") == due_request.boot_id:
+            if fence.result.is_obsolete and state.boot_ids.get(due_request.target, "") == due_request.boot_id:
                 self._schedule_retry(msgspec.structs.replace(due_request, id=""), now)
 
     def _expire_open_requests(self, now: int, state: ReplicatedState) -> None:
@@ -810,7 +810,7 @@ class Fencer(ManagerPart):
             unknown=True,
             reason=in_words(reason),
             at=self._wall.seconds(now),
-            said=entries.localized_field(reason),  # The reason as a localized message.
+            localized_reason=entries.localized_field(reason),  # The reason as a localized message.
         )
 
     def _load_agent_metadata(self, state: ReplicatedState) -> None:

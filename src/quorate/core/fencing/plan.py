@@ -296,7 +296,7 @@ def no_device_reason(state: ReplicatedState, target: str) -> LocalizedText:
 
 def agent_failure_message(event: ev.AgentExited) -> Sentence:
     """Return a message that says why a fence agent failed."""
-    detail = event.said or failure_reason(event.reason or event.errors)  # `said` is quorate's own, localized reason.
+    detail = event.localized_reason or failure_reason(event.reason or event.errors)
     if event.timed_out:
         return say("reasons.late-why", why=detail) if detail else say("reasons.late")
     if event.is_not_installed:

@@ -115,7 +115,7 @@ class LinkFaultTracker:
         return [
             fx.SubmitEntry(
                 entry=entries.AttributeUpdate(
-                    request=request, node=self._node, name=FAULTY_LINKS_ATTRIBUTE, value=value, private=True
+                    request_id=request, node=self._node, name=FAULTY_LINKS_ATTRIBUTE, value=value, private=True
                 )
             ),
             timer,
@@ -179,7 +179,7 @@ def measured_durations(state: ReplicatedState, devices: Iterable[FenceDevice]) -
             or not result.confirmed
             or is_refuted(result)
             or result.by_hand
-            or result.void
+            or result.is_obsolete
             or result.action == "on"
         ):
             continue

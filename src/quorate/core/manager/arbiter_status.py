@@ -55,7 +55,11 @@ def arbiter_states(arbitration: Arbitration, postponed_nodes: Collection[str], n
             message = say("manager.postpones", nodes=tuple(postponed_nodes)) if postponed_nodes else None
             detail = in_words(message) if message is not None else ""
             yield ArbiterState(
-                name=arbiter.name, kind=arbiter.kind, granted=not postponed_nodes, detail=detail, said=message
+                name=arbiter.name,
+                kind=arbiter.kind,
+                granted=not postponed_nodes,
+                detail=detail,
+                localized_detail=message,
             )
         else:
             yield ArbiterState(

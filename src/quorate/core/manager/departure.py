@@ -94,7 +94,7 @@ class NodeDeparture(ManagerPart):
 
     def _on_stop_requested(self, event: ev.StopRequested, now: int) -> None:
         """Begin the shutdown, or exit immediately if the request says so."""
-        if event.at_once:
+        if event.is_immediate:
             is_drained = not self._executor.active_services()
             # `restart_facts` is what the next manager in this boot must know
             self._outputs.emit(self._restart_facts.save_at_exit(is_expected=False))

@@ -8,7 +8,7 @@ main cluster process, hangs.
 The feeder knows nothing about the cluster, so the manager sends it instructions, the *terms*. They say:
 - whether services may be running here;
 - whose answers count as a renewal, and with how many votes;
-- the promise that the other nodes currently rely on (`owed`);
+- the promise that the other nodes currently rely on (`binding_promise`);
 - the promise that the feeder should enforce (`requested`), which is at least as strong.
 
 The terms come first among the effects of an event, so the feeder knows of a start before the agent runs (rule 2 of
@@ -59,8 +59,7 @@ def start_refusal_event(
     Otherwise, return an exit event for the agent run `key`, which reports the start as refused.
     """
     reason = start_refusal(terms, renewals, feeder, now)
-    # `said` is the reason for the exit, as a localized message
-    return None if reason is None else ev.AgentExited(key=key, rc=RC_REFUSED, said=reason, is_refused=True)
+    return None if reason is None else ev.AgentExited(key=key, rc=RC_REFUSED, localized_reason=reason, is_refused=True)
 
 
 class FeederLink(ManagerPart):
@@ -92,7 +91,7 @@ class FeederLink(ManagerPart):
         self._terms: FeederTerms | None = None  # the terms that were sent last
         self._has_services = False
         self._activity_cache_key: object = None  # the cache key for `_has_services`
-        self._ping_in_flight: tuple[entries.Noted, int] | None = None  # the ping, and when it was sent
+        self._ping_in_flight: tuple[entries.RequestOutcomeRecorded, int] | None = None  # the ping, and when it was sent
         self._returned_ping_at = 0  # the send time of the last ping that came back in this view
         self._next_ping_at = 0
         self._peer_answers: tuple[tuple[int, int], ...] = ()  # (node id, send time of the last ping it answered)
@@ -126,13 +125,13 @@ class FeederLink(ManagerPart):
                 any(covered_services(cluster.state.cib, self._executor.activating_requests())),
             )
         self.had_quorum = self.had_quorum or cluster.situation.rights.quorate
-        owed_promise, requested_promise = cluster.promises.owed, self._own_promise.requested_promise
+        owed_promise, requested_promise = cluster.promises.binding_promise, self._own_promise.requested_promise
         # with `stonith-watchdog-timeout`, a node is reset even if it runs no service
         is_serving = self._has_services or (requested_promise.resets_when_idle and self.had_quorum)
         if self.services_found_at is None or (
             previous_terms is not None
             and owed_promise.off_ms
-            and not previous_terms.owed.off_ms
+            and not previous_terms.binding_promise.off_ms
             and not previous_terms.requested.off_ms
         ):
             self.services_found_at = now
@@ -146,12 +145,12 @@ class FeederLink(ManagerPart):
         ]
         self._terms = FeederTerms(
             node_id=cluster.log.identity.node_id,
-            owed=owed_promise,
+            binding_promise=owed_promise,
             requested=requested_promise,
             needs_watchdog=cluster.options.stonith_enabled,
             fresh_ms=cluster.timing.fresh_ms_for_promise(owed_promise),
             is_serving=is_serving,
-            found_at=self.services_found_at,
+            services_found_at=self.services_found_at,
             rules=tuple(rules),
             view=view.id if view is not None and not self._uses_pings else None,
             peers=self._peer_answers,
@@ -180,7 +179,7 @@ class FeederLink(ManagerPart):
             return []
         if not self._cluster.log.is_synced or not self._own_promise.requested_promise.off_ms:
             return []
-        self._ping_in_flight = (entries.Noted(request="", rc=0, message=f"renewal {now}"), now)
+        self._ping_in_flight = (entries.RequestOutcomeRecorded(request_id="", rc=0, message=f"renewal {now}"), now)
         self._next_ping_at = now + PING_NS if self._returned_ping_at else now
         return [fx.SubmitEntry(entry=self._ping_in_flight[0]), fx.SetTimer(name=PING_TIMER, at=now + PING_NS)]
 

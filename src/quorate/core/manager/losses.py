@@ -56,9 +56,9 @@ class NodeLossHistory(ManagerPart):
         entry = event.entry
         if event.rc or event.message:
             return
-        if isinstance(entry, entries.TakeoverWord):  # an operator's failover decision
-            self._record_loss(entry.node, now, decision=entry.word, decided_by=entry.user, decided_at=entry.at)
-        elif isinstance(entry, entries.PeerLapsed):  # the node is presumed off without fencing
+        if isinstance(entry, entries.FailoverDecisionMade):  # an operator's failover decision
+            self._record_loss(entry.node, now, decision=entry.decision, decided_by=entry.user, decided_at=entry.at)
+        elif isinstance(entry, entries.PeerLeaseExpired):  # the node is presumed off without fencing
             self._record_loss(entry.node, now, presumed_off_at=self._cluster.wall_time)
 
     def _on_situation_changed(self, now: int) -> None:

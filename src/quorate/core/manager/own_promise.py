@@ -50,7 +50,7 @@ RETRY_NS = 200 * MILLISECOND  # the delay before a statement that the log has lo
 
 
 class OwnPromise(ManagerPart):
-    """Decides which promise binds this node (`PromiseTable.owed`), and which one the feeder must enforce."""
+    """Decides which promise binds this node, and which one the feeder must enforce."""
 
     EVENTS = (ev.FeederReported, ev.EntryApplied, ev.EntryLost, ev.QueueDrained, group.ViewChanged, group.EngineDied)
     TIMERS = (RETRY_TIMER,)
@@ -80,7 +80,7 @@ class OwnPromise(ManagerPart):
     @property
     def requested_promise(self) -> Promise:
         """The promise that the feeder is to enforce."""
-        return strongest(self._desired_promise, self._cluster.promises.owed)
+        return strongest(self._desired_promise, self._cluster.promises.binding_promise)
 
     def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         match event:
@@ -105,7 +105,7 @@ class OwnPromise(ManagerPart):
         a majority of the votes will know that it left. (`log.hellos` has the current members.)
         """
         cluster, table = self._cluster, self._cluster.promises
-        if not table.owed.off_ms or cluster.log.members_older_than(PROMISES):
+        if not table.binding_promise.off_ms or cluster.log.members_older_than(PROMISES):
             return False
         if table.is_stated:
             return True
@@ -156,7 +156,7 @@ class OwnPromise(ManagerPart):
         if not self._records.is_in_use:
             return []
         table = self._cluster.promises
-        table.owed, table.is_stated, self._desired_promise = Promise(reason="left-serving"), False, NOTHING
+        table.binding_promise, table.is_stated, self._desired_promise = Promise(reason="left-serving"), False, NOTHING
         return self._records.save()
 
     def _advance(self, now: int) -> list[ManagerOutput]:
@@ -166,7 +166,7 @@ class OwnPromise(ManagerPart):
         outputs: list[ManagerOutput] = []
         if (
             self.is_leaving_with_services
-            and table.owed.off_ms
+            and table.binding_promise.off_ms
             and not table.is_stated
             and cluster.situation.rights.quorate
         ):
@@ -175,28 +175,29 @@ class OwnPromise(ManagerPart):
             cluster.state.record(cluster.node).leaving and not (self.is_leaving_with_services and table.is_stated)
         ):
             return outputs
-        previous_promise = table.owed
+        previous_promise = table.binding_promise
         # The members may remember a promise that this node stated and then lost with its disk. It is still binding.
-        if not record.is_assumed and not (table.is_stated and table.owed.covers(record.promise)):
-            table.owed, table.is_stated = strongest(table.owed, record.promise), True
+        if not record.is_assumed and not (table.is_stated and table.binding_promise.covers(record.promise)):
+            table.binding_promise, table.is_stated = strongest(table.binding_promise, record.promise), True
         elif not table.is_stated:
             self._desired_promise = NOTHING
-            if record.promise.covers(table.owed) or self._is_configuration_known_to_majority(now):
-                table.owed = record.promise
+            if record.promise.covers(table.binding_promise) or self._is_configuration_known_to_majority(now):
+                table.binding_promise = record.promise
             elif cluster.situation.rights.quorate:
                 outputs += self._records.open_lineage(cluster.situation.online, now)
         outputs += self._step_towards_desired_promise(now) if cluster.situation.rights.quorate else []
         has_any_promise = (
-            any(self._records.promise_of(name).off_ms for name in cluster.situation.online) or table.owed.off_ms > 0
+            any(self._records.promise_of(name).off_ms for name in cluster.situation.online)
+            or table.binding_promise.off_ms > 0
         )
         self._arbitration.renewal_interval_ns = (
             (SECOND if len(cluster.situation.online) == 1 else SECOND // 2) if has_any_promise else 0
         )
-        if table.owed != previous_promise and (previous_promise.off_ms or table.owed.off_ms):
+        if table.binding_promise != previous_promise and (previous_promise.off_ms or table.binding_promise.off_ms):
             fields = {
-                "promise": in_words(describe_promise(table.owed)),
-                "off_ms": str(table.owed.off_ms),
-                "reason": table.owed.reason,
+                "promise": in_words(describe_promise(table.binding_promise)),
+                "off_ms": str(table.binding_promise.off_ms),
+                "reason": table.binding_promise.reason,
             }
             outputs.append(fx.Report(severity="notice", code="promise-changed", fields=fields))
         return [*self._records.save(), *outputs, *self._send_statement(now)]
@@ -226,7 +227,7 @@ class OwnPromise(ManagerPart):
         if promise is None:
             return []
         record, statement = table.records[cluster.node], self._statement
-        is_done = (record.promise, record.is_assumed, table.owed, table.is_stated) == (
+        is_done = (record.promise, record.is_assumed, table.binding_promise, table.is_stated) == (
             promise,
             is_compatible,
             promise,
@@ -235,14 +236,14 @@ class OwnPromise(ManagerPart):
         if is_done and (statement is None or self._is_statement_applied):
             return []
         if statement is None or (statement.promise, statement.is_assumed) != (promise, is_compatible):
-            table.owed, table.is_stated = strongest(promise, table.owed), True
+            table.binding_promise, table.is_stated = strongest(promise, table.binding_promise), True
             self._serial += 1
             self._statement = entries.PromiseStated(
                 node=cluster.node, promise=promise, is_assumed=is_compatible, serial=self._serial
             )
             self._is_statement_sent = self._is_statement_applied = False
         elif self._is_statement_applied and self._records.is_recorded(cluster.node, now):
-            table.owed, table.is_stated = promise, not is_compatible
+            table.binding_promise, table.is_stated = promise, not is_compatible
         elif self._is_statement_applied:
             return self._records.open_lineage(cluster.situation.online, now)
         return []

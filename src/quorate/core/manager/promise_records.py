@@ -200,8 +200,7 @@ class PromiseRecords(ManagerPart):
             cluster.promises = decode_table(stored.self_fence_promises)
         except msgspec.MsgspecError as error:
             timing = cluster.timing
-            # `owed` is the strongest promise of this node on which another node may still rely
-            cluster.promises.owed = Promise(
+            cluster.promises.binding_promise = Promise(
                 off_ms=timing.shortest_off_ms, has_watchdog=timing.watchdog_ms > 0, grace_ms=timing.grace_ms
             )
             cluster.promises.is_stated = True
@@ -251,7 +250,7 @@ class PromiseRecords(ManagerPart):
             case entries.PromisesStored():
                 self._stored_indexes[entry.node] = entry.index
             # the DC has declared that the wait for an absent node's promise is over
-            case entries.PeerLapsed(cause="lapse"):
+            case entries.PeerLeaseExpired(cause="lapse"):
                 cluster.promises.record_expiry(entry.node, self._current_term())
             case entries.FenceResult(confirmed=True) if entry.device in (SELF_FENCING_DEVICE, WATCHDOG_DEVICE):
                 cluster.promises.record_expiry(entry.target, self._current_term())

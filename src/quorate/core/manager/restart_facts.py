@@ -165,8 +165,11 @@ class RestartFacts(ManagerPart):
         match event:
             case ev.DriverEventHandled():
                 self._schedule_save(moment.now)
-            # `TakeoverWord` is an operator's decision to allow or forbid the failover from a lost node
-            case ev.EntryApplied(entry=entries.TakeoverWord()) | ev.EntryLost(entry=entries.TakeoverWord()):
+            # `FailoverDecisionMade` is an operator's decision to allow or forbid the failover from a lost node
+            case (
+                ev.EntryApplied(entry=entries.FailoverDecisionMade())
+                | ev.EntryLost(entry=entries.FailoverDecisionMade())
+            ):
                 # a "no" changes neither the membership nor the permissions, so nothing else would save it
                 self.save()
             case ev.EntryApplied(entry=entries.ArbiterGrant()) if (

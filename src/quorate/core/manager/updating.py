@@ -120,7 +120,7 @@ class RollingUpdateCoordinator(ManagerPart):
                 return self._check(moment.now)
             case ev.EntryApplied(entry=entries.AttributeUpdate(name=name)) if name == RESULT_ATTRIBUTE:
                 self._is_check_due = True
-            case ev.EntryCommitted(entry=entries.Change(request=request)) if request.startswith(CHANGE_ID_PREFIX):
+            case ev.EntryCommitted(entry=entries.Change(request_id=request)) if request.startswith(CHANGE_ID_PREFIX):
                 self._is_check_due = True
             case ev.TimerFired():
                 self._is_check_due = True
@@ -227,7 +227,7 @@ class RollingUpdateCoordinator(ManagerPart):
             )
             kind, xml = "modify", b"<crm_config>" + property_set_xml(numbered_state) + b"</crm_config>"
         return entries.Change(
-            request=request,
+            request_id=request,
             origin=cluster.node,
             client=INTERNAL_CLIENT_NAME,
             user="",

@@ -53,7 +53,7 @@ class ConfigurationUpkeep(ManagerPart):
         self._change_count += 1
         return fx.SubmitEntry(
             entry=entries.Change(
-                request=f"{self.name}:{node}:{cluster.situation.incarnation}:{self._change_count}",
+                request_id=f"{self.name}:{node}:{cluster.situation.incarnation}:{self._change_count}",
                 origin=node,
                 client=INTERNAL_CLIENT_NAME,
                 user="",

@@ -10,7 +10,7 @@ be running services alone. It does not wait for a node that a fence device or an
 An arbiter is a tie-breaker that is not a node. The engine is the membership and messaging process. The manager is a
 node's main cluster process. A promise is a node's guarantee to self-fence within a known time.
 
-`say` builds a localized message from its code, and fields named `said` hold one. The placeholder `look` holds a hint
+`say` builds a localized message from its code. The placeholder `look` holds a hint
 about what to check.
 """
 
@@ -54,7 +54,7 @@ class ClusterWait(msgspec.Struct, frozen=True, kw_only=True):
     """One thing that the cluster is waiting for."""
 
     code: str  # the kind of wait, such as "fencing" or "votes"
-    said: Sentence  # the localized message for the operator
+    localized_message: Sentence = msgspec.field(name="said")  # the localized message for the operator
     command: str = ""  # the command that ends the wait, if there is one
     blocks_all_starts: bool = msgspec.field(
         default=False, name="stops_all"
@@ -65,10 +65,10 @@ class ClusterWait(msgspec.Struct, frozen=True, kw_only=True):
         """This wait in the form that is sent to clients."""
         return WaitReason(
             code=self.code,
-            text=in_words(self.said),
+            text=in_words(self.localized_message),
             command=self.command,
             blocks_all_starts=self.blocks_all_starts,
-            said=self.said,
+            localized_text=self.localized_message,
         )
 
 
@@ -111,7 +111,7 @@ def lost_node_wait(
     last_failure = fencer.last_failure(node, state)
     # The operator is asked only after all devices have failed.
     if last_failure is None and (devices := fencer.devices_in_use(node, state)):
-        return ClusterWait(code="device", said=say("manager.being-fenced", node=node, devices=devices))
+        return ClusterWait(code="device", localized_message=say("manager.being-fenced", node=node, devices=devices))
     hint = _fencing_hint(state, fencer, node, last_failure[1] if last_failure else "")
     if sign is not None:
         services = (
@@ -122,7 +122,7 @@ def lost_node_wait(
         message = say(
             "manager.alive-lost", node=node, sign=sign.description, services=services, look=hint, remedy=sign.remedy
         )
-        return ClusterWait(code="fencing", said=message)
+        return ClusterWait(code="fencing", localized_message=message)
     # The lost node may hold keys in quorate's key-value store: leader keys (such as Patroni's), or claims made with
     # `quorate claim`. The hint then mentions them.
     store_holdings = won.parse_attribute(get_any_attribute(state.cib, node, won.ATTRIBUTE))
@@ -141,7 +141,7 @@ def lost_node_wait(
         )
     else:
         message = say("manager.unfenced-idle", node=node, look=hint, command=command)
-    return ClusterWait(code="fencing", said=message, command=command)
+    return ClusterWait(code="fencing", localized_message=message, command=command)
 
 
 def member_fencing_waits(state: ReplicatedState, fencer: Fencer) -> Iterator[ClusterWait]:
@@ -159,7 +159,7 @@ def member_fencing_waits(state: ReplicatedState, fencer: Fencer) -> Iterator[Clu
         command = f"{CONFIRM_COMMAND} {name}"
         hint = _fencing_hint(state, fencer, name, last_failure[1])
         message = say("manager.unfenced-member", node=name, resource=resource, cause=cause, look=hint, command=command)
-        yield ClusterWait(code="fencing", said=message, command=command)
+        yield ClusterWait(code="fencing", localized_message=message, command=command)
 
 
 def _fencing_hint(state: ReplicatedState, fencer: Fencer, node: str, reason: LocalizedText) -> LocalizedText:
@@ -283,7 +283,7 @@ class WaitReporter(ManagerPart):
             key = _wait_key(wait)
             if key not in self._reported_waits and now >= self._began_at.get(key, now) + REPORT_AFTER_NS:
                 self._reported_waits[key] = wait
-                fields = {"what": wait.code, "text": in_words(wait.said), "command": wait.command}
+                fields = {"what": wait.code, "text": in_words(wait.localized_message), "command": wait.command}
                 # A wait for a single node gets a separate code, because the loss of that node has already raised an
                 # alert.
                 code = "waiting" if wait.blocks_all_starts else "waiting-for-one"
@@ -295,7 +295,9 @@ class WaitReporter(ManagerPart):
         if (
             message := scheduler_runs.scheduler_failure_message(self._cluster.state.cib, self._cluster.situation.dc)
         ) is not None:
-            yield ClusterWait(code="scheduler", said=message, command="quorate history", blocks_all_starts=True)
+            yield ClusterWait(
+                code="scheduler", localized_message=message, command="quorate history", blocks_all_starts=True
+            )
 
     def _differing_files_wait(self) -> ClusterWait:
         """Describe the wait that is caused by settings files that differ between the nodes."""
@@ -312,7 +314,9 @@ class WaitReporter(ManagerPart):
         summary = format_with_commas(differences, MAX_DIFFERENCES_SHOWN)
         return ClusterWait(
             code="files",
-            said=say("manager.files-differ", node=node, other=other_node, differences=summary, remedy=remedy),
+            localized_message=say(
+                "manager.files-differ", node=node, other=other_node, differences=summary, remedy=remedy
+            ),
             command="quorate stop",
             blocks_all_starts=True,
         )
@@ -335,17 +339,17 @@ class WaitReporter(ManagerPart):
                 # The sign "holds" means that the node has an arbiter's vote. The message about the arbiter covers that.
                 if reason == "wait-for-all" or sign.kind != "holds":
                     message = say("manager.alive-awaited", node=name, sign=sign.description, remedy=sign.remedy)
-                    yield ClusterWait(code="nodes", said=message, blocks_all_starts=True)
+                    yield ClusterWait(code="nodes", localized_message=message, blocks_all_starts=True)
         if reason == "wait-for-all" and missing_nodes:
             if silent_nodes:
                 command = f"{CONFIRM_COMMAND} {silent_nodes[0]}"
                 message = say("manager.waiting-for-nodes", nodes=tuple(silent_nodes), command=command)
-                yield ClusterWait(code="nodes", said=message, command=command, blocks_all_starts=True)
+                yield ClusterWait(code="nodes", localized_message=message, command=command, blocks_all_starts=True)
         elif reason == "engine" and missing_nodes:
             command = f"{CONFIRM_COMMAND} {silent_nodes[0]}" if silent_nodes else ""
             yield ClusterWait(
                 code="nodes",
-                said=say("manager.seeking-nodes", nodes=tuple(missing_nodes)),
+                localized_message=say("manager.seeking-nodes", nodes=tuple(missing_nodes)),
                 command=command,
                 blocks_all_starts=True,
             )
@@ -377,7 +381,7 @@ class WaitReporter(ManagerPart):
                 detail = arbiter_state.last_answer.detail or say("manager.no-answer")
                 yield ClusterWait(
                     code="arbiter",
-                    said=say(
+                    localized_message=say(
                         "manager.waiting-for-arbiter",
                         name=arbiter_state.arbiter.name,
                         count=votes_message,
@@ -401,14 +405,14 @@ class WaitReporter(ManagerPart):
                     )
                     yield ClusterWait(
                         code="arbiter",
-                        said=message,
+                        localized_message=message,
                         command="quorate arbiters --try",
                         blocks_all_starts=blocks_all_starts,
                     )
                     return
                 yield ClusterWait(
                     code="arbiter",
-                    said=say(
+                    localized_message=say(
                         "manager.arbiter-decided",
                         name=arbiter_state.arbiter.name,
                         holder=holder or say("manager.other-side"),
@@ -421,7 +425,7 @@ class WaitReporter(ManagerPart):
         if offline_nodes:
             yield ClusterWait(
                 code="votes",
-                said=say("manager.waiting-for-quorum", count=votes_message, nodes=offline_nodes),
+                localized_message=say("manager.waiting-for-quorum", count=votes_message, nodes=offline_nodes),
                 command="quorate links",
                 blocks_all_starts=blocks_all_starts,
             )
@@ -438,13 +442,15 @@ class WaitReporter(ManagerPart):
             sign = self._signs_of_life.best_sign(name)
             if name in self._engine_restarts.spared_nodes:
                 seconds = max(0, -(-(self._engine_restarts.latest_deadlines[name] - now) // SECOND))
-                yield ClusterWait(code="engine", said=say("manager.engine-expected", node=name, seconds=seconds))
+                yield ClusterWait(
+                    code="engine", localized_message=say("manager.engine-expected", node=name, seconds=seconds)
+                )
             elif is_outvoted:
                 continue  # without the votes, no confirmation would start anything
             elif name in situation.postponed_nodes:
                 if sign is not None:
                     message = say("manager.alive-postponed", node=name, sign=sign.description, remedy=sign.remedy)
-                    yield ClusterWait(code="takeover", said=message)
+                    yield ClusterWait(code="takeover", localized_message=message)
                     continue
                 yield self._postponed_failover_wait(name, now)
             elif promise_expiries.get(name, 0) > now and not {*self._fencer.device_ids(cluster.state, name)} - {
@@ -456,12 +462,12 @@ class WaitReporter(ManagerPart):
                         "manager.alive-lapse", node=name, sign=sign.description, seconds=seconds, remedy=sign.remedy
                     )
                     # "lapse" is the wait for the node's promise to expire
-                    yield ClusterWait(code="lapse", said=message)
+                    yield ClusterWait(code="lapse", localized_message=message)
                     continue
                 command = f"{CONFIRM_COMMAND} {name}"
                 yield ClusterWait(
                     code="lapse",
-                    said=say("manager.lapse", node=name, seconds=seconds, command=command),
+                    localized_message=say("manager.lapse", node=name, seconds=seconds, command=command),
                     command=command,
                 )
             elif (
@@ -472,7 +478,7 @@ class WaitReporter(ManagerPart):
             ):
                 command = f"{CONFIRM_COMMAND} {name}"
                 message = say("promise.unproven", node=name, promise=describe_promise(record.promise), command=command)
-                yield ClusterWait(code="unproven", said=message, command=command)
+                yield ClusterWait(code="unproven", localized_message=message, command=command)
             else:
                 yield lost_node_wait(cluster.state, situation.online, self._fencer, name, sign)
 
@@ -489,7 +495,7 @@ class WaitReporter(ManagerPart):
             message = say("manager.takeover-asked", node=name, held=services, command=command)
         else:
             message = say("manager.takeover-soon", node=name, seconds=-(-(until - now) // SECOND), command=command)
-        return ClusterWait(code="takeover", said=message, command=command)
+        return ClusterWait(code="takeover", localized_message=message, command=command)
 
     def _left_with_services_waits(self) -> Iterator[ClusterWait]:
         """Yield a wait for each node that has left the cluster while services kept running on it."""
@@ -499,12 +505,14 @@ class WaitReporter(ManagerPart):
                 continue
             services = format_with_spaces(possibly_active_resources(state.cib, name), LISTED_SERVICES_MAX)
             if self._signs_of_life.best_sign(name) is not None:
-                yield ClusterWait(code="left", said=say("manager.alive-holding", node=name, services=services))
+                yield ClusterWait(
+                    code="left", localized_message=say("manager.alive-holding", node=name, services=services)
+                )
                 continue
             command = f"{CONFIRM_COMMAND} {name}"
             yield ClusterWait(
                 code="left",
-                said=say("manager.left-holding", node=name, services=services, command=command),
+                localized_message=say("manager.left-holding", node=name, services=services, command=command),
                 command=command,
             )
 
@@ -517,10 +525,12 @@ class WaitReporter(ManagerPart):
             if stop_evidence(presence) is not None and (sign := self._signs_of_life.best_sign(name)) is not None:
                 yield ClusterWait(
                     code="outside",
-                    said=say("manager.alive-outside", node=name, sign=sign.description, remedy=sign.remedy),
+                    localized_message=say(
+                        "manager.alive-outside", node=name, sign=sign.description, remedy=sign.remedy
+                    ),
                 )
 
 
 def _wait_key(wait: ClusterWait) -> str:
     """Return a key that identifies a wait, and stays the same while only the remaining time in its message changes."""
-    return f"{wait.code} {wait.command or wait.said.fields.get('node', '')}"
+    return f"{wait.code} {wait.command or wait.localized_message.fields.get('node', '')}"

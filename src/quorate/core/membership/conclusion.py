@@ -59,7 +59,7 @@ def common_version(states: Mapping[int, StatePacket]) -> int:
     return min(state.newest_version for state in states.values())
 
 
-def is_in_largest_section(install: InstallView, views: Collection[ViewKey]) -> bool:
+def is_in_largest_cut(install: InstallView, views: Collection[ViewKey]) -> bool:
     """Return whether the members that come from one of `views` form the core of the new view, which the others join.
 
     `views` are a node's own view and any proposed views that it answered but never saw installed. The core is the

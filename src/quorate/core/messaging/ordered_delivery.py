@@ -3,7 +3,7 @@
 This is part of the engine, the node's messaging layer. Its client is the manager, the node's cluster manager process. A
 view is an agreed member list. core/messaging/rounds.py decides who is in a view and when it changes.
 
-The manager hands over messages (submissions), each labelled with a number, its `token`. They are packed or split into
+The manager hands over messages (submissions), each labelled with an ID (the field `token`). They are packed or split into
 blocks. A member sends its blocks to the view's coordinator, and resends them until it sees them in the order. The
 coordinator numbers the blocks (order.Sequencer) and multicasts them. Each member delivers them in that order as soon as
 there is no gap. A block is *stable* once all members have received it. Nothing waits for a timer unless a packet was
@@ -26,7 +26,7 @@ from itertools import islice
 
 import msgspec
 
-from quorate.core.membership.conclusion import SubmissionMarks, is_in_largest_section, pack_marks
+from quorate.core.membership.conclusion import SubmissionMarks, is_in_largest_cut, pack_marks
 from quorate.core.membership.configuration import EngineConfiguration
 from quorate.core.membership.links import FailureDetector
 from quorate.core.messaging.interface import Priority
@@ -173,10 +173,10 @@ class OrderedDelivery:
         """Remove the local manager from the group. With `notify`, report its pending submissions to it as lost."""
         if not self.manager_incarnation:
             return
-        tokens = self._queue.forget_manager()
+        submission_ids = self._queue.forget_manager()
         if notify:
-            for token in tokens:
-                self._outbox.to_manager(group.SubmissionLost(token=token, cause="left"))
+            for submission_id in submission_ids:
+                self._outbox.to_manager(group.SubmissionLost(token=submission_id, cause="left"))
         if self.view is not None:
             self._queue.add_join_or_leave(wire.KIND_LEAVE, self.manager_incarnation)
         self.manager_incarnation = 0
@@ -274,28 +274,28 @@ class OrderedDelivery:
         """The part of the pending `InstallView` that describes how this node's current view ends, or None."""
         if self.pending_install is None or self.view is None:
             return None
-        return next((section for section in self.pending_install.cuts if section.view == self.view.key), None)
+        return next((cut for cut in self.pending_install.cuts if cut.view == self.view.key), None)
 
     @property
     def has_all_blocks_to_cut(self) -> bool:
         """Whether an `InstallView` is pending and all blocks up to its cut are here."""
         if self.pending_install is None:
             return False
-        section = self._pending_view_cut
-        return section is None or self.log.received_up_to >= section.last_block
+        cut = self._pending_view_cut
+        return cut is None or self.log.received_up_to >= cut.last_block
 
     def _fetch_missing_blocks(self, now: int) -> None:
         """Request each missing block from one member that has it. Each attempt uses the next such member."""
-        section = self._pending_view_cut
-        if section is None or self.has_all_blocks_to_cut:
+        cut = self._pending_view_cut
+        if cut is None or self.has_all_blocks_to_cut:
             return
         ranges_by_source: dict[int, list[tuple[int, int]]] = {}
         requested_count = 0
-        for low, high in self.log.missing_ranges(section.last_block):
+        for low, high in self.log.missing_ranges(cut.last_block):
             for number in range(low, min(high, low + REPAIR_BLOCKS_MAX - requested_count) + 1):
                 sources = [
                     member
-                    for member, received, out_of_order_numbers in section.sources
+                    for member, received, out_of_order_numbers in cut.sources
                     if received >= number or number in out_of_order_numbers
                 ]
                 source = sources[self._fetch_attempt % len(sources)]
@@ -308,24 +308,24 @@ class OrderedDelivery:
             if requested_count >= REPAIR_BLOCKS_MAX:
                 break
         for source, ranges in ranges_by_source.items():
-            self._outbox.send_control((NodeId(source),), wire.FetchRequest(section.view, tuple(ranges)))
+            self._outbox.send_control((NodeId(source),), wire.FetchRequest(cut.view, tuple(ranges)))
         self._fetch_attempt += 1
 
     def complete_install(self, now: int) -> None:
         """Deliver the old view up to the cut, and install the new view."""
         install = self.pending_install
         assert install is not None and self.has_all_blocks_to_cut
-        section = self._pending_view_cut
-        if section is not None:
-            self._deliver(section.last_block)
+        cut = self._pending_view_cut
+        if cut is not None:
+            self._deliver(cut.last_block)
         self.pending_install = None
         # the members whose manager was in the old view with the local manager, and is in the new view too
         transitional: tuple[int, ...] = ()
-        if section is not None and self._own_id in section.transitional:
-            transitional = section.transitional
-        if not (self.member_since and is_in_largest_section(install, [self.view_key, *self._answered_rounds])):
+        if cut is not None and self._own_id in cut.transitional:
+            transitional = cut.transitional
+        if not (self.member_since and is_in_largest_cut(install, [self.view_key, *self._answered_rounds])):
             self.member_since = install.round[0]
-        self.renewing_peers &= {node for node, _, _ in section.sources} if section is not None else set()
+        self.renewing_peers &= {node for node, _, _ in cut.sources} if cut is not None else set()
         self._answered_rounds.clear()
         self._previous_log, self.log = self.log, OrderLog(install.round, install.version)
         self._reassembly.clear()
@@ -353,9 +353,9 @@ class OrderedDelivery:
             )
         self.is_frozen = False
         self.counters["views"] += 1
-        for token in self._queue.begin_view(self._marks.get((self._own_id, self._run), (0, 0))[0]):
+        for submission_id in self._queue.begin_view(self._marks.get((self._own_id, self._run), (0, 0))[0]):
             self.counters["lost"] += 1
-            self._outbox.to_manager(group.SubmissionLost(token=token, cause="view-change"))
+            self._outbox.to_manager(group.SubmissionLost(token=submission_id, cause="view-change"))
         self._report_view(transitional)
         self._reconcile_manager()
 
@@ -451,17 +451,17 @@ class OrderedDelivery:
 
     def on_fetch_reply(self, packet: wire.FetchReply, now: int) -> bool:
         """Store blocks that were fetched to close a view. Return True if `complete_install` is now possible."""
-        section = self._pending_view_cut
-        if section is None or packet.view != section.view:
+        cut = self._pending_view_cut
+        if cut is None or packet.view != cut.view:
             return False
         has_new_blocks = False
         for number, block in enumerate(packet.blocks, packet.first_number):
-            if number <= section.last_block:
+            if number <= cut.last_block:
                 has_new_blocks = self.log.add(number, block) or has_new_blocks
         if (
             has_new_blocks
             and not self.has_all_blocks_to_cut
-            and not self.log.missing_ranges(section.last_block)[0][0] < packet.first_number
+            and not self.log.missing_ranges(cut.last_block)[0][0] < packet.first_number
         ):
             self._fetch_attempt = 0
             self._fetch_missing_blocks(now)
@@ -623,14 +623,14 @@ class OrderedDelivery:
             self._marks[sender, self._run_of(sender)] = (last_submission, self.view_key[0])
 
     def _deliver_message(self, sender: int, number: int, payload: bytes) -> None:
-        token = self._queue.pop_delivered(number) if sender == self._own_id else None
+        submission_id = self._queue.pop_delivered(number) if sender == self._own_id else None
         view = self.view
         assert view is not None
         if sender not in view.managers or not self.is_manager_member:
             return
         self.counters["delivered"] += 1
         self._outbox.to_manager(
-            group.MessageDelivered(view=view.id, sender=NodeId(sender), payload=payload, token=token)
+            group.MessageDelivered(view=view.id, sender=NodeId(sender), payload=payload, token=submission_id)
         )
 
     def _deliver_control(self, sender: int, kind: int, incarnation: int) -> None:

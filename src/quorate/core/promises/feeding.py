@@ -129,7 +129,7 @@ class PromiseEnforcer:
         return (
             terms.requested
             if is_fresh or not terms.is_serving or terms.requested == self.report.requested
-            else terms.owed
+            else terms.binding_promise
         )
 
     def enforce(self, promise: Promise, reset_ms: int, problem: str = "", *, is_pending: bool = False) -> None:
@@ -141,7 +141,7 @@ class PromiseEnforcer:
         """
         terms = self._terms
         assert terms is not None
-        effective = terms.owed if terms.needs_watchdog and not reset_ms else promise
+        effective = terms.binding_promise if terms.needs_watchdog and not reset_ms else promise
         enforced = NOTHING
         if effective.off_ms:
             enforced = msgspec.structs.replace(
@@ -161,15 +161,19 @@ class PromiseEnforcer:
         terms, off_ms = self._terms, self.report.enforced.off_ms
         if terms is None or not terms.is_serving or not off_ms:
             return None
-        return self._countdown_start(terms) + min(off_ms, terms.owed.off_ms or off_ms) * MILLISECOND
+        return self._countdown_start(terms) + min(off_ms, terms.binding_promise.off_ms or off_ms) * MILLISECOND
 
     def _countdown_start(self, terms: FeederTerms) -> int:
         """Return the time from which `off_ms` is counted, which is normally that of the last renewal.
 
-        The manager may discover running services long after the last renewal (`terms.found_at`). The count then starts
+        The manager may discover running services long after the last renewal (`terms.services_found_at`). The count then starts
         at that discovery, so that the services get the full time to stop.
         """
-        return terms.found_at if terms.found_at > self.renewed_at + terms.fresh_ms * MILLISECOND else self.renewed_at
+        return (
+            terms.services_found_at
+            if terms.services_found_at > self.renewed_at + terms.fresh_ms * MILLISECOND
+            else self.renewed_at
+        )
 
     def next_action(self, now: int) -> FeederAction:
         deadline = self.deadline
@@ -204,12 +208,12 @@ def start_refusal(terms: FeederTerms, renewals: Renewals, feeder: FeederState | 
     The manager's I/O loop calls this after it has given `terms` to the feeder, and right before it runs the agent. A
     manager that hung after its decision therefore cannot start anything late.
     """
-    if not terms.owed.off_ms:
+    if not terms.binding_promise.off_ms:
         return None
     if feeder is None or now > feeder.checked_at + FEEDER_SILENT_NS:
         return say("promise.no-feeder")
     report = feeder.report
-    if not report.enforced.covers(terms.owed):
+    if not report.enforced.covers(terms.binding_promise):
         return say("promise.not-armed")
     if terms.view is not None and terms.view != renewals.view:
         return say("promise.view-over")

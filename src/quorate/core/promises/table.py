@@ -23,7 +23,7 @@ QuorumTerm = tuple[int, int]
 
 
 class PromiseTable(msgspec.Struct, kw_only=True):
-    """One node's copy of the promises of all nodes, and the promise that this node itself must keep (`owed`)."""
+    """One node's copy of the promises of all nodes, and the promise that this node itself must keep (`binding_promise`)."""
 
     format: int = TABLE_FORMAT_VERSION
     # the latest promise of each node, by node name
@@ -34,8 +34,10 @@ class PromiseTable(msgspec.Struct, kw_only=True):
     # A lineage is a version number of the cluster's state, and an arbiter refuses its vote to an outdated one. This is
     # the highest lineage that this node may present. A majority of the nodes had it, or the arbiters confirmed it.
     trusted_lineage: int = 0
-    owed: Promise = NOTHING  # the strongest promise of this node that another node may still rely on
-    # this node has announced `owed`, so a change of options alone does not free it from that promise
+    binding_promise: Promise = msgspec.field(
+        default=NOTHING, name="owed"
+    )  # the strongest promise of this node that another node may still rely on
+    # this node has announced `binding_promise`, so a change of options alone does not free it from that promise
     is_stated: bool = False
 
     def merge(self, other: PromiseTable) -> None:
@@ -55,7 +57,7 @@ class PromiseTable(msgspec.Struct, kw_only=True):
         """Whether an older quorate version without promises must not run on this node, because it would not keep the
         promise that the node owes.
         """
-        return self.is_stated and self.owed.off_ms > 0
+        return self.is_stated and self.binding_promise.off_ms > 0
 
     def encode(self) -> bytes:
         return msgspec.json.encode(self)

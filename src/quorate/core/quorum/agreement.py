@@ -188,7 +188,7 @@ def settings_change_entry(
 ) -> entries.Change:
     """Return the log entry that writes these settings into the CIB."""
     return entries.Change(
-        request=request,
+        request_id=request,
         origin=node,
         client=client,
         user=user,

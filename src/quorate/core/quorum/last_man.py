@@ -98,7 +98,7 @@ def electorate_xml(text: str) -> bytes:
 
 def voters_change_entry(voters: Voters, *, node: str, incarnation: int, at: int, client: str) -> entries.Change:
     return entries.Change(
-        request=f"{ELECTORATE_SET_ID}:{voters.version}:{node}:{incarnation}",
+        request_id=f"{ELECTORATE_SET_ID}:{voters.version}:{node}:{incarnation}",
         origin=node,
         client=client,
         user="",

@@ -153,7 +153,7 @@ def find_problems(
                 if service not in services:
                     services.append(service)
     problems = [
-        ReadinessProblem(node=node, services=tuple(services), severity=severity, said=message)
+        ReadinessProblem(node=node, services=tuple(services), severity=severity, localized_message=message)
         for (node, message), (services, severity) in by_message.items()
     ]
     return tuple(sorted(problems, key=lambda problem: (problem.severity, problem.node)))

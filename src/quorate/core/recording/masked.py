@@ -35,7 +35,7 @@ from quorate.model.cib import Cib
 from quorate.model.engine import group
 from quorate.model.sentences import say
 from quorate.model.untrusted import decode_msgpack
-from quorate.model.words import SaidError
+from quorate.model.words import LocalizedError
 
 from . import checkpoint
 from .moments import RecordedEvent, digest_effects, is_retired, recorded_kind, unpack_event
@@ -72,7 +72,7 @@ class SecretMasks(Protocol):
     def mask_xml(self, data: bytes) -> bytes: ...
 
 
-class MaskingError(SaidError):
+class MaskingError(LocalizedError):
     """Raised if a recording cannot be masked. The text is a clause that completes the caller's message."""
 
 
@@ -314,13 +314,13 @@ def _mask_split_messages(recorded_events: Sequence[RecordedEvent], masker: _Mask
     """
     replacements: list[RecordedEvent | None] = [None] * len(recorded_events)
     parts_by_message: dict[
-        tuple[object, ...], list[tuple[int, group.MessageDelivered, entries.Envelope, entries.Part]]
+        tuple[object, ...], list[tuple[int, group.MessageDelivered, entries.Envelope, entries.MessageFragment]]
     ] = {}
     for index, recorded_event in enumerate(recorded_events):
         event = unpack_event(recorded_event) if recorded_event.kind == recorded_kind(ev.FromEngine) else None
         if isinstance(event, ev.FromEngine) and isinstance(event.event, group.MessageDelivered):
             envelope = entries.decode(event.event.payload)
-            if isinstance(envelope.message, entries.Part):
+            if isinstance(envelope.message, entries.MessageFragment):
                 key = (event.event.sender, envelope.view, envelope.message.message)
                 parts_by_message.setdefault(key, []).append((index, event.event, envelope, envelope.message))
     for parts in parts_by_message.values():

@@ -17,7 +17,7 @@ from quorate.core import events as ev
 from quorate.model.cib import Cib
 from quorate.model.decoding import decoded
 from quorate.model.sentences import say
-from quorate.model.words import SaidError
+from quorate.model.words import LocalizedError
 
 from .migrations import RETIRED_TAGS
 from .tags import CLASS_TAGS
@@ -35,7 +35,7 @@ class RecordedEvent(msgspec.Struct, frozen=True, array_like=True):
     effects_digest: int = msgspec.field(name="effects")
 
 
-class RecordedEventError(SaidError):
+class RecordedEventError(LocalizedError):
     """Raised if a recorded event is damaged or comes from another release. The text is a clause that completes the
     caller's message.
     """

@@ -27,7 +27,7 @@ from typing import Any
 import msgspec
 
 from quorate.model.sentences import say
-from quorate.model.words import SaidError
+from quorate.model.words import LocalizedError
 
 from . import format_1
 from .migrations import RETIRED_TAGS, migrate_names
@@ -70,7 +70,7 @@ _EMPTY_CONTAINERS: Mapping[str, Callable[[], object]] = {
 _TUPLE_LENGTHS = {"TUPLE1": 1, "TUPLE2": 2, "TUPLE3": 3}
 
 
-class CheckpointError(SaidError):
+class CheckpointError(LocalizedError):
     """A checkpoint cannot be read: it is damaged, from another release, or not written by this program.
 
     The message is worded as the end of a sentence.

@@ -439,7 +439,7 @@ class RemoteConnections(ManagerPart):
                 self._outputs.append(
                     fx.SubmitEntry(
                         entry=entries.AttributeUpdate(
-                            request=request, node=connection.name, name="shutdown", value=timestamp
+                            request_id=request, node=connection.name, name="shutdown", value=timestamp
                         )
                     )
                 )
@@ -558,7 +558,7 @@ class RemoteConnections(ManagerPart):
         is_shutdown_request = (
             isinstance(entry, entries.AttributeUpdate)
             and entry.node in self._connections
-            and entry.request.startswith(_SHUTDOWN_REQUEST_PREFIX)
+            and entry.request_id.startswith(_SHUTDOWN_REQUEST_PREFIX)
         )
         if not is_shutdown_request and not (isinstance(entry, entries.ActionResult) and entry in self._pending_results):
             return
@@ -633,7 +633,7 @@ class RemoteConnections(ManagerPart):
             started_at=wall,
             changed_at=wall,
             digest=request_digest(request),
-            said=entries.localized_field(reason),  # the reason as a localized message
+            localized_reason=entries.localized_field(reason),  # the reason as a localized message
         )
 
     def _unreachable_result(

@@ -135,7 +135,7 @@ class RemoteNode:
                 key: result for key, result in self._unacknowledged_results.items() if not result.interval_ms
             }
             cleanup = entries.HistoryCleared(
-                request="", node=self.name, resource=None, operation="monitor", failcounts=False
+                request_id="", node=self.name, resource=None, operation="monitor", failcounts=False
             )
             outputs += self._route_effects(self._executor.handle(_committed_event(cleanup), EventContext(now)))
         outputs += [SendToHost(remote.ActionOutcome(entry=result)) for result in self._unacknowledged_results.values()]

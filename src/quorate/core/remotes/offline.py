@@ -26,7 +26,7 @@ from quorate.core import events as ev
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.model import entries
 from quorate.model.cib import Cib
-from quorate.model.cib.holdings import connection_host, number_in
+from quorate.model.cib.holdings import connection_host, numeric_attribute
 from quorate.model.cib.nvpairs import literal_parameters
 from quorate.model.cib.remotes import is_connection, is_connection_element
 from quorate.model.cib.status import get_attribute, is_failed_result
@@ -132,11 +132,13 @@ class OfflineRemotePoller(ManagerPart):
         ]
         if target.has_start_failed:
             effects.append(
-                fx.SubmitEntry(entry=entries.HistoryCleared(request="", node=None, resource=name, failures_only=True))
+                fx.SubmitEntry(
+                    entry=entries.HistoryCleared(request_id="", node=None, resource=name, failures_only=True)
+                )
             )
         if target.has_requested_shutdown:
             effects.append(
-                fx.SubmitEntry(entry=entries.AttributeUpdate(request="", node=name, name="shutdown", value=None))
+                fx.SubmitEntry(entry=entries.AttributeUpdate(request_id="", node=name, name="shutdown", value=None))
             )
         return effects
 
@@ -172,7 +174,9 @@ def _has_start_failed(cib: Cib, connection: str) -> bool:
     return any(
         record.get("operation") == "start"
         and is_failed_result(
-            number_in(record, "rc-code"), number_in(record, "op-status"), record.get("transition-key", "")
+            numeric_attribute(record, "rc-code"),
+            numeric_attribute(record, "op-status"),
+            record.get("transition-key", ""),
         )
         for history in cib.status.iterfind("node_state/lrm/lrm_resources/lrm_resource")
         if history.get("id") == connection

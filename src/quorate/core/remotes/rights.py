@@ -33,7 +33,7 @@ from quorate.model.cib.acl import without_unreadable
 from quorate.model.cib.document import Element, attributes_of
 from quorate.model.cib.edit import xpath_literal
 from quorate.model.cib.handovers import active_on
-from quorate.model.cib.holdings import number_in
+from quorate.model.cib.holdings import numeric_attribute
 from quorate.model.cib.nvpairs import ordered_sets, pair_value
 from quorate.model.cib.remotes import GUEST, is_connection, is_connection_element
 from quorate.model.messages import protocol
@@ -273,7 +273,7 @@ def _resources_on(cib: Cib, node: str) -> Iterator[str]:
     state = status.find_node_state(cib, node)
     for history in state.iterfind("lrm/lrm_resources/lrm_resource") if state is not None else ():
         if any(
-            record.get("operation") != "monitor" and number_in(record, "op-status") == status.PENDING
+            record.get("operation") != "monitor" and numeric_attribute(record, "op-status") == status.PENDING
             for record in history
         ):
             yield history.get("id", "")
@@ -464,7 +464,7 @@ def _is_within_limits(result: entries.ActionResult) -> bool:
     values = [getattr(part, name) for part in parts for name in part.__struct_fields__]
     numbers = (value for value in values if isinstance(value, int))
     characters = sum(len(value) for value in values if isinstance(value, str))
-    is_small = characters <= BYTES_MAX and len(msgspec.msgpack.encode(result.said or "")) <= BYTES_MAX
+    is_small = characters <= BYTES_MAX and len(msgspec.msgpack.encode(result.localized_reason or "")) <= BYTES_MAX
     return is_small and all(-1 <= number < RESULT_NUMBER_MAX for number in numbers)
 
 

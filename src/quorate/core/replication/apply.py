@@ -109,7 +109,7 @@ def apply_entry(state: ReplicatedState, entry: entries.Entry, rules: ApplyContex
         raise  # this affects only this member, so it cannot be a common outcome
     except Exception as error:
         message = say("refusals.fault", kind=type(error).__name__, error=str(error))
-        if request := getattr(entry, "request", ""):
+        if request := getattr(entry, "request_id", ""):
             state.record_request_outcome(request, RC_INTERNAL_ERROR, message)
         return EntryOutcome(rc=RC_INTERNAL_ERROR, message=message, internal_error=in_words(message))
 
@@ -130,14 +130,14 @@ def _dispatch(state: ReplicatedState, entry: entries.Entry, rules: ApplyContext)
             for key in [key for key, fence in state.fences.items() if not fence.is_open]:
                 if entry.node in (None, state.fences[key].request.target):
                     del state.fences[key]  # open requests are still due, and are kept
-            state.record_request_outcome(entry.request, RC_OK, "")
+            state.record_request_outcome(entry.request_id, RC_OK, "")
             return EntryOutcome()
         case entries.HistoryCleared():
             for cleanup in _split_cleanup_for_holding_nodes(state, entry):
                 _increment_if_changed(state, clear_history(state.cib, cleanup))
             probe_unconfirmed_arrivals(state.cib)
             _forget_monitors(state, entry)
-            state.record_request_outcome(entry.request, RC_OK, "")
+            state.record_request_outcome(entry.request_id, RC_OK, "")
             return EntryOutcome()
         case entries.FenceRequest():
             return _apply_fence_request(state, entry_for_rules(rules.version, entry))
@@ -145,27 +145,27 @@ def _dispatch(state: ReplicatedState, entry: entries.Entry, rules: ApplyContext)
             return _apply_fence_result(state, fence_result_for_rules(rules.version, entry), rules)
         case entries.ManagerLapsed():  # a node's manager (main cluster process) did not restart in time
             return _apply_manager_grace_expired(state, entry)
-        case entries.PeerLapsed():  # an absent node is presumed off, without a fence device
+        case entries.PeerLeaseExpired():  # an absent node is presumed off, without a fence device
             return _apply_node_presumed_off(state, entry)
         case entries.ArbiterGrant():
-            # An arbiter (external tie-breaker) has granted its vote. The absent nodes in `unsettles` may have held that
+            # An arbiter (external tie-breaker) has granted its vote. The absent nodes in `no_longer_known_stopped` may have held that
             # vote in the meantime, so they no longer count as stopped.
-            for name in entry.unsettles if rules.version >= entries.PROMISES else ():
+            for name in entry.no_longer_known_stopped if rules.version >= entries.PROMISES else ():
                 mark_lost_again(state, name)
             return EntryOutcome()  # the grant is not stored: each node times its expiry by its own clock
         case entries.PromiseStated() | entries.PromisesStored() | entries.LineageOpened():
             return EntryOutcome()  # other modules handle these; they do not change the replicated state
-        case entries.TakeoverWord():  # an operator's decision about the failover from a lost node
+        case entries.FailoverDecisionMade():  # an operator's decision about the failover from a lost node
             return _apply_failover_decision(state, entry)
         case entries.ShutdownAsked():
             _increment_if_changed(state, status.set_attribute(state.cib, entry.node, "shutdown", str(entry.at)))
             return EntryOutcome()
         case entries.ShutdownDone():
             return _apply_shutdown_done(state, entry)
-        case entries.IdleAsked():
+        case entries.IdleWaitRequested():
             return EntryOutcome()
-        case entries.Noted():  # an outcome that all nodes must know, but that changes nothing else
-            state.record_request_outcome(entry.request, entry.rc, entry.message)
+        case entries.RequestOutcomeRecorded():  # an outcome that all nodes must know, but that changes nothing else
+            state.record_request_outcome(entry.request_id, entry.rc, entry.message)
             return EntryOutcome(rc=entry.rc, message=entry.message)
         case _:
             assert_never(entry)
@@ -207,10 +207,10 @@ def cib_operation_for(change: entries.Change, *, accepted: bool = False) -> Oper
 
 
 def _apply_change(state: ReplicatedState, entry: entries.Change, rules: ApplyContext) -> EntryOutcome:
-    recorded_outcome = state.request_outcomes.get(entry.request) if entry.request else None
+    recorded_outcome = state.request_outcomes.get(entry.request_id) if entry.request_id else None
     if recorded_outcome is not None:  # a repeated request keeps its first outcome
         return EntryOutcome(rc=recorded_outcome[0], message=recorded_outcome[1], has_changed_state=False)
-    if not entry.is_of_status and not entry.forced and not rules.can_commit_configuration:
+    if not entry.changes_only_status and not entry.forced and not rules.can_commit_configuration:
         return EntryOutcome(is_void=True, message=say("refusals.epoch-young"))
     saved_histories = save_histories(state) if may_delete_status(entry) else None
     outcome = apply_guarded(state.cib, cib_operation_for(entry))
@@ -222,12 +222,12 @@ def _apply_change(state: ReplicatedState, entry: entries.Change, rules: ApplyCon
         state.position = Position(state.position.lineage, state.position.index + 1)
         if entry.forced and not rules.can_commit_configuration:
             state.fork_name = f"{entry.origin} by {entry.user or entry.client} at {_format_ctime(entry.at)}"
-    state.record_request_outcome(entry.request, outcome.rc, outcome.said)  # `said` is the localized message
+    state.record_request_outcome(entry.request_id, outcome.rc, outcome.localized_message)
     # restoring the histories may have added to the document
     has_changed = outcome.changed or saved_histories is not None
     return EntryOutcome(
         rc=outcome.rc,
-        message=outcome.said,
+        message=outcome.localized_message,
         changes_configuration=outcome.rc == RC_OK and outcome.config_changed,
         has_changed_state=has_changed,
     )
@@ -263,7 +263,7 @@ def next_attribute_value(current_value: str | None, name: str, value: str) -> st
 
 def _apply_attribute(state: ReplicatedState, entry: entries.AttributeUpdate, rules: ApplyContext) -> EntryOutcome:
     cib = state.cib
-    recorded_outcome = state.request_outcomes.get(entry.request) if entry.request else None
+    recorded_outcome = state.request_outcomes.get(entry.request_id) if entry.request_id else None
     if recorded_outcome is not None:  # a repeated request must not increment twice
         return EntryOutcome(rc=recorded_outcome[0], message=recorded_outcome[1], has_changed_state=False)
     value = entry.value
@@ -282,7 +282,7 @@ def _apply_attribute(state: ReplicatedState, entry: entries.AttributeUpdate, rul
     else:
         changed = status.set_attribute(cib, entry.node, entry.name, value, entry.set_type, entry.set_id)
     _increment_if_changed(state, changed)
-    state.record_request_outcome(entry.request, RC_OK, "")
+    state.record_request_outcome(entry.request_id, RC_OK, "")
     return EntryOutcome(has_changed_state=changed)
 
 
@@ -355,7 +355,7 @@ def _forget_monitors(state: ReplicatedState, entry: entries.HistoryCleared) -> N
         if (
             request.interval_ms
             and entry.node in (None, request.node)
-            and entry.concerns(request.resource)
+            and entry.applies_to(request.resource)
             and entry.operation in (None, request.operation)
             and entry.interval_ms in (None, request.interval_ms)
         ):
@@ -491,13 +491,13 @@ def _apply_fence_result(state: ReplicatedState, entry: entries.FenceResult, rule
             delay_ms=0,
             cause=in_words(cause),
             at=entry.at,
-            said=cause,
+            localized_reason=cause,
         )
         fence = FenceState(request=entry_for_rules(rules.version, request))
         state.fences[entry.id] = fence
     fence.result = entry
     state.trim_fences()
-    if entry.confirmed and not entry.void and entry.action != "on":
+    if entry.confirmed and not entry.is_obsolete and entry.action != "on":
         record = state.record(entry.target)
         if record.boot_id not in ("", entry.boot_id):
             return EntryOutcome(message=say("refusals.booted-late", node=entry.target))
@@ -580,7 +580,7 @@ def _apply_manager_grace_expired(state: ReplicatedState, entry: entries.ManagerL
     return EntryOutcome()
 
 
-def _apply_node_presumed_off(state: ReplicatedState, entry: entries.PeerLapsed) -> EntryOutcome:
+def _apply_node_presumed_off(state: ReplicatedState, entry: entries.PeerLeaseExpired) -> EntryOutcome:
     """Mark a lost or never seen node as presumed off, without a fence device."""
     record = state.nodes.get(entry.node)
     if record is None or record.presence not in (Presence.LOST, Presence.UNSEEN) or record.boot_id != entry.boot_id:
@@ -589,7 +589,7 @@ def _apply_node_presumed_off(state: ReplicatedState, entry: entries.PeerLapsed) 
     return EntryOutcome()
 
 
-def _apply_failover_decision(state: ReplicatedState, entry: entries.TakeoverWord) -> EntryOutcome:
+def _apply_failover_decision(state: ReplicatedState, entry: entries.FailoverDecisionMade) -> EntryOutcome:
     """Record an operator's decision on whether a lost node's services may fail over.
 
     A later decision replaces an earlier one, unless it has the flag `once`.
@@ -611,9 +611,9 @@ def _apply_failover_decision(state: ReplicatedState, entry: entries.TakeoverWord
     elif entry.once and record.failover_decision:
         rc, message = RC_UNSAFE, say("refusals.answered", node=node, word=record.failover_decision)
     else:
-        record.failover_decision = entry.word  # "now" or "no"
+        record.failover_decision = entry.decision  # "now" or "no"
         rc, message = RC_OK, ""
-    state.record_request_outcome(entry.request, rc, message)
+    state.record_request_outcome(entry.request_id, rc, message)
     return EntryOutcome(rc=rc, message=message)
 
 

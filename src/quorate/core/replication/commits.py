@@ -22,8 +22,8 @@ NEEDS_ACK = (
     entries.FenceRequest,
     entries.FenceResult,
     entries.ManagerLapsed,
-    entries.PeerLapsed,
-    entries.TakeoverWord,
+    entries.PeerLeaseExpired,
+    entries.FailoverDecisionMade,
     entries.ShutdownDone,
 )
 
@@ -77,7 +77,7 @@ class CommitTracker:
 
     def has_uncommitted_entry(self, request: str) -> bool:
         """Return whether an entry of this request is applied but not committed yet."""
-        return any(getattr(slot.entry, "request", "") == request for slot in self._uncommitted.values())
+        return any(getattr(slot.entry, "request_id", "") == request for slot in self._uncommitted.values())
 
     @property
     def has_uncommitted_configuration(self) -> bool:

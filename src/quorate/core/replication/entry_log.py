@@ -36,8 +36,8 @@ DIGEST_CHECK_INTERVAL = 64  # the replicas are compared after this many configur
 _PRESENCE_ENTRIES = (
     entries.FenceResult,
     entries.ManagerLapsed,  # a node's main cluster process did not restart within its grace period
-    entries.PeerLapsed,  # an absent node is presumed off
-    entries.TakeoverWord,  # an operator's decision about a failover
+    entries.PeerLeaseExpired,  # an absent node is presumed off
+    entries.FailoverDecisionMade,  # an operator's decision about a failover
     entries.ShutdownDone,
 )
 
@@ -71,9 +71,11 @@ class EntryLog(Replica):
         )
         outcome = apply_with_membership(self.state, entry, shared_rules)
         if outcome.is_void:
-            # The entry is outdated and was ignored. A no-op (`Noted`) takes its index, and its submitter is told.
+            # The entry is outdated and was ignored. A no-op (`RequestOutcomeRecorded`) takes its index, and its submitter is told.
             self._commits.add(
-                UncommittedEntry(index, entries.Noted(request="", rc=0, message=in_words(outcome.message)))
+                UncommittedEntry(
+                    index, entries.RequestOutcomeRecorded(request_id="", rc=0, message=in_words(outcome.message))
+                )
             )
             if is_own:
                 self._outputs.append(ev.EntryLost(entry=entry, cause=in_words(outcome.message)))
@@ -91,8 +93,10 @@ class EntryLog(Replica):
                 self._note_settings_change(index)
             if isinstance(entry, entries.LineageOpened) and self._is_lineage_due:
                 self._begin_lineage(index=0)
-            # a vote from an external tie-breaker (`ArbiterGrant`) can mark absent nodes as lost (`unsettles`)
-            if isinstance(entry, _PRESENCE_ENTRIES) or (isinstance(entry, entries.ArbiterGrant) and entry.unsettles):
+            # a vote from an external tie-breaker (`ArbiterGrant`) can mark absent nodes as lost
+            if isinstance(entry, _PRESENCE_ENTRIES) or (
+                isinstance(entry, entries.ArbiterGrant) and entry.no_longer_known_stopped
+            ):
                 self.change_counter += 1
             if outcome.internal_error:
                 fields = {"entry": type(entry).__name__, "fault": outcome.internal_error}
@@ -107,7 +111,7 @@ class EntryLog(Replica):
                     changed=outcome.has_changed_state,
                 )
             )
-            if isinstance(entry, (entries.FenceResult, entries.PeerLapsed)):
+            if isinstance(entry, (entries.FenceResult, entries.PeerLeaseExpired)):
                 self._maybe_become_writable()
         if isinstance(entry, NEEDS_ACK) or isinstance(entry, entries.ArbiterGrant) and entry.is_withdrawal:
             self._acks.request(is_urgent=not outcome.changes_configuration)
@@ -175,7 +179,7 @@ class EntryLog(Replica):
         """Commit the entries that may be committed, in order."""
         while (uncommitted := self._commits.next_uncommitted) is not None and self._may_commit(uncommitted):
             self._commits.commit(uncommitted)
-            if isinstance(uncommitted.entry, entries.Noted):
+            if isinstance(uncommitted.entry, entries.RequestOutcomeRecorded):
                 continue
             if isinstance(uncommitted.entry, entries.ShutdownDone) and uncommitted.entry.node == self.identity.node:
                 self._disk_saver.save_on_leave(self.identity.node, self.change_counter, self._now)

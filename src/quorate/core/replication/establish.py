@@ -437,10 +437,10 @@ def _void_obsolete_fencings(
                 executor=request.executor,
                 device="",
                 confirmed=False,
-                void=True,
+                is_obsolete=True,
                 reason=in_words(cause),
                 at=request.at,
-                said=entries.localized_field(cause),  # `reason` as a localized message
+                localized_reason=entries.localized_field(cause),  # `reason` as a localized message
             )
             fence.result = fence_result_for_rules(rules_version, result)
 

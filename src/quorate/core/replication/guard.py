@@ -34,8 +34,8 @@ from quorate.model.cib.node_names import rename_node
 from quorate.model.cib.options import literal_option_values
 from quorate.model.cib.private import without_private_attributes
 from quorate.model.cib.remotes import is_connected, remote_names
-from quorate.model.cib.status_marks import is_sought, mark_sought
-from quorate.model.entries import is_of_status
+from quorate.model.cib.status_marks import is_awaiting_probe, mark_awaiting_probe
+from quorate.model.entries import changes_only_status
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
 from quorate.model.settings import agreed
@@ -67,7 +67,7 @@ def two_node_refusal_element() -> etree._Element:
 
 def apply_guarded(cib: Cib, operation: Operation) -> CibResult:
     """Apply a change to the CIB, and restore whatever it must not remove."""
-    if is_of_status(operation.kind, operation.section, operation.xpath):
+    if changes_only_status(operation.kind, operation.section, operation.xpath):
         with without_private_attributes(cib):
             return apply(cib, operation, with_patch=False)
     if operation.client == INTERNAL_CLIENT_NAME:
@@ -142,17 +142,16 @@ def _apply_internal_change(cib: Cib, operation: Operation) -> CibResult:
     removes a node, the rest of the configuration is updated to match.
     """
     if not is_valid_update_step(cib, operation):
-        # `said` is the localized message for the client
-        return CibResult(rc=ExitCode.OLD, said=say("update.overtaken"))
+        return CibResult(rc=ExitCode.OLD, localized_message=say("update.overtaken"))
     try:
         proposed_settings = agreement.proposed_settings(operation.xml)
     except agreed.AgreedSettingsError as error:
-        return CibResult(rc=ExitCode.CONFIG, said=say("refusals.no-settings", error=str(error)))
+        return CibResult(rc=ExitCode.CONFIG, localized_message=say("refusals.no-settings", error=str(error)))
     if proposed_settings is None:
         return apply(cib, operation, with_patch=False)
     current_settings = agreed.agreed_settings(cib)
     if problem := agreement.change_refusal(current_settings, proposed_settings):
-        return CibResult(rc=ExitCode.OLD, said=problem)
+        return CibResult(rc=ExitCode.OLD, localized_message=problem)
     outcome = apply(cib, operation, with_patch=False)
     if current_settings is not None and current_settings.previous_settings is None and outcome.rc == 0:
         for former_name, name in proposed_settings.renames_since(current_settings):
@@ -244,7 +243,7 @@ def save_histories(state: ReplicatedState) -> list[SavedHistory]:
         SavedHistory(name, copy.deepcopy(history))
         for name in protected_nodes(state)
         for history in _histories(state, name)
-        if may_be_running(history) or is_sought(history)  # "sought" marks a resource that is due to be probed
+        if may_be_running(history) or is_awaiting_probe(history)  # "sought" marks a resource that is due to be probed
     ]
 
 
@@ -258,7 +257,7 @@ def restore_histories(state: ReplicatedState, saved_histories: list[SavedHistory
             continue
         history = status.put_history(state.cib, saved.node, saved.history)
         if is_present(state.presence(saved.node)):
-            mark_sought(history)
+            mark_awaiting_probe(history)
 
 
 def _histories(state: ReplicatedState, node: str) -> list[Element]:

@@ -39,7 +39,7 @@ from quorate.model import entries
 from quorate.model.cib import CibError, status
 from quorate.model.cib.remotes import min_rules_version_for_remotes, remote_names
 from quorate.model.engine import group
-from quorate.model.entries import Ack, Hello, Message, Part, Proceed, Snapshot, Synced
+from quorate.model.entries import Ack, Hello, Message, MessageFragment, Proceed, Snapshot, Synced
 from quorate.model.ids import SECOND
 from quorate.model.settings.agreed import agreed_settings
 
@@ -302,7 +302,7 @@ class ReplicationMachine(EntryLog):
                 self._on_member_synced(message)
             case Ack():
                 self._on_ack(sender, message, is_own=is_own)
-            case Part():  # a fragment of a long message
+            case MessageFragment():  # a fragment of a long message
                 pass
             case _:
                 self._on_entry(sender, message, is_own=is_own)

@@ -66,10 +66,10 @@ def apply_with_membership(state: ReplicatedState, entry: entries.Entry, rules: A
     # `can_commit_configuration` is true if the current members may change the configuration
     if (
         rules.can_commit_configuration
-        and entry.request not in state.request_outcomes
+        and entry.request_id not in state.request_outcomes
         and (refusal := _settings_change_refusal(state, entry))
     ):
-        state.record_request_outcome(entry.request, RC_UNSAFE, refusal)
+        state.record_request_outcome(entry.request_id, RC_UNSAFE, refusal)
         return EntryOutcome(rc=RC_UNSAFE, message=refusal)
     previous_settings = agreed_settings(state.cib)
     outcome = apply_entry(state, entry, rules)

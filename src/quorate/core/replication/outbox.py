@@ -14,7 +14,7 @@ from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
 from quorate.model import entries
 from quorate.model.engine import group
-from quorate.model.entries import Message, Part, Snapshot
+from quorate.model.entries import Message, MessageFragment, Snapshot
 from quorate.model.ids import MILLISECOND, ViewId
 
 QUEUED_ENTRIES_MAX = 20_000  # the most entries that are queued until this node may send
@@ -128,7 +128,9 @@ class MessageCodec:
         count = -(-len(payload) // PART_BYTES)
         submissions = []
         for i in range(count):
-            part = Part(message=number, number=i, count=count, data=payload[i * PART_BYTES : (i + 1) * PART_BYTES])
+            part = MessageFragment(
+                message=number, number=i, count=count, data=payload[i * PART_BYTES : (i + 1) * PART_BYTES]
+            )
             submissions.append(self._submit(message if i == count - 1 else part, entries.encode(view, part), bulk))
         return submissions
 
@@ -157,11 +159,11 @@ class MessageCodec:
             return DeliveryResult(decode_error=str(error))
         if view is None or envelope.view != view:
             return DeliveryResult(stale_own_message=own_message)
-        if not isinstance(envelope.message, Part):
+        if not isinstance(envelope.message, MessageFragment):
             return DeliveryResult(message=envelope.message)
         return self._assemble(event.sender, envelope.message)
 
-    def _assemble(self, sender: int, part: Part) -> DeliveryResult:
+    def _assemble(self, sender: int, part: MessageFragment) -> DeliveryResult:
         if not 0 < part.count <= MESSAGE_PARTS_MAX:
             return DeliveryResult(decode_error=f"a message of {part.count} parts")
         if part.number == 0:
@@ -179,6 +181,6 @@ class MessageCodec:
             return DeliveryResult(decode_error=str(error))
         return (
             DeliveryResult(decode_error="a part within a part")
-            if isinstance(message, Part)
+            if isinstance(message, MessageFragment)
             else DeliveryResult(message=message)
         )

@@ -50,7 +50,9 @@ def refute_fencing(state: ReplicatedState, node: str, boot_id: str) -> None:
         result = fence.result
         if result is not None and result.confirmed and result.target == node and result.action != "on":
             if not result.by_hand and result.boot_id == boot_id and stops_node_immediately(state.cib, result.device):
-                fence.result = msgspec.structs.replace(result, reason=STILL_RUNNING_REASON, said=msgspec.UNSET)
+                fence.result = msgspec.structs.replace(
+                    result, reason=STILL_RUNNING_REASON, localized_reason=msgspec.UNSET
+                )
             return
 
 
@@ -68,7 +70,7 @@ def refuted_devices(state: ReplicatedState) -> dict[str, str]:
     devices: dict[str, str] = {}
     for fence in state.fences.values():
         result = fence.result
-        if result is None or not result.confirmed or result.void or result.by_hand or result.action == "on":
+        if result is None or not result.confirmed or result.is_obsolete or result.by_hand or result.action == "on":
             continue
         if is_refuted(result):
             devices[result.device] = result.target

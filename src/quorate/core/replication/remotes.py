@@ -70,7 +70,7 @@ def reprobe_remotes_of(state: ReplicatedState, host: str) -> None:
 
 def reprobe_node(state: ReplicatedState, name: str) -> None:
     """Clear the node's resource history, but not its fail counts, so that the scheduler probes it again."""
-    clear_history(state.cib, HistoryCleared(request="", node=name, resource=None, failcounts=False))
+    clear_history(state.cib, HistoryCleared(request_id="", node=name, resource=None, failcounts=False))
 
 
 def record_disconnect(state: ReplicatedState, result: ActionResult, *, keeps_shutdown_request: bool) -> None:

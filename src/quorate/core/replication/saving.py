@@ -110,7 +110,7 @@ class DiskSaver:
         self.disk.note_journal_record(key, index)
         self._saved_position = state.position
         self._saved_digest = ""
-        state.lineages = with_change(state.lineages, state.position, entry.request)
+        state.lineages = with_change(state.lineages, state.position, entry.request_id)
         record = entries.encode_change(entry)
         self._journal_bytes += len(record)
         if entry.is_replayable and self._journal_bytes <= JOURNAL_BYTES_MAX:

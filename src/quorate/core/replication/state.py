@@ -55,7 +55,7 @@ class NodeRecord(msgspec.Struct, kw_only=True):
 
 
 class FenceState(msgspec.Struct, kw_only=True):
-    """One fencing request and its result. A `void` result means that it never began, or that a newer boot id made it
+    """One fencing request and its result. An obsolete result means that it never began, or that a newer boot id made it
     unnecessary.
     """
 
@@ -76,8 +76,11 @@ def entry_for_rules(rules_version: int, entry: _EntryWithReason) -> _EntryWithRe
     That member would drop them, and the copies of the state would then differ. `rules_version` is the newest version of
     the replication protocol that all members support.
     """
-    # `said` is the localized form of the entry's reason
-    return entry if rules_version >= entries.LOCALIZED_REASONS else msgspec.structs.replace(entry, said=msgspec.UNSET)
+    return (
+        entry
+        if rules_version >= entries.LOCALIZED_REASONS
+        else msgspec.structs.replace(entry, localized_reason=msgspec.UNSET)
+    )
 
 
 def fence_result_for_rules(rules_version: int, result: entries.FenceResult) -> entries.FenceResult:

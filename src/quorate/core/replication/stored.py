@@ -51,7 +51,7 @@ def replay_journal(xml: bytes, journal: Sequence[tuple[Position, bytes]]) -> Rep
         if problem := apply_stored_change(cib, change):
             return ReplayResult(cib=cib, lineages=lineages, last_position=last_position, problem=problem)
         last_position = position if last_position is None else max(last_position, position)
-        lineages = with_change(lineages, position, change.request)
+        lineages = with_change(lineages, position, change.request_id)
     forget_all_but_holders(cib)  # A change may have brought status entries with it.
     cib.invalidate_caches()
     return ReplayResult(cib=cib, lineages=lineages, last_position=last_position)

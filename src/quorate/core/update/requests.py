@@ -54,7 +54,7 @@ def _plan_run(updates: Updates, request: UpdateChange, facts: UpdateFacts, user:
         return say("update.another", by=updates.run.requested_by)  # Another update is in progress.
     if updates.reboot_permit is not None:
         return say("update.reboots", node=updates.reboot_permit.node)
-    nodes = tuple(dict.fromkeys(turn.node for turn in request.turns))
+    nodes = tuple(dict.fromkeys(turn.node for turn in request.node_turns))
     if unknown_node := next((name for name in nodes if name not in facts.nodes), None):
         return say("update.no-node", node=unknown_node, nodes=facts.nodes)
     if cause := cluster_problem(facts):
@@ -65,7 +65,7 @@ def _plan_run(updates: Updates, request: UpdateChange, facts: UpdateFacts, user:
         requested_by=request.requested_by or user,
         began_at=facts.wall_clock_s,
         step_began_at=facts.wall_clock_s,
-        turns=turns,
+        node_turns=turns,
         options=request.options,
     )
     return replace(updates, run=run)
@@ -73,13 +73,13 @@ def _plan_run(updates: Updates, request: UpdateChange, facts: UpdateFacts, user:
 
 def _begin_run(run: UpdateRun, request: UpdateChange, facts: UpdateFacts) -> UpdateRun | LocalizedText:
     """Confirm a planned run. The request sets the order of the nodes, and the services to try on each updated node."""
-    turn_by_node = {turn.node: turn for turn in run.turns}
-    if sorted(turn.node for turn in request.turns) != sorted(turn_by_node):
+    turn_by_node = {turn.node: turn for turn in run.node_turns}
+    if sorted(turn.node for turn in request.node_turns) != sorted(turn_by_node):
         return say("update.no-run")
     if cause := cluster_problem(facts):
         return say("update.not-well", cause=cause)
-    turns = tuple(replace(turn_by_node[turn.node], trial_services=turn.trial_services) for turn in request.turns)
-    return enter_step(run, UpdateStep.FETCHING, facts.wall_clock_s, turns=turns, is_approved=True)
+    turns = tuple(replace(turn_by_node[turn.node], trial_services=turn.trial_services) for turn in request.node_turns)
+    return enter_step(run, UpdateStep.FETCHING, facts.wall_clock_s, node_turns=turns, is_approved=True)
 
 
 def _resume_run(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | LocalizedText:
@@ -98,6 +98,6 @@ def _resume_run(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | LocalizedText
         run,
         UpdateStep.SURVEYING if needs_survey else UpdateStep.WAITING,
         facts.wall_clock_s,
-        has_completed_node=False,
+        has_started_node=False,
         is_download_done=not needs_survey,
     )

@@ -19,7 +19,7 @@ def last_stop_cause(run: UpdateRun) -> LocalizedText:
 
 def format_status(run: UpdateRun) -> Sentence:
     """Return a message that says what the run is doing or waiting for."""
-    done_count, node_count = sum(turn.is_done for turn in run.turns), len(run.turns)
+    done_count, node_count = sum(turn.is_done for turn in run.node_turns), len(run.node_turns)
     if run.step is UpdateStep.STOPPED:
         return say("update.is-stopped", cause=last_stop_cause(run), left=_format_unfinished(run))
     if run.step is UpdateStep.HELD:
@@ -29,7 +29,7 @@ def format_status(run: UpdateRun) -> Sentence:
         return say("update.is-done", count=node_count)
     if run.step is UpdateStep.ABANDONED:
         return say("update.is-abandoned", done=done_count, count=node_count)
-    if run.step is UpdateStep.WAITING and run.options.window is not None and not run.has_completed_node:
+    if run.step is UpdateStep.WAITING and run.options.window is not None and not run.has_started_node:
         return say("update.awaits-window", window=format_window(run.options.window))
     activity = _format_step(run)
     if run.step in PER_NODE_STEPS and (run.pending_stop_reason or run.is_abandon_pending):

@@ -89,7 +89,9 @@ def enter_step(run: UpdateRun, step: UpdateStep, wall_clock_s: int, **changes: A
 
 def _with_turn(run: UpdateRun, **changes: Any) -> UpdateRun:
     """Return the run with these changes applied to the current node's turn."""
-    return replace(run, turns=tuple(replace(turn, **changes) if turn.node == run.node else turn for turn in run.turns))
+    return replace(
+        run, node_turns=tuple(replace(turn, **changes) if turn.node == run.node else turn for turn in run.node_turns)
+    )
 
 
 def _stop_run(run: UpdateRun, facts: UpdateFacts, cause: LocalizedText, *, keep_drained: bool = False) -> UpdateRun:
@@ -216,10 +218,10 @@ def _on_surveying(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
         replace(turn, package_count=surveys[turn.node].count, has_work=has_work(surveys[turn.node], run.options))
         if turn.node in surveys
         else turn
-        for turn in run.turns
+        for turn in run.node_turns
     )
     return enter_step(
-        run, UpdateStep.FETCHING if run.is_approved else UpdateStep.PLANNED, facts.wall_clock_s, turns=turns
+        run, UpdateStep.FETCHING if run.is_approved else UpdateStep.PLANNED, facts.wall_clock_s, node_turns=turns
     )
 
 
@@ -247,7 +249,7 @@ def _minutes_needed(run: UpdateRun) -> int:
     """
     assert run.options.window is not None
     longest_turn_s = max(
-        (turn.ended_at - turn.began_at for turn in run.turns if turn.is_done and turn.began_at), default=0
+        (turn.ended_at - turn.began_at for turn in run.node_turns if turn.is_done and turn.began_at), default=0
     )
     return min(
         max(TURN_MINUTES_MIN, longest_turn_s // 60 + 1), minutes_left(run.options.window, run.options.window[0]) - 1
@@ -260,12 +262,12 @@ def _on_waiting(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
         (candidate for candidate in run.remaining_turns if candidate.has_work), None
     )
     if turn is None:
-        turns = tuple(replace(finished_turn, is_done=True) for finished_turn in run.turns)
+        turns = tuple(replace(finished_turn, is_done=True) for finished_turn in run.node_turns)
         return enter_step(
             run,
             UpdateStep.FINISHING,
             facts.wall_clock_s,
-            turns=turns,
+            node_turns=turns,
             node="",
             drained_node="",
             running_primitives=facts.active_primitives,
@@ -277,7 +279,7 @@ def _on_waiting(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     ):
         return (
             _stop_run(run, facts, say("update.window-over", node=turn.node), keep_drained=keep_drained)
-            if run.has_completed_node
+            if run.has_started_node
             else None
         )
     if cause := cluster_problem(facts):
@@ -299,7 +301,7 @@ def _on_waiting(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
         node=turn.node,
         boot_ids=facts.boot_ids,
         running_primitives=facts.active_primitives,
-        has_completed_node=True,
+        has_started_node=True,
     )
     return _with_turn(next_run, began_at=facts.wall_clock_s, is_trial_started=False, interruptions=0)
 
@@ -439,7 +441,7 @@ def _on_watching(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     if not facts.is_idle and not _has_step_timed_out(run, facts):
         return None
     completed_run = _with_turn(run, is_done=True, is_suspect=False, ended_at=facts.wall_clock_s)
-    must_pause = sum(turn.is_done for turn in completed_run.turns) == run.options.pause_after_nodes and any(
+    must_pause = sum(turn.is_done for turn in completed_run.node_turns) == run.options.pause_after_nodes and any(
         turn.has_work for turn in completed_run.remaining_turns
     )
     return enter_step(completed_run, UpdateStep.HELD if must_pause else UpdateStep.WAITING, facts.wall_clock_s, node="")
@@ -451,7 +453,7 @@ def _on_finishing(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     if cause := cluster_problem(facts, run.boot_ids) or (
         say("update.down", services=lost_services) if lost_services else ""
     ):
-        return _stop_run(replace(run, turns=tuple(map(_without_trial, run.turns))), facts, cause)
+        return _stop_run(replace(run, node_turns=tuple(map(_without_trial, run.node_turns))), facts, cause)
     return (
         enter_step(run, UpdateStep.DONE, facts.wall_clock_s)
         if facts.is_idle or _has_step_timed_out(run, facts)

@@ -19,16 +19,15 @@ from quorate.core.effects import RunAgent
 from quorate.host import run_reserve
 from quorate.model.cib import bundles
 from quorate.model.sentences import say
-from quorate.model.words import SaidError
+from quorate.model.words import LocalizedError
 
 SECRET = "bundle-key"  # The key's name among the container's secrets on a remote node.
 
-# Takes the container and the guest node, and returns the file's text. Raises SaidError (an error whose field `said` is
-# a localized message).
+# Takes the container and the guest node, and returns the file's text. Raises LocalizedError.
 KeyProvider = Callable[[str, str], str]
 
 
-class NoBundleKey(SaidError):
+class NoBundleKey(LocalizedError):
     """The key could not be provided. The container must not start, because nothing could connect to it."""
 
 
@@ -52,9 +51,11 @@ def update_bundle_key_file(
             file.unlink()
     elif effect.operation == "start":
         try:
-            run_reserve.with_room((run_directory or directory) / file.name, lambda: directories.own(directory, 0o700))
+            run_reserve.create_using_reserve(
+                (run_directory or directory) / file.name, lambda: directories.own(directory, 0o700)
+            )
             run_reserve.write(file, key_provider(effect.resource, node).encode(), 0o600, run=run_directory)
         except OSError as error:
             raise NoBundleKey(say("reasons.no-bundle-key", file=str(file), why=error.strerror or "")) from None
-        except SaidError as error:
-            raise NoBundleKey(say("reasons.no-bundle-key", file=str(file), why=error.said)) from None
+        except LocalizedError as error:
+            raise NoBundleKey(say("reasons.no-bundle-key", file=str(file), why=error.localized_message)) from None

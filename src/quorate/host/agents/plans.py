@@ -20,7 +20,7 @@ from quorate.model.agents import format_fence_agent_input
 from quorate.model.agents.programs import find_program
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import say
-from quorate.model.words import SaidError
+from quorate.model.words import LocalizedError
 
 from .environment import basic_ocf_variables, executor_environment, fence_environment, ocf_environment
 from .settings import AgentSettings
@@ -32,7 +32,7 @@ _LSB_STATUS |= {150: OCF_NOT_INSTALLED, 151: OCF_PERMISSION}
 _LSB_ACTIONS = frozenset({"start", "stop", "status", "restart", "reload", "force-reload"})
 
 
-class UnknownAction(SaidError):
+class UnknownAction(LocalizedError):
     """This class of agent has no such action."""
 
 

@@ -21,7 +21,7 @@ import msgspec
 from quorate.host.realtime import with_ordinary_oom_score
 from quorate.host.timers import Loop
 from quorate.model.sentences import LocalizedText, say
-from quorate.model.words import SaidError
+from quorate.model.words import LocalizedError
 
 UMASK = 0o026
 STDIN_BYTES_MAX = 60_000  # written at once into an empty pipe, which holds 64 KiB
@@ -52,7 +52,7 @@ class Exit(msgspec.Struct, frozen=True, kw_only=True):
     execution_ms: int = 0
 
 
-class SpawnError(SaidError):
+class SpawnError(LocalizedError):
     """The program could not be executed. `missing` means that it does not exist, and `forbidden` that permission was
     denied.
     """

@@ -38,7 +38,7 @@ from quorate.host.timers import Loop
 from quorate.model.agents import AgentError, parse_metadata
 from quorate.model.agents.programs import NoSuchAgent, is_valid_name
 from quorate.model.sentences import Sentence, say
-from quorate.model.words import SaidError
+from quorate.model.words import LocalizedError
 
 from . import agents_log, bundle_keys
 from .agents_log import AgentsLog
@@ -615,9 +615,12 @@ def _exit_event(
     )
 
 
-def _reason_fields(error: SaidError) -> dict[str, Any]:
+def _reason_fields(error: LocalizedError) -> dict[str, Any]:
     """Return the `AgentExited` fields for a reason that comes from quorate rather than from an agent."""
-    return {"reason": str(error), "said": error.said if isinstance(error.said, Sentence) else None}
+    return {
+        "reason": str(error),
+        "localized_reason": error.localized_message if isinstance(error.localized_message, Sentence) else None,
+    }
 
 
 def _spawn_failure_event(key: str, error: SpawnError, started_at: int) -> ev.AgentExited:
@@ -638,7 +641,9 @@ def _with_leftover_processes(exit_event: ev.AgentExited, cleanup_result: Cleanup
     )
     if not cleanup_result.surviving:
         return exit_event
-    fields = _reason_fields(SaidError(say("reasons.not-stopped", processes=format_processes(cleanup_result.surviving))))
+    fields = _reason_fields(
+        LocalizedError(say("reasons.not-stopped", processes=format_processes(cleanup_result.surviving)))
+    )
     return msgspec.structs.replace(exit_event, rc=OCF_ERROR, exit_code=None, **fields)
 
 
@@ -648,7 +653,7 @@ def _fail_if_running(exit_event: ev.AgentExited, processes: tuple[str, ...]) -> 
     """
     if not processes:
         return exit_event
-    fields = _reason_fields(SaidError(say("reasons.still-running", processes=processes)))
+    fields = _reason_fields(LocalizedError(say("reasons.still-running", processes=processes)))
     return msgspec.structs.replace(exit_event, rc=OCF_ERROR, exit_code=None, **fields)
 
 

@@ -66,7 +66,7 @@ COROSYNC_KEY = Path("/etc/corosync/authkey")
 PATH = "/answer"
 
 
-def mark(token: str, key: str) -> str:
+def sign_token(token: str, key: str) -> str:
     """Return a short signature of `token`. The console uses it to reject forged links before it passes the token to the
     cluster daemon for the full check.
     """
@@ -106,7 +106,7 @@ class Links:
         if self._receiver_url:
             return f"{self._receiver_url}{PATH}?t={quote(token)}"
         registry = load_registry(self._registry_path) if self._registry_path else Book()
-        return f"{registry.url}{PATH}?t={quote(token)}&s={mark(token, registry.key)}" if registry.url else ""
+        return f"{registry.url}{PATH}?t={quote(token)}&s={sign_token(token, registry.key)}" if registry.url else ""
 
     def incident(self, event: alerts.AlertEvent) -> str:
         """Return the link to the event's incident in the console, or "" if there is none."""

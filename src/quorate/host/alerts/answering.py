@@ -51,11 +51,11 @@ _BUTTON_LABELS = {"now": "Fail over now", "no": "Do not fail over"}
 
 
 class Refused(Exception):
-    """Raised to reject a request. It carries the HTTP `status` and a one-sentence localized message in `said`."""
+    """Raised to reject a request. It carries the HTTP `status` and a one-sentence localized message in `localized_message`."""
 
-    def __init__(self, status: int, said: Sentence | str) -> None:
-        super().__init__(in_words(said))
-        self.status, self.said = status, said
+    def __init__(self, status: int, localized_message: Sentence | str) -> None:
+        super().__init__(in_words(localized_message))
+        self.status, self.localized_message = status, localized_message
 
 
 class ManagerUnavailable(Refused):
@@ -69,7 +69,7 @@ class Response(msgspec.Struct, frozen=True):
     """The response to a request, before it is rendered as a page or as JSON."""
 
     status: int
-    said: Sentence | str  # the localized message
+    localized_message: Sentence | str = msgspec.field(name="said")  # the localized message
     token: str = ""
     button: str = ""  # The button submits `token`. "" for a page without a button.
 

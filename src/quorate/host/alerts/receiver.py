@@ -32,7 +32,7 @@ from quorate.host import places, unprivileged
 from quorate.host.listening import ANSWERS
 from quorate.host.log import Log
 from quorate.host.log_for_others import LogForOthers
-from quorate.host.web.entrance import let_in
+from quorate.host.web.entrance import limit_listener
 from quorate.model import settings
 from quorate.model.access import table as access
 from quorate.model.access.rules import Role
@@ -164,9 +164,9 @@ class AnswerReceiver:
             async with asyncio.timeout(REQUEST_SECONDS):
                 request = await _read_request(exchange, reader, writer)
             response = await self._handle_request(request)
-            message = in_words(response.said)
+            message = in_words(response.localized_message)
         except Refused as refusal:
-            response, message = Response(refusal.status, refusal.said), str(refusal)
+            response, message = Response(refusal.status, refusal.localized_message), str(refusal)
         except (ConnectionError, TimeoutError, ssl.SSLError):
             raise  # these come from reading the request; an unresponsive manager does not raise them
         except Exception as error:  # an internal error must not look like an accepted answer
@@ -248,8 +248,8 @@ async def serve(
     _warm_up()
     server = None
     if ANSWERS in sockets:
-        # `let_in` wraps the listening socket, and limits its connections.
-        listener, timeout = let_in(sockets[ANSWERS], CONNECTIONS_MAX), REQUEST_SECONDS if context else None
+        # `limit_listener` wraps the listening socket, and limits its connections.
+        listener, timeout = limit_listener(sockets[ANSWERS], CONNECTIONS_MAX), REQUEST_SECONDS if context else None
         server = await asyncio.start_server(
             receiver.on_connection, sock=listener, ssl=context, ssl_handshake_timeout=timeout
         )
@@ -276,7 +276,7 @@ async def serve(
 def run(node_settings: settings.Settings, log_relay: LogForOthers, sockets: Mapping[str, socket.socket]) -> int:
     """Run the receiver process after the fork, and return its exit code."""
     # Close the files inherited from the supervisor (the node's parent process), except these.
-    unprivileged.let_go(log_relay.fileno(), *(listener.fileno() for listener in sockets.values()))
+    unprivileged.close_inherited_files(log_relay.fileno(), *(listener.fileno() for listener in sockets.values()))
     paths = places.places(node_settings)
     log = Log(node_settings.node, "answers", node_settings.log_file)
     try:

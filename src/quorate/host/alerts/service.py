@@ -122,7 +122,7 @@ class AlertService:
                 self._refusal_logged_at = clock.now()
                 self._report("warning", "answer-refused", {"code": error.code, "error": str(error)})
             return reply_to_request(
-                event, rc=_RC_BY_TOKEN_ERROR[error.code], message=error.said, data={"code": error.code}
+                event, rc=_RC_BY_TOKEN_ERROR[error.code], message=error.localized_message, data={"code": error.code}
             )
         if isinstance(request, protocol.AnswerQuery):
             # "word" is the operator's decision.

@@ -27,7 +27,7 @@ def pending_disks_path(run_dir: Path) -> Path:
     return run_dir / "disks-coming"
 
 
-def noted(run_dir: Path) -> tuple[Arbiter, ...]:
+def read_pending_disks(run_dir: Path) -> tuple[Arbiter, ...]:
     """Return the quorum disks that are being added. Until the change is complete, their names end in `COMING`."""
     try:
         return decoded(_DECODER, pending_disks_path(run_dir).read_bytes())
@@ -37,7 +37,7 @@ def noted(run_dir: Path) -> tuple[Arbiter, ...]:
 
 def note(run_dir: Path, arbiter: Arbiter) -> None:
     """Record a quorum disk that is being added. Raises OSError."""
-    recorded_disks = noted(run_dir)
+    recorded_disks = read_pending_disks(run_dir)
     if arbiter not in recorded_disks:
         other_disks = tuple(disk for disk in recorded_disks if disk.name != arbiter.name)
         run_reserve.write(pending_disks_path(run_dir), msgspec.msgpack.encode((*other_disks, arbiter)), 0o600)

@@ -7,7 +7,7 @@ The process has four jobs. The state machine `DiskNode` (`core/arbitration/disk`
 - It writes the disk heartbeat.
 - It answers requests (`Question`) from the manager, the node's main daemon, on a socket.
 - It self-fences the node when it finds a poison pill (`Letter`), whatever the manager does.
-- While the state machine reports that it is healthy, it updates a liveness timestamp (`stamp`) in shared memory. The
+- While the state machine reports that it is healthy, it updates a liveness timestamp in shared memory. The
   watchdog process reads that timestamp.
 
 It is a separate process because a thread that hangs in disk I/O keeps its process alive even after SIGKILL, and the
@@ -46,7 +46,7 @@ from quorate.core.arbitration import disk, disk_format, disk_timing
 from quorate.host import clock, keys, places, realtime, run_reserve, sockets
 from quorate.host.kept_settings import node_settings
 from quorate.host.log import Log
-from quorate.host.self_fencing import COMMAND_MS, at_once, end_node
+from quorate.host.self_fencing import COMMAND_MS, call_with_short_wait, self_fence
 from quorate.host.sockets.admission import is_allowed
 from quorate.host.sockets.half_sent import Deadlines
 from quorate.host.spare import WAIT, wait_for_go
@@ -122,7 +122,7 @@ class DiskService:
         self._next_open_at = 0
         self._is_opening = False
         self._timers = Timers()
-        self._manager_liveness = StampReader(paths.stamp)
+        self._manager_liveness = StampReader(paths.liveness_file)
         self._watchdog_liveness = StampReader(watchdog_stamp_of(paths.run))
         self._liveness_writer = StampWriter(stamp_of(paths.run, arbiter.name), 0)
         self._next_tick_at = 0
@@ -186,8 +186,10 @@ class DiskService:
     def _acquire_lock(self, header: disk_format.Header) -> bool:
         """Try to become this node's only writer to the disk. Return False if the previous process still holds the lock."""
         path = disk_lock_path(self._run_dir, header)
-        # if the run directory is full, `with_room` frees reserved space and tries again
-        lock = run_reserve.with_room(path, lambda: os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600))
+        # if the run directory is full, `create_using_reserve` frees reserved space and tries again
+        lock = run_reserve.create_using_reserve(
+            path, lambda: os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+        )
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
@@ -277,7 +279,7 @@ class DiskService:
             case disk.Write():
                 record, copy = effect.record, effect.copy
                 self._thread.put(effect.key, lambda: quorum_disk.write_record(slot, copy, record))
-            case disk.Read():
+            case disk.ReadSlots():
                 self._thread.put(effect.key, lambda: quorum_disk.read_all(slot))
             case disk.Alarm():
                 self._timers.set(effect.name, effect.at)
@@ -285,20 +287,22 @@ class DiskService:
                 self._reply(effect.client, effect.answer)
             case disk.LogMessage():
                 self._log.write(effect.severity, effect.code, effect.fields)
-            case disk.EndNode():
+            case disk.SelfFence():
                 self._self_fence(effect)
 
-    def _self_fence(self, effect: disk.EndNode) -> None:
+    def _self_fence(self, effect: disk.SelfFence) -> None:
         """Self-fence this node from a separate thread.
 
         The self-fence command may be slow. The disk heartbeat must continue meanwhile, so that the other nodes see that
         this node is still up.
         """
-        # `at_once` waits only briefly for the log write, because the log's disk may hang
-        at_once(lambda: self._log.write("critical", "self-fencing", {"how": effect.how, "cause": effect.cause}))
+        # wait only briefly for the log write, because the log's disk may hang
+        call_with_short_wait(
+            lambda: self._log.write("critical", "self-fencing", {"how": effect.how, "cause": effect.cause})
+        )
 
         def fence() -> None:
-            end_node(effect.how, self._settings.self_fence_command, self._log)
+            self_fence(effect.how, self._settings.self_fence_command, self._log)
             time.sleep(COMMAND_MS / 1000)  # a fence device may need a moment after it has accepted the command
             self._thread.put(_SELF_FENCE_JOB, lambda: None)
 
@@ -309,7 +313,7 @@ class DiskService:
         liveness timestamp if healthy.
         """
         self._next_tick_at = now + _TICK_INTERVAL_NS
-        for descriptor in self._deadlines.late(now):
+        for descriptor in self._deadlines.expired_connections(now):
             self._disconnect(descriptor)
         self._reload_keys()
         status = self._manager_status(now)
@@ -319,7 +323,7 @@ class DiskService:
             self._dispatch(status)
             is_healthy = self._machine.is_healthy(now)
         if is_healthy:
-            self._liveness_writer.stamp(now)
+            self._liveness_writer.write_timestamp(now)
 
     def _manager_status(self, now: int) -> disk.ManagerStatus:
         """Read from shared memory which nodes the manager sees as members, and whether the watchdog is armed."""
@@ -334,7 +338,7 @@ class DiskService:
         is_armed = watchdog is not None and watchdog[2] == ARMED
         return disk.ManagerStatus(
             # the current members, one bit per slot
-            sees=sum(1 << slot for slot in slots if slot is not None),
+            view_bitmap=sum(1 << slot for slot in slots if slot is not None),
             majority=2 * sum(node.votes for node in members) > sum(node.votes for node in nodes),
             at=updated_at,
             armed=is_armed,
@@ -369,7 +373,7 @@ class DiskService:
         reader = frames.FrameReader(FRAME_BYTES_MAX)
         self._clients[connection.fileno()] = (connection, reader)
         # start the timeout for the client's first request
-        self._deadlines.heard(connection.fileno(), reader, clock.now())
+        self._deadlines.on_activity(connection.fileno(), reader, clock.now())
         self._poll.register(connection, select.POLLIN)
 
     def _receive(self, descriptor: int) -> None:
@@ -386,7 +390,7 @@ class DiskService:
         if not data:
             self._disconnect(descriptor)
             return
-        self._deadlines.heard(descriptor, reader, clock.now())
+        self._deadlines.on_activity(descriptor, reader, clock.now())
         for question in questions:
             self._last_question_number += 1
             self._descriptor_by_request[self._last_question_number] = descriptor
@@ -418,7 +422,7 @@ class DiskService:
 
     def _disconnect(self, descriptor: int) -> None:
         connection, _ = self._clients.pop(descriptor)
-        self._deadlines.gone(descriptor)
+        self._deadlines.on_closed(descriptor)
         self._descriptor_by_request = {
             request_number: waiting_descriptor
             for request_number, waiting_descriptor in self._descriptor_by_request.items()
@@ -433,7 +437,7 @@ def arbiter_of(local_settings: settings.Settings, name: str) -> Arbiter:
 
     Raises PlaceError if no such disk is configured or being added.
     """
-    pending_disks = coming.noted(places.places(local_settings).run) if name.endswith(COMING) else ()
+    pending_disks = coming.read_pending_disks(places.places(local_settings).run) if name.endswith(COMING) else ()
     for arbiter in (*local_settings.arbiters, *pending_disks):
         if arbiter.kind == "disk" and name in ("", arbiter.name):
             return arbiter

@@ -61,7 +61,7 @@ class Carriers:
                 faults.append((link.name, cause))
         return tuple(faults)
 
-    def turns(self) -> list[tuple[str, bool]]:
+    def poll_changes(self) -> list[tuple[str, bool]]:
         """Return (link, has carrier) for each carrier change since the last call."""
         changes, self._carrier_changes = self._carrier_changes, []
         return changes
@@ -86,7 +86,7 @@ def _check_nic(address: str) -> tuple[str, bool]:
     return ("", False) if state.has_carrier else (f"{nic} has no carrier; is its cable plugged in?", True)
 
 
-def interface_news() -> socket.socket | None:
+def open_netlink_monitor() -> socket.socket | None:
     """Return a netlink socket that becomes readable whenever a local interface or address changes.
 
     Return None if the kernel does not allow the subscription. Only the regular polling remains then.
@@ -102,7 +102,7 @@ def interface_news() -> socket.socket | None:
     return netlink
 
 
-def read_news(netlink: socket.socket) -> None:
+def drain_netlink_monitor(netlink: socket.socket) -> None:
     """Discard the pending netlink messages. Neither their content nor their loss matters."""
     for _ in range(_READS_MAX):
         try:

@@ -495,7 +495,7 @@ def run(node_settings: settings.Settings, is_restart: bool) -> int:
     process = CorosyncEngine(
         node_settings,
         open_socket(paths.engine_socket),
-        StampReader(paths.stamp),
+        StampReader(paths.liveness_file),
         log,
         clock.wall() if is_restart else 0,
     )

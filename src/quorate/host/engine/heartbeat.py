@@ -57,7 +57,7 @@ from quorate.model.words import LANGUAGES, table
 from . import parts
 from . import process as engine_process
 from .adapters import Link, LinkError
-from .carrier import interface_news, read_news
+from .carrier import drain_netlink_monitor, open_netlink_monitor
 from .link_set import LinkSet, make_links, open_links
 from .local_socket import LocalSocket, open_socket
 from .process import report_start_failure, run_until_stopped
@@ -143,7 +143,7 @@ class EngineProcess:
         self._iteration_ended_at = 0
         self._poll_timeout_ns = 0
         self._signal_socket: socket.socket | None = None
-        self._netlink = interface_news()  # becomes readable when an interface or address changes
+        self._netlink = open_netlink_monitor()  # becomes readable when an interface or address changes
         if self._netlink is not None:
             self._poll.register(self._netlink.fileno(), select.EPOLLIN)
 
@@ -186,7 +186,7 @@ class EngineProcess:
         elif self._signal_socket is not None and descriptor == self._signal_socket.fileno():
             frames.read_available(self._signal_socket)
         elif self._netlink is not None and descriptor == self._netlink.fileno():
-            read_news(self._netlink)
+            drain_netlink_monitor(self._netlink)
             # with a short token timeout, a node may be declared lost before the next regular poll
             if self._config.token_min_ms:
                 self._links.carrier_monitor.changed(now)
@@ -570,7 +570,7 @@ class EngineProcess:
         self._assembler.expire(now)
         for link, cause in self._links.carrier_monitor.faults(now):
             self._enqueue(interface.LinkSendFailed(link=link, cause=cause))
-        for link, has_carrier in self._links.carrier_monitor.turns():
+        for link, has_carrier in self._links.carrier_monitor.poll_changes():
             self._enqueue(interface.CarrierChanged(link=link, has_carrier=has_carrier))
         if self._key_rotation.is_in_progress and now >= self._keys_check_at:
             self._advance_key_rotation(now)
@@ -708,7 +708,7 @@ def run(node_settings: settings.Settings, may_start_without_links: bool) -> int:
         incarnation,
         open_socket(paths.engine_socket),
         paths.view_counter_file,
-        paths.stamp,
+        paths.liveness_file,
         node_settings.manager_stall_ms,
         log,
         renewals_writer=RecordWriter(paths.lease_renewals_file),
@@ -728,7 +728,7 @@ def _needed_paths(node_settings: settings.Settings, paths: places.Places) -> lis
         Need("read", node_settings.key_file),
         Need("run", str(paths.run)),
         Need("state", str(paths.state_dir)),
-        Need("read", str(paths.stamp)),
+        Need("read", str(paths.liveness_file)),
         Need("read", str(paths.view_counter_file)),
         *(Need("device", device) for device in serial_devices),
     ]

@@ -220,7 +220,7 @@ class LocalSocket:
         for connection in list(self._connections.values()):
             if connection.state == "closing" and now >= connection.drop_at:
                 self._drop(connection)
-        for descriptor in self._read_deadlines.late(now):
+        for descriptor in self._read_deadlines.expired_connections(now):
             # handling an earlier timeout in this loop may have closed this connection too
             if descriptor in self._connections:
                 self._on_protocol_error(self._connections[descriptor], "it did not complete a message in time", now)
@@ -267,7 +267,7 @@ class LocalSocket:
         self._connections[connection.descriptor] = connection
         self._poll.register(connection.descriptor, select.EPOLLIN)
         # start the timeout for the first message
-        self._read_deadlines.heard(connection.descriptor, connection.reader, now)
+        self._read_deadlines.on_activity(connection.descriptor, connection.reader, now)
         same_trust_count = sum(
             1 for open_connection in self._connections.values() if open_connection.is_trusted == is_trusted
         )
@@ -325,9 +325,9 @@ class LocalSocket:
         it cannot make progress.
         """
         if connection.state in ("new", "program", "operator") and not connection.is_reading_paused:
-            self._read_deadlines.heard(connection.descriptor, connection.reader, now)
+            self._read_deadlines.on_activity(connection.descriptor, connection.reader, now)
         else:
-            self._read_deadlines.gone(connection.descriptor)
+            self._read_deadlines.on_closed(connection.descriptor)
 
     def _on_frame(self, connection: _Connection, frame: bytes, now: int) -> None:
         if connection.state == "new":
@@ -384,7 +384,7 @@ class LocalSocket:
     def _drop(self, connection: _Connection) -> None:
         if self._connections.pop(connection.descriptor, None) is None:
             return
-        self._read_deadlines.gone(connection.descriptor)
+        self._read_deadlines.on_closed(connection.descriptor)
         self._programs.pop(connection.number, None)
         self._unflushed.pop(connection.descriptor, None)
         self._poll.unregister(connection.descriptor)
@@ -462,7 +462,7 @@ class LocalSocket:
             return
         was_program = connection.state == "program"
         connection.state = "closing"
-        self._read_deadlines.gone(connection.descriptor)
+        self._read_deadlines.on_closed(connection.descriptor)
         connection.drop_at = now + _FINAL_MESSAGE_TIMEOUT_NS
         connection.is_reading_paused = False
         self._programs.pop(connection.number, None)

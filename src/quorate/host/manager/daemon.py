@@ -55,7 +55,7 @@ from quorate.host.kept_settings import (
 )
 from quorate.host.log import Log
 from quorate.host.optional_parts import OptionalPartGuards
-from quorate.host.self_fencing import at_once, end_node
+from quorate.host.self_fencing import call_with_short_wait, self_fence
 from quorate.host.stamp import LIVENESS_INTERVAL_NS, BusyHeartbeat, StampWriter
 from quorate.host.stop_signals import STOP_SIGNALS, StopSignals
 from quorate.host.timers import Timers
@@ -172,7 +172,7 @@ class Daemon:
         self._network_problems = NetworkProblemTracker()
         self._link_faults = LinkFaultsPublisher(self._network_problems, self.post, clock.now())
         self._fencing_record = FencingRecordFile(paths.state_dir)
-        self._liveness_writer = StampWriter(paths.stamp, clock.now())
+        self._liveness_writer = StampWriter(paths.liveness_file, clock.now())
         history = HistoryWriter(paths.state_dir / HISTORY)
         self._storage_writer = StorageWriter(store, self._post_from_thread, self._report_from_thread, history)
         # warns about configuration changes that were discarded after a split brain; their saved copies are "forks"
@@ -440,7 +440,7 @@ class Daemon:
             "stopping",
             {"process": "The manager", "cause": f"signal number {self._stop_signal_count}, {stop_signal.format()}"},
         )
-        self.post(events.StopRequested(at_once=self._stop_signal_count > 1, signal=stop_signal))
+        self.post(events.StopRequested(is_immediate=self._stop_signal_count > 1, signal=stop_signal))
 
     def _perform_all(self, effect_list: list[effects.Effect]) -> None:
         """Execute effects in order.
@@ -453,8 +453,7 @@ class Daemon:
         )
         for effect in effect_list:
             if is_self_fencing and isinstance(effect, effects.Report):
-                # `at_once` waits only briefly for the call
-                at_once(functools.partial(self._perform, effect))
+                call_with_short_wait(functools.partial(self._perform, effect))
             else:
                 self._perform(effect)
 
@@ -526,8 +525,10 @@ class Daemon:
     def _stop_node(self, effect: effects.StopNode) -> None:
         severity = "notice" if effect.mode == "left" else "critical"
         if effect.mode in _SELF_FENCE_ACTIONS:
-            at_once(lambda: self._log.write(severity, "self-fencing", {"how": effect.mode, "cause": effect.cause}))
-            end_node(effect.mode, self._settings.self_fence_command, self._log)
+            call_with_short_wait(
+                lambda: self._log.write(severity, "self-fencing", {"how": effect.mode, "cause": effect.cause})
+            )
+            self_fence(effect.mode, self._settings.self_fence_command, self._log)
             self._finish(EXIT_SELF_FENCE)
             return
         self._log.write(severity, "stopping", {"process": "The manager", "cause": effect.cause})
@@ -589,7 +590,7 @@ class Daemon:
         self._arm_loop_timer()
 
     def _update_liveness(self) -> None:
-        self._liveness_writer.stamp(clock.now(), self._member_bitmap)
+        self._liveness_writer.write_timestamp(clock.now(), self._member_bitmap)
 
     def _tick(self) -> None:
         """Update the liveness timestamp and run the periodic checks.

@@ -149,7 +149,7 @@ class HistoryWriter:
 
 
 def _lineages_after(lineages: Lineages, position: Position, change: bytes) -> Lineages:
-    return with_change(lineages, position, entries.decode_change(change).request)
+    return with_change(lineages, position, entries.decode_change(change).request_id)
 
 
 def _without_status(document: bytes) -> bytes:

@@ -19,8 +19,8 @@ def listen(path: Path, mode: int = 0o600, backlog: int = 4) -> socket.socket:
     listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
     previous_umask = os.umask(0o777 & ~mode)
     try:
-        # If /run is full, `with_room` deletes a spare file that was reserved for this case, and retries.
-        run_reserve.with_room(path, lambda: listener.bind(str(path)))
+        # If /run is full, `create_using_reserve` deletes a spare file that was reserved for this case, and retries.
+        run_reserve.create_using_reserve(path, lambda: listener.bind(str(path)))
     finally:
         os.umask(previous_umask)
     listener.listen(backlog)

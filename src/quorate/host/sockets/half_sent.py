@@ -21,7 +21,7 @@ REQUEST_TIMEOUT_NS = 30 * SECOND
 class Deadlines:
     """The deadlines of partly sent requests, by connection number.
 
-    Call `heard` once when a connection opens, and after each read. Each complete request restarts the timeout.
+    Call `on_activity` once when a connection opens, and after each read. Each complete request restarts the timeout.
     """
 
     def __init__(self, timeout_ns: int = REQUEST_TIMEOUT_NS) -> None:
@@ -29,7 +29,7 @@ class Deadlines:
         # By connection: the number of complete frames (messages), and the time since which the next one is incomplete.
         self._incomplete: dict[int, tuple[int, int]] = {}
 
-    def heard(self, connection_id: int, reader: FrameReader, now: int) -> None:
+    def on_activity(self, connection_id: int, reader: FrameReader, now: int) -> None:
         """Update the deadline of a connection after it has opened or data was read from it."""
         # `reader.complete` counts the complete frames, and `reader.held` the buffered bytes of an incomplete one.
         if reader.complete and not reader.held:
@@ -37,7 +37,7 @@ class Deadlines:
         elif self._incomplete.get(connection_id, (-1, 0))[0] != reader.complete:
             self._incomplete[connection_id] = (reader.complete, now)
 
-    def gone(self, connection_id: int) -> None:
+    def on_closed(self, connection_id: int) -> None:
         """Forget a connection that has closed."""
         self._incomplete.pop(connection_id, None)
 
@@ -45,7 +45,7 @@ class Deadlines:
         """Restart all timeouts, because this process was stalled and the clients are not to blame for the delay."""
         self._incomplete = {number: (complete, now) for number, (complete, _) in self._incomplete.items()}
 
-    def late(self, now: int) -> list[int]:
+    def expired_connections(self, now: int) -> list[int]:
         """Return the numbers of the connections that have timed out and must be closed."""
         return [number for number, (_, since) in self._incomplete.items() if now - since > self._timeout_ns]
 

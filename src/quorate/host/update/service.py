@@ -243,7 +243,7 @@ class UpdaterService:
         is_run_inactive = (
             update_run is None
             or update_run.step in PAUSED_STEPS
-            or (update_run.step is UpdateStep.WAITING and not update_run.has_completed_node)
+            or (update_run.step is UpdateStep.WAITING and not update_run.has_started_node)
         )
         is_idle = is_run_inactive and not self._inhibitor.is_delaying_reboot
         try:

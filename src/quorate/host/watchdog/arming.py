@@ -70,7 +70,7 @@ class ManagedWatchdog:
     def adopt(self, watchdog: Watchdog, fed_at: int) -> None:
         """Adopt an armed watchdog that an earlier feeder has handed over."""
         self._watchdog, self._fed_at = watchdog, fed_at
-        self._liveness.stamp(clock.now(), ARMED)
+        self._liveness.write_timestamp(clock.now(), ARMED)
 
     def hand_over(self, run_dir: Path) -> bool:
         return hand_over_watchdog(run_dir, self._watchdog, self._fed_at)
@@ -111,7 +111,7 @@ class ManagedWatchdog:
         """Update the liveness timestamp, and feed the watchdog if `should_feed` is true."""
         if self._watchdog is None:
             return
-        self._liveness.stamp(now, ARMED)  # The watchdog is armed whether or not it is fed.
+        self._liveness.write_timestamp(now, ARMED)  # The watchdog is armed whether or not it is fed.
         if not should_feed:
             return
         self._fed_at = now
@@ -134,7 +134,7 @@ class ManagedWatchdog:
             watchdog.disarm()
         except OSError as error:
             self._log.write("critical", "watchdog-fails", {"error": f"it could not be disarmed: {error.strerror}"})
-        self._liveness.stamp(clock.now(), 0)
+        self._liveness.write_timestamp(clock.now(), 0)
 
     def _arm(self, now: int) -> Watchdog | None:
         if self._device is None or now < self._next_open_at:
@@ -156,7 +156,7 @@ class ManagedWatchdog:
         # A simulated watchdog has gone away. A kernel watchdog stays armed after an error, and is fed again.
         if isinstance(error, ConnectionError):
             self._watchdog, self._next_open_at = None, now + _REOPEN_DELAY_NS
-            self._liveness.stamp(now, 0)
+            self._liveness.write_timestamp(now, 0)
 
     def _report_armed(self, watchdog: Watchdog) -> None:
         self._log.write("notice", "watchdog-armed", {"device": watchdog.name, "timeout_ms": str(watchdog.timeout_ms)})

@@ -37,7 +37,7 @@ from quorate.host import clock, places, realtime
 from quorate.host.disk.service import stamp_of
 from quorate.host.kept_settings import node_settings
 from quorate.host.log import Log
-from quorate.host.self_fencing import at_once, end_node
+from quorate.host.self_fencing import call_with_short_wait, self_fence
 from quorate.host.shared_record import RecordReader, RecordWriter
 from quorate.host.spare import WAIT
 from quorate.host.stamp import StampReader, StampWriter, watchdog_stamp_of
@@ -93,7 +93,7 @@ class Feeder:
         self._renewals_reader = RecordReader(paths.lease_renewals_file, Renewals)
         self._state_reader = RecordReader(paths.feeder_state_file, FeederState)
         self._state_writer = RecordWriter(paths.feeder_state_file)
-        self._manager_liveness = StampReader(paths.stamp)
+        self._manager_liveness = StampReader(paths.liveness_file)
         self._started_at = now
         previous_state = self._state_reader.read()
         self._has_terms = (
@@ -219,16 +219,16 @@ class Feeder:
             deadline is not None and 2 * left_ms < self._enforcer.report.enforced.off_ms,
         )
         if self._is_renewal_late and not was_late:
-            at_once(  # `at_once` makes the call in a thread, and waits for it only briefly.
+            call_with_short_wait(
                 functools.partial(
                     self._log.write, "warning", "renewal-late", {"age_ms": str(age_ms), "left_ms": str(left_ms)}
                 )
             )
         elif was_late and not self._is_renewal_late:
-            at_once(functools.partial(self._log.write, "notice", "renewal-back", {}))
+            call_with_short_wait(functools.partial(self._log.write, "notice", "renewal-back", {}))
 
     def _report_self_fence(self, code: str, fields: dict[str, str]) -> bool:
-        at_once(functools.partial(self._log.write, "critical", code, fields))
+        call_with_short_wait(functools.partial(self._log.write, "critical", code, fields))
         return True
 
 
@@ -269,7 +269,7 @@ def run(node_config: settings.Settings, wait_for_handover: bool = False) -> int:
         feeder.is_orphaned = ORPHANED_SIGNAL in received_signals
         if feeder.tick(clock.now()):
             # Self-fence. This returns only if the node is still up.
-            end_node("reboot", node_config.self_fence_command, log)
+            self_fence("reboot", node_config.self_fence_command, log)
             signal.sigtimedwait([], _SELF_FENCE_WAIT_NS / SECOND)
         if feeder.is_orphaned and not feeder.is_needed(clock.now()):
             return 0

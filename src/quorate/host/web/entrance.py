@@ -138,11 +138,11 @@ class LimitedListener(socket.socket):
 
 
 def bind(address: str, port: int, connections_max: int = 0, per_address_max: int = 0) -> LimitedListener:
-    """Return a `LimitedListener` on a new socket, with the limits described in `let_in`. Raises `OSError`."""
-    return let_in(bound(address, port), connections_max, per_address_max)
+    """Return a `LimitedListener` on a new socket, with the limits described in `limit_listener`. Raises `OSError`."""
+    return limit_listener(bound(address, port), connections_max, per_address_max)
 
 
-def let_in(plain_socket: socket.socket, connections_max: int, per_address_max: int = 0) -> LimitedListener:
+def limit_listener(plain_socket: socket.socket, connections_max: int, per_address_max: int = 0) -> LimitedListener:
     """Turn a listening socket into a `LimitedListener`. `per_address_max` limits the anonymous connections of one
     address; 0 means `connections_max`.
     """

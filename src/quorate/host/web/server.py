@@ -23,7 +23,7 @@ from quorate.host.arbiters import tls
 
 from .entrance import LimitedListener, attach_listeners
 from .entrance import bind as bind
-from .entrance import let_in as let_in
+from .entrance import limit_listener as limit_listener
 
 # The head of a request is limited in size and time, which bounds what an anonymous client can make the server hold per
 # connection. A head that a proxy in front of the server could interpret differently is refused (RFC 9112, 3.2 and

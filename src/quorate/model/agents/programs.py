@@ -19,7 +19,7 @@ import msgspec
 
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import say
-from quorate.model.words import SaidError
+from quorate.model.words import LocalizedError
 
 OCF_ROOT = "/usr/lib/ocf"
 INIT_DIRECTORY = "/etc/init.d"
@@ -34,7 +34,7 @@ _FENCE_NAME_PATTERN = lazy_pattern(r"fence_[A-Za-z0-9_.+-]+")
 _UNIT_NAME_PATTERN = lazy_pattern(r"[A-Za-z0-9:_\\@-][A-Za-z0-9:_.\\@-]*")
 
 
-class NoSuchAgent(SaidError):
+class NoSuchAgent(LocalizedError):
     """An agent is not installed on this machine. The message says where it was searched for."""
 
 

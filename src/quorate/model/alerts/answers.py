@@ -60,13 +60,12 @@ class SignedAnswer(msgspec.Struct, frozen=True, array_like=True):
 class AnswerError(Exception):
     """A token was rejected. `code` is malformed, forged, foreign or late. The message is one sentence for the sender."""
 
-    # `said` is the message, in a form that can be translated. `say` builds such messages from their codes.
-    def __init__(self, code: str, said: LocalizedText) -> None:
-        super().__init__(code, said)
-        self.code, self.said = code, said
+    def __init__(self, code: str, localized_message: LocalizedText) -> None:
+        super().__init__(code, localized_message)
+        self.code, self.localized_message = code, localized_message
 
     def __str__(self) -> str:
-        return in_words(self.said)
+        return in_words(self.localized_message)
 
 
 _encoder = msgspec.msgpack.Encoder()

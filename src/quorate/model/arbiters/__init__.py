@@ -351,7 +351,7 @@ class Arbiter(msgspec.Struct, frozen=True, kw_only=True):
     def bool_option(self, name: str) -> bool:
         return self.option(name) == "true"
 
-    def is_same_party(self, other: Arbiter) -> bool:
+    def is_same_third_party(self, other: Arbiter) -> bool:
         """Return whether both settings describe the same lock, disk or other third party.
 
         A grant under one is then valid under the other. Timeouts, votes and credentials may differ.
@@ -365,7 +365,7 @@ class Arbiter(msgspec.Struct, frozen=True, kw_only=True):
 
     def is_equivalent(self, other: Arbiter) -> bool:
         """Return whether both are the same third party and have the same votes."""
-        return self.votes == other.votes and self.is_same_party(other)
+        return self.votes == other.votes and self.is_same_third_party(other)
 
     @property
     def grant_validity_ms(self) -> int:

@@ -15,7 +15,7 @@ from quorate.model.patterns import lazy_pattern
 from .document import Cib, Element, detach
 from .holdings import forget_history, is_probe_that_found_active
 from .status import PENDING, is_failed_result
-from .status_marks import is_sought
+from .status_marks import is_awaiting_probe
 
 
 def clear_history(cib: Cib, cleanup: HistoryCleared) -> bool:
@@ -51,7 +51,7 @@ def affected_elements(cib: Cib, cleanup: HistoryCleared) -> list[Element]:
         elements += [
             history
             for history in state.iterfind("lrm/lrm_resources/lrm_resource")
-            if cleanup.concerns(history.get("id", ""))
+            if cleanup.applies_to(history.get("id", ""))
         ]
         elements += _failcounts(state, cleanup)
     return elements
@@ -69,10 +69,10 @@ def _node_states(cib: Cib, cleanup: HistoryCleared) -> list[Element]:
 def _clear_operations(state: Element, cleanup: HistoryCleared) -> bool:
     changed = False
     for element in state.findall("lrm/lrm_resources/lrm_resource"):
-        if not cleanup.concerns(element.get("id", "")):
+        if not cleanup.applies_to(element.get("id", "")):
             continue
-        # `is_sought`: the history was cleared earlier, and only a mark remains that requests a probe.
-        if is_sought(element):
+        # `is_awaiting_probe`: the history was cleared earlier, and only a mark remains that requests a probe.
+        if is_awaiting_probe(element):
             continue
         if cleanup.operation is None and not cleanup.failures_only:
             to_remove = [record for record in element if not (cleanup.failcounts and _is_pending(record))]
@@ -104,7 +104,7 @@ def _clear_last_failures(state: Element, cleanup: HistoryCleared) -> bool:
     changed = False
     for element in state.findall("lrm/lrm_resources/lrm_resource"):
         id = element.get("id", "")
-        if cleanup.concerns(id):
+        if cleanup.applies_to(id):
             for record in [r for r in element if r.get("id") == f"{id}_last_failure_0"]:
                 if _matches_operation_filter(record, cleanup):
                     element.remove(record)
@@ -149,7 +149,7 @@ def _clear_failcounts(state: Element, cleanup: HistoryCleared) -> bool:
 def _failcounts(state: Element, cleanup: HistoryCleared) -> list[Element]:
     def is_affected(name: str) -> bool:
         match = _FAILURE_ATTRIBUTE_PATTERN.fullmatch(name)
-        if match is None or not cleanup.concerns(match["resource"]):
+        if match is None or not cleanup.applies_to(match["resource"]):
             return False
         if cleanup.operation is not None and match["operation"] not in (None, cleanup.operation):
             return False

@@ -15,7 +15,7 @@ import msgspec
 from quorate.model import entries
 
 from .document import Cib, Element
-from .holdings import ACTIVE_MONITOR_RCS, RC_NOT_RUNNING, number_in
+from .holdings import ACTIVE_MONITOR_RCS, RC_NOT_RUNNING, numeric_attribute
 from .status import COMPLETE, PENDING, expected_rc_of, find_history
 
 _ATTRIBUTE_PREFIX = "#found-twice-"
@@ -65,12 +65,14 @@ def _is_active(history: Element) -> bool:
     """Return whether the resource is active according to the agent's last result. Pending operations have no result
     yet.
     """
-    results = [record for record in history.iterchildren("lrm_rsc_op") if number_in(record, "op-status") != PENDING]
-    last = max(results, key=lambda record: number_in(record, "call-id"), default=None)
+    results = [
+        record for record in history.iterchildren("lrm_rsc_op") if numeric_attribute(record, "op-status") != PENDING
+    ]
+    last = max(results, key=lambda record: numeric_attribute(record, "call-id"), default=None)
     is_successful = (
         last is not None
-        and number_in(last, "op-status") == COMPLETE
-        and number_in(last, "rc-code") in ACTIVE_MONITOR_RCS
+        and numeric_attribute(last, "op-status") == COMPLETE
+        and numeric_attribute(last, "rc-code") in ACTIVE_MONITOR_RCS
     )
     return last is not None and is_successful and last.get("operation") not in ("stop", "migrate_to")
 
@@ -90,7 +92,7 @@ def _attribute_updates(
 ) -> list[entries.AttributeUpdate]:
     name = _ATTRIBUTE_PREFIX + finding.resource
     return [
-        entries.AttributeUpdate(request=f"{request_id}:{finding.resource}:{node}", node=node, name=name, value=value)
+        entries.AttributeUpdate(request_id=f"{request_id}:{finding.resource}:{node}", node=node, name=name, value=value)
         for node in nodes
     ]
 

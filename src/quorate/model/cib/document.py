@@ -22,7 +22,7 @@ from quorate.model.options import ParsedOptions
 from quorate.model.patterns import lazy_pattern
 from quorate.model.reports import Diagnostic, ExitCode, Location
 from quorate.model.sentences import LocalizedText, Sentence, say
-from quorate.model.words import SaidError
+from quorate.model.words import LocalizedError
 from quorate.model.zones import Zone
 
 Element = etree._Element
@@ -68,9 +68,9 @@ class CibError(Exception):
         return str(self.report)
 
     @property
-    def said(self) -> LocalizedText:
+    def localized_message(self) -> LocalizedText:
         """Return the error as a localized message."""
-        return self.report.said
+        return self.report.localized_message
 
 
 def _error(
@@ -267,7 +267,7 @@ class Cib:
         return child
 
     def section(self, name: str | None) -> Element | None:
-        """Return the element for a scope name in `SECTIONS`, or None if an optional section is absent. Raises SaidError
+        """Return the element for a scope name in `SECTIONS`, or None if an optional section is absent. Raises LocalizedError
         (a ValueError with a localized message) for an unknown name.
         """
         if name is None or name in ("all", "cib"):
@@ -275,7 +275,7 @@ class Cib:
         if name == "configuration" or name == "status":
             return self._child(name)
         if name not in CONFIGURATION_SECTIONS:
-            raise SaidError(say("configuration.no-section", section=name, sections=SECTIONS))
+            raise LocalizedError(say("configuration.no-section", section=name, sections=SECTIONS))
         return next(self.configuration.iterchildren(name), None)
 
     @property

@@ -15,7 +15,7 @@ from lxml import etree
 
 from quorate.model.reports import Diagnostic, ExitCode, Location
 from quorate.model.sentences import say
-from quorate.model.words import SaidError
+from quorate.model.words import LocalizedError
 
 from .document import REFERENCE_ATTRIBUTES, Cib, CibError, CibVersion, Element, attributes_of, is_comment
 
@@ -162,8 +162,8 @@ class Edit:
     def remove(self, element: Element) -> None:
         parent = element.getparent()
         if parent is None:
-            # `SaidError` is a ValueError with a localized message, which `say` builds from its code.
-            raise SaidError(say("configuration.root-stays"))  # The root element cannot be removed.
+            # `LocalizedError` is a ValueError with a localized message, which `say` builds from its code.
+            raise LocalizedError(say("configuration.root-stays"))  # The root element cannot be removed.
         is_indexed = self._in_configuration(parent) or self._is_configuration(parent, element)
         self._count_change(is_indexed)
         next_sibling = element.getnext()
@@ -192,7 +192,7 @@ class Edit:
         """
         parent = element.getparent()
         if parent is None:
-            raise SaidError(say("configuration.root-rests"))  # The root element cannot be moved.
+            raise LocalizedError(say("configuration.root-rests"))  # The root element cannot be moved.
         next_sibling = element.getnext()
         if not always_record and (before is element or before is next_sibling):
             return

@@ -15,7 +15,7 @@ from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import in_words
 
 from .document import Cib, Element
-from .holdings import NEVER_STARTED_ATTRIBUTE, number_in
+from .holdings import NEVER_STARTED_ATTRIBUTE, numeric_attribute
 from .status import COMPLETE, TIMEOUT, find_node_state, is_failed_result
 from .status_marks import exit_reason
 
@@ -57,7 +57,7 @@ def describe_failure(cib: Cib, node: str, resource: str = "") -> LocalizedText:
     histories = state.iterfind("lrm/lrm_resources/lrm_resource") if state is not None else ()
     names = (resource, resource.partition(":")[0])
     failures = [
-        (record.get("operation") == "stop", number_in(record, "last-rc-change"), history.get("id", ""), record)
+        (record.get("operation") == "stop", numeric_attribute(record, "last-rc-change"), history.get("id", ""), record)
         for history in histories
         if not resource or history.get("id") in names
         for record in history.iterchildren("lrm_rsc_op")
@@ -71,7 +71,7 @@ def describe_failure(cib: Cib, node: str, resource: str = "") -> LocalizedText:
 
 def _has_failed(record: Element) -> bool:
     is_failure = is_failed_result(
-        number_in(record, "rc-code"), number_in(record, "op-status"), record.get("transition-key", "")
+        numeric_attribute(record, "rc-code"), numeric_attribute(record, "op-status"), record.get("transition-key", "")
     )
     # `NEVER_STARTED_ATTRIBUTE` marks the stop of a resource that was never known to be active on the node.
     return is_failure and record.get(NEVER_STARTED_ATTRIBUTE) != "true"
@@ -92,7 +92,7 @@ def _failure_message(resource: str, record: Element) -> Sentence:
 
 
 def _failure_detail(record: Element) -> LocalizedText:
-    reason, status = exit_reason(record), number_in(record, "op-status")
+    reason, status = exit_reason(record), numeric_attribute(record, "op-status")
     text = in_words(reason)
     reason = reason if len(text) <= _REASON_CHARACTERS_MAX else shorten(text, _REASON_CHARACTERS_MAX)
     if status == COMPLETE and "exit code " not in text:

@@ -16,10 +16,10 @@ from collections.abc import Collection
 
 from . import status
 from .document import Cib, Element
-from .holdings import ARRIVING_FROM_ATTRIBUTE, newest_record, number_in, reset_history_for_probing
+from .holdings import ARRIVING_FROM_ATTRIBUTE, newest_record, numeric_attribute, reset_history_for_probing
 from .private import get_any_attribute
 from .remotes import is_connection_element
-from .status_marks import is_sought
+from .status_marks import is_awaiting_probe
 
 RELOAD_ATTRIBUTE = "#reload"  # Its value is the time at which it was set.
 STOPPED, STARTED, PROMOTED = "stopped", "started", "promoted"
@@ -73,7 +73,7 @@ def highest_call_id(cib: Cib) -> int:
     """Return the highest call ID in the status section. Of two operations, the one with the higher call ID is the later
     one.
     """
-    return max((number_in(record, "call-id") for record in cib.status.iter("lrm_rsc_op")), default=0)
+    return max((numeric_attribute(record, "call-id") for record in cib.status.iter("lrm_rsc_op")), default=0)
 
 
 def _histories(cib: Cib, node: str) -> list[Element]:
@@ -84,7 +84,7 @@ def _histories(cib: Cib, node: str) -> list[Element]:
 def _latest_record(history: Element, suffixes: tuple[str, ...]) -> Element | None:
     """Return the latest of the records whose IDs end with one of the suffixes."""
     records = [record for record in history.findall("lrm_rsc_op") if record.get("id", "").endswith(suffixes)]
-    return max(records, key=lambda record: number_in(record, "call-id"), default=None)
+    return max(records, key=lambda record: numeric_attribute(record, "call-id"), default=None)
 
 
 def _is_unambiguous(history: Element, suffixes: tuple[str, ...]) -> bool:
@@ -92,10 +92,10 @@ def _is_unambiguous(history: Element, suffixes: tuple[str, ...]) -> bool:
     non_recurring_records = [
         record for record in history.iterchildren("lrm_rsc_op") if record.get("interval", "0") == "0"
     ]
-    is_pending = any(number_in(record, "op-status") == status.PENDING for record in non_recurring_records)
-    # `is_sought` means that the resource is waiting for a probe. `ARRIVING_FROM_ATTRIBUTE` means that it is being
+    is_pending = any(numeric_attribute(record, "op-status") == status.PENDING for record in non_recurring_records)
+    # `is_awaiting_probe` means that the resource is waiting for a probe. `ARRIVING_FROM_ATTRIBUTE` means that it is being
     # migrated to this node.
-    if is_pending or is_sought(history) or ARRIVING_FROM_ATTRIBUTE in history.attrib:
+    if is_pending or is_awaiting_probe(history) or ARRIVING_FROM_ATTRIBUTE in history.attrib:
         return False
     state = _resource_state(_latest_record(history, suffixes))
     return bool(state) and state == _resource_state(newest_record(history))
@@ -103,9 +103,9 @@ def _is_unambiguous(history: Element, suffixes: tuple[str, ...]) -> bool:
 
 def _resource_state(record: Element | None) -> str:
     """Return the state in which an operation left or found the resource, or "" if that is unclear."""
-    if record is None or number_in(record, "op-status") != status.COMPLETE:
+    if record is None or numeric_attribute(record, "op-status") != status.COMPLETE:
         return ""
-    rc, operation = number_in(record, "rc-code"), record.get("operation", "")
+    rc, operation = numeric_attribute(record, "rc-code"), record.get("operation", "")
     if operation == "monitor":
         return _STATE_BY_MONITOR_RC.get(rc, "")
     return _STATE_AFTER_OPERATION.get(operation, "") if rc == 0 else ""

@@ -17,7 +17,7 @@ from quorate.model.values import is_true
 
 from .document import Cib, Element
 from .status import COMPLETE, NOT_INSTALLED, PENDING, find_history, find_node_state, is_failed_result, set_attribute
-from .status_marks import is_sought, mark_sought
+from .status_marks import is_awaiting_probe, mark_awaiting_probe
 
 HOLDING_ATTRIBUTE = "holding"  # An attribute of a holder's node_state. Its value is the boot ID.
 UNKNOWN_BOOT = "unknown"
@@ -52,7 +52,7 @@ def possibly_active_resources(cib: Cib, node: str) -> tuple[str, ...]:
         if history.get("class") != "stonith"
         and (
             may_be_running(history)
-            or is_sought(history)
+            or is_awaiting_probe(history)
             and (has_left or not _is_configured_instance(cib, history.get("id", "")))
         )
     )
@@ -127,7 +127,7 @@ def reset_history_for_probing(cib: Cib, node: str, kept_resources: Collection[st
     state = find_node_state(cib, node)
     for history in state.findall("lrm/lrm_resources/lrm_resource") if state is not None else ():
         id, parent = history.get("id", ""), history.getparent()
-        if is_sought(history) or id in kept_resources:
+        if is_awaiting_probe(history) or id in kept_resources:
             continue
         if parent is not None and (history.get("class") == "stonith" or not may_be_running(history)):
             parent.remove(history)
@@ -135,7 +135,7 @@ def reset_history_for_probing(cib: Cib, node: str, kept_resources: Collection[st
         # A connection to a remote node needs no probe, because the new manager re-establishes it.
         is_connection = (history.get("class"), history.get("provider"), history.get("type")) == _REMOTE_CONNECTION_AGENT
         if not is_connection and _is_configured_instance(cib, id):
-            mark_sought(history)
+            mark_awaiting_probe(history)
             continue
         for record in history.findall("lrm_rsc_op"):
             if record.get("interval", "0") != "0" or is_connection and "_last_failure_" in record.get("id", ""):
@@ -171,13 +171,13 @@ def _is_globally_unique(clone: Element) -> bool:
 def may_be_running(history: Element) -> bool:
     """Return whether a resource may be running on a node, given its `lrm_resource` element there."""
     if ARRIVING_FROM_ATTRIBUTE in history.attrib or any(
-        number_in(record, "op-status") == PENDING for record in history.iterchildren("lrm_rsc_op")
+        numeric_attribute(record, "op-status") == PENDING for record in history.iterchildren("lrm_rsc_op")
     ):
         return True
     newest = newest_record(history)
     if newest is None:
         return False
-    rc, status = number_in(newest, "rc-code"), number_in(newest, "op-status")
+    rc, status = numeric_attribute(newest, "rc-code"), numeric_attribute(newest, "op-status")
     if newest.get("operation") == "stop":
         return rc != 0 or status != COMPLETE
     if newest.get("operation") == "monitor":
@@ -188,14 +188,18 @@ def may_be_running(history: Element) -> bool:
 def is_probe_that_found_active(record: Element) -> bool:
     """Return whether the record is a probe that found the resource active. That is unexpected, but not a failure."""
     is_probe = record.get("operation") == "monitor" and record.get("interval", "0") == "0"
-    return is_probe and number_in(record, "rc-code") in (0, 8) and number_in(record, "op-status") == COMPLETE
+    return (
+        is_probe
+        and numeric_attribute(record, "rc-code") in (0, 8)
+        and numeric_attribute(record, "op-status") == COMPLETE
+    )
 
 
 def forget_history(history: Element) -> None:
     """Clear an `lrm_resource` element. If the resource may be running, keep that fact by marking it as sought."""
     parent = history.getparent()
-    if is_sought(history) or may_be_running(history) and not _counts_as_stopped(history):
-        mark_sought(history)
+    if is_awaiting_probe(history) or may_be_running(history) and not _counts_as_stopped(history):
+        mark_awaiting_probe(history)
     elif parent is not None:
         parent.remove(history)
 
@@ -210,7 +214,7 @@ def _counts_as_stopped(history: Element) -> bool:
     if newest is None:
         return False
     if newest.get("operation") == "monitor" and newest.get("interval", "0") == "0":
-        return number_in(newest, "rc-code") == RC_INVALID
+        return numeric_attribute(newest, "rc-code") == RC_INVALID
     return newest.get("operation") == "stop" and newest.get(NEVER_STARTED_ATTRIBUTE) == "true"
 
 
@@ -275,7 +279,7 @@ def newest_record(history: Element) -> Element | None:
     records = history.iterchildren("lrm_rsc_op")
     return max(
         records,
-        key=lambda record: (number_in(record, "call-id"), record.get("id", "").endswith("_last_0")),
+        key=lambda record: (numeric_attribute(record, "call-id"), record.get("id", "").endswith("_last_0")),
         default=None,
     )
 
@@ -287,7 +291,11 @@ def _history(cib: Cib, node: str, resource: str) -> Element | None:
 
 
 def _suggests_activity(record: Element) -> bool:
-    operation, rc, status = record.get("operation"), number_in(record, "rc-code"), number_in(record, "op-status")
+    operation, rc, status = (
+        record.get("operation"),
+        numeric_attribute(record, "rc-code"),
+        numeric_attribute(record, "op-status"),
+    )
     if operation == "monitor":
         return status in (COMPLETE, PENDING) and rc in ACTIVE_MONITOR_RCS
     if operation == "stop":
@@ -300,7 +308,7 @@ def _suggests_activity(record: Element) -> bool:
     return True
 
 
-def number_in(record: Element, name: str) -> int:
+def numeric_attribute(record: Element, name: str) -> int:
     """Return a numeric attribute of a record, or 0 if it is not a number."""
     try:
         return int(record.get(name, "0"))

@@ -19,7 +19,7 @@ from quorate.model.values import parse_integer
 from .document import Cib, Element
 from .holdings import ARRIVING_FROM_ATTRIBUTE, may_be_running
 from .status import COMPLETE, PENDING, RC_REFUSED, find_history, find_node_state
-from .status_marks import mark_sought
+from .status_marks import mark_awaiting_probe
 
 # The operations whose result shows whether a node has the resource.
 _REPORTING_OPERATIONS = frozenset({"start", "stop", "monitor", "migrate_from"})
@@ -162,4 +162,4 @@ def probe_unconfirmed_arrivals(cib: Cib) -> None:
                 is not None
             )
             if not has_source_record and not any(record.get("op-status") == str(PENDING) for record in history):
-                mark_sought(history)  # "Sought" means that the resource may run there and must be probed.
+                mark_awaiting_probe(history)  # "Sought" means that the resource may run there and must be probed.

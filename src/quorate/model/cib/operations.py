@@ -108,7 +108,7 @@ def apply(
         return refusal.outcome
     except CibError as error:
         edit.undo()
-        return failure_result(error.report.exit_code, error.report.said, error.report)
+        return failure_result(error.report.exit_code, error.report.localized_message, error.report)
     except ValueError as error:  # lxml raises this for characters that XML cannot hold.
         edit.undo()
         return failure_result(
@@ -137,7 +137,9 @@ def _check_access(checker: AclChangeChecker, edit: Edit) -> None:
     diagnostics = checker.violations(edit)
     if diagnostics:
         raise _RefusedError(
-            ExitCode.INSUFFICIENT_PRIV, say("configuration.denied", reason=diagnostics[0].said), *diagnostics
+            ExitCode.INSUFFICIENT_PRIV,
+            say("configuration.denied", reason=diagnostics[0].localized_message),
+            *diagnostics,
         )
 
 
@@ -181,9 +183,9 @@ def _check_schema(edit: Edit, operation: Operation) -> None:
     diagnostics = schema.validate(edit.cib) if is_whole_document and edit.has_changes else schema.validate_edit(edit)
     errors = tuple(report for report in diagnostics if report.severity is Severity.ERROR)
     if errors:
-        message = say("configuration.invalid", problem=errors[0].said)
+        message = say("configuration.invalid", problem=errors[0].localized_message)
         if len(errors) > 1:
-            message = say("configuration.invalid-and-more", problem=errors[0].said, more=len(errors) - 1)
+            message = say("configuration.invalid-and-more", problem=errors[0].localized_message, more=len(errors) - 1)
         raise _RefusedError(ExitCode.CONFIG, message, *errors)
 
 
@@ -567,7 +569,7 @@ def _patch(edit: Edit, operation: Operation) -> None:
         raise _RefusedError(ExitCode.USAGE, say("configuration.needs-xml", kind=operation.kind))
     problem = apply_patchset_to_edit(edit, operation.xml)
     if problem is not None:
-        refusal = _RefusedError(problem.rc, problem.said)
+        refusal = _RefusedError(problem.rc, problem.localized_message)
         refusal.outcome = problem
         raise refusal
 

@@ -71,7 +71,7 @@ def read_recovery(monitor: ActionRequest) -> RecoveryKind:
 
 
 def _count_failures(cib: Cib, monitor: ActionRequest) -> int:
-    pairs = find_failcounts(cib, HistoryCleared(request="", node=monitor.node, resource=monitor.resource))
+    pairs = find_failcounts(cib, HistoryCleared(request_id="", node=monitor.node, resource=monitor.resource))
     return sum(parse_score(pair.get("value")) or 0 for pair in pairs if pair.get("name", "").startswith("fail-count-"))
 
 

@@ -8,7 +8,7 @@ and the caller increments the CIB's version.
 Elements are reached by ID from the status section downwards, never by searching the document, because IDs repeat from
 node to node.
 
-`mark_sought` replaces a resource's history on a node with a mark that says "may be running here, must be probed".
+`mark_awaiting_probe` replaces a resource's history on a node with a mark that says "may be running here, must be probed".
 
 Source: status sections of Pacemaker 2.1.5 clusters; Pacemaker Explained, "Status"; Pacemaker Administration.
 """
@@ -30,7 +30,7 @@ from . import bundles, status_marks
 from .digests import META_TIMEOUT, operation_digest
 from .document import Cib, Element, detach, parse_fragment
 from .options import options_at
-from .status_marks import PENDING_ORIGIN, clear_sought, is_sought, mark_sought
+from .status_marks import PENDING_ORIGIN, clear_sought, is_awaiting_probe, mark_awaiting_probe
 
 FEATURE_SET = "3.16.1"  # That of Pacemaker 2.1.5. Agents see it, and it is stored with each operation.
 
@@ -292,8 +292,9 @@ def record_result(cib: Cib, result: ActionResult, feature_set: str = FEATURE_SET
     if result.restart_digest is not None:
         values |= {"op-force-restart": result.restart_parameters or "", "op-restart-digest": result.restart_digest}
     if is_failure:
-        values |= {  # `result.said` is the failure reason as a localized message.
-            name: xml_text(value) for name, value in status_marks.localized_reason_attribute(result.said).items()
+        values |= {
+            name: xml_text(value)
+            for name, value in status_marks.localized_reason_attribute(result.localized_reason).items()
         }
     if result.secure_digest is not None:
         values |= {"op-secure-params": result.secure_parameters or "", "op-secure-digest": result.secure_digest}
@@ -334,7 +335,7 @@ def _forget_record(record: Element) -> None:
     """
     history = record.getparent()
     if history is not None and record.get("id", "").endswith("_last_0"):
-        mark_sought(history)
+        mark_awaiting_probe(history)
     else:
         detach(record)
 
@@ -498,7 +499,7 @@ def _is_monitor_awaiting_probe(cib: Cib, operation: ActionRequest | ActionResult
     runs.
     """
     history = find_history(cib, operation.node, operation.resource) if operation.interval_ms else None
-    return history is not None and is_sought(history)
+    return history is not None and is_awaiting_probe(history)
 
 
 def _forget_recurring(cib: Cib, node: str, resource: str, operation: str, interval_ms: int) -> bool:
@@ -509,7 +510,7 @@ def _forget_recurring(cib: Cib, node: str, resource: str, operation: str, interv
     for record in records:
         history.remove(record)
     if records and len(history) == 0:
-        mark_sought(history)
+        mark_awaiting_probe(history)
     return bool(records)
 
 

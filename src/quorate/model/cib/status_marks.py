@@ -75,7 +75,7 @@ SOUGHT_ATTRIBUTE = "sought"  # An attribute of an `lrm_resource`: it may run the
 _IDENTITY_ATTRIBUTES = frozenset({"id", "class", "provider", "type", "container"})
 
 
-def mark_sought(history: Element) -> None:
+def mark_awaiting_probe(history: Element) -> None:
     """Mark a resource as sought on a node, and clear the rest of its `history`, an `lrm_resource`.
 
     A resource that was never seen there is removed entirely.
@@ -91,7 +91,7 @@ def mark_sought(history: Element) -> None:
     history.set(SOUGHT_ATTRIBUTE, "true")
 
 
-def is_sought(history: Element) -> bool:
+def is_awaiting_probe(history: Element) -> bool:
     return SOUGHT_ATTRIBUTE in history.attrib
 
 

@@ -254,7 +254,7 @@ def _level_findings(cib: Cib, devices: dict[str, FenceDevice]) -> Iterator[Sente
             try:
                 compile_pattern(pattern)
             except PatternError as error:
-                yield say("devices.level-pattern", level=level_id, pattern=pattern, error=error.said)
+                yield say("devices.level-pattern", level=level_id, pattern=pattern, error=error.localized_message)
     for node in _member_names(cib):
         for name in dict.fromkeys(
             name for names in fencing_levels(cib, node, node_attributes(cib, node)) for name in names

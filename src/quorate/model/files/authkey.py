@@ -20,7 +20,7 @@ from collections.abc import Sequence
 import msgspec
 
 from quorate.model.sentences import LocalizedText, say, with_remedy
-from quorate.model.words import SaidError
+from quorate.model.words import LocalizedError
 
 SECRET_BYTES = 32
 EPOCH_MAX = 255  # The epoch is one byte in each packet.
@@ -36,7 +36,7 @@ class AuthKey(msgspec.Struct, frozen=True, kw_only=True):
         return f"AuthKey(epoch={self.epoch})"  # The secret must never reach a log.
 
 
-class AuthKeyError(SaidError):
+class AuthKeyError(LocalizedError):
     """The key file cannot be used. `place` is the file, with the line if there is one. `problem` includes the remedy.
 
     Each may be plain text or a translatable message, which `say` builds from its code.

@@ -14,7 +14,7 @@ import re
 from quorate.model.escaping import replace_invisible
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import say
-from quorate.model.words import SaidError
+from quorate.model.words import LocalizedError
 
 _BYTE_ORDER_MARKS = (  # The longer marks come first, because that of UTF-32 begins like that of UTF-16.
     (codecs.BOM_UTF32_LE, "utf-32"),
@@ -33,7 +33,7 @@ SECRET_STRIP_CHARACTERS = "\ufeff\r\n"
 REMEDY = say("mistakes.save-as-utf8")
 
 
-class NotText(SaidError):
+class NotText(LocalizedError):
     """A file is not valid text. The message completes a sentence that begins with the file's name; the remedy is
     `REMEDY`.
     """

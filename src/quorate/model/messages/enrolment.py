@@ -22,7 +22,7 @@ from quorate.model.decoding import decoded
 from quorate.model.files.problems import key_line_numbers
 from quorate.model.sentences import say
 from quorate.model.settings import FILE_BYTES_MAX, SerialLink, Settings
-from quorate.model.words import SaidError
+from quorate.model.words import LocalizedError
 
 PORT: Final = 5405  # TCP. The heartbeat links usually use the same port number with UDP.
 ANSWER_BYTES_MAX: Final = FILE_BYTES_MAX + 16_384  # The file, the node names, and the encoding overhead.
@@ -98,26 +98,26 @@ def new_code(choose: Callable[[str], str]) -> str:
 
 
 def parse_code(text: str) -> bytes:
-    """Return the canonical form of a typed code, ignoring case, spaces and dashes. Raises SaidError if it is not a
+    """Return the canonical form of a typed code, ignoring case, spaces and dashes. Raises LocalizedError if it is not a
     valid code.
     """
     letters = re.sub(r"[\s-]", "", text).lower()
     if invalid_letters := sorted({letter for letter in letters if letter not in CODE_ALPHABET}):
-        raise SaidError(say("enrolment.no-letter", letters=tuple(invalid_letters)))
+        raise LocalizedError(say("enrolment.no-letter", letters=tuple(invalid_letters)))
     if len(letters) != CODE_LENGTH:
-        raise SaidError(say("enrolment.code-length", count=len(letters), wanted=CODE_LENGTH))
+        raise LocalizedError(say("enrolment.code-length", count=len(letters), wanted=CODE_LENGTH))
     return letters.encode()
 
 
 def rewrite_for_node(text: str, changes: Mapping[str, str]) -> str:
     """Return `text` with new values for `node` and for the paths at the top of the file.
 
-    A key that has no line yet gets one below `node`. Raises SaidError if `node` has no line of its own.
+    A key that has no line yet gets one below `node`. Raises LocalizedError if `node` has no line of its own.
     """
     lines = text.splitlines()
     line_numbers = key_line_numbers(text)
     if ("node",) not in line_numbers:
-        raise SaidError(say("enrolment.no-line-of-node"))
+        raise LocalizedError(say("enrolment.no-line-of-node"))
     new_lines = []
     for key, value in changes.items():
         literal = '"' + value.replace("\\", "\\\\").replace('"', '\\"') + '"'
@@ -127,7 +127,7 @@ def rewrite_for_node(text: str, changes: Mapping[str, str]) -> str:
         line_index = line_numbers[(key,)] - 1
         match = re.fullmatch(r"""([^=]*=\s*)("[^"]*"|'[^']*')(\s*(?:#.*)?)""", lines[line_index])
         if match is None:
-            raise SaidError(say("enrolment.other-form", line=line_index + 1, key=key))
+            raise LocalizedError(say("enrolment.other-form", line=line_index + 1, key=key))
         lines[line_index] = match[1] + literal + match[3]
     lines[line_numbers[("node",)] : line_numbers[("node",)]] = new_lines
     return "\n".join(lines) + "\n"

@@ -5,8 +5,7 @@ sends a `PeerRequest` to the service on its own node, over a socket that only ro
 `PeerTaskMessage`, collects the nodes' `AnswerPiece` messages, and replies with `PeerAnswers`. In socket and group names
 the service is called "courier".
 
-Fields named `said` hold a message in a form that can be translated. `AgreedSettings` are the parts of quorate.toml that
-all nodes share.
+`AgreedSettings` are the parts of quorate.toml that all nodes share.
 """
 
 from __future__ import annotations
@@ -78,7 +77,9 @@ class MachineProblem(msgspec.Struct, frozen=True, kw_only=True):
     text: str = ""  # The whole problem in English, which is what nodes of earlier releases send and read.
     is_fatal: bool = msgspec.field(name="fatal")  # The node cannot run.
     lines: tuple[str, ...] = ()  # The commands to run, or the lines to write.
-    said: LocalizedText = ""  # The localized problem and remedy, which `unpack_remedy` separates.
+    localized_message: LocalizedText = msgspec.field(
+        default="", name="said"
+    )  # The localized problem and remedy, which `unpack_remedy` separates.
     is_refused: bool = False  # The requester was not permitted to check this.
 
     @property
@@ -88,17 +89,17 @@ class MachineProblem(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def message_code(self) -> str:
         """Return the message code of the problem, or "" for plain text."""
-        problem, _ = unpack_remedy(self.said)
+        problem, _ = unpack_remedy(self.localized_message)
         return problem.code if isinstance(problem, Sentence) else ""
 
     @property
     def full_message(self) -> LocalizedText:
         """Return the problem together with its commands, as one message."""
         if not self.lines:
-            return self.said or self.text
-        if len(self.lines) == 1 and not unpack_remedy(self.said)[1]:
-            return with_remedy(self.said, self.lines[0])
-        return say("flaws.so", problem=self.said, remedy="; ".join(self.lines))
+            return self.localized_message or self.text
+        if len(self.lines) == 1 and not unpack_remedy(self.localized_message)[1]:
+            return with_remedy(self.localized_message, self.lines[0])
+        return say("flaws.so", problem=self.localized_message, remedy="; ".join(self.lines))
 
     def __str__(self) -> str:
         return f"{self.severity}: {in_words(self.place)}: {in_words(self.full_message)}"
@@ -200,17 +201,19 @@ class NodeAnswer(msgspec.Struct, frozen=True, kw_only=True):
 
     problem: str = ""  # Why there is no result.
     data: bytes = b""  # The result, in msgpack.
-    said: Sentence | None = None  # `problem` as a localized message, if it has one.
+    localized_problem: Sentence | None = msgspec.field(
+        default=None, name="said"
+    )  # `problem` as a localized message, if it has one.
 
     @property
     def message_code(self) -> str:
         """Return the message code of the problem, or "" if it has none."""
-        problem, _ = unpack_remedy(self.said or "")
+        problem, _ = unpack_remedy(self.localized_problem or "")
         return problem.code if isinstance(problem, Sentence) else ""
 
 
 def refusal_answer(message: LocalizedText) -> NodeAnswer:
-    return NodeAnswer(problem=in_words(message), said=message if isinstance(message, Sentence) else None)
+    return NodeAnswer(problem=in_words(message), localized_problem=message if isinstance(message, Sentence) else None)
 
 
 class PeerAnswers(msgspec.Struct, frozen=True, kw_only=True):
@@ -236,7 +239,7 @@ class AnswerPiece(msgspec.Struct, frozen=True, kw_only=True, tag="piece"):
     is_last: bool
     problem: str = ""
     data: bytes = b""
-    said: Sentence | None = None
+    localized_problem: Sentence | None = msgspec.field(default=None, name="said")
 
 
 class SecretsOffer(msgspec.Struct, frozen=True, kw_only=True, tag="offer"):

@@ -4,8 +4,6 @@ A frame is a 4-byte big-endian length, followed by one msgpack value. A connecti
 each reply has its request's `serial`. The server checks the peer's credentials (SO_PEERCRED), and admits root and
 members of the group haclient. The tool server, which runs commands on behalf of users, runs as root and passes the real
 user in `user`. Exit codes are Pacemaker's (`model.reports`).
-
-Fields named `said` repeat the English text beside them in a form that can be translated (a `Sentence`).
 """
 
 from __future__ import annotations
@@ -285,7 +283,7 @@ class Reply(msgspec.Struct, frozen=True, kw_only=True, tag="reply"):
     # Each request says what this holds. For CibQuery it is the XML (bytes), and for CibChange {"version": [admin_epoch,
     # epoch, num_updates]}.
     data: Any = None
-    said: Sentence | None = None  # `message` as a localized message.
+    localized_message: Sentence | None = msgspec.field(default=None, name="said")  # `message` as a localized message.
 
 
 class AttributeValue(msgspec.Struct, frozen=True, kw_only=True):
@@ -370,7 +368,7 @@ class ArbiterState(msgspec.Struct, frozen=True, kw_only=True):
     # that only delays a failover.
     last_verdict: str = msgspec.field(default="", name="last")
     detail: str = ""
-    said: Sentence | None = None  # `detail` as a localized message.
+    localized_detail: Sentence | None = msgspec.field(default=None, name="said")  # `detail` as a localized message.
 
 
 class PendingDecision(msgspec.Struct, frozen=True, kw_only=True):
@@ -411,7 +409,7 @@ class WaitReason(msgspec.Struct, frozen=True, kw_only=True):
     command: str = ""  # The command that ends the wait.
     # No resource at all is started here meanwhile.
     blocks_all_starts: bool = msgspec.field(default=False, name="stops_all")
-    said: Sentence | None = None  # `text` as a localized message.
+    localized_text: Sentence | None = msgspec.field(default=None, name="said")  # `text` as a localized message.
 
 
 class NodePromise(msgspec.Struct, frozen=True, kw_only=True):

@@ -2,7 +2,7 @@
 `model/messages/protocol`. The `epoch` of the settings is their version number.
 
 To change a setting, take `SettingsReply.agreed`, replace the values, leave its `epoch` unchanged, and send it as
-`next`:
+`new_settings`:
 
     present = (answer to SettingsQuery).agreed
     SettingsChange(serial=1, request=new_id, next=msgspec.structs.replace(present, token_ms=2_000))
@@ -23,18 +23,18 @@ class SettingsQuery(RequestFields, frozen=True, kw_only=True, tag="settings"):
 
 
 class SettingsChange(RequestFields, frozen=True, kw_only=True, tag="settings-change"):
-    """Make `next` the cluster's settings.
+    """Make `new_settings` the cluster's settings.
 
     The answer is a `SettingsReply`, once every member uses them, or with the reason why nothing was changed.
     """
 
     request: str  # An ID chosen by the client. Repeating the request with it does not repeat the change.
     # Its `epoch` is that of the settings that it was based on. The request is refused if others have been agreed since.
-    next: AgreedSettings
+    new_settings: AgreedSettings = msgspec.field(name="next")
     # Accept the change even if the cluster loses quorum as a result. A change that could let two partitions run the
     # same services is still refused.
     force: bool = False
-    # The node whose machine is to be replaced by another with the same name. `next` may then equal the current
+    # The node whose machine is to be replaced by another with the same name. `new_settings` may then equal the current
     # settings.
     replaced_node: str = msgspec.field(default="", name="replaces")
 
@@ -61,4 +61,6 @@ class SettingsReply(msgspec.Struct, frozen=True, kw_only=True, tag="settings-rep
     # files differ.
     agreed: AgreedSettings | None = None
     nodes: tuple[NodeSettings, ...] = ()
-    said: Sentence | None = None  # `message` as a localized message, if it has one.
+    localized_message: Sentence | None = msgspec.field(
+        default=None, name="said"
+    )  # `message` as a localized message, if it has one.

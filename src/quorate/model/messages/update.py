@@ -18,8 +18,8 @@ from . import RequestFields
 class UpdateChange(RequestFields, frozen=True, kw_only=True, tag="update-change"):
     """A request to plan, begin, resume or abandon a rolling update.
 
-    With `plan`, the nodes in `turns` find out what they would install. With `begin`, the plan is executed in the order
-    of `turns`, and the services in each turn's `trials` are tried on that node first. A reply with rc 103 means that
+    With `plan`, the nodes in `node_turns` find out what they would install. With `begin`, the plan is executed in the order
+    of `node_turns`, and the services in each turn's `trials` are tried on that node first. A reply with rc 103 means that
     the run has just changed, and the request may be repeated.
     """
 
@@ -28,5 +28,5 @@ class UpdateChange(RequestFields, frozen=True, kw_only=True, tag="update-change"
     # The ID of a new run, or of the run that is meant; "" for the current one.
     run_id: str = msgspec.field(default="", name="run")
     requested_by: str = msgspec.field(default="", name="by")  # The real person behind the user, as with sudo.
-    turns: tuple[NodeUpdateTurn, ...] = ()
+    node_turns: tuple[NodeUpdateTurn, ...] = msgspec.field(default=(), name="turns")
     options: UpdateOptions = msgspec.field(default_factory=UpdateOptions)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import msgspec
 
 from quorate.model.sentences import LocalizedText, Sentence, say
-from quorate.model.words import SaidError, in_words
+from quorate.model.words import LocalizedError, in_words
 
 
 class BehaviourDifference(msgspec.Struct, frozen=True, kw_only=True):
@@ -23,7 +23,7 @@ class BehaviourDifference(msgspec.Struct, frozen=True, kw_only=True):
         return in_words(say("flaws.at", place=self.place, problem=self.consequence))
 
 
-class MigrationError(SaidError):
+class MigrationError(LocalizedError):
     """The import failed, and nothing was changed. The message is one sentence with the location and the remedy."""
 
 

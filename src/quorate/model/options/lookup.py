@@ -109,7 +109,7 @@ def check_cluster_option(name: str, value: str, place: Location = NO_LOCATION) -
         )
         return Diagnostic(
             code="option-value",
-            problem=error.said,
+            problem=error.localized_message,
             remedy=remedy,
             location=place,
             severity=Severity.ERROR,
@@ -195,9 +195,9 @@ def check_resource_option(name: str, value: str, owner: str) -> Diagnostic | Non
         option.parse(value)
     except OptionError as error:
         fallback = option.fallback or option.default
-        message = say("values.of-resource", owner=owner, problem=error.said)
+        message = say("values.of-resource", owner=owner, problem=error.localized_message)
         if fallback is not None:
-            message = say("values.counts-as", owner=owner, problem=error.said, instead=fallback)
+            message = say("values.counts-as", owner=owner, problem=error.localized_message, instead=fallback)
         return Diagnostic(
             code="meta-value", problem=message, location=Location(id=owner), severity=Severity.WARNING, exit_code=78
         )
@@ -234,7 +234,7 @@ def invalid_value_messages(root: etree._Element) -> list[LocalizedText]:
 
 
 def _message_without_location(diagnostic: Diagnostic) -> LocalizedText:
-    return msgspec.structs.replace(diagnostic, location=NO_LOCATION).said
+    return msgspec.structs.replace(diagnostic, location=NO_LOCATION).localized_message
 
 
 # Truncated numbers. As in Pacemaker, only the leading digits are read: 1.000 and 1,000 count as 1, and 1.5s is one

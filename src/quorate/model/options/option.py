@@ -10,7 +10,7 @@ import msgspec
 from quorate.model.sentences import say
 from quorate.model.time import parse_interval_ms
 from quorate.model.values import INFINITY, boolean, clamp_score, parse_integer
-from quorate.model.words import SaidError
+from quorate.model.words import LocalizedError
 
 NO_MINIMUM = -(1 << 62)  # Use this as `minimum` if negative values are meaningful.
 _INFINITIES = {"INFINITY": INFINITY, "+INFINITY": INFINITY, "-INFINITY": -INFINITY}
@@ -18,7 +18,7 @@ _INFINITIES = {"INFINITY": INFINITY, "+INFINITY": INFINITY, "-INFINITY": -INFINI
 OptionValue = bool | int | str | None
 
 
-class OptionError(SaidError):
+class OptionError(LocalizedError):
     """The text is not a valid value for the option. The error carries a translatable message."""
 
 

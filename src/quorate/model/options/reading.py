@@ -166,7 +166,9 @@ def read_options(root: etree._Element, now: int, zone: Zone = UTC) -> ParsedOpti
             field_values[field] = option.parse(text)
             valid_texts[option.name] = text
         except OptionError as error:
-            invalid_options.append(InvalidOption(name=name, value=text, message=error.said, default=option.default))
+            invalid_options.append(
+                InvalidOption(name=name, value=text, message=error.localized_message, default=option.default)
+            )
     return ParsedOptions(
         options=msgspec.structs.replace(DEFAULT_CLUSTER_OPTIONS, **field_values)
         if field_values

@@ -17,7 +17,7 @@ from typing import Union
 import msgspec
 
 from quorate.model.sentences import Sentence, say
-from quorate.model.words import SaidError
+from quorate.model.words import LocalizedError
 
 DEPTH_MAX = 50  # nested parentheses, or stacked repetition operators
 COUNT_DIGITS_MAX = 5  # the most digits in each bound of `{m,n}`
@@ -44,8 +44,8 @@ _CLASSES: dict[str, Ranges] = {
 _WORD: Ranges = (("0", "9"), ("A", "Z"), ("_", "_"), ("a", "z"))
 
 
-class PatternError(SaidError):
-    """The text is not a valid pattern. The message gives the position of the error. (A `SaidError` is a ValueError that
+class PatternError(LocalizedError):
+    """The text is not a valid pattern. The message gives the position of the error. (A `LocalizedError` is a ValueError that
     carries a localized message.)
     """
 

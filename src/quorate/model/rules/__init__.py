@@ -19,7 +19,7 @@ from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.time import Duration, add_duration, parse_interval_ms, parse_moment, parse_moment_with_zone
 from quorate.model.values import INTEGER_MAX, parse_digits, parse_score
-from quorate.model.words import SaidError, error_message
+from quorate.model.words import LocalizedError, error_message
 from quorate.model.zones import UTC, LocalTime, Zone, zone_of
 
 from .date_spec import evaluate_spec
@@ -197,7 +197,7 @@ def _duration_of(element: etree._Element) -> Duration:
         try:
             return int(text)
         except ValueError:
-            raise SaidError(say("rules.no-number", text=text, unit=name)) from None
+            raise LocalizedError(say("rules.no-number", text=text, unit=name)) from None
 
     return Duration(
         years=read_number("years"),
@@ -244,7 +244,7 @@ def _is_date_satisfied(condition: etree._Element, context: RuleInput) -> bool:
     if operation == "date_spec":
         spec = condition.find("date_spec")
         if spec is None:
-            raise SaidError(say("rules.no-spec"))
+            raise LocalizedError(say("rules.no-spec"))
         clock = now.display_zone if isinstance(now, LocalTime) else context.zone
         is_satisfied, next_change = evaluate_spec(
             tuple((str(name), str(text)) for name, text in spec.attrib.items()), now, clock
@@ -254,22 +254,22 @@ def _is_date_satisfied(condition: etree._Element, context: RuleInput) -> bool:
         return is_satisfied
     if operation == "gt":
         if start is None:
-            raise SaidError(say("rules.no-start"))
+            raise LocalizedError(say("rules.no-start"))
         if now > start:
             return True
         context.note_change_at(start + 1)
         return False
     if operation == "lt":
         if end is None:
-            raise SaidError(say("rules.no-end"))
+            raise LocalizedError(say("rules.no-end"))
         if now < end:
             context.note_change_at(end)
             return True
         return False
     if operation != "in_range":
-        raise SaidError(say("rules.date-operation", operation=operation))
+        raise LocalizedError(say("rules.date-operation", operation=operation))
     if start is None and end is None:
-        raise SaidError(say("rules.no-limits"))
+        raise LocalizedError(say("rules.no-limits"))
     if start is not None and now < start:
         context.note_change_at(start)
         return False

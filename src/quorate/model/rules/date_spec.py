@@ -15,7 +15,7 @@ from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import say
 from quorate.model.time import DAY, calendar_moment
 from quorate.model.values import parse_digits
-from quorate.model.words import SaidError
+from quorate.model.words import LocalizedError
 from quorate.model.zones import Zone
 
 # The search for the next change looks this far ahead. If it finds none, the rule is evaluated again at that time.
@@ -42,7 +42,7 @@ def parse_range(text: str) -> Range:
     text = text.strip()
     match = _RANGE.match(text)
     if match is None or text in ("", "-"):
-        raise SaidError(say("rules.no-range", text=text))
+        raise LocalizedError(say("rules.no-range", text=text))
     low, dash, high = match.groups()
     if dash is None:
         return Range(parse_digits(low), parse_digits(low))
@@ -67,7 +67,7 @@ def read_fields(attributes: Iterable[tuple[str, str]]) -> dict[str, Range]:
         if name == "id":
             continue
         if name not in _FIELDS:
-            raise SaidError(say("rules.no-field", name=name))
+            raise LocalizedError(say("rules.no-field", name=name))
         fields[name] = parse_range(text)
     return fields
 

@@ -26,7 +26,7 @@ import msgspec
 from quorate.model.escaping import invisible_character_names
 from quorate.model.sentences import LocalizedText, Sentence, say, with_remedy
 from quorate.model.settings import SerialLink, Settings, UdpLink
-from quorate.model.words import SaidError, in_words
+from quorate.model.words import LocalizedError, in_words
 
 CONF_FILE_DEFAULT = "/etc/corosync/corosync.conf"
 KEY_FILE_DEFAULT = "/etc/corosync/authkey"
@@ -49,7 +49,7 @@ _LINK_FAILOVER_MS = 300  # added to the ping timeout: one late poll, plus the ti
 _LISTENING_FLAG = "00010000"  # the flag of a listening socket in /proc/net/unix (__SO_ACCEPTCON)
 
 
-class ConfError(SaidError):
+class ConfError(LocalizedError):
     """The text is not a valid corosync.conf. The message gives the line."""
 
     def __init__(self, source: str, line: int, description: Sentence, remedy: LocalizedText) -> None:
@@ -96,11 +96,11 @@ class ConfProblem(msgspec.Struct, frozen=True, kw_only=True):
         return with_remedy(self.description, self.remedy)
 
     @property
-    def said(self) -> Sentence:
+    def localized_message(self) -> Sentence:
         return say("flaws.at", place=self.location, problem=self.problem_with_remedy)
 
     def __str__(self) -> str:
-        return in_words(self.said)
+        return in_words(self.localized_message)
 
 
 def split_token_ms(token_ms: int) -> tuple[int, int]:
@@ -110,18 +110,18 @@ def split_token_ms(token_ms: int) -> tuple[int, int]:
 
 
 def udp_links_by_number(settings: Settings) -> dict[int, UdpLink]:
-    """Return the udp links by their numbers, which Corosync uses too. Raises SaidError if Corosync cannot support the
+    """Return the udp links by their numbers, which Corosync uses too. Raises LocalizedError if Corosync cannot support the
     links.
     """
     if serial_links := _serial_link_names(settings):
-        raise SaidError(say("conf.no-serial", links=serial_links))
+        raise LocalizedError(say("conf.no-serial", links=serial_links))
     links = {link.number: link for link in settings.links if isinstance(link, UdpLink)}
     if not links:
-        raise SaidError(say("conf.no-udp"))
+        raise LocalizedError(say("conf.no-udp"))
     if 0 not in links:
-        raise SaidError(say("conf.no-first-link"))
+        raise LocalizedError(say("conf.no-first-link"))
     if max(links) >= LINKS_MAX:
-        raise SaidError(say("conf.link-number", most=LINKS_MAX - 1, link=links[max(links)].name))
+        raise LocalizedError(say("conf.link-number", most=LINKS_MAX - 1, link=links[max(links)].name))
     return dict(sorted(links.items()))
 
 
@@ -260,10 +260,10 @@ def needs_two_node(settings: Settings, root: Section | None = None) -> bool:
 
 
 def format_conf(settings: Settings, log_file: str = "", key_file: str = "") -> str:
-    """Return the text of corosync.conf for these settings. Raises SaidError if Corosync cannot support them."""
+    """Return the text of corosync.conf for these settings. Raises LocalizedError if Corosync cannot support them."""
     links = udp_links_by_number(settings)
     if any(node.votes == 0 for node in settings.nodes) and settings.quorum.two_node:
-        raise SaidError(say("conf.votes-of-two"))
+        raise LocalizedError(say("conf.votes-of-two"))
     lines = [
         "# Written by quorate from its own configuration; `quorate check` compares the two.",
         "totem {",

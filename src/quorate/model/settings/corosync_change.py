@@ -34,9 +34,9 @@ class ReloadPlan(msgspec.Struct, frozen=True):
 def plan_reloads(text: str, current: Settings, target: Settings) -> ReloadPlan:
     """Plan the reloads from the corosync.conf `text` to one for the `target` settings.
 
-    Raises ConfError if the text is invalid, and SaidError if Corosync cannot support the settings.
+    Raises ConfError if the text is invalid, and LocalizedError if Corosync cannot support the settings.
     """
-    corosync_conf.format_conf(target)  # only to raise SaidError for unsupported settings
+    corosync_conf.format_conf(target)  # only to raise LocalizedError for unsupported settings
     root = corosync_conf.parse_conf(text, "corosync.conf")
     errors = [problem for problem in corosync_conf.check_conf(text, target) if problem.severity == "error"]
     relevant_values = [

@@ -17,7 +17,7 @@ from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.settings import corosync as corosync_conf
 from quorate.model.values import parse_digits
-from quorate.model.words import SaidError, error_message
+from quorate.model.words import LocalizedError, error_message
 
 from . import Link, Mistake, Settings, SettingsError
 from .agreed import AgreedSettings
@@ -29,7 +29,7 @@ _PLACEHOLDER_WATCHDOG_DEVICE = "/dev/watchdog"  # Only the timeout is cluster-wi
 _ROW_KEY = lazy_pattern(r"(nodes|links|arbiters)\[(\d+)\](?:\.(.*))?")
 
 
-class SettingsChangeError(SaidError):
+class SettingsChangeError(LocalizedError):
     """The change to the settings is not possible. The message has one line for each reason."""
 
 

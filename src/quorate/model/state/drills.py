@@ -27,7 +27,7 @@ class ReadinessProblem(msgspec.Struct, frozen=True, kw_only=True):
     node: str
     services: tuple[str, ...]
     severity: Literal["error", "warning"]  # "error": they would not start or not work; "warning": they might
-    said: Sentence  # the localized description
+    localized_message: Sentence = msgspec.field(name="said")  # the localized description
 
 
 class ServiceReadinessCheck(msgspec.Struct, frozen=True, kw_only=True):

@@ -17,7 +17,7 @@ import msgspec
 from quorate.model.decoding import decoded
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import say
-from quorate.model.words import SaidError
+from quorate.model.words import LocalizedError
 
 DIRECTORY = "recording"  # in the state directory
 FILE_NAME = lazy_pattern(r"(\d{8})\.rec")
@@ -41,7 +41,7 @@ class RecordingHeader(msgspec.Struct, frozen=True, kw_only=True):
     checkpoint: bytes  # the manager's state at that moment (`core/recording/checkpoint`)
 
 
-class RecordingError(SaidError):
+class RecordingError(LocalizedError):
     """The rest of a recording cannot be read. The message is worded as the end of a sentence."""
 
 

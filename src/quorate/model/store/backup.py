@@ -23,11 +23,11 @@ FILE_BYTES_MAX = 16 * BYTES_MAX
 
 
 class BackupError(ValueError):
-    """The file is not a valid backup. `said` is the localized reason."""
+    """The file is not a valid backup. `localized_message` is the localized reason."""
 
-    def __init__(self, said: LocalizedText) -> None:
-        super().__init__(str(said))
-        self.said = said
+    def __init__(self, localized_message: LocalizedText) -> None:
+        super().__init__(str(localized_message))
+        self.localized_message = localized_message
 
 
 class _BackupFile(msgspec.Struct, kw_only=True):

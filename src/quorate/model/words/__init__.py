@@ -136,20 +136,25 @@ class _Formatter(string.Formatter):
 # Exceptions that carry a localized message.
 
 
-class SaidError(ValueError):
-    """An error with a localized message, which is in `said`. `str` formats it in English on demand."""
+class LocalizedError(ValueError):
+    """An error with a localized message. `str` formats it in English on demand."""
 
     def __init__(self, message: LocalizedText) -> None:
         super().__init__(message)
-        self.said = message
+        self.localized_message = message
+
+    @property
+    def said(self) -> LocalizedText:
+        """The former name of `localized_message`, for modules that a process of an earlier release may import."""
+        return self.localized_message
 
     def __str__(self) -> str:
-        return in_words(self.said)
+        return in_words(self.localized_message)
 
 
 def error_message(error: BaseException) -> LocalizedText:
     """Return the localized message of an error, or its plain text if it has none, as with errors from Python or a
     library.
     """
-    message: LocalizedText | None = getattr(error, "said", None)
+    message: LocalizedText | None = getattr(error, "localized_message", None)
     return str(error) if message is None else message

@@ -116,7 +116,7 @@ def _check_operate_patch(document: bytes, patch: bytes, now: int) -> tuple[int, 
     if not acl.is_restricted(cib, _ACL_USER, now):
         return ExitCode.SOFTWARE, "The scope operate cannot be checked with these options"
     request = protocol.CibChange(serial=0, request="", kind="patch", xml=patch)
-    entry = entries.Change(request="", origin="", client="console", user=_ACL_USER, kind="patch", xml=patch, at=now)
+    entry = entries.Change(request_id="", origin="", client="console", user=_ACL_USER, kind="patch", xml=patch, at=now)
     refusal = changes.request_refusal(cib, request, _ACL_USER, (), now) or changes.prepare_for_log(cib, entry)
     if isinstance(refusal, changes.ChangeRefusal) and refusal.rc:
         return ExitCode.INSUFFICIENT_PRIV, "This changes more of the configuration than the scope operate permits"
@@ -218,7 +218,10 @@ class ConsoleSocket:
         try:
             await self._dispatch(request, writer)
         except ConsoleRequestRefused as refusal:
-            await _send(writer, _reply(request, refusal.rc, str(refusal), {"code": refusal.code, "said": refusal.said}))
+            await _send(
+                writer,
+                _reply(request, refusal.rc, str(refusal), {"code": refusal.code, "said": refusal.localized_message}),
+            )
         except (OSError, TimeoutError, asyncio.IncompleteReadError) as error:
             reason = getattr(error, "strerror", None) or "no answer"
             await _send(writer, _reply(request, RC_DISCONNECTED, f"The cluster does not run on this node ({reason})"))

@@ -21,7 +21,7 @@ import msgspec
 
 from quorate.host import clock
 from quorate.host.accounts import DirectoryUnavailable, NoSuchUser, groups_of
-from quorate.host.alerts.alert_links import mark
+from quorate.host.alerts.alert_links import sign_token
 from quorate.host.listening import read_socket_id
 from quorate.host.places import Places
 from quorate.host.web.access import token_hash
@@ -130,11 +130,11 @@ RC_PERMISSION, RC_UNAVAILABLE = 4, 102
 
 
 class ConsoleRequestRefused(Exception):
-    """A refused request. `said` is one sentence for the user, and `code` is the error code in the console's API."""
+    """A refused request. `localized_message` is one sentence for the user, and `code` is the error code in the console's API."""
 
-    def __init__(self, code: str, said: LocalizedText, rc: int = RC_PERMISSION) -> None:
-        super().__init__(in_words(said))
-        self.code, self.said, self.rc = code, said, rc
+    def __init__(self, code: str, localized_message: LocalizedText, rc: int = RC_PERMISSION) -> None:
+        super().__init__(in_words(localized_message))
+        self.code, self.localized_message, self.rc = code, localized_message, rc
 
 
 class Authenticator:
@@ -247,8 +247,7 @@ class Authenticator:
                 return f"session {session.id}"
         if request.code and self._login_codes.peek(request.code, self.now()) is not None:
             return f"link {token_hash(request.code)}"
-        # `mark` computes a short signature of the link
-        has_valid_mark = secrets.compare_digest(mark(request.link, key).encode(), request.link_signature.encode())
+        has_valid_mark = secrets.compare_digest(sign_token(request.link, key).encode(), request.link_signature.encode())
         is_authentic = bool(key and request.link) and (
             has_valid_mark or signed.verify_and_decode(request.link, Duty, key, DUTY) is not None
         )

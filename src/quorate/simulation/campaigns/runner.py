@@ -28,20 +28,23 @@ class ScenarioMutant(msgspec.Struct, frozen=True, kw_only=True):
 
     description: str = msgspec.field(name="text")  # What the bug does.
     make_patches: PatchFactory = msgspec.field(name="plant")  # Returns the patches.
-    acts: tuple[str, ...] = ()  # The scenarios that expose it quickly.
+    scenarios: tuple[str, ...] = msgspec.field(default=(), name="acts")  # The scenarios that expose it quickly.
     pieces: tuple[str, ...] = ()  # The optional parts that the simulated configuration needs to expose it.
 
 
 def register_mutant(
-    bugs: dict[str, ScenarioMutant], description: str, acts: str = "", pieces: str = ""
+    bugs: dict[str, ScenarioMutant], description: str, scenarios: str = "", pieces: str = ""
 ) -> Callable[[PatchFactory], PatchFactory]:
-    """Return a decorator that adds a mutant to `bugs` under the name of its function. `acts` and `pieces` are
+    """Return a decorator that adds a mutant to `bugs` under the name of its function. `scenarios` and `pieces` are
     space-separated names.
     """
 
     def add(make_patches: PatchFactory) -> PatchFactory:
         bugs[make_patches.__name__.replace("_", "-")] = ScenarioMutant(
-            description=description, make_patches=make_patches, acts=tuple(acts.split()), pieces=tuple(pieces.split())
+            description=description,
+            make_patches=make_patches,
+            scenarios=tuple(scenarios.split()),
+            pieces=tuple(pieces.split()),
         )
         return make_patches
 
@@ -94,8 +97,8 @@ def find_first_failure(
 
     `run_seed` takes a seed, `scenario_names` (the scenarios to draw from) and `mutant`.
     """
-    for outcome in run_seeds(functools.partial(run_seed, scenario_names=bug.acts, mutant=bug), seeds, jobs):
-        if outcome.violation and not run_seed(outcome.seed, scenario_names=bug.acts).violation:
+    for outcome in run_seeds(functools.partial(run_seed, scenario_names=bug.scenarios, mutant=bug), seeds, jobs):
+        if outcome.violation and not run_seed(outcome.seed, scenario_names=bug.scenarios).violation:
             return outcome
     return None
 
@@ -116,7 +119,7 @@ def run_campaign(
     if options.mutants:
         return run_mutants(bugs, seeds, lambda bug: find_first_failure(run_seed, bug, seeds, options.jobs))
     bug = bugs.get(options.mutant)
-    run = functools.partial(run_seed, scenario_names=kinds or (bug.acts if bug is not None else ()), mutant=bug)
+    run = functools.partial(run_seed, scenario_names=kinds or (bug.scenarios if bug is not None else ()), mutant=bug)
     results = run_seeds(run, seeds, options.jobs) if options.replay is None else [run(options.replay)]
     return print_outcomes(results, options.trace, replay_options(options))
 
@@ -132,7 +135,7 @@ class CampaignTotals:
     def __init__(self) -> None:
         self.seeds = self.digest = 0
         self.virtual_s = 0.0
-        self.acts: Counter[str] = Counter()
+        self.scenario_counts: Counter[str] = Counter()
         self.violations: Counter[str] = Counter()
         self.failed_seeds: list[int] = []
 
@@ -142,7 +145,7 @@ class CampaignTotals:
         """
         self.seeds += 1
         self.virtual_s += outcome.virtual_s
-        self.acts.update(outcome.scenario_counts)
+        self.scenario_counts.update(outcome.scenario_counts)
         self.digest = combine_digest(self.digest, outcome.seed, outcome.digest)
         if not outcome.violation:
             return False

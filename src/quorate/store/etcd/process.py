@@ -73,7 +73,7 @@ async def serve(
 def run(settings: Settings, logs: LogForOthers, sockets: Mapping[str, socket.socket]) -> int:
     """Run the gateway in the forked process, and return its exit status."""
     # Close all other files that were inherited from the supervisor.
-    unprivileged.let_go(logs.fileno(), *(listener.fileno() for listener in sockets.values()))
+    unprivileged.close_inherited_files(logs.fileno(), *(listener.fileno() for listener in sockets.values()))
     log = Log(settings.node, "etcd", settings.log_file)
     try:
         asyncio.run(serve(settings, places.places(settings), log, logs, sockets.get(ETCD_LISTENER)))

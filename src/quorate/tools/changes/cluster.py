@@ -115,7 +115,7 @@ class SettingsClient:
             change = settings_protocol.SettingsChange(
                 serial=connection.next_serial(),
                 request=new_request_id(),
-                next=agreed,
+                new_settings=agreed,
                 force=force,
                 replaced_node=replaces,
             )

@@ -106,7 +106,9 @@ def _engine_problems(current: Settings, proposal: AgreedSettings) -> Iterator[st
     fatal_problems = [problem for problem in corosync.examine_corosync(proposed) if problem.is_fatal]
     if fatal_problems:
         first_problem = in_words(
-            say("flaws.at", place=fatal_problems[0].place, problem=unpack_remedy(fatal_problems[0].said)[0])
+            say(
+                "flaws.at", place=fatal_problems[0].place, problem=unpack_remedy(fatal_problems[0].localized_message)[0]
+            )
         )
         more_text = f" (and {len(fatal_problems) - 1} more)" if fatal_problems[1:] else ""
         yield f"{first_problem}{more_text}; `quorate engine corosync --files` writes Corosync's file and key for all nodes"

@@ -270,7 +270,7 @@ def check_processes(
         yield MachineProblem(
             code=UNCONFINED,
             place=security_module,
-            said=with_remedy(description, remedy),
+            localized_message=with_remedy(description, remedy),
             lines=(*commands, *restart_commands),
             is_fatal=False,
         )
@@ -287,7 +287,7 @@ def check_processes(
             yield MachineProblem(
                 code=DENIED,
                 place=security_module,
-                said=message,
+                localized_message=message,
                 lines=(_SHOW_DENIALS_COMMANDS[security_module],),
                 is_fatal=False,
             )

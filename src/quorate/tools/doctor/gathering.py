@@ -167,7 +167,11 @@ def _last_exit_problems(settings: Settings) -> Iterator[peer_requests.MachinePro
     if reason:
         message = with_remedy(say("doctor.last-exit", reason=reason), say("doctor.after-last-exit"))
         yield peer_requests.MachineProblem(
-            is_fatal=False, place=settings.node, said=message, code="last-start", lines=("journalctl -u quorate",)
+            is_fatal=False,
+            place=settings.node,
+            localized_message=message,
+            code="last-start",
+            lines=("journalctl -u quorate",),
         )
 
 
@@ -321,7 +325,7 @@ def examine_for_peer(config: Path) -> peer_requests.NodeExamination:
                 place=say("flaws.in-file", file=setting_error.source, place=setting_error.key)
                 if setting_error.key
                 else setting_error.source,
-                said=setting_error.problem_and_remedy,
+                localized_message=setting_error.problem_and_remedy,
                 is_fatal=True,
             )
             for setting_error in error.problems

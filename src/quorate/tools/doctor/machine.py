@@ -1,7 +1,7 @@
 """The checks of `quorate doctor` on the local machine: NICs, time zone, cgroups, automatic updaters and quorate's
 key-value store.
 
-Each check yields `MachineProblem`s. `said` holds the message, which `say` builds from a message code, and `lines` holds
+Each check yields `MachineProblem`s. `localized_message` holds the message, which `say` builds from a message code, and `lines` holds
 shell commands that fix the problem.
 """
 
@@ -146,7 +146,7 @@ def cgroup_problems(mounts: Path = _MOUNTS) -> Iterator[MachineProblem]:
     yield MachineProblem(
         code=CGROUPS_CODE,
         place="/sys/fs/cgroup",
-        said=with_remedy(description, say("machine.mount-groups")),
+        localized_message=with_remedy(description, say("machine.mount-groups")),
         is_fatal=False,
     )
 
@@ -198,12 +198,12 @@ def patching_problems() -> Iterator[MachineProblem]:
         ROOT / "etc/needrestart/restart.d/quorate.service", os.X_OK
     ):
         message = with_remedy(say("machine.needrestart-restarts"), say("machine.let-it-reload"))
-        yield MachineProblem(is_fatal=False, place="needrestart", said=message, lines=("quorate setup",))
+        yield MachineProblem(is_fatal=False, place="needrestart", localized_message=message, lines=("quorate setup",))
     if _DNF_REBOOTS.search(_read_text(ROOT / "etc/dnf/automatic.conf")):
         yield MachineProblem(
             is_fatal=False,
             place="dnf-automatic",
-            said=with_remedy(say("machine.dnf-reboots"), say("machine.reboot-never")),
+            localized_message=with_remedy(say("machine.dnf-reboots"), say("machine.reboot-never")),
         )
     if not _has_automatic_reboot():
         return
@@ -214,13 +214,16 @@ def patching_problems() -> Iterator[MachineProblem]:
             "systemctl kill --signal=HUP systemd-logind",
         )
         message = with_remedy(say("machine.reboots-at-once", seconds=seconds), say("machine.let-reboots-wait"))
-        yield MachineProblem(is_fatal=False, place="unattended-upgrades", said=message, lines=commands)
+        yield MachineProblem(is_fatal=False, place="unattended-upgrades", localized_message=message, lines=commands)
     if (ROOT / "run/systemd/system").is_dir() and not (
         ROOT / "run/systemd/units/invocation:quorate-updater.service"
     ).is_symlink():
         message = with_remedy(say("machine.no-updater"), say("machine.let-reboots-wait"))
         yield MachineProblem(
-            is_fatal=False, place="unattended-upgrades", said=message, lines=("systemctl start quorate-updater",)
+            is_fatal=False,
+            place="unattended-upgrades",
+            localized_message=message,
+            lines=("systemctl start quorate-updater",),
         )
 
 
@@ -302,4 +305,4 @@ def store_problems(settings: Settings) -> Iterator[MachineProblem]:
 
 
 def _store_problem(message: LocalizedText, code: str = STORE_CODE) -> MachineProblem:
-    return MachineProblem(code=code, place="[store]", said=message, is_fatal=False)
+    return MachineProblem(code=code, place="[store]", localized_message=message, is_fatal=False)

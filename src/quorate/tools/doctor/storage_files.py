@@ -62,7 +62,9 @@ def _problem(
     code: str, location: str, description: LocalizedText, remedy: LocalizedText, *lines: str
 ) -> MachineProblem:
     """Build a non-fatal problem with its remedy. `lines` are configuration lines or commands that are shown verbatim."""
-    return MachineProblem(code=code, place=location, said=with_remedy(description, remedy), is_fatal=False, lines=lines)
+    return MachineProblem(
+        code=code, place=location, localized_message=with_remedy(description, remedy), is_fatal=False, lines=lines
+    )
 
 
 def _read_text(path: Path) -> str | None:

@@ -151,6 +151,10 @@ def is_start_delayed_by_wait(explanation: causes.Explanation, wait_reasons: tupl
 def _lost_node(wait_reason: protocol.WaitReason) -> object:
     """Return the name of the node that a wait reason is about.
 
-    It is a field of the structured message `said`. An earlier release sends only a text, which begins with the name.
+    It is a field of the structured message `localized_detail`. An earlier release sends only a text, which begins with the name.
     """
-    return wait_reason.text.partition(" ")[0] if wait_reason.said is None else wait_reason.said.fields.get("node")
+    return (
+        wait_reason.text.partition(" ")[0]
+        if wait_reason.localized_text is None
+        else wait_reason.localized_text.fields.get("node")
+    )

@@ -42,7 +42,9 @@ class ExplainedCause(msgspec.Struct, frozen=True, kw_only=True):
     node: str | None = None
     score: int | None = None
     detail: str | None = None
-    said: Sentence | msgspec.UnsetType = msgspec.UNSET  # `detail` as a localized message, with its code
+    localized_detail: Sentence | msgspec.UnsetType = msgspec.field(
+        default=msgspec.UNSET, name="said"
+    )  # `detail` as a localized message, with its code
     # for a failure: it will recur until its cause is fixed
     is_permanent: bool = msgspec.field(default=False, name="lasts")
     # the underlying cause: why a needed resource does not run, or the last of several failures
@@ -52,7 +54,9 @@ class ExplainedCause(msgspec.Struct, frozen=True, kw_only=True):
 def fencing_cause(kind: str, node: str, reason: LocalizedText | None) -> ExplainedCause:
     """Build a cause that says that `node` must be fenced, and why."""
     message = reason if isinstance(reason, Sentence) else msgspec.UNSET
-    return ExplainedCause(kind=kind, node=node, detail=None if reason is None else in_words(reason), said=message)
+    return ExplainedCause(
+        kind=kind, node=node, detail=None if reason is None else in_words(reason), localized_detail=message
+    )
 
 
 class NodeRating(msgspec.Struct, kw_only=True):
@@ -123,7 +127,7 @@ def newest_failures(resources: Iterable[Resource], node_index: int | None) -> li
     causes = [failure_cause(part, operation) for operation, part in failures]
     if node_index is not None:
         return causes
-    return [with_detail(cause, say("reasons.for-all", what=cause.said)) for cause in causes]  # type: ignore[arg-type]
+    return [with_detail(cause, say("reasons.for-all", what=cause.localized_detail)) for cause in causes]  # type: ignore[arg-type]
 
 
 def failures_of(rsc: Resource) -> list[ExplainedCause]:
@@ -147,7 +151,7 @@ def failure_cause(rsc: Resource, operation: Operation) -> ExplainedCause:
 
 
 def with_detail(cause: ExplainedCause, message: Sentence) -> ExplainedCause:
-    return replace(cause, detail=in_words(message), said=message)
+    return replace(cause, detail=in_words(message), localized_detail=message)
 
 
 def exit_message(operation: Operation) -> Sentence:

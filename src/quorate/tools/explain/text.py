@@ -122,7 +122,9 @@ def cause_message(cause: ExplainedCause) -> Sentence:
     """Return one cause as a localized message."""
     subject, resource, node = cause.subject or "", cause.resource or "", cause.node or ""
     score_text = "" if cause.score is None else f" ({'+' if cause.score > 0 else ''}{format_score(cause.score)})"
-    detail_text: LocalizedText = cause.said if isinstance(cause.said, Sentence) else cause.detail or ""
+    detail_text: LocalizedText = (
+        cause.localized_detail if isinstance(cause.localized_detail, Sentence) else cause.detail or ""
+    )
     detail: LocalizedText = say("reasons.detail", text=detail_text) if detail_text else ""
     match cause.kind:
         case "location" if detail_text:

@@ -17,7 +17,7 @@ from quorate.model.settings.agreed import AgreedSettingsError, agreed_settings, 
 from quorate.model.words import in_words
 
 from ..masks import HIDDEN, SecretMasker
-from ..shell.language.kinds import ConfigObject, in_listing_order, objects
+from ..shell.language.kinds import ConfigObject, objects, sort_for_listing
 from ..shell.language.render import render
 from ..shell.language.render_sets import RenderOptions
 
@@ -99,7 +99,7 @@ def _prune(sections: _Sections, other_sections: _Sections) -> Element:
 def _objects_by_key(configuration: Element) -> dict[tuple[str, str], ConfigObject]:
     return {
         (config_object.keyword, config_object.id): config_object
-        for config_object in in_listing_order(objects(configuration))
+        for config_object in sort_for_listing(objects(configuration))
     }
 
 

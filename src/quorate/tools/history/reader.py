@@ -261,7 +261,7 @@ def _change_entry(data: bytes, position: Position, at: int) -> HistoryEntry:
         user=change.user,
         command=mask_urls(change.command)
         or (cluster_label if change.client == CLUSTER_CLIENT_NAME else change.client or change.kind),
-        is_upgrade_step=change.client == CLUSTER_CLIENT_NAME and change.request.startswith(CHANGE_ID_PREFIX),
+        is_upgrade_step=change.client == CLUSTER_CLIENT_NAME and change.request_id.startswith(CHANGE_ID_PREFIX),
         is_by_agent=may_be_from_agent(change),
     )
 

@@ -97,7 +97,7 @@ def stage_change(
         source.attrib.pop("num_updates", "")  # status updates in the meantime do not matter
     xml: bytes = etree.tostring(patch, encoding="utf-8", xml_declaration=False)
     new_cib = current_cib.copy()
-    change = entries.Change(request="", origin="", client="quorate", user="root", kind="patch", xml=xml, at=at)
+    change = entries.Change(request_id="", origin="", client="quorate", user="root", kind="patch", xml=xml, at=at)
     if refusal := apply_stored_change(new_cib, change, is_new=True):
         raise CommandFailed(Exit.CONFIG, f"The cluster would refuse this: {refusal}; {remedy}")
     lines = format_difference(current_cib, new_cib)

@@ -68,9 +68,11 @@ def format_drill(drill: Drill) -> str:
 def format_update_run(run: UpdateRun) -> list[str]:
     """Return one line that describes an update run, and one more for each time it stopped."""
     # A turn is the update of one node.
-    updated_nodes = [turn.node + (" (rebooted)" if turn.has_rebooted else "") for turn in run.turns if turn.ended_at]
+    updated_nodes = [
+        turn.node + (" (rebooted)" if turn.has_rebooted else "") for turn in run.node_turns if turn.ended_at
+    ]
     # `is_suspect`: the node was modified, and has not passed all checks since.
-    incomplete_nodes_text = "".join(f"; {turn.node} was not completed" for turn in run.turns if turn.is_suspect)
+    incomplete_nodes_text = "".join(f"; {turn.node} was not completed" for turn in run.node_turns if turn.is_suspect)
     causes = [
         in_words(message_or_fallback(cause, cause if isinstance(cause, str) else cause.code))
         for cause in run.stop_reasons

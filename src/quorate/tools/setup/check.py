@@ -6,7 +6,7 @@ help to decide quorum) and the web console.
 Each check yields `MachineProblem` objects with these fields:
 - `is_fatal`: the node cannot run.
 - `place`: where the problem is.
-- `said`: the problem and its remedy, as a localizable message. `say(code, ...)` builds one from the message catalog.
+- `localized_message`: the problem and its remedy, as a localizable message. `say(code, ...)` builds one from the message catalog.
 - `lines`: the commands that fix the problem.
 - `is_refused`: this user was not permitted to make the check.
 - `code`: the problem's code in `quorate doctor`.
@@ -58,7 +58,10 @@ def examine_machine_and_settings(settings: Settings) -> Iterator[MachineProblem]
     yield from examine_machine(settings)
     for advice in settings.advice():
         yield MachineProblem(
-            is_fatal=False, place=settings.source, said=with_remedy(advice.problem, advice.remedy), code=advice.code
+            is_fatal=False,
+            place=settings.source,
+            localized_message=with_remedy(advice.problem, advice.remedy),
+            code=advice.code,
         )
 
 
@@ -79,7 +82,7 @@ def examine_machine(settings: Settings) -> Iterator[MachineProblem]:
     uname = os.uname().nodename
     if uname != settings.node:
         problem = with_remedy(say("machine.other-name", here=uname, node=settings.node), say("machine.make-equal"))
-        yield MachineProblem(is_fatal=False, place=f"{settings.source}: node", said=problem)
+        yield MachineProblem(is_fatal=False, place=f"{settings.source}: node", localized_message=problem)
 
 
 def _examine_permissions(settings: Settings) -> Iterator[MachineProblem]:
@@ -92,7 +95,7 @@ def _examine_permissions(settings: Settings) -> Iterator[MachineProblem]:
             yield MachineProblem(
                 is_fatal=False,
                 place=str(path),
-                said=say("machine.names-commands", who=writers),
+                localized_message=say("machine.names-commands", who=writers),
                 lines=_permission_fix_commands(path),
             )
 
@@ -109,7 +112,7 @@ def _examine_accounts(settings: Settings) -> Iterator[MachineProblem]:
     required_accounts |= {ETCD} if settings.store.listen else set()
     if names := tuple(account.name for account in accounts.missing_accounts() if account.name in required_accounts):
         problem = with_remedy(say("machine.no-accounts", names=names), say("machine.make-accounts"))
-        yield MachineProblem(is_fatal=False, place="/etc/passwd, /etc/group", said=problem)
+        yield MachineProblem(is_fatal=False, place="/etc/passwd, /etc/group", localized_message=problem)
 
 
 def _path_and_ancestors(path: Path) -> tuple[Path, ...]:
@@ -157,13 +160,13 @@ def _examine_key(settings: Settings) -> Iterator[MachineProblem]:
         keys = read_keys(Path(settings.key_file))
     except authkey.AuthKeyError as error:
         is_refused = isinstance(error.__cause__, PermissionError)
-        yield MachineProblem(is_fatal=True, place=error.place, said=error.problem, is_refused=is_refused)
+        yield MachineProblem(is_fatal=True, place=error.place, localized_message=error.problem, is_refused=is_refused)
         return
     if len(keys) > 1:
         # A second key means that a key rotation is unfinished. A key's epoch is a number that grows with each new key.
         problem = say("machine.key-changes", older=keys[1].epoch, newer=keys[0].epoch)
         yield MachineProblem(
-            is_fatal=False, place=settings.key_file, said=with_remedy(problem, say("machine.finish-key"))
+            is_fatal=False, place=settings.key_file, localized_message=with_remedy(problem, say("machine.finish-key"))
         )
 
 
@@ -224,7 +227,10 @@ def examine_address(location: str, address: str, port: int, is_own_port: IsOwnPo
                     return
                 is_refused = isinstance(error, PermissionError)
                 yield MachineProblem(
-                    is_fatal=True, place=location, said=_bind_error_message(error, address, port), is_refused=is_refused
+                    is_fatal=True,
+                    place=location,
+                    localized_message=_bind_error_message(error, address, port),
+                    is_refused=is_refused,
                 )
                 return
 
@@ -248,7 +254,7 @@ def _examine_broadcast(location: str, link: BroadcastLink) -> Iterator[MachinePr
             probe.bind((link.broadcast, 0))
         except OSError:
             problem = with_remedy(say("machine.no-broadcast", address=link.broadcast), say("machine.correct-broadcast"))
-            yield MachineProblem(is_fatal=True, place=location, said=problem)
+            yield MachineProblem(is_fatal=True, place=location, localized_message=problem)
 
 
 def _examine_multicast_group(location: str, link: MulticastLink, node: str) -> Iterator[MachineProblem]:
@@ -266,7 +272,9 @@ def _examine_multicast_group(location: str, link: MulticastLink, node: str) -> I
                 "machine.group-unreachable", group=link.group, address=local_address, error=error.strerror or ""
             )
             yield MachineProblem(
-                is_fatal=True, place=location, said=with_remedy(problem, say("machine.switch-multicast-on"))
+                is_fatal=True,
+                place=location,
+                localized_message=with_remedy(problem, say("machine.switch-multicast-on")),
             )
 
 
@@ -278,14 +286,16 @@ def _examine_serial_device(location: str, link: SerialLink, node: str) -> Iterat
         problem = with_remedy(
             say("flaws.at", place=device, problem=error.strerror or ""), say("machine.load-serial-driver")
         )
-        yield MachineProblem(is_fatal=True, place=location, said=problem, is_refused=isinstance(error, PermissionError))
+        yield MachineProblem(
+            is_fatal=True, place=location, localized_message=problem, is_refused=isinstance(error, PermissionError)
+        )
         return
     if not stat.S_ISCHR(file_stat.st_mode):
         problem = with_remedy(say("machine.not-serial", device=device), say("machine.correct-devices"))
-        yield MachineProblem(is_fatal=True, place=location, said=problem)
+        yield MachineProblem(is_fatal=True, place=location, localized_message=problem)
     elif not os.access(device, os.R_OK | os.W_OK):
         problem = with_remedy(say("machine.device-refused", device=device), say("machine.be-root"))
-        yield MachineProblem(is_fatal=True, place=location, said=problem, is_refused=True)
+        yield MachineProblem(is_fatal=True, place=location, localized_message=problem, is_refused=True)
 
 
 def _examine_directories(settings: Settings) -> Iterator[MachineProblem]:
@@ -296,10 +306,10 @@ def _examine_directories(settings: Settings) -> Iterator[MachineProblem]:
         location = f"{settings.source}: {key}"
         if not existing_ancestor.is_dir():
             problem = with_remedy(say("machine.no-directory", path=str(existing_ancestor)), say("machine.name-another"))
-            yield MachineProblem(is_fatal=True, place=location, said=problem)
+            yield MachineProblem(is_fatal=True, place=location, localized_message=problem)
         elif not os.access(existing_ancestor, os.W_OK | os.X_OK):
             problem = with_remedy(say("machine.directory-refused", path=str(existing_ancestor)), say("machine.be-root"))
-            yield MachineProblem(is_fatal=True, place=location, said=problem, is_refused=True)
+            yield MachineProblem(is_fatal=True, place=location, localized_message=problem, is_refused=True)
         else:
             # Only root may be able to write here. For example, root runs the wrapper for resource agents from run_dir.
             for path in _path_and_ancestors(Path(name).absolute()):
@@ -307,21 +317,21 @@ def _examine_directories(settings: Settings) -> Iterator[MachineProblem]:
                     # other users can write to the directory
                     problem = say("machine.state-open", path=str(path), who=writers)
                     yield MachineProblem(
-                        is_fatal=False, place=location, said=problem, lines=_permission_fix_commands(path)
+                        is_fatal=False, place=location, localized_message=problem, lines=_permission_fix_commands(path)
                     )
     longest_socket_path = os.path.join(settings.run_dir, "scheduler.sock")
     if len(os.fsencode(longest_socket_path)) > SOCKET_PATH_MAX:
         problem = with_remedy(say("machine.path-long", most=SOCKET_PATH_MAX), say("machine.shorten-path"))
-        yield MachineProblem(is_fatal=True, place=f"{settings.source}: run_dir", said=problem)
+        yield MachineProblem(is_fatal=True, place=f"{settings.source}: run_dir", localized_message=problem)
     if settings.log_file and not Path(settings.log_file).parent.is_dir():
         problem = with_remedy(
             say("machine.no-directory", path=str(Path(settings.log_file).parent)), say("machine.make-or-name-another")
         )
-        yield MachineProblem(is_fatal=True, place=f"{settings.source}: log_file", said=problem)
+        yield MachineProblem(is_fatal=True, place=f"{settings.source}: log_file", localized_message=problem)
     if os.path.realpath(settings.state_dir) == os.path.realpath(settings.run_dir):
         # the remedy: use two different directories
         problem = with_remedy(say("machine.same-directory"), say("machine.part-directories"))
-        yield MachineProblem(is_fatal=True, place=f"{settings.source}: run_dir", said=problem)
+        yield MachineProblem(is_fatal=True, place=f"{settings.source}: run_dir", localized_message=problem)
 
 
 def _examine_self_fence(settings: Settings) -> Iterator[MachineProblem]:
@@ -330,11 +340,11 @@ def _examine_self_fence(settings: Settings) -> Iterator[MachineProblem]:
     program = shutil.which(command[0]) if command else None
     if command and program is None:
         problem = with_remedy(say("machine.no-program", program=command[0]), say("machine.install-program"))
-        yield MachineProblem(is_fatal=True, place=location, said=problem)
+        yield MachineProblem(is_fatal=True, place=location, localized_message=problem)
     elif program and (writers := describe_other_writers(Path(program))):
         # other users can change the program
         problem = with_remedy(say("machine.program-open", program=program, who=writers), say("machine.correct-rights"))
-        yield MachineProblem(is_fatal=False, place=location, said=problem)
+        yield MachineProblem(is_fatal=False, place=location, localized_message=problem)
 
 
 def _examine_watchdog(settings: Settings) -> Iterator[MachineProblem]:
@@ -352,14 +362,14 @@ def _examine_watchdog(settings: Settings) -> Iterator[MachineProblem]:
         yield MachineProblem(
             is_fatal=False,
             place=location,
-            said=problem,
+            localized_message=problem,
             code="watchdog-missing",
             is_refused=isinstance(error, PermissionError),
         )
         return
     if not stat.S_ISCHR(device_stat.st_mode) and not stat.S_ISSOCK(device_stat.st_mode):
         problem = with_remedy(say("machine.not-watchdog", device=device), say("machine.correct-watchdog"))
-        yield MachineProblem(is_fatal=False, place=location, said=problem, code="watchdog-missing")
+        yield MachineProblem(is_fatal=False, place=location, localized_message=problem, code="watchdog-missing")
     elif stat.S_ISCHR(device_stat.st_mode):
         yield from examine_watchdog_driver(
             settings,
@@ -387,7 +397,9 @@ def examine_watchdog_driver(settings: Settings, directory: Path) -> Iterator[Mac
                 say("flaws.at", place=f"{settings.watchdog.device}{driver.identity_suffix}", problem=description),
                 remedy,
             )
-            yield MachineProblem(is_fatal=False, place=f"{settings.source}: watchdog", said=message, code=code)
+            yield MachineProblem(
+                is_fatal=False, place=f"{settings.source}: watchdog", localized_message=message, code=code
+            )
 
 
 def _examine_arbiters(settings: Settings) -> Iterator[MachineProblem]:
@@ -395,7 +407,9 @@ def _examine_arbiters(settings: Settings) -> Iterator[MachineProblem]:
         # the message quotes the operating system's error text
         is_refused = isinstance(problem, str) and os.strerror(errno.EACCES) in problem
         location = f"{settings.source}: arbiter {name}"
-        yield MachineProblem(is_fatal=False, place=location, said=problem, code="arbiter-faulty", is_refused=is_refused)
+        yield MachineProblem(
+            is_fatal=False, place=location, localized_message=problem, code="arbiter-faulty", is_refused=is_refused
+        )
 
 
 def faulty_arbiters(settings: Settings) -> dict[str, LocalizedText]:
@@ -431,14 +445,14 @@ def examine_console(settings: Settings) -> Iterator[MachineProblem]:
         if endpoint is not None and (
             problem := _listen_problem(*endpoint, is_stack_running=is_manager_running(settings))
         ):
-            yield MachineProblem(is_fatal=False, place=f"{settings.source}: console.{key}", said=problem)
+            yield MachineProblem(is_fatal=False, place=f"{settings.source}: console.{key}", localized_message=problem)
     for key, path in (
         ("certificate", console_settings.certificate),
         ("certificate_key", console_settings.certificate_key),
     ):
         if path and not os.access(path, os.R_OK):
             problem = with_remedy(say("machine.certificate-unread", path=path), say("machine.correct-certificate"))
-            yield MachineProblem(is_fatal=False, place=f"{settings.source}: console.{key}", said=problem)
+            yield MachineProblem(is_fatal=False, place=f"{settings.source}: console.{key}", localized_message=problem)
 
 
 def _listen_problem(address: str, port: int, *, is_stack_running: bool) -> LocalizedText:

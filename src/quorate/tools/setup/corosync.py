@@ -2,7 +2,7 @@
 
 `quorate init` writes them with `write_corosync_files`, and `quorate check` validates them with `examine_corosync`.
 
-In a `MachineProblem`, `said` is the localizable message with its remedy, and `lines` are the commands that fix the
+In a `MachineProblem`, `localized_message` is the localizable message with its remedy, and `lines` are the commands that fix the
 problem. `is_refused` means that this user was not permitted to make the check.
 """
 
@@ -88,14 +88,19 @@ def examine_corosync(settings: Settings) -> Iterator[MachineProblem]:
     if locations.corosync_program() is None:
         message = say("machine.no-corosync")
         yield MachineProblem(
-            is_fatal=True, place=f"{settings.source}: engine", said=message, lines=("apt-get install corosync",)
+            is_fatal=True,
+            place=f"{settings.source}: engine",
+            localized_message=message,
+            lines=("apt-get install corosync",),
         )
     path = locations.corosync_conf_path()
     try:
         text = path.read_text(errors="replace")
     except FileNotFoundError:
         yield MachineProblem(
-            is_fatal=True, place=str(path), said=with_remedy(say("machine.no-file"), say("machine.write-conf"))
+            is_fatal=True,
+            place=str(path),
+            localized_message=with_remedy(say("machine.no-file"), say("machine.write-conf")),
         )
         return
     except OSError as error:
@@ -104,7 +109,7 @@ def examine_corosync(settings: Settings) -> Iterator[MachineProblem]:
     problems = corosync_conf.check_conf(text, settings, str(path))
     for problem in problems:
         yield MachineProblem(
-            is_fatal=problem.severity == "error", place=problem.location, said=problem.problem_with_remedy
+            is_fatal=problem.severity == "error", place=problem.location, localized_message=problem.problem_with_remedy
         )
     try:
         key_path = Path(corosync_conf.key_file_path(text, str(path)))
@@ -115,7 +120,9 @@ def examine_corosync(settings: Settings) -> Iterator[MachineProblem]:
 
 def _unreadable_file_problem(path: Path, error: OSError) -> MachineProblem:
     problem = with_remedy(say("machine.unread", error=error.strerror or ""), say("machine.be-root"))
-    return MachineProblem(is_fatal=True, place=str(path), said=problem, is_refused=isinstance(error, PermissionError))
+    return MachineProblem(
+        is_fatal=True, place=str(path), localized_message=problem, is_refused=isinstance(error, PermissionError)
+    )
 
 
 def _examine_key(key_path: Path) -> Iterator[MachineProblem]:
@@ -125,7 +132,7 @@ def _examine_key(key_path: Path) -> Iterator[MachineProblem]:
         yield MachineProblem(
             is_fatal=True,
             place=str(key_path),
-            said=with_remedy(say("machine.no-corosync-key"), say("machine.make-corosync-key")),
+            localized_message=with_remedy(say("machine.no-corosync-key"), say("machine.make-corosync-key")),
         )
         return
     except OSError as error:
@@ -133,4 +140,4 @@ def _examine_key(key_path: Path) -> Iterator[MachineProblem]:
         return
     problem = corosync_conf.key_file_problem(file_stat.st_size, stat.S_IMODE(file_stat.st_mode), file_stat.st_uid)
     if problem:
-        yield MachineProblem(is_fatal=True, place=str(key_path), said=problem)
+        yield MachineProblem(is_fatal=True, place=str(key_path), localized_message=problem)

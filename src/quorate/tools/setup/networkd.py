@@ -39,7 +39,7 @@ def examine_networkd() -> Iterator[MachineProblem]:
             f"mkdir -p {shlex.quote(str(Path(drop_in).parent))}",
             f"printf '[Network]\\nKeepConfiguration=static\\n' >{shlex.quote(drop_in)}",
         )
-        yield MachineProblem(is_fatal=False, place="systemd-networkd", said=message, lines=fix_commands)
+        yield MachineProblem(is_fatal=False, place="systemd-networkd", localized_message=message, lines=fix_commands)
 
 
 def _network_file_name(link_state_file: Path) -> str:

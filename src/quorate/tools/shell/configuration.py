@@ -30,7 +30,7 @@ from .agent_checks import ConfigFinding
 from .agents import AgentRegistry
 from .checks import check_configuration
 from .insertion import find_existing, insert, merge, name_mismatch_notes, replace
-from .language.kinds import ConfigObject, Element, ObjectKind, in_listing_order, objects
+from .language.kinds import ConfigObject, Element, ObjectKind, objects, sort_for_listing
 from .language.parse import keyword_of, parse, parsed_object_kind
 from .language.render import is_rendered_as_xml, render
 from .language.render_sets import RenderOptions, style_for
@@ -131,7 +131,7 @@ class StagedCib:
 
     def objects(self) -> list[ConfigObject]:
         """Return the objects in the order in which `show` lists them."""
-        return in_listing_order(objects(self.configuration))
+        return sort_for_listing(objects(self.configuration))
 
     def changed_objects(self) -> list[ConfigObject]:
         original_xml = {(obj.keyword, obj.id): _serialize(obj.element) for obj in objects(self.original.configuration)}

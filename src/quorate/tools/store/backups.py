@@ -53,7 +53,7 @@ def read_backup_file(file: Path) -> dict[bytes, bytes]:
     try:
         return backup.decode_backup(data)
     except backup.BackupError as error:
-        raise CommandFailed(Exit.DATAERR, f"{file}: {in_words(error.said)}") from None
+        raise CommandFailed(Exit.DATAERR, f"{file}: {in_words(error.localized_message)}") from None
 
 
 def restore_values(connection: StoreConnection, values: Mapping[bytes, bytes]) -> None:

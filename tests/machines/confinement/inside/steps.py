@@ -316,7 +316,7 @@ def check_moved_key() -> None:
 def report_findings(denials: list[problems.Denial]) -> str:
     """Print and return what `quorate doctor` would report for these denials and the running processes."""
     findings = problems.check_processes(problems.active_security_module(), running_processes(), denials)
-    report = " | ".join(" | ".join((in_words(finding.said), *finding.lines)) for finding in findings)
+    report = " | ".join(" | ".join((in_words(finding.localized_message), *finding.lines)) for finding in findings)
     say(f"doctor: {report}")
     return report
 

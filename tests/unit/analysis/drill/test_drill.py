@@ -342,7 +342,9 @@ def test_merged_records_keep_the_latest_entries() -> None:
 
 
 def test_the_results_of_a_check_fit_into_messages_and_into_the_file() -> None:
-    lack = ReadinessProblem(node="n2", services=("a",), severity="error", said=say("drill.no-agent", name="x" * 1000))
+    lack = ReadinessProblem(
+        node="n2", services=("a",), severity="error", localized_message=say("drill.no-agent", name="x" * 1000)
+    )
     checks = tuple(
         ServiceReadinessCheck(service=f"s{number}", checked_at=number, nodes=("n1", "n2"), problems=(lack,) * 20)
         for number in range(10)
@@ -374,7 +376,7 @@ def told(node: str, *facts: ReadinessFact, is_active: bool = False) -> Readiness
 def test_a_port_counts_as_taken_if_the_addresses_overlap(listens: str, is_taken: bool) -> None:
     serving = told("n1", ReadinessFact("serves", "tcp 10.0.0.100 80", "nginx"), is_active=True)
     problems = find_problems({"n1": serving, "n2": told("n2", ReadinessFact("taken", listens, "apache2"))}, {}, T)
-    assert [lack.said.code for lack in problems] == ["drill.port-taken"] * is_taken
+    assert [lack.localized_message.code for lack in problems] == ["drill.port-taken"] * is_taken
 
 
 def certificate(first_day: int, *names: str) -> bytes:
@@ -410,7 +412,7 @@ def test_a_certificate_must_be_valid_now_and_for_the_same_names(
             *paths.path_facts(str(tmp_path / "crt"), "", paths.FileDigester(b"salt", (own,))),
             is_active=own == "n1",
         )
-    assert [(lack.node, lack.said.code) for lack in find_problems(answers, {}, T)] == [
+    assert [(lack.node, lack.localized_message.code) for lack in find_problems(answers, {}, T)] == [
         ("n2", f"drill.certificate-{code}") for code in codes
     ]
 
@@ -419,7 +421,7 @@ def test_a_file_that_a_pattern_finds_on_one_node_only() -> None:
     def said(*of_reference: ReadinessFact) -> list[str]:
         standby = told("n2", ReadinessFact("pattern", "/etc/web/*.conf", "/etc/web/a.conf\n/etc/web/test.conf"))
         return [
-            lack.said.code
+            lack.localized_message.code
             for lack in find_problems({"n1": told("n1", *of_reference, is_active=True), "n2": standby}, {}, T)
         ]
 
@@ -450,7 +452,7 @@ def test_a_firewall_problem_names_the_blocking_rule() -> None:
             "n1": told("n1", ReadinessFact("firewall", "input"), is_active=True),
             "n2": told("n2", ReadinessFact("firewall", "input", rules)),
         }
-        return [str(lack.said.fields["rule"]) for lack in find_problems(answers, {}, T)]
+        return [str(lack.localized_message.fields["rule"]) for lack in find_problems(answers, {}, T)]
 
     head = "type filter hook input priority filter; policy accept;"
     assert said(head) == [] and said(f"{head}\ntcp dport 443 drop") == ["tcp dport 443 drop"]
@@ -460,7 +462,7 @@ def test_uids_matter_only_where_files_move() -> None:
     ours, theirs = ReadinessFact("user-number", "db", "105"), ReadinessFact("user-number", "db", "110")
     assert find_problems({"n1": told("n1", ours, is_active=True), "n2": told("n2", theirs)}, {}, T) == ()
     moving = told("n1", ours, ReadinessFact("on-disk", "/srv/db", "present"), is_active=True)
-    assert [lack.said.code for lack in find_problems({"n1": moving, "n2": told("n2", theirs)}, {}, T)] == [
+    assert [lack.localized_message.code for lack in find_problems({"n1": moving, "n2": told("n2", theirs)}, {}, T)] == [
         "drill.user-number"
     ]
 
@@ -482,7 +484,7 @@ def test_what_starts_outside_the_cluster_is_reported_for_each_node() -> None:
     )
     problems = find_problems({"n1": told("n1", *facts, is_active=True), "n2": told("n2", *facts)}, {}, T)
     codes = ("drill.in-fstab", "drill.account-ended", "drill.at-boot")
-    assert [(lack.node, lack.said.code) for lack in problems] == [
+    assert [(lack.node, lack.localized_message.code) for lack in problems] == [
         *((node, code) for node in ("n1", "n2") for code in codes[:2]),
         *((node, codes[2]) for node in ("n1", "n2")),
     ]

@@ -83,13 +83,17 @@ def test_idle_nodes_come_first_and_try_one_service_of_each_kind() -> None:
         id="r",
         requested_by="root",
         began_at=NOW,
-        turns=tuple(NodeUpdateTurn(node=name) for name in NAMES),
+        node_turns=tuple(NodeUpdateTurn(node=name) for name in NAMES),
         options=UpdateOptions(pause_after_nodes=1),
     )
     plan = make_plan(
         run, dict.fromkeys(NAMES, PackageSurvey(package_manager="apt", count=20)), STATUS, cib, SETTINGS, NOW
     )
-    assert [(turn.node, turn.trial_services) for turn in plan.turns] == [("n3", ("one",)), ("n2", ("web",)), ("n1", ())]
+    assert [(turn.node, turn.trial_services) for turn in plan.node_turns] == [
+        ("n3", ("one",)),
+        ("n2", ("web",)),
+        ("n1", ()),
+    ]
     lines = list(text.format_plan(plan, None, is_verbose=False))
     assert (
         not plan.objections
@@ -141,7 +145,9 @@ def test_bad_options_exit_with_2_and_say_why(words: list[str], sentence: str) ->
 def test_the_simulator_runs_the_plan_from_the_current_placement() -> None:
     home = '<rsc_location id="home" rsc="one" node="n2" score="100"/>'
     cib = cluster(service("one"), {"n2": {"one": "start"}}, home)
-    run = UpdateRun(id="r", requested_by="root", began_at=NOW, turns=tuple(NodeUpdateTurn(node=name) for name in NAMES))
+    run = UpdateRun(
+        id="r", requested_by="root", began_at=NOW, node_turns=tuple(NodeUpdateTurn(node=name) for name in NAMES)
+    )
     plan = make_plan(
         run, dict.fromkeys(NAMES, PackageSurvey(package_manager="apt", count=1)), STATUS, cib, SETTINGS, NOW
     )

@@ -117,7 +117,7 @@ def test_every_node_sends_node_and_fencing_alerts():
 def test_a_void_or_repeated_fencing_sends_no_alert():
     node = AlertsRig(PLAIN)
     node.situate("n1", dc="n2")
-    node.fenced(void=True)
+    node.fenced(is_obsolete=True)
     assert node.all_told() == []
     node.fenced("f9")
     node.give(ev.EntryApplied(entry=node.state.fences["f9"].result, view_index=2, is_own=False))  # type: ignore[arg-type]
@@ -129,7 +129,7 @@ def test_attribute_alerts_go_from_the_node_that_set_them_to_recipients_that_sele
     node = AlertsRig(f'<alert id="a" path="/bin/true">{only}</alert><alert id="b" path="/bin/true"/>')
 
     def update(name: str, value: str | None, mine: bool = True) -> None:
-        entry = entries.AttributeUpdate(request="", node="n2", name=name, value=value)
+        entry = entries.AttributeUpdate(request_id="", node="n2", name=name, value=value)
         status.set_attribute(node.state.cib, "n2", name, value)
         node.give(ev.EntryApplied(entry=entry, view_index=1, is_own=mine))
 

@@ -39,7 +39,7 @@ def told(node: AlertsRig) -> list[tuple[str, str, bool]]:
 
 
 def word(node: AlertsRig, said: str = "no", by: str = "anna@x") -> None:
-    entry = entries.TakeoverWord(request="q", node="n3", boot_id="b3", word=said, user=by)
+    entry = entries.FailoverDecisionMade(request_id="q", node="n3", boot_id="b3", decision=said, user=by)
     node.give(ev.EntryApplied(entry=entry, view_index=1, is_own=False))
 
 

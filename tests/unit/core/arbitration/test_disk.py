@@ -35,7 +35,7 @@ SETUP = disk.Setup(
 )
 
 DAMAGED = say("disk.damaged")
-PEER = Record(node_id=2, boot=b"p" * 16, sequence=1, interval_ms=500, manager=True, sees=0b10)
+PEER = Record(node_id=2, boot=b"p" * 16, sequence=1, interval_ms=500, manager=True, view_bitmap=0b10)
 
 
 class DiskRig(Rig):
@@ -49,13 +49,13 @@ class DiskRig(Rig):
         self.slots: list[Record | Fault] = [own or Record(node_id=1, boot=form.NO_BOOT), PEER]
         self.letter: Letter | Fault | None = None
         self.is_read_only = False
-        self.pending: disk.Write | disk.Read | None = None
+        self.pending: disk.Write | disk.ReadSlots | None = None
 
     def handle(self, event: disk.Event) -> list[disk.Effect]:
         return self.machine.handle(event, self.now)
 
     def carry_out(self, effect: disk.Effect) -> None:
-        if isinstance(effect, disk.Write | disk.Read):
+        if isinstance(effect, disk.Write | disk.ReadSlots):
             assert self.pending is None
             self.pending = effect
 
@@ -117,7 +117,7 @@ def test_the_own_slot_is_read_before_it_is_written_and_promises_are_kept() -> No
         released_term=11,
     )
     machine = begun(own=own)
-    assert isinstance(machine.pending, disk.Read)
+    assert isinstance(machine.pending, disk.ReadSlots)
     machine.serve()
     written = machine.all_of(disk.Write)[0]
     assert isinstance(written, disk.Write)
@@ -179,15 +179,15 @@ def test_a_poison_pill_is_acknowledged_and_obeyed_once() -> None:
     machine.serve()
     machine.letter = letter()
     machine.beat()
-    ends = machine.all_of(disk.EndNode)
-    assert [effect.how for effect in ends if isinstance(effect, disk.EndNode)] == ["off"]
+    ends = machine.all_of(disk.SelfFence)
+    assert [effect.how for effect in ends if isinstance(effect, disk.SelfFence)] == ["off"]
     answer = machine.slots[0]
     assert isinstance(answer, Record)
     assert (answer.answered, answer.ending) == (77, True)
     assert not machine.machine.is_healthy(machine.now)
     machine.beat()
     machine.give(disk.TimerFired(name=disk.SELF_FENCE_TIMER))
-    assert len(machine.all_of(disk.EndNode)) == 1
+    assert len(machine.all_of(disk.SelfFence)) == 1
     machine.give(disk.SelfFenceFailed())
     machine.beat()
     answer = machine.slots[0]
@@ -209,7 +209,7 @@ def test_a_poison_pill_is_obeyed_even_if_the_acknowledgement_cannot_be_written()
             machine.slots[0] = done.record
     machine.now += 1_001 * MILLISECOND
     machine.give(disk.TimerFired(name=disk.SELF_FENCE_TIMER))
-    assert len(machine.all_of(disk.EndNode)) == 1
+    assert len(machine.all_of(disk.SelfFence)) == 1
 
 
 def test_a_poison_pill_is_read_and_obeyed_even_if_nothing_can_be_written() -> None:
@@ -224,7 +224,7 @@ def test_a_poison_pill_is_read_and_obeyed_even_if_nothing_can_be_written() -> No
     machine.beat()
     machine.now += 1_001 * MILLISECOND
     machine.give(disk.TimerFired(name=disk.SELF_FENCE_TIMER))
-    assert len(machine.all_of(disk.EndNode)) == 1
+    assert len(machine.all_of(disk.SelfFence)) == 1
 
 
 def test_a_disk_that_fails_in_two_ways_is_reported_once() -> None:
@@ -245,12 +245,12 @@ def test_a_poison_pill_for_another_boot_is_ignored_and_a_waiting_one_is_acknowle
     machine.give(disk.DiskOpened())
     machine.serve()
     machine.beat()
-    assert machine.all_of(disk.EndNode) == []
+    assert machine.all_of(disk.SelfFence) == []
     restarted = DiskRig(own=Record(node_id=1, boot=BOOT, sequence=9))
     restarted.letter = letter()
     restarted.give(disk.DiskOpened())
     restarted.serve()
-    assert len(restarted.all_of(disk.EndNode)) == 1
+    assert len(restarted.all_of(disk.SelfFence)) == 1
     answer = restarted.slots[0]
     assert isinstance(answer, Record)
     assert (answer.answered, answer.ending) == (77, True)
@@ -263,7 +263,7 @@ def test_health_follows_the_mailbox_and_the_majority() -> None:
     assert machine.machine.is_healthy(machine.now + 2_900 * MILLISECOND)
     machine.now += 10 * SECOND
     assert not machine.machine.is_healthy(machine.now)
-    machine.give(disk.ManagerStatus(sees=0b11, majority=True, at=machine.now))
+    machine.give(disk.ManagerStatus(view_bitmap=0b11, majority=True, at=machine.now))
     assert machine.machine.is_healthy(machine.now)
     assert not machine.machine.is_healthy(machine.now + 2 * SECOND)
     machine.letter = Fault(what=DAMAGED)
@@ -277,7 +277,7 @@ def test_only_an_armed_watchdog_is_announced_to_peers() -> None:
     machine.serve()
     assert isinstance(machine.slots[0], Record)
     assert (machine.slots[0].watchdog_ms, machine.slots[0].death_ms) == (0, 0)
-    machine.give(disk.ManagerStatus(sees=0b11, majority=True, at=machine.now, armed=True))
+    machine.give(disk.ManagerStatus(view_bitmap=0b11, majority=True, at=machine.now, armed=True))
     machine.beat()
     assert isinstance(machine.slots[0], Record)
     assert (machine.slots[0].watchdog_ms, machine.slots[0].death_ms) == (5_000, 9_000)

@@ -303,7 +303,7 @@ def change(section: str = "resources", number: int = 0) -> entries.Change:
     """Build a configuration change. Repeating it with the same `number` changes nothing."""
     number = number or next(_numbers)
     return entries.Change(
-        request="",
+        request_id="",
         origin="n2",
         client="cibadmin",
         user="root",

@@ -109,7 +109,7 @@ def test_without_fencing_the_absent_lapse_with_a_warning() -> None:
     rig.presence(n3="lost")
     rig.situation()
     expiry = rig.logged[0]
-    assert isinstance(expiry, entries.PeerLapsed)
+    assert isinstance(expiry, entries.PeerLeaseExpired)
     assert (expiry.node, expiry.boot_id, expiry.cause) == ("n3", "boot-n3", "stonith-disabled")
     assert "fencing-disabled" in rig.codes()
     assert rig.state.presence("n3") is Presence.PRESUMED_OFF
@@ -123,7 +123,7 @@ def test_without_fencing_no_node_counts_as_off_before_its_rights_have_expired() 
     rig.wait(7_900)
     assert rig.logged == []
     rig.wait(200)
-    assert isinstance(rig.logged[0], entries.PeerLapsed) and rig.logged[0].cause == "lapse"
+    assert isinstance(rig.logged[0], entries.PeerLeaseExpired) and rig.logged[0].cause == "lapse"
 
 
 def test_without_fencing_the_scheduler_waits_until_the_expiry_is_in_the_log() -> None:
@@ -151,7 +151,7 @@ def test_without_fencing_unseen_nodes_are_waited_for() -> None:
     rig.situation()
     assert rig.runs() == []
     rig.wait(21_000)
-    assert isinstance(rig.logged[0], entries.PeerLapsed)
+    assert isinstance(rig.logged[0], entries.PeerLeaseExpired)
     assert rig.runs() == [1]
 
 

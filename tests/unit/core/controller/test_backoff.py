@@ -119,8 +119,8 @@ def test_a_cleanup_resets_only_the_resources_that_it_names() -> None:
         for node in ("n1", "n2"):
             for _ in range(UNDELAYED_ATTEMPTS + 6):
                 loop.begin(node, resource)
-    loop.pauses.reset_counts(HistoryCleared(request="", node="n1", resource="a"))
-    loop.pauses.reset_counts(HistoryCleared(request="", node=None, resource="c"))
+    loop.pauses.reset_counts(HistoryCleared(request_id="", node="n1", resource="a"))
+    loop.pauses.reset_counts(HistoryCleared(request_id="", node=None, resource="c"))
     for _ in range(UNDELAYED_ATTEMPTS - 1):
         assert not loop.held("n1", "a")
         loop.begin("n1", "a")

@@ -122,34 +122,34 @@ def test_the_right_to_take_over_disturbs_no_transition() -> None:
 
 def test_an_attribute_that_stays_the_same_is_no_change() -> None:
     rig = active()
-    update = entries.AttributeUpdate(request="1", node="n2", name="pingd", value="100")
+    update = entries.AttributeUpdate(request_id="1", node="n2", name="pingd", value="100")
     rig.foreign(update)
     assert len(rig.runs()) == 2
     rig.schedule()
-    rig.foreign(msgspec.structs.replace(update, request="2"))
+    rig.foreign(msgspec.structs.replace(update, request_id="2"))
     assert len(rig.runs()) == 2
-    rig.foreign(msgspec.structs.replace(update, request="3", value="0"))
+    rig.foreign(msgspec.structs.replace(update, request_id="3", value="0"))
     assert len(rig.runs()) == 3
 
 
 def test_a_private_attribute_is_no_change_unless_the_cib_already_has_it() -> None:
     rig = active()
-    rig.foreign(entries.AttributeUpdate(request="1", node="n2", name="own", value="1", private=True))
-    rig.foreign(entries.AttributeUpdate(request="2", node="n2", name="own", value="2"))
+    rig.foreign(entries.AttributeUpdate(request_id="1", node="n2", name="own", value="1", private=True))
+    rig.foreign(entries.AttributeUpdate(request_id="2", node="n2", name="own", value="2"))
     assert len(rig.runs()) == 1
-    rig.foreign(entries.AttributeUpdate(request="3", node="n2", name="pingd", value="100"))
+    rig.foreign(entries.AttributeUpdate(request_id="3", node="n2", name="pingd", value="100"))
     rig.schedule()
-    rig.foreign(entries.AttributeUpdate(request="4", node="n2", name="pingd", value="0", private=True))
+    rig.foreign(entries.AttributeUpdate(request_id="4", node="n2", name="pingd", value="0", private=True))
     assert len(rig.runs()) == 3
 
 
 def test_an_attribute_that_was_cleared_and_is_set_again_is_a_change() -> None:
     rig = active()
-    rig.foreign(entries.AttributeUpdate(request="1", node="n2", name="fail-count-a", value="INFINITY"))
+    rig.foreign(entries.AttributeUpdate(request_id="1", node="n2", name="fail-count-a", value="INFINITY"))
     rig.schedule()
-    rig.foreign(entries.HistoryCleared(request="2", node="n2", resource="a"))
+    rig.foreign(entries.HistoryCleared(request_id="2", node="n2", resource="a"))
     rig.schedule()
-    rig.foreign(entries.AttributeUpdate(request="3", node="n2", name="fail-count-a", value="INFINITY"))
+    rig.foreign(entries.AttributeUpdate(request_id="3", node="n2", name="fail-count-a", value="INFINITY"))
     assert len(rig.runs()) == 4
 
 

@@ -122,7 +122,7 @@ def test_a_refused_action_is_backed_off_and_blocks_nothing_else() -> None:
         assert rig.requests()[-1].resource == "a"
         rig.result(rig.requests()[-2].key)
         rig.result(rig.requests()[-1].key)
-        rig.foreign(entries.AttributeUpdate(request=str(seconds), node="n2", name="pingd", value=str(seconds)))
+        rig.foreign(entries.AttributeUpdate(request_id=str(seconds), node="n2", name="pingd", value=str(seconds)))
     rig.schedule(graph)
     rig.result(rig.requests()[-1].key, rc=99, status=4)
     rig.schedule(graph)

@@ -10,7 +10,7 @@ from tests.messages import has_message
 from .clusters import DAY, NOW, codes, diagnosed, facts
 
 LACK = ReadinessProblem(
-    node="n1", services=("web",), severity="error", said=say("drill.no-user", name="www", reference="n2")
+    node="n1", services=("web",), severity="error", localized_message=say("drill.no-user", name="www", reference="n2")
 )
 
 

@@ -530,7 +530,7 @@ def test_a_problem_of_another_node_is_reported_with_its_name() -> None:
     problem = MachineProblem(
         code="watchdog-missing",
         place="quorate.toml: watchdog",
-        said=message,
+        localized_message=message,
         lines=("modprobe softdog",),
         is_fatal=False,
     )
@@ -717,7 +717,7 @@ def test_a_machine_without_power_is_switched_on_before_quorate_is_started_there(
 
 def test_a_missing_arbiter_file_is_not_reported_as_a_silent_service() -> None:
     text = "authority /etc/quorate/ca.pem: cannot be read: No such file; correct its place or its rights"
-    problem = MachineProblem(place="arbiter office", said=text, is_fatal=False, code="arbiter-faulty")
+    problem = MachineProblem(place="arbiter office", localized_message=text, is_fatal=False, code="arbiter-faulty")
     ((remedy, _),) = remedies("arbiter-faulty", facts(machine=MachineFacts(problems=(problem,))))
     assert remedy == "Correct its place or its rights"
 
@@ -751,7 +751,11 @@ def test_two_unprotected_nodes_are_told_which_services_are_not_started() -> None
 )
 def test_each_wait_reason_has_its_remedy(said, what, remedy) -> None:
     (finding,) = diagnosed(
-        facts(running_cluster=running(wait_reasons=(WaitReason(code="votes", text="n9 IS AWAY. Start it", said=said),)))
+        facts(
+            running_cluster=running(
+                wait_reasons=(WaitReason(code="votes", text="n9 IS AWAY. Start it", localized_text=said),)
+            )
+        )
     ).findings
     assert in_words(finding.problem) == what and in_words(finding.remedy).startswith(remedy)
 

@@ -139,7 +139,8 @@ def test_steps_that_need_judgement_are_not_shown_as_one_block_to_paste(
 def test_a_silent_arbiter_is_reported_with_its_possible_impact() -> None:
     places = ("quorate.toml: arbiter lock", "quorate.toml: arbiter other")
     problems = tuple(
-        MachineProblem(is_fatal=False, place=place, said="no answer", code="arbiter-faulty") for place in places
+        MachineProblem(is_fatal=False, place=place, localized_message="no answer", code="arbiter-faulty")
+        for place in places
     )
     findings = examine_cluster(replace(of("the arbiter is silent"), machine=MachineFacts(problems=problems))).findings
     texts = [in_words(candidate.problem) for candidate in findings if candidate.code == "arbiter-faulty"]
@@ -269,7 +270,7 @@ def test_services_waiting_for_a_lost_node_come_before_failed_ones() -> None:
         code="fencing",
         text="n2 was lost",
         command="stonith_admin --confirm n2",
-        said=say("manager.takeover-open", node="n2"),
+        localized_text=say("manager.takeover-open", node="n2"),
     )
     state, _, _ = MATRIX["the fence device is dead, and a node is lost"]
     seen = facts(

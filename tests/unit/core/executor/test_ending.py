@@ -72,7 +72,7 @@ def test_after_a_refresh_the_probe_determines_the_running_parameters() -> None:
     """This happens when an address was moved by hand in maintenance mode."""
     rig = ExecutorRig()
     rig.done(request("start", parameters={"ip": "10.0.0.1"}))
-    rig.commit(HistoryCleared(request="q", node="a", resource="r"))
+    rig.commit(HistoryCleared(request_id="q", node="a", resource="r"))
     rig.done(request("monitor", parameters={"ip": "10.0.0.2"}))
     assert only(rig.commit(request("stop", parameters={})), fx.RunAgent).parameters == {"ip": "10.0.0.2"}
 
@@ -80,7 +80,7 @@ def test_after_a_refresh_the_probe_determines_the_running_parameters() -> None:
 def test_a_change_after_a_refresh_has_not_reached_the_resource() -> None:
     rig = ExecutorRig()
     rig.done(request("start", parameters={"ip": "10.0.0.1"}))
-    rig.commit(HistoryCleared(request="q", node="a", resource="r"))
+    rig.commit(HistoryCleared(request_id="q", node="a", resource="r"))
     changed = request("monitor", parameters={"ip": "10.0.0.2"}, meta={AS_STARTED: "true"})
     run = only(rig.commit(changed), fx.RunAgent)
     assert run.parameters == {"ip": "10.0.0.1"}
@@ -95,7 +95,7 @@ def test_a_deleted_resource_is_probed_and_stopped_with_its_old_definition(is_new
     if is_new:
         former, rig = rig, ExecutorRig()
         rig.executor.restore_activating_requests(former.executor.activating_requests())
-    rig.commit(HistoryCleared(request="q", node="a", resource="r"))
+    rig.commit(HistoryCleared(request_id="q", node="a", resource="r"))
     bare = {"crm_feature_set": "3.16.1"}
     run = only(rig.commit(request("stop", parameters=bare)), fx.RunAgent)
     assert run.parameters == {"ip": "10.0.0.1"}

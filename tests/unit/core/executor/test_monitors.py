@@ -93,17 +93,17 @@ def test_a_refresh_ends_monitors_and_cleaned_up_failures_are_reported_again() ->
     rig = ExecutorRig()
     monitor = request("monitor", 10_000)
     timer = only(rig.done(monitor, rc=7), fx.SetTimer)
-    rig.commit(HistoryCleared(request="c", node=None, resource="r", failures_only=True))
+    rig.commit(HistoryCleared(request_id="c", node=None, resource="r", failures_only=True))
     run = only(rig.give(ev.TimerFired(name=timer.name)), fx.RunAgent)
     assert result(rig.exit(run, 7)).rc == 7
-    rig.commit(HistoryCleared(request="c", node="b", resource="r"))
-    assert only(rig.commit(HistoryCleared(request="d", node="a", resource="r")), fx.CancelTimer)
+    rig.commit(HistoryCleared(request_id="c", node="b", resource="r"))
+    assert only(rig.commit(HistoryCleared(request_id="d", node="a", resource="r")), fx.CancelTimer)
 
 
 def test_monitors_continue_when_the_fencing_history_is_cleared() -> None:
     rig = ExecutorRig()
     rig.done(request("monitor", 10_000))
-    assert rig.commit(HistoryCleared(request="x", node=None, resource=None, fences=True)) == []
+    assert rig.commit(HistoryCleared(request_id="x", node=None, resource=None, fences=True)) == []
     rig.now += 10 * SECOND
     (timer,) = rig.executor._timers
     assert only(rig.give(ev.TimerFired(name=timer)), fx.RunAgent).operation == "monitor"

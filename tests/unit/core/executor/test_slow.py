@@ -46,7 +46,7 @@ def test_the_history_says_what_a_start_waited_for() -> None:
     assert (
         ended.reason.startswith(f"Resource agent did not complete within 20s: {WAITED}") and "no page" in ended.reason
     )
-    assert in_words(ended.said) == ended.reason  # type: ignore[arg-type]
+    assert in_words(ended.localized_reason) == ended.reason  # type: ignore[arg-type]
 
 
 def test_log_and_status_report_it_before_the_action_finishes() -> None:

@@ -140,7 +140,7 @@ def test_a_node_that_returns_before_anything_was_done_is_not_fenced() -> None:
     rig.wait(3_000)
     assert rig.agents() == []
     (result,) = results(rig)
-    assert result.void and has_message(result.reason, "reasons.member-again")
+    assert result.is_obsolete and has_message(result.reason, "reasons.member-again")
 
 
 def test_a_node_that_returns_after_a_failed_attempt_is_not_retried() -> None:
@@ -151,7 +151,7 @@ def test_a_node_that_returns_after_a_failed_attempt_is_not_retried() -> None:
     rig.situation()
     rig.agent_exits(rc=1)
     assert len(rig.agents()) == 1
-    assert results(rig)[0].void
+    assert results(rig)[0].is_obsolete
 
 
 def test_a_member_that_must_be_fenced_is_fenced() -> None:
@@ -171,7 +171,7 @@ def test_a_newer_boot_voids_the_request() -> None:
     rig.wait(3_000)
     assert rig.agents() == []
     (result,) = results(rig)
-    assert result.void and not result.confirmed
+    assert result.is_obsolete and not result.confirmed
     assert rig.state.presence("n3") is not Presence.DOWN
 
 
@@ -631,7 +631,14 @@ def test_requests_settled_by_a_view_change_leave_no_state() -> None:
     rig.foreign(request_for("n2"))
     assert list(rig.fencer._open_since) == ["r1"]
     rig.state.fences["r1"].result = entries.FenceResult(
-        id="r1", target="n3", boot_id="boot-n3", action="reboot", executor="n2", device="", confirmed=False, void=True
+        id="r1",
+        target="n3",
+        boot_id="boot-n3",
+        action="reboot",
+        executor="n2",
+        device="",
+        confirmed=False,
+        is_obsolete=True,
     )
     rig.situation(view=None)
     rig.situation()

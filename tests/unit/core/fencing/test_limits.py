@@ -43,7 +43,7 @@ def test_a_job_that_waits_for_a_device_is_checked_again_when_its_turn_comes() ->
     rig.state.nodes["n3"].boot_id = "boot-later"
     rig.give(ev.AgentExited(key=rig.agents()[0].key, rc=0))
     assert len(rig.agents()) == 1
-    assert [(result.target, result.void) for result in results(rig)] == [("n2", False), ("n3", True)]
+    assert [(result.target, result.is_obsolete) for result in results(rig)] == [("n2", False), ("n3", True)]
 
 
 def test_two_devices_do_not_wait_for_each_other() -> None:
@@ -200,4 +200,4 @@ def test_the_second_step_of_a_level_does_not_reach_a_node_that_is_back() -> None
     want(rig)
     rig.state.nodes["n3"].boot_id = "boot-later"
     rig.agent_exits(rc=0)
-    assert len(rig.agents()) == 1 and results(rig)[0].void
+    assert len(rig.agents()) == 1 and results(rig)[0].is_obsolete

@@ -79,7 +79,7 @@ def test_a_target_that_boots_before_the_agent_has_exited_was_fenced(
     bus.views(bus.names)
     fences = [bus.members[name].replica.state.fences["r1"] for name in bus.names]
     if rules < entries.ORDERS_END:
-        assert all(fence.result is not None and fence.result.void for fence in fences)
+        assert all(fence.result is not None and fence.result.is_obsolete for fence in fences)
         return
     assert all(fence.is_open for fence in fences)
     result = entries.FenceResult(

@@ -95,7 +95,14 @@ def test_an_operators_request_voided_by_a_view_change_is_resubmitted() -> None:
     ask(rig, protocol.FenceNodeRequest(serial=1, request="q1", target="n3", action="off"))
     fence = rig.state.fences["q1"]
     fence.result = entries.FenceResult(
-        id="q1", target="n3", boot_id="boot-n3", action="off", executor="n1", device="", confirmed=False, void=True
+        id="q1",
+        target="n3",
+        boot_id="boot-n3",
+        action="off",
+        executor="n1",
+        device="",
+        confirmed=False,
+        is_obsolete=True,
     )
     rig.situation()
     assert len(requests(rig)) == 2
@@ -111,7 +118,14 @@ def test_an_operators_request_covered_by_another_is_submitted_when_that_one_is_v
     ask(rig, protocol.FenceNodeRequest(serial=1, request="q1", target="n3", action="reboot"))
     assert requests(rig) == [] and rig.fencer.is_in_progress("n3", "reboot", rig.state)
     void = entries.FenceResult(
-        id="r1", target="n3", boot_id="boot-n3", action="reboot", executor="n2", device="", confirmed=False, void=True
+        id="r1",
+        target="n3",
+        boot_id="boot-n3",
+        action="reboot",
+        executor="n2",
+        device="",
+        confirmed=False,
+        is_obsolete=True,
     )
     if void_in_log:
         assert not rig.fencer.is_final_result(void)

@@ -181,7 +181,7 @@ def test_a_node_that_returns_during_the_wait_is_no_failure() -> None:
     rig.presence(n3="online")
     rig.situation(has_exclusive_fencing=True)
     rig.wait(2_000)
-    assert [(result.confirmed, result.void) for result in results(rig)] == [(False, True)]
+    assert [(result.confirmed, result.is_obsolete) for result in results(rig)] == [(False, True)]
 
 
 def test_expiry_of_rights_is_the_last_resort() -> None:
@@ -239,4 +239,4 @@ def test_a_fencing_that_still_waits_is_given_up_when_its_target_is_postponed() -
     want(rig)
     rig.situation(has_exclusive_fencing=True, postponed_nodes=("n3",))
     rig.wait(4_000)
-    assert rig.agents() == [] and results(rig)[0].void
+    assert rig.agents() == [] and results(rig)[0].is_obsolete

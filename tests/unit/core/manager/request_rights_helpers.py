@@ -23,7 +23,7 @@ GIVEN: dict[str, Any] = {
     "token": "t",
     "timeout_ms": 1,
     "agent": "ocf:pacemaker:Dummy",
-    "next": None,
+    "new_settings": None,
     "verb": "resume",
 }
 

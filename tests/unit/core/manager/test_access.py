@@ -158,7 +158,9 @@ def test_a_restricted_user_cannot_force_a_change_without_quorum() -> None:
     before = node.manager.state.cib.config_digest()
     for serial, forced, rc in (3, True, 4), (4, False, 106):
         refused = ask(node, change(serial, OTHER, forced=forced), "operators")
-        assert refused.rc == rc and refused.said.fields["remedy"] == say("refusals.force-is-no-help", user="ann")
+        assert refused.rc == rc and refused.localized_message.fields["remedy"] == say(
+            "refusals.force-is-no-help", user="ann"
+        )
     assert node.manager.state.cib.config_digest() == before
     assert node.ask(change(5, OTHER, forced=True)).rc == 0
 
@@ -213,7 +215,7 @@ def answers(node: ManagerRig) -> list[tuple[int, object]]:
     ):
         node.answers = []
         node.give(ev.Asked(client=1, uid=1000, user="ann", request=request))
-        replies += [(answer.rc, answer.said) for answer in node.answers[-1:]]
+        replies += [(answer.rc, answer.localized_message) for answer in node.answers[-1:]]
     return replies
 
 
@@ -229,10 +231,10 @@ def test_a_large_document_of_a_restricted_user_does_not_stall_the_manager(node: 
 
     assert ask(node, many(1900), "operators").rc == 0
     refused = ask(node, many(2100), "operators")
-    assert (refused.rc, refused.said.code) == (65, "refusals.too-many-elements")
+    assert (refused.rc, refused.localized_message.code) == (65, "refusals.too-many-elements")
     hidden = b'<?xml version="1.0" encoding="UTF-7"?>' + (many(2100).xml or b"").replace(b"<", b"+ADw-")
     assert (
-        ask(node, msgspec.structs.replace(many(2100), request="u", xml=hidden), "operators").said.code
+        ask(node, msgspec.structs.replace(many(2100), request="u", xml=hidden), "operators").localized_message.code
         == "refusals.too-many-elements"
     )
     assert node.ask(many(2101)).rc == 0
@@ -283,7 +285,7 @@ def test_a_patch_set_of_a_restricted_user_may_contain_few_searches(node: Manager
         )
 
     refused = ask(node, patch("x[@id='{}' and @name]"), "operators")
-    assert (refused.rc, refused.said.code) == (65, "refusals.no-patch-path")
+    assert (refused.rc, refused.localized_message.code) == (65, "refusals.no-patch-path")
     assert node.ask(patch("x[@id='{}' and @name]")).rc == 0, "others may"
     assert ask(node, patch("x[@id='{}']"), "operators").rc == 0
 
@@ -304,7 +306,7 @@ def test_many_small_changes_of_a_restricted_user_do_not_fill_the_memory(
     monkeypatch.setattr(changes, "BYTES_MAX", 10_000)
     answers = [ask(node, value(number, "3" * 1000), "operators") for number in range(100, 120)]
     assert answers[0].rc == 0
-    assert (answers[-1].rc, answers[-1].said.code) == (65, "refusals.configuration-full")
+    assert (answers[-1].rc, answers[-1].localized_message.code) == (65, "refusals.configuration-full")
     assert len(node.manager.state.cib.serialize()) < 20_000
     assert node.ask(value(130, "3" * 1000)).rc == 0, "others may"
     assert ask(node, value(101, "3"), "operators").rc == 0, "it becomes smaller"

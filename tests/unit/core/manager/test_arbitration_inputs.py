@@ -321,7 +321,7 @@ def test_an_operator_decision_goes_through_the_log() -> None:
     nodes = WithArbiters(PERSON, two_node=True)
     nodes.views((1, 2))
     refused = nodes.ask("n1", protocol.FailoverDecisionRequest(serial=1, request="w0", node="n2", decision="now"))
-    assert (refused.rc, refused.said) == (107, say("refusals.is-alive", node="n2"))
+    assert (refused.rc, refused.localized_message) == (107, say("refusals.is-alive", node="n2"))
     nodes.views((1,), (2,))
     assert nodes.managers["n1"].situation.postponed_nodes == ("n2",)
     reply = nodes.ask("n1", protocol.FailoverDecisionRequest(serial=2, request="w1", node="n2", decision="no"))
@@ -380,7 +380,7 @@ def test_an_answer_about_an_earlier_loss_is_refused() -> None:
     assert record.loss_count == 2
     asked = {"node": "n2", "decision": "now", "boot_id": record.boot_id, "refuse_repeat": True}
     old = nodes.ask("n1", protocol.FailoverDecisionRequest(serial=1, request="old", loss_number=1, **asked))
-    assert (old.rc, old.said) == (107, say("refusals.lost-again", node="n2"))
+    assert (old.rc, old.localized_message) == (107, say("refusals.lost-again", node="n2"))
     assert nodes.ask("n1", protocol.FailoverDecisionRequest(serial=2, request="new", loss_number=2, **asked)).rc == 0
 
 

@@ -80,7 +80,7 @@ def test_a_user_without_write_access_is_refused_before_anything_is_searched_or_s
         {"kind": "patch", "xml": f'<diff format="2"><change operation="delete" path="{COSTLY}"/></diff>'.encode()},
     ):
         refused = ask(node, "reader", **fields)
-        assert (refused.rc, refused.said) == (4, say("refusals.writes-nothing", user="reader"))
+        assert (refused.rc, refused.localized_message) == (4, say("refusals.writes-nothing", user="reader"))
     assert not node.logged and time.process_time() - began < 2
 
 
@@ -127,7 +127,7 @@ def test_the_log_carries_ids(node: Watched) -> None:
 def test_a_search_without_matches_is_answered_without_the_log(node: Watched) -> None:
     assert ask(node, kind="delete", xpath="//nosuch").rc == 0
     refused = ask(node, kind="modify", xpath="//nosuch", xml=b"<nosuch/>")
-    assert (refused.rc, refused.said) == (105, say("refusals.nothing-matches", xpath="//nosuch"))
+    assert (refused.rc, refused.localized_message) == (105, say("refusals.nothing-matches", xpath="//nosuch"))
     assert not node.logged
 
 
@@ -242,5 +242,5 @@ def test_only_operations_that_change_elements_take_an_xpath(node: Watched, kind:
     """Any other operation with an XPath must not delete what the XPath matches."""
     before = node.manager.state.cib.config_digest()
     refused = ask(node, kind=kind, xpath="//nvpair | //node", xml=b"<diff/>", forced=True)
-    assert (refused.rc, refused.said.code) == (64, "refusals.takes-no-xpath")
+    assert (refused.rc, refused.localized_message.code) == (64, "refusals.takes-no-xpath")
     assert node.manager.state.cib.config_digest() == before

@@ -187,7 +187,7 @@ def test_an_operators_word_that_comes_too_late_does_not_take_a_living_member_for
     presences = {name: manager.state.presence("n3") for name, manager in nodes.managers.items()}
     assert presences == dict.fromkeys(("n1", "n2", "n3"), Presence.ONLINE)
     (answer,) = nodes.answers["n1"]
-    assert answer.rc != 0 and answer.said == say("refusals.is-back", node="n3")
+    assert answer.rc != 0 and answer.localized_message == say("refusals.is-back", node="n3")
 
 
 def test_an_exiting_manager_starts_nothing_more() -> None:
@@ -283,7 +283,7 @@ def test_an_immediate_update_is_not_undone_by_an_earlier_dampened_one():
 
 def test_an_attribute_refused_by_a_full_queue_is_resubmitted_unless_a_newer_value_waits():
     attributes = AttributeDampener()
-    first, newer = (entries.AttributeUpdate(request=value, node="n1", name="pingd", value=value) for value in "12")
+    first, newer = (entries.AttributeUpdate(request_id=value, node="n1", name="pingd", value=value) for value in "12")
     (timer,) = attributes.on_lost(first, 0, is_queue_full=True)
     assert isinstance(timer, fx.SetTimer)
     attributes.set(newer, 5_000, 0)

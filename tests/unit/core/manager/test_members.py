@@ -41,13 +41,13 @@ def test_a_lost_node_is_not_removed_and_an_unknown_one_is_reported() -> None:
     nodes.views((1, 2, 3))
     nodes.views((1, 2))
     lost = nodes.ask("n1", protocol.NodeRemovalRequest(serial=1, request="r", node="n3"))
-    assert (lost.rc, lost.said, lost.message) == (
+    assert (lost.rc, lost.localized_message, lost.message) == (
         107,
         message := say("refusals.may-be-on", node="n3"),
         in_words(message),
     )
     unknown = nodes.ask("n1", protocol.NodeRemovalRequest(serial=2, request="s", node="n4"))
-    assert (unknown.rc, unknown.said) == (105, say("refusals.no-node", node="n4"))
+    assert (unknown.rc, unknown.localized_message) == (105, say("refusals.no-node", node="n4"))
     assert len(configured(nodes)) == 3
 
 

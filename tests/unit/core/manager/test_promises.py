@@ -75,14 +75,14 @@ def test_a_weaker_promise_is_kept_only_when_a_majority_has_it_on_disk():
     nodes = cluster()
     nodes.disk_hangs = {"n2", "n3"}
     assert set_option(nodes, "maintenance-mode", "true") is None
-    assert decode_table(saved(nodes, "n1").data).owed.off_ms == 7_000
+    assert decode_table(saved(nodes, "n1").data).binding_promise.off_ms == 7_000
 
 
 def test_a_failover_time_that_cannot_be_kept_is_refused():
     nodes = cluster()
     answer = set_option(nodes, "failover-time", "3s")
     assert answer.rc != 0 and "7 s" in answer.message
-    assert decode_table(saved(nodes, "n1").data).owed.off_ms == 7_000
+    assert decode_table(saved(nodes, "n1").data).binding_promise.off_ms == 7_000
 
 
 def test_an_earlier_release_may_run_again_when_the_failover_time_is_compatible():

@@ -23,7 +23,7 @@ KEY = SignOfLife(kind="key", node="n3", link="net0", address="10.0.0.3")
 def asked(life: Life, following: AgreedSettings, *, force: bool = False, replaces: str = "") -> SettingsReply:
     serial, request = life.new_request("settings")
     answers: list[object] = []
-    change = SettingsChange(serial=serial, request=request, next=following, force=force, replaced_node=replaces)
+    change = SettingsChange(serial=serial, request=request, new_settings=following, force=force, replaced_node=replaces)
     life.ask("n1", change, answers.append)
     life.until(lambda: answers, 25)
     assert isinstance(answers[0], SettingsReply)

@@ -72,14 +72,16 @@ def test_a_change_that_is_not_xml_is_refused(xml: bytes):
     node = ManagerRig()
     node.form()
     refused = node.ask(change(1, xml))
-    assert refused.rc == 78 and "configuration.not-xml" in str(refused.said)
+    assert refused.rc == 78 and "configuration.not-xml" in str(refused.localized_message)
 
 
 def test_a_schema_violation_is_reported_as_a_sentence():
     node = ManagerRig()
     node.form()
     refused = node.ask(change(1, OPTION.replace(b'name="x"', b'nome="x"')))
-    assert refused.said.code == "configuration.invalid-and-more" and can_localize(refused.said, "chinese")
+    assert refused.localized_message.code == "configuration.invalid-and-more" and can_localize(
+        refused.localized_message, "chinese"
+    )
     assert refused.message == (
         "Update does not conform to the configured schema: <nvpair id='x'>, line 1: attribute nome='x' is not known here "
         "(remove it; known are: id, id-ref, name, value) (and 1 more)"
@@ -90,7 +92,7 @@ def test_without_quorum_a_change_is_refused_with_a_message_and_a_forced_one_is_n
     node = ManagerRig("n1", "n2", "n3")
     node.form()
     refused = node.ask(change(1, OPTION))
-    assert refused.rc == 106 and refused.said == say(
+    assert refused.rc == 106 and refused.localized_message == say(
         "refusals.no-right", why="votes", remedy=say("refusals.force-forks")
     )
     forced = node.ask(change(2, OPTION, forced=True))
@@ -256,7 +258,7 @@ def test_a_present_node_is_not_removed():
     node = ManagerRig()
     node.form()
     answer = node.ask(protocol.NodeRemovalRequest(serial=1, request="x", node="n1"))
-    assert (answer.rc, answer.said) == (107, say("refusals.is-member", node="n1"))
+    assert (answer.rc, answer.localized_message) == (107, say("refusals.is-member", node="n1"))
 
 
 def test_a_restarted_manager_remembers_who_is_settled():
@@ -426,7 +428,9 @@ def test_a_request_with_a_character_that_xml_cannot_hold_is_refused_by_name():
     node = ManagerRig()
     node.form()
     refused = node.ask(protocol.AttributeSet(serial=1, request="a", name="load\x01", value="1"))
-    assert refused.rc == 64 and refused.said == say("refusals.character", field="name", character="'\\x01'")
+    assert refused.rc == 64 and refused.localized_message == say(
+        "refusals.character", field="name", character="'\\x01'"
+    )
 
 
 def test_an_unreadable_journal_claims_only_the_position_that_was_read():

@@ -9,7 +9,7 @@ import pytest
 from lxml import etree
 
 from quorate.core.manager import Manager, ManagerConfiguration
-from quorate.core.manager.settings.steps import ring_obstacle
+from quorate.core.manager.settings.steps import removed_nodes_in_ring_refusal
 from quorate.core.quorum import agreement
 from quorate.model.ids import SECOND
 from quorate.model.sentences import say
@@ -77,7 +77,7 @@ def test_a_cluster_grows_and_shrinks_under_its_service(size: int) -> None:
     assert life.holds().quorum.two_node is (size == 1)
     assert life.owners("vip") == owner
     refused = life.tell("n1", remove_node(life.holds(), new))
-    assert (refused.rc, refused.said) == (107, say("refusals.node-runs", node=new))
+    assert (refused.rc, refused.localized_message) == (107, say("refusals.node-runs", node=new))
     life.nodes[new].ask_to_stop()
     life.until(
         lambda: (
@@ -152,7 +152,7 @@ def test_nobody_changes_settings_while_a_node_may_act_by_the_former_ones() -> No
     life.nodes["n3"].power_off()
     life.until(lambda: not life.tell("n1").nodes[2].is_member)
     refused = life.tell("n1", set_options(life.holds(), {"token_ms": "3000"}), force=True)
-    assert (refused.rc, refused.said) == (107, say("refusals.node-may-act", node="n3"))
+    assert (refused.rc, refused.localized_message) == (107, say("refusals.node-may-act", node="n3"))
     life.nodes["n3"].boot()
     life.until(lambda: life.tell("n1", set_options(life.holds(), {"token_ms": "3000"})).rc == 0)
 
@@ -163,7 +163,7 @@ def test_a_change_that_stops_everything_is_refused_unless_forced() -> None:
     life.until(lambda: life.nodes["n3"].has_departed and not life.tell("n1").nodes[2].is_member)
     heavy = set_options(life.holds(), {"votes.n3": "5"})
     refused = life.tell("n1", heavy)
-    assert (refused.rc, refused.said) == (106, say("refusals.costs-quorum", votes=2, total=7, needed=4))
+    assert (refused.rc, refused.localized_message) == (106, say("refusals.costs-quorum", votes=2, total=7, needed=4))
     assert life.epoch("n1") == 1
 
 
@@ -172,7 +172,7 @@ def test_of_two_changes_made_from_the_same_settings_one_is_refused() -> None:
     present = life.holds()
     assert life.tell("n1", set_options(present, {"token_ms": "3000"})).rc == 0
     late = life.tell("n2", set_options(present, {"token_ms": "4000"}))
-    assert (late.rc, late.said) == (107, say("refusals.settings-old", epoch=2))
+    assert (late.rc, late.localized_message) == (107, say("refusals.settings-old", epoch=2))
 
 
 def on(life: Life, engine: str) -> AgreedSettings:
@@ -264,9 +264,9 @@ def test_the_engine_changes_only_while_all_nodes_are_online() -> None:
     life.nodes["n3"].ask_to_stop()
     life.until(lambda: life.nodes["n3"].has_departed and not life.tell("n1").nodes[2].is_member)
     refused = life.tell("n1", on(life, "corosync"))
-    assert (refused.rc, refused.said) == (107, say("refusals.engine-needs-all", nodes=("n3",), first="n3"))
+    assert (refused.rc, refused.localized_message) == (107, say("refusals.engine-needs-all", nodes=("n3",), first="n3"))
     both = msgspec.structs.replace(on(life, "corosync"), token_ms=3000)
-    assert life.tell("n1", both).said == say("refusals.engine-alone", engine="corosync")
+    assert life.tell("n1", both).localized_message == say("refusals.engine-alone", engine="corosync")
     assert engines(life) == {"heartbeat"}
 
 
@@ -289,9 +289,9 @@ def test_under_corosync_a_node_is_removed_when_its_corosync_has_left_the_ring() 
     assert manager is not None and manager.settings.agreed is not None
     agreed, view = msgspec.structs.replace(manager.settings.agreed, engine="corosync"), manager.situation.view
     without = remove_node(agreed, "n3")
-    assert ring_obstacle(view, agreed, without) == say("refusals.still-in-ring", nodes=("n3",))
-    assert ring_obstacle(view, agreed, agreed) == ""
-    assert ring_obstacle(view, agreed, msgspec.structs.replace(without, engine="heartbeat"))
+    assert removed_nodes_in_ring_refusal(view, agreed, without) == say("refusals.still-in-ring", nodes=("n3",))
+    assert removed_nodes_in_ring_refusal(view, agreed, agreed) == ""
+    assert removed_nodes_in_ring_refusal(view, agreed, msgspec.structs.replace(without, engine="heartbeat"))
 
 
 def test_a_node_that_has_only_the_first_step_of_a_change_learns_of_its_completion() -> None:

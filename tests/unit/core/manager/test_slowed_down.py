@@ -16,5 +16,5 @@ def test_a_backed_off_action_is_listed_as_a_wait_and_reported_once(monkeypatch: 
     monkeypatch.setattr(node.manager.controller, "delay_messages", lambda: [message])
     reply = node.ask(protocol.StatusQuery(serial=9))
     assert ("slowed-down", message) in [
-        (reason.code, reason.said) for reason in reply.wait_reasons
+        (reason.code, reason.localized_text) for reason in reply.wait_reasons
     ] and reply.banner_messages.count(message) == 1

@@ -27,7 +27,7 @@ from .rig import ManagerRig
 def wish(node: ManagerRig, verb: Any) -> Any:
     return node.ask(
         protocol.UpdateChange(
-            serial=1, request=f"update:{verb}", verb=verb, run_id="r", turns=(NodeUpdateTurn(node="n1"),)
+            serial=1, request=f"update:{verb}", verb=verb, run_id="r", node_turns=(NodeUpdateTurn(node="n1"),)
         )
     )
 

@@ -211,7 +211,7 @@ def test_while_devices_are_tried_no_operator_is_asked() -> None:
     (fence,) = manager.state.fences.values()
     fence.result = None
     (wait,) = manager.waiting_for.current_waits(nodes.now)
-    assert wait.command == "" and in_words(wait.said).startswith("n2 was lost and is being fenced (bmc)")
+    assert wait.command == "" and in_words(wait.localized_message).startswith("n2 was lost and is being fenced (bmc)")
 
 
 def test_a_member_that_cannot_be_fenced_is_named_with_the_resource_until_it_is_fixed() -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.core.membership.conclusion import MARKS_PER_NODE, conclude_round, is_in_largest_section, pack_marks
+from quorate.core.membership.conclusion import MARKS_PER_NODE, conclude_round, is_in_largest_cut, pack_marks
 from quorate.model.engine.wire import NO_VIEW_KEY, InstallView, StatePacket, ViewCut, ViewKey
 
 ROUND = (9, 1)
@@ -69,9 +69,9 @@ def test_a_member_of_the_largest_section_keeps_its_age() -> None:
     from_older = ViewCut((5, 1), 0, ((3, 0, ()),), ())
     from_newer = ViewCut((6, 1), 0, ((1, 0, ()), (2, 0, ())), ())
     install = InstallView((7, 1), (), (from_older, from_newer), ())
-    assert is_in_largest_section(install, [(6, 1)]) and not is_in_largest_section(install, [(5, 1)])
-    assert is_in_largest_section(install, [(5, 1), (6, 1)])
+    assert is_in_largest_cut(install, [(6, 1)]) and not is_in_largest_cut(install, [(5, 1)])
+    assert is_in_largest_cut(install, [(5, 1), (6, 1)])
     alone = ViewCut((6, 1), 0, ((1, 0, ()),), ())
     even = InstallView((7, 1), (), (from_older, alone), ())
-    assert is_in_largest_section(even, [(5, 1)]) and not is_in_largest_section(even, [(6, 1)])
-    assert not is_in_largest_section(InstallView((7, 1), (), (), ()), [NO_VIEW_KEY])
+    assert is_in_largest_cut(even, [(5, 1)]) and not is_in_largest_cut(even, [(6, 1)])
+    assert not is_in_largest_cut(InstallView((7, 1), (), (), ()), [NO_VIEW_KEY])

@@ -89,7 +89,7 @@ def test_tables_are_merged_entry_by_entry():
     table.merge(
         decode_table(
             PromiseTable(
-                records={"n1": new, "n2": old, "n3": old}, expired_in_term={"n1": (2, 8)}, owed=new.promise
+                records={"n1": new, "n2": old, "n3": old}, expired_in_term={"n1": (2, 8)}, binding_promise=new.promise
             ).encode()
         )
     )

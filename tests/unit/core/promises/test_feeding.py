@@ -23,7 +23,13 @@ FIVE = VoteRule(votes=tuple((node, 1) for node in range(1, 6)), needed=3)
 
 def terms(**changes):
     usual = FeederTerms(
-        node_id=1, owed=SEVEN, requested=SEVEN, needs_watchdog=False, fresh_ms=2_000, is_serving=True, rules=(THREE,)
+        node_id=1,
+        binding_promise=SEVEN,
+        requested=SEVEN,
+        needs_watchdog=False,
+        fresh_ms=2_000,
+        is_serving=True,
+        rules=(THREE,),
     )
     return msgspec.structs.replace(usual, **changes)
 
@@ -84,12 +90,12 @@ def test_the_next_feeder_keeps_the_deadline():
 
 
 def test_services_that_are_found_without_a_renewal_get_the_whole_time_to_stop():
-    assert enforcer_at(500, terms(found_at=500 * SECOND), answers(n2=100)).deadline == 507 * SECOND
-    assert enforcer_at(101, terms(found_at=101 * SECOND), answers(n2=100)).deadline == 107 * SECOND
+    assert enforcer_at(500, terms(services_found_at=500 * SECOND), answers(n2=100)).deadline == 507 * SECOND
+    assert enforcer_at(101, terms(services_found_at=101 * SECOND), answers(n2=100)).deadline == 107 * SECOND
 
 
 def test_a_node_whose_renewal_is_late_does_not_take_on_a_shorter_promise():
-    asked = terms(owed=MINUTE, requested=SEVEN)
+    asked = terms(binding_promise=MINUTE, requested=SEVEN)
     assert enforcer_at(110, asked, answers(n2=100)).report.enforced == MINUTE
     assert enforcer_at(101, asked, answers(n2=100)).report.enforced == SEVEN
 
@@ -98,7 +104,9 @@ def test_the_report_says_how_much_of_the_promise_the_watchdog_allows():
     assert enforcer_at(100, terms(), answers(n2=100), reset_ms=30_000).report.enforced.off_ms == 32_000
     assert not enforcer_at(100, terms(), answers(n2=100), reset_ms=0).report.enforced.has_watchdog
     assert (
-        enforcer_at(100, terms(owed=NOTHING, needs_watchdog=True), answers(n2=100), reset_ms=0).report.enforced
+        enforcer_at(
+            100, terms(binding_promise=NOTHING, needs_watchdog=True), answers(n2=100), reset_ms=0
+        ).report.enforced
         == NOTHING
     )
 
@@ -125,4 +133,4 @@ def test_a_start_needs_a_living_feeder_that_keeps_the_promise_and_a_fresh_renewa
     assert refusal(101, checked_s=97) == "promise.no-feeder"
     assert refusal(101, reset_ms=0) == refusal(101, reset_ms=30_000) == "promise.not-armed"
     assert refusal(101, answers(view=ViewId(5, 1), n2=100)) == "promise.view-over"
-    assert start_refusal(terms(owed=NOTHING), answers(), None, 500 * SECOND) is None
+    assert start_refusal(terms(binding_promise=NOTHING), answers(), None, 500 * SECOND) is None

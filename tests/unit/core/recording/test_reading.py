@@ -85,7 +85,7 @@ def test_an_entry_that_omits_a_field_is_restored():
         device="d",
         confirmed=False,
         reason=in_words(message),
-        said=message,
+        localized_reason=message,
     )
     assert read((failed, failed.took_ms)) == (failed, msgspec.UNSET)
 
@@ -155,7 +155,7 @@ def test_a_truncated_checkpoint_is_refused(length: int):
 def test_a_checkpoint_that_is_not_a_manager_is_refused():
     with pytest.raises(CheckpointError) as refused:
         restore_manager(msgspec.msgpack.encode((pickle.dumps([1], 5), ())))
-    assert refused.value.said == say("recordings.no-manager", kind="list")
+    assert refused.value.localized_message == say("recordings.no-manager", kind="list")
 
 
 def test_a_method_needs_its_owner():
@@ -163,4 +163,4 @@ def test_a_method_needs_its_owner():
         restore_manager(
             msgspec.msgpack.encode((pickle.dumps(Call(checkpoint.BoundMethod, "Manager._serves", 3), 5), ()))
         )
-    assert refused.value.said == say("recordings.method", name="Manager._serves")
+    assert refused.value.localized_message == say("recordings.method", name="Manager._serves")

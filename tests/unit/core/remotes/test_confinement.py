@@ -44,7 +44,7 @@ def public(node: ManagerRig, name: str, on: str = "n1") -> str | None:
 
 
 def apply_as_earlier_release(node: ManagerRig, on: str, name: str, *, private: bool) -> None:
-    update = entries.AttributeUpdate(request="", node=on, name=name, value="7", private=private)
+    update = entries.AttributeUpdate(request_id="", node=on, name=name, value="7", private=private)
     assert apply_entry(node.manager.state, update, EARLIER).rc == 0
 
 
@@ -176,6 +176,6 @@ def test_a_message_that_is_too_deep_to_pass_on_is_refused() -> None:
     text: LocalizedText = "why"
     for _ in range(100):
         text = say("flaws.and-remedy", problem=text, remedy="")
-    message = remote.ActionOutcome(entry=msgspec.structs.replace(result("db", "stop", "far"), said=text))
+    message = remote.ActionOutcome(entry=msgspec.structs.replace(result("db", "stop", "far"), localized_reason=text))
     with pytest.raises(msgspec.DecodeError, match="nested"):
         remote.decode_from_remote(remote.encode(message))

@@ -156,7 +156,7 @@ def change(number: int, *, forced: bool = False, **other: Any) -> entries.Change
     """Build a change that sets one cluster option. `other` overrides fields of the entry."""
     xml = f'<cluster_property_set id="cib-bootstrap-options"><nvpair id="o{number}" name="o{number}" value="1"/></cluster_property_set>'
     asked = entries.Change(
-        request=f"r{number}",
+        request_id=f"r{number}",
         origin="n1",
         client="test",
         user="root",

@@ -36,9 +36,9 @@ class Former(ReplicationMachine):
 
     def _on_message(self, sender: int, message: Any, *, is_own: bool, now: int) -> None:
         if isinstance(message, entries.FenceResult):
-            message = msgspec.structs.replace(message, took_ms=msgspec.UNSET, said=msgspec.UNSET)
+            message = msgspec.structs.replace(message, took_ms=msgspec.UNSET, localized_reason=msgspec.UNSET)
         elif isinstance(message, entries.FenceRequest):
-            message = msgspec.structs.replace(message, said=msgspec.UNSET)
+            message = msgspec.structs.replace(message, localized_reason=msgspec.UNSET)
         super()._on_message(sender, message, is_own=is_own, now=now)
 
 
@@ -59,7 +59,7 @@ def fence(bus: Bus, id: str) -> None:
         delay_ms=0,
         cause="the node is gone without a word",
         at=1,
-        said=GONE,
+        localized_reason=GONE,
     )
     result = entries.FenceResult(
         id=id,
@@ -72,7 +72,7 @@ def fence(bus: Bus, id: str) -> None:
         at=2,
         took_ms=400,
         reason="timed out",
-        said=say("reasons.late"),
+        localized_reason=say("reasons.late"),
     )
     for entry in (request, result):
         bus.submit("n1", entry)

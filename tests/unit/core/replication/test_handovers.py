@@ -10,7 +10,7 @@ from quorate.model.cib import status
 from quorate.model.cib.handovers import RELOAD_ATTRIBUTE, active_on, hand_over_history, highest_call_id
 from quorate.model.cib.holdings import may_be_running
 from quorate.model.cib.private import set_private_attribute
-from quorate.model.cib.status_marks import is_sought
+from quorate.model.cib.status_marks import is_awaiting_probe
 
 from .bus import Bus, change
 from .holdings_helpers import cluster, done, tasks
@@ -67,7 +67,7 @@ def test_a_service_in_an_uncertain_state_is_probed(operations: list[tuple[str, i
         done(state, "monitor", monitor, interval_ms=10_000)
     hand_over_history(state.cib, "n2", {"ip"})
     history = status.find_history(state.cib, "n2", "ip")
-    assert records(state) == [] and (history is None or is_sought(history))
+    assert records(state) == [] and (history is None or is_awaiting_probe(history))
     assert active_on(state.cib, "n2") == {}
 
 

@@ -72,7 +72,7 @@ def test_a_probe_that_the_node_never_received_holds_nothing(ran: bool) -> None:
     state = cluster()
     if ran:
         done(state, "start")
-        apply_entry(state, entries.HistoryCleared(request="q", node="n2", resource="ip", failures_only=False), RULES)
+        apply_entry(state, entries.HistoryCleared(request_id="q", node="n2", resource="ip", failures_only=False), RULES)
     probe = entries.ActionRequest(
         key=f"1:7:7:{UUID}",
         node="n2",
@@ -116,7 +116,7 @@ def test_without_fencing_it_starts_nowhere_until_that_is_settled() -> None:
 def test_no_cleanup_forgets_it(node: str | None, failures_only: bool) -> None:
     state = left_with_a_service()
     apply_entry(
-        state, entries.HistoryCleared(request="q", node=node, resource=None, failures_only=failures_only), RULES
+        state, entries.HistoryCleared(request_id="q", node=node, resource=None, failures_only=failures_only), RULES
     )
     assert possibly_active_resources(state.cib, "n2") == ("ip",)
 
@@ -158,11 +158,11 @@ def test_to_delete_a_primitive_leaves_the_instances_that_bear_its_name() -> None
         done(state, "start", resource=name)
     done(state, "stop", resource="s")
     apply_entry(
-        state, entries.HistoryCleared(request="q", node="n2", resource="s", failcounts=False, exact=True), RULES
+        state, entries.HistoryCleared(request_id="q", node="n2", resource="s", failcounts=False, exact=True), RULES
     )
     assert possibly_active_resources(state.cib, "n2") == ("s:0", "s:1")
     apply_entry(
-        state, entries.HistoryCleared(request="r", node="n2", resource="s"), RULES
+        state, entries.HistoryCleared(request_id="r", node="n2", resource="s"), RULES
     )  # an operator's refresh covers all of them
     assert {("monitor", "n2")} <= tasks(state)
     for name in ("s:0", "s:1"):
@@ -202,7 +202,7 @@ def test_a_resource_deleted_while_it_ran_is_probed_before_it_is_forgotten(
     last: tuple[str, int], clearing: dict[str, Any]
 ) -> None:
     state = with_a_deleted_one(("start", 0), last)
-    apply_entry(state, entries.HistoryCleared(**{"request": "q", "node": None, **clearing}), RULES)
+    apply_entry(state, entries.HistoryCleared(**{"request_id": "q", "node": None, **clearing}), RULES)
     assert possibly_active_resources(state.cib, "n2") == ("old",)
     if state.cib.status.find(".//lrm_resource[@id='old']/lrm_rsc_op") is None:
         assert old(state) == {"monitor"}
@@ -229,7 +229,7 @@ def test_a_deleted_resource_is_not_forgotten_when_the_status_is_deleted(
 ) -> None:
     state = with_a_deleted_one(("start", 0))
     state.nodes["n2"].presence = presence
-    entry = entries.Change(**{"request": "q", "origin": "n1", "client": "cibadmin", "user": "root", **change})
+    entry = entries.Change(**{"request_id": "q", "origin": "n1", "client": "cibadmin", "user": "root", **change})
     assert apply_entry(state, entry, RULES).rc == 0
     assert possibly_active_resources(state.cib, "n2") == (() if presence is Presence.DOWN else ("old",))
     assert len(state.cib.status.findall(".//lrm_rsc_op")) == (presence is Presence.LEFT_WITH_SERVICES), (
@@ -241,7 +241,7 @@ def test_a_deleted_resource_is_not_forgotten_when_the_status_is_deleted(
 
 def test_a_deleted_resource_is_probed_once_and_then_stopped() -> None:
     state = with_a_deleted_one(("start", 0), maintenance=False)
-    apply_entry(state, entries.HistoryCleared(request="q", node=None, resource=None), RULES)
+    apply_entry(state, entries.HistoryCleared(request_id="q", node=None, resource=None), RULES)
     assert old(state) == {"monitor"}
     request = entries.ActionRequest(
         key=f"1:8:7:{UUID}",

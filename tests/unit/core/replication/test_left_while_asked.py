@@ -23,7 +23,7 @@ def test_it_is_started_nowhere_else(asked: bool, fencing: bool) -> None:
         cluster.did("monitor", name, rc=7)
     cluster.did("start", "n1")
     status.set_attribute(cluster.state.cib, "n1", "maintenance", "true")
-    apply_entry(cluster.state, entries.HistoryCleared(request="", node="n1", resource="svc"), RULES)
+    apply_entry(cluster.state, entries.HistoryCleared(request_id="", node="n1", resource="svc"), RULES)
     if asked:
         cluster.asked("monitor", "n1")
     mark_stopped(cluster.state, "n1", Presence.LEFT)
@@ -36,6 +36,6 @@ def test_it_is_started_nowhere_else(asked: bool, fencing: bool) -> None:
 def test_an_older_member_would_not_know() -> None:
     cluster = Cluster()
     cluster.did("start", "n1")
-    apply_entry(cluster.state, entries.HistoryCleared(request="", node="n1", resource="svc"), RULES)
+    apply_entry(cluster.state, entries.HistoryCleared(request_id="", node="n1", resource="svc"), RULES)
     mark_stopped(cluster.state, "n1", Presence.LEFT, entries.REFUTED_FENCINGS)
     assert cluster.state.presence("n1") is Presence.LEFT

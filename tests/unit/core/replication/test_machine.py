@@ -169,7 +169,7 @@ def test_a_fenced_boot_says_nothing_of_the_next():
     bus.boot("n2", 2, incarnation=2, boot_id="boot-n2-2")
     bus.views(bus.names)
     fence = bus.members["n1"].replica.state.fences["f1"]
-    assert fence.result is not None and fence.result.void
+    assert fence.result is not None and fence.result.is_obsolete
     bus.submit(
         "n1",
         entries.FenceResult(
@@ -243,7 +243,7 @@ def test_a_members_own_history_survives_views_that_never_settled():
     bus = Bus(3)
     bus.views(bus.names)
     bus.views(["n1", "n2"], ["n3"])
-    bus.submit("n3", entries.AttributeUpdate(request="a", node="n3", name="alone", value="1"))
+    bus.submit("n3", entries.AttributeUpdate(request_id="a", node="n3", name="alone", value="1"))
     bus.run()
     bus.views(bus.names, settle=False)
     bus.views(["n2", "n3"], ["n1"])
@@ -335,7 +335,7 @@ def test_a_fencing_of_a_node_never_seen_says_nothing_once_it_is_here():
     for member in bus.members.values():
         assert member.replica.state.presence("n3") is Presence.ONLINE
         result = member.replica.state.fences["f"].result
-        assert result is not None and result.void
+        assert result is not None and result.is_obsolete
 
 
 def test_a_change_that_a_forced_fork_overtakes_is_reported_as_lost():
@@ -601,7 +601,7 @@ def test_node_attributes_outlive_the_manager_but_not_the_boot(boot_id: str, kept
     bus = Bus(3)
     bus.views(bus.names)
     for name, value in {"pingd": "100", "fail-count-a#start_0": "INFINITY", "shutdown": "1700000000"}.items():
-        bus.submit("n1", entries.AttributeUpdate(request=name, node="n2", name=name, value=value))
+        bus.submit("n1", entries.AttributeUpdate(request_id=name, node="n2", name=name, value=value))
     bus.run()
     bus.views(["n1", "n3"])
     bus.boot("n2", 2, incarnation=2, boot_id=boot_id)
@@ -637,7 +637,7 @@ def test_a_long_hello_on_a_slow_line_is_waited_for_as_long_as_it_comes():
     view_effects = replica.handle_engine(group.ViewChanged(view=view), 0)
     own = next(effect.request for effect in view_effects if isinstance(effect, fx.ToEngine))
     replica.handle_engine(group.MessageDelivered(view=view.id, sender=1, payload=own.payload, token=own.token), 0)
-    part = entries.encode(view.id, entries.Part(message=1, number=0, count=9, data=b"x"))
+    part = entries.encode(view.id, entries.MessageFragment(message=1, number=0, count=9, data=b"x"))
     replica.handle_engine(group.MessageDelivered(view=view.id, sender=2, payload=part, token=None), 2 * SECOND)
 
     def at_the_timer(now: int) -> list[Any]:
@@ -684,8 +684,8 @@ _ODD_PLACE = (
         ),
         change(1, kind="patch", xml=_ODD_PLACE.encode()),
         change(1, kind="patch", xml=b'<diff format="2"><version><target epoch="2147483647"/></version></diff>'),
-        entries.AttributeUpdate(request="1", node="n1", name="f", value="+=" + "9" * 5_000),
-        entries.AttributeUpdate(request="1", node="n1\x01", name="f", value="1"),
+        entries.AttributeUpdate(request_id="1", node="n1", name="f", value="+=" + "9" * 5_000),
+        entries.AttributeUpdate(request_id="1", node="n1\x01", name="f", value="1"),
     ],
 )
 def test_no_entry_ends_the_managers(odd: entries.Entry):

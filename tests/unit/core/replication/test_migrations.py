@@ -192,7 +192,7 @@ def test_a_guest_that_has_moved_stays_when_its_node_is_asked_anew(forgotten: str
     if forgotten == "manager":
         reset_history_for_probing(cluster.state.cib, "n2")
     else:
-        apply_entry(cluster.state, entries.HistoryCleared(request="q", node="n2", resource="vm"), RULES)
+        apply_entry(cluster.state, entries.HistoryCleared(request_id="q", node="n2", resource="vm"), RULES)
     cluster.did("monitor", "n2", target=7)
     assert not {("stop", "n2"), ("start", "n2"), ("migrate_to", "n2")} & cluster.tasks()
 

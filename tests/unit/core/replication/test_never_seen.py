@@ -77,7 +77,7 @@ def test_what_may_have_run_there_is_a_second_instance(known: str) -> None:
     cluster = Cluster(rules=older if known == "an older member" else RULES)
     if known == "ran there":
         cluster.did("start", "n1")
-        apply_entry(cluster.state, entries.HistoryCleared(request="", node="n1", resource="svc"), RULES)
+        apply_entry(cluster.state, entries.HistoryCleared(request_id="", node="n1", resource="svc"), RULES)
     if known == "not followed":
         set_followed_since_boot(cluster.state.cib, "n1", False)
     cluster.serves("n2")
@@ -135,7 +135,7 @@ def test_a_forgotten_failure_is_no_reason_to_think_that_it_runs(event: str, stat
     if event != "void":
         apply_entry(
             cluster.state,
-            entries.HistoryCleared(request="", node="n1", resource="svc", failures_only=event == "cleanup"),
+            entries.HistoryCleared(request_id="", node="n1", resource="svc", failures_only=event == "cleanup"),
             RULES,
         )
     drop_pending_actions(cluster.state, "n1", kept_keys=())
@@ -290,6 +290,8 @@ def test_a_cleanup_in_the_middle_of_its_stop_changes_nothing() -> None:
     cluster.serves("n2")
     cluster.fails("monitor")
     key = cluster.asked("stop", "n1")
-    apply_entry(cluster.state, entries.HistoryCleared(request="", node=None, resource="svc", failures_only=True), RULES)
+    apply_entry(
+        cluster.state, entries.HistoryCleared(request_id="", node=None, resource="svc", failures_only=True), RULES
+    )
     cluster.ended(key, *TIMEOUT)
     assert cluster.where() == ["n2"] and cluster.is_free() and cluster.actions() == set()

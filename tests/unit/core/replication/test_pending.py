@@ -91,7 +91,7 @@ def request(key: str, operation: str, interval_ms: int = 0) -> entries.ActionReq
 
 
 def clear(**more: object) -> entries.HistoryCleared:
-    return entries.HistoryCleared(request="c", node=None, resource="r", **more)  # type: ignore[arg-type]
+    return entries.HistoryCleared(request_id="c", node=None, resource="r", **more)  # type: ignore[arg-type]
 
 
 def test_a_monitor_that_a_stop_ended_before_it_was_heard_of_is_not_waited_for():

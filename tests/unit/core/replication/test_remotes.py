@@ -11,14 +11,14 @@ from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib, status
 from quorate.model.cib.holdings import connection_host, possibly_active_resources
-from quorate.model.cib.status_marks import is_sought
+from quorate.model.cib.status_marks import is_awaiting_probe
 from quorate.model.entries import (
     ActionRequest,
     ActionResult,
     AttributeUpdate,
     FenceRequest,
     FenceResult,
-    PeerLapsed,
+    PeerLeaseExpired,
 )
 
 from .bus import Bus, change
@@ -75,7 +75,7 @@ def served() -> Log:
     log = Log()
     log.result("far", "start", "n1", output="boot-1")
     log.result("web", "start", "far")
-    apply_entry(log.state, AttributeUpdate(request="", node="far", name="colour", value="red"), RULES)
+    apply_entry(log.state, AttributeUpdate(request_id="", node="far", name="colour", value="red"), RULES)
     assert log.known() == (("web",), True)
     return log
 
@@ -143,7 +143,7 @@ def test_a_fenced_node_holds_nothing_and_may_be_fenced_again_once_it_was_back() 
 
 def test_a_guest_whose_host_was_stopped_holds_nothing() -> None:
     log = served()
-    apply_entry(log.state, PeerLapsed(node="far", boot_id="boot-1", cause="its host was stopped"), RULES)
+    apply_entry(log.state, PeerLeaseExpired(node="far", boot_id="boot-1", cause="its host was stopped"), RULES)
     assert log.known() == ((), False)
 
 
@@ -165,7 +165,7 @@ def test_actions_that_its_lost_host_had_begun_there_are_probed() -> None:
     )
     apply_entry(log.state, stop, RULES)
     log.state.record("n1").presence = Presence.LOST
-    apply_entry(log.state, PeerLapsed(node="n1", boot_id="", cause="by rule"), RULES)
+    apply_entry(log.state, PeerLeaseExpired(node="n1", boot_id="", cause="by rule"), RULES)
     history = status.find_history(log.state.cib, "far", "web")
     assert log.state.pending_actions == {} and history is not None and history.get("sought") == "true"
 
@@ -186,7 +186,7 @@ def test_a_stopped_connection_ends_the_drain_request(moved: bool, kind: str, rul
         resources[0].set("type", "Dummy")
     if moved:
         log.result("far", "migrate_from", "n2", output="boot-1")
-    apply_entry(log.state, AttributeUpdate(request="", node="far", name="shutdown", value="5"), RULES)
+    apply_entry(log.state, AttributeUpdate(request_id="", node="far", name="shutdown", value="5"), RULES)
     log.result("far", "stop", "n1", rules=rules)
     assert (log.attribute("shutdown") == "5") is stands
     log.result("far", "start", "n1", output="boot-1")
@@ -226,6 +226,6 @@ def test_what_its_host_did_in_another_partition_is_probed(
     bus.views(bus.names)
     for member in bus.members.values():
         history = status.find_history(member.replica.state.cib, "far", "web")
-        assert history is not None and is_sought(history) is (rules >= entries.TRUE_HISTORIES), member.name
+        assert history is not None and is_awaiting_probe(history) is (rules >= entries.TRUE_HISTORIES), member.name
         assert lapsed or connection_host(member.replica.state.cib, "far") == "n1"
     assert len({member.replica.state.digest() for member in bus.members.values()}) == 1

@@ -14,7 +14,7 @@ def test_a_change_that_a_newer_release_accepted_survives_the_replay() -> None:
     """
     xml = b'<crm_config><cluster_property_set id="o" later="yes"><nvpair id="a" name="a" value="1"/></cluster_property_set></crm_config>'
     change = entries.Change(
-        request="r", origin="n1", client="c", user="", kind="replace", section="crm_config", xml=xml, at=1
+        request_id="r", origin="n1", client="c", user="", kind="replace", section="crm_config", xml=xml, at=1
     )
     replayed = replay_journal(Cib.empty().serialize(), [(Position(1, 1), entries.encode_change(change))])
     assert (replayed.problem, replayed.last_position) == ("", Position(1, 1))

@@ -8,7 +8,7 @@ from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.apply import mark_stopped
 from quorate.model import entries
 from quorate.model.cib import status
-from quorate.model.cib.status_marks import is_sought
+from quorate.model.cib.status_marks import is_awaiting_probe
 
 from .bus import Bus, change
 from .holdings_helpers import done
@@ -33,7 +33,7 @@ def test_its_services_are_probed(monkeypatch: pytest.MonkeyPatch, rules: int, co
     for member in bus.members.values():
         history = status.find_history(member.replica.state.cib, "n3", "web")
         assert history is not None, member.name
-        assert is_sought(history) is (rules >= entries.RETURNS_ALIVE and counted_as is Presence.PRESUMED_OFF), (
+        assert is_awaiting_probe(history) is (rules >= entries.RETURNS_ALIVE and counted_as is Presence.PRESUMED_OFF), (
             member.name
         )
     assert len({member.replica.state.digest() for member in bus.members.values()}) == 1

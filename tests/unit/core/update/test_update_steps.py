@@ -54,7 +54,7 @@ def at(step: UpdateStep, **changes: Any) -> UpdateRun:
         id="r",
         requested_by="root",
         began_at=1,
-        turns=turns,
+        node_turns=turns,
         step=step,
         order_number=7,
         node="n2",
@@ -77,7 +77,9 @@ def told(outcome: Any, boot_id: str = "b", key: str = "r/7", **more: Any) -> dic
 
 
 def wished(run: UpdateRun | None, verb: Any, **seen: Any) -> Any:
-    request = UpdateChange(serial=1, request="x", verb=verb, turns=(NodeUpdateTurn(node="n9"),) if run is None else ())
+    request = UpdateChange(
+        serial=1, request="x", verb=verb, node_turns=(NodeUpdateTurn(node="n9"),) if run is None else ()
+    )
     return requests.apply_request(Updates(run=run), request, replace(WELL, **seen), "root")
 
 
@@ -159,7 +161,7 @@ def test_an_interrupted_installation_is_ordered_once_more() -> None:
 )
 def test_a_window_over_midnight(minute: int, has_begun: bool, step: UpdateStep | None) -> None:
     run = after(
-        at(UpdateStep.WAITING, options=UpdateOptions(window=(23 * 60, 60)), has_completed_node=has_begun),
+        at(UpdateStep.WAITING, options=UpdateOptions(window=(23 * 60, 60)), has_started_node=has_begun),
         local_minute_of_day=minute,
     )
     assert (run and run.step) is step
@@ -177,7 +179,7 @@ def test_a_complete_node_is_better_than_none() -> None:
     run = at(UpdateStep.STOPPED, drained_node="n2")
     assert after(run, primitives_by_node={}) is None  # its packages may be half installed
     freed = after(
-        replace(run, turns=(NodeUpdateTurn(node="n2", is_installed=True, is_suspect=True),)), primitives_by_node={}
+        replace(run, node_turns=(NodeUpdateTurn(node="n2", is_installed=True, is_suspect=True),)), primitives_by_node={}
     )
     assert freed is not None and (freed.step, freed.drained_node) == (UpdateStep.STOPPED, "")
 
@@ -275,7 +277,10 @@ def place(document: bytes) -> str:
 
 @pytest.mark.parametrize(
     "changes",
-    [{"drained_node": "n1"}, {"turns": (NodeUpdateTurn(node="n2", trial_services=("web",), is_trial_started=True),)}],
+    [
+        {"drained_node": "n1"},
+        {"node_turns": (NodeUpdateTurn(node="n2", trial_services=("web",), is_trial_started=True),)},
+    ],
 )
 def test_readers_decide_as_the_cluster_does(changes: dict[str, Any]) -> None:
     cib = Cib.parse(CIB)

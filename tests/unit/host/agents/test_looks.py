@@ -27,7 +27,7 @@ def test_the_cause_of_a_wait_is_sampled_in_time(rig: AgentRig, operation: str) -
             break
     diagnosis = diagnose_wait(rig.looks[-1])
     assert diagnosis is not None, rig.looks
-    assert diagnosis.code == "fifo" and f"{rig.root}/fifo" in in_words(diagnosis.said)
+    assert diagnosis.code == "fifo" and f"{rig.root}/fifo" in in_words(diagnosis.localized_message)
 
 
 @pytest.mark.parametrize(("timeout_s", "limits_s"), [(20, [5]), (60, [17.8, 5]), (600, [30, 5])])

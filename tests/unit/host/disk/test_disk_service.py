@@ -94,13 +94,13 @@ class House:
         with open(place / "disk", "wb") as file:
             file.truncate(DISK_BYTES)
         disk_setup.create_disk(place / "disk", "c", (1, 2), self.keys, sleep=lambda _: None)
-        monkeypatch.setattr("quorate.host.disk.service.end_node", self.end_node)
+        monkeypatch.setattr("quorate.host.disk.service.self_fence", self.self_fence)
         monkeypatch.setattr("quorate.host.disk.service.COMMAND_MS", 100)
         self.is_over = threading.Event()
         self.services: dict[str, DiskService] = {}
         self.threads: dict[str, threading.Thread] = {}
 
-    def end_node(self, how: str, command: tuple[str, ...], log: Log) -> None:
+    def self_fence(self, how: str, command: tuple[str, ...], log: Log) -> None:
         """Run only the self-fencing command, because the fallback would reset the machine that runs the tests."""
         subprocess.run([*command, how], check=False)
         self.is_over.wait()
@@ -406,7 +406,7 @@ def test_a_request_for_an_incoming_disk_waits_for_its_process(house: House) -> N
         answer = asyncio.create_task(
             _once(open_driver(new, house.surroundings("n1")), question("n1", Operation.ACQUIRE))
         )
-        while not coming.noted(run):
+        while not coming.read_pending_disks(run):
             assert not answer.done()
             await asyncio.sleep(0.05)
         house.start("n1", arbiter=new)
@@ -493,13 +493,16 @@ def test_liveness_is_stamped_while_the_mailbox_is_readable_or_a_majority_is_pres
 
     is_stamped_on()
     view = [0b11]
-    manager, watchdog = StampWriter(where.stamp, clock.now()), StampWriter(watchdog_stamp_of(where.run), clock.now())
+    manager, watchdog = (
+        StampWriter(where.liveness_file, clock.now()),
+        StampWriter(watchdog_stamp_of(where.run), clock.now()),
+    )
     done = threading.Event()
 
     def live() -> None:
         while not done.wait(0.1):
-            manager.stamp(clock.now(), view[0])
-            watchdog.stamp(clock.now(), ARMED)
+            manager.write_timestamp(clock.now(), view[0])
+            watchdog.write_timestamp(clock.now(), ARMED)
 
     living = threading.Thread(target=live)
     living.start()

@@ -64,14 +64,14 @@ def test_a_lost_carrier_is_reported_once_and_checked_when_an_interface_changes(
     )
     carriers = Carriers([Net0()])
     carriers.faults(0)
-    assert carriers.turns() == [("net0", True)]
+    assert carriers.poll_changes() == [("net0", True)]
     plugged = False
     assert carriers.faults(POLL_NS // 2) == ()
     carriers.changed(POLL_NS // 2)
     assert len(carriers.faults(POLL_NS // 2)) == 1
-    assert carriers.turns() == [("net0", False)]
+    assert carriers.poll_changes() == [("net0", False)]
     carriers.faults(2 * POLL_NS)
-    assert carriers.turns() == []
+    assert carriers.poll_changes() == []
 
 
 @pytest.mark.namespaces
@@ -80,7 +80,7 @@ def test_the_kernel_reports_carrier_loss_on_a_direct_cable() -> None:
     program = (
         "import select, subprocess, time\n"
         "from quorate.host.clock import now\n"
-        "from quorate.host.engine.carrier import Carriers, interface_news, read_news\n"
+        "from quorate.host.engine.carrier import Carriers, open_netlink_monitor, drain_netlink_monitor\n"
         "class Cable:\n"
         "    name = 'cable'\n"
         "    def own_address(self): return '10.9.0.1'\n"
@@ -89,13 +89,13 @@ def test_the_kernel_reports_carrier_loss_on_a_direct_cable() -> None:
         "ip('address', 'add', '10.9.0.1/24', 'dev', 'here')\n"
         "ip('link', 'set', 'here', 'up'); ip('link', 'set', 'there', 'up')\n"
         "time.sleep(1.2)\n"
-        "news, carriers = interface_news(), Carriers([Cable()])\n"
+        "news, carriers = open_netlink_monitor(), Carriers([Cable()])\n"
         "found = carriers.faults(now()); print(carriers.turns())\n"
         "ip('link', 'set', 'there', 'down')\n"
         "while not found:\n"
         "    assert select.select([news], [], [], 20)[0], 'the kernel says nothing'\n"
         "    time.sleep(0.02)\n"
-        "    read_news(news); carriers.changed(now()); found = carriers.faults(now())\n"
+        "    drain_netlink_monitor(news); carriers.changed(now()); found = carriers.faults(now())\n"
         "print(found)\n"
     )
     done = subprocess.run(

@@ -261,7 +261,7 @@ def test_signals_ask_to_stop_cleanly_then_at_once(tmp_path: Path, monkeypatch: p
             os.kill(os.getpid(), 15)
             await house.until(lambda n=count: len(house.script.seen(events.StopRequested)) == n)  # type: ignore
         stop_requests = house.script.seen(events.StopRequested)
-        assert [(event.at_once, event.signal.name) for event in stop_requests] == [
+        assert [(event.is_immediate, event.signal.name) for event in stop_requests] == [
             (False, "SIGTERM"),
             (True, "SIGTERM"),
         ]
@@ -271,7 +271,7 @@ def test_signals_ask_to_stop_cleanly_then_at_once(tmp_path: Path, monkeypatch: p
 
 def test_the_loop_updates_the_liveness_timestamp(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async def test(house: House) -> None:
-        reader = StampReader(house.places.stamp)
+        reader = StampReader(house.places.liveness_file)
         first = reader.read()
         assert first is not None and first[0] == os.getpid()
         await house.until(lambda: (reader.read() or first)[1] > first[1])
@@ -351,7 +351,7 @@ def test_a_busy_manager_updates_its_liveness_timestamp_with_or_without_a_watchdo
     watchdog: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def test(house: House) -> None:
-        house.daemon._state_machine = busy = Busy(house.places.stamp)
+        house.daemon._state_machine = busy = Busy(house.places.liveness_file)
         house.daemon.start(NOTHING_STORED)
         await house.until(lambda: bool(busy.ages))
         assert busy.ages[0] > 0  # the feeder keeps the node's promise, whatever the manager does

@@ -29,7 +29,7 @@ NOW = 1_800_000_000
 
 def change(number: int) -> bytes:
     return entries.encode_change(
-        entries.Change(request=f"r{number}", origin="n1", client="crm", user="root", kind="modify", at=NOW + number)
+        entries.Change(request_id=f"r{number}", origin="n1", client="crm", user="root", kind="modify", at=NOW + number)
     )
 
 

@@ -213,7 +213,7 @@ def test_a_damaged_file_is_read_up_to_the_damage(tmp_path: Path, quick: None) ->
         with pytest.raises(RecordingError) as refused:
             for frame in frames:
                 decoded += moments.decode_events(frame)
-        assert refused.value.said == say(f"recordings.{code}")
+        assert refused.value.localized_message == say(f"recordings.{code}")
         assert len(decoded) == 3
 
 
@@ -229,4 +229,4 @@ def test_a_damaged_file_is_read_up_to_the_damage(tmp_path: Path, quick: None) ->
 def test_a_file_that_is_not_a_recording_is_refused(data: bytes, said: Sentence) -> None:
     with pytest.raises(RecordingError) as refused:
         decode_recording(data)
-    assert refused.value.said == said
+    assert refused.value.localized_message == said

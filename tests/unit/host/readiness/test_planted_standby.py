@@ -58,7 +58,10 @@ def healthy() -> Readiness:
 
 
 def test_every_planted_defect_is_named(healthy: Readiness) -> None:
-    problems = [(lack.said.code.removeprefix("drill."), in_words(lack.said)) for lack in found(healthy, machine("n2"))]
+    problems = [
+        (lack.localized_message.code.removeprefix("drill."), in_words(lack.localized_message))
+        for lack in found(healthy, machine("n2"))
+    ]
     for code, words in DEFECTS:
         assert any(code == found_code and words in text for found_code, text in problems), (code, words, problems)
     if Path("/var/lib/dpkg/status").exists():

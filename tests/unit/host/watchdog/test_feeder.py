@@ -22,7 +22,7 @@ SEVEN = Promise(off_ms=7_000, has_watchdog=True, grace_ms=3_000)
 RULE = VoteRule(votes=((1, 1), (2, 1), (3, 1)), needed=2)
 TERMS = FeederTerms(
     node_id=1,
-    owed=SEVEN,
+    binding_promise=SEVEN,
     requested=SEVEN,
     needs_watchdog=False,
     fresh_ms=2_000,
@@ -41,7 +41,7 @@ class Node:
         self.where = Places(run=place, state_dir=place)
         self.timeout_ms, self.least_ms, self.problem, self.failing_at = 15_000, 0, "", None
         self.second, self.fed, self.is_disarmed = 100, [], False
-        self.manager, self.terms = StampWriter(self.where.stamp, 0), RecordWriter(self.where.feeder_terms_file)
+        self.manager, self.terms = StampWriter(self.where.liveness_file, 0), RecordWriter(self.where.feeder_terms_file)
         self.renewals = RecordWriter(self.where.lease_renewals_file)
         self.terms.write(TERMS)
         monkeypatch.setattr(arming, "open_watchdog", self._open)
@@ -72,7 +72,7 @@ class Node:
         for self.second in range(self.second + 1, self.second + 1 + seconds):  # noqa: B020
             now = self.second * SECOND
             if has_manager:
-                self.manager.stamp(now)
+                self.manager.write_timestamp(now)
             if is_renewed:
                 self.renewals.write(Renewals(peers=((2, now),), manager_at=now))
             if self.feeder.tick(now):
@@ -162,7 +162,7 @@ def test_the_watchdog_waits_for_the_disk_process_and_starves_without_it(node):
     node.start_feeder(WatchedProcess("the disk process", StampReader(node.where.run / "disk.stamp"), SECOND))
     node.run(3)
     assert not node.feeder.is_armed
-    disk.stamp(104 * SECOND)
+    disk.write_timestamp(104 * SECOND)
     node.run(5)
     assert node.fed == [104, 105]
     assert "No sign of life from the disk process" in node.log

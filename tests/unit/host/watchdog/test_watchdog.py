@@ -109,7 +109,7 @@ def test_an_unarmed_watchdog_is_published_to_the_cluster(tmp_path: Path) -> None
     watchdog_check = WatchdogCheck(tmp_path, lambda event: published.append(event.request.value))  # type: ignore[union-attr]
     own = StampWriter(tmp_path / "watchdog.stamp", 0)
     for second in range(1, 30):
-        own.stamp(second * SECOND, ARMED if second in (5, 20) else 0)
+        own.write_timestamp(second * SECOND, ARMED if second in (5, 20) else 0)
         watchdog_check.check(second * SECOND)
     # The previous manager's value is withdrawn, set 10 s after the watchdog was last armed, and withdrawn when it is
     # armed again.
@@ -138,7 +138,7 @@ class Process:
         self.manager = StampWriter(place / "run" / "manager.stamp", clock.now())
         terms = FeederTerms(
             node_id=1,
-            owed=NOTHING,
+            binding_promise=NOTHING,
             requested=NOTHING,
             needs_watchdog=False,
             fresh_ms=2_000,
@@ -164,7 +164,7 @@ class Process:
         """Wait until the watchdog is armed, updating the manager's liveness timestamp for as long as that takes."""
 
         def is_armed() -> bool:
-            self.manager.stamp(clock.now())
+            self.manager.write_timestamp(clock.now())
             return device.armed and device.fed > 1
 
         until(is_armed)
@@ -200,11 +200,11 @@ def test_the_next_process_takes_the_armed_watchdog_over_and_it_is_never_closed(t
         process.until_armed(device)
         process.popen.send_signal(HANDOVER_SIGNAL)  # its successor may not be listening yet, so it keeps feeding
         until(lambda: is_ready(following.pid), pause=0.001)
-        process.manager.stamp(clock.now())
+        process.manager.write_timestamp(clock.now())
         process.popen.send_signal(HANDOVER_SIGNAL)
-        until(lambda: process.manager.stamp(clock.now()) or process.popen.poll() is not None)
+        until(lambda: process.manager.write_timestamp(clock.now()) or process.popen.poll() is not None)
         fed = device.fed
-        until(lambda: process.manager.stamp(clock.now()) or device.fed > fed + 3)
+        until(lambda: process.manager.write_timestamp(clock.now()) or device.fed > fed + 3)
         assert (device.armed, device.disarmed, device.struck.is_set()) == (True, False, False)
         assert (StampReader(tmp_path / "run" / "watchdog.stamp").read_all() or ())[::2] == (following.pid, ARMED)
         following.send_signal(signal.SIGTERM)

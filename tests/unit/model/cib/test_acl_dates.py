@@ -17,7 +17,7 @@ TEXT = b"""<cib validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_ep
 @pytest.mark.parametrize(("at", "allowed"), [(3_600, True), (3_601, False)])
 def test_a_user_without_rights_is_refused_from_that_second_on(at: int, allowed: bool) -> None:
     change = entries.Change(
-        request="q",
+        request_id="q",
         origin="n1",
         client="cibadmin",
         user="ann",

@@ -106,7 +106,7 @@ def test_differences_are_described_in_words():
 
 def test_requests_about_settings_survive_the_socket():
     agreed = AgreedSettings.from_settings(Settings.parse(FILE, "x"))
-    asked = protocol.SettingsChange(serial=1, request="a", next=agreed)
+    asked = protocol.SettingsChange(serial=1, request="a", new_settings=agreed)
     assert msgspec.msgpack.decode(msgspec.msgpack.encode(asked), type=protocol.SettingsChange) == asked
     reply = protocol.SettingsReply(
         serial=1,

@@ -13,7 +13,7 @@ import pytest
 from quorate.model.sentences import say, with_remedy
 from quorate.model.settings import Settings
 from quorate.model.settings import corosync as corosync_conf
-from quorate.model.words import SaidError, in_words
+from quorate.model.words import LocalizedError, in_words
 from tests.messages import has_message
 
 from .corosync_conf_helpers import TOML, parsed
@@ -136,7 +136,7 @@ def test_a_fault_is_reported_with_its_place_and_remedy() -> None:
     assert found(text.replace("token: 454", "token: 300")) == [short]
     assert found("a {") == ["c.conf, line 1: section a is not closed; add a brace"]
     [problem] = corosync_conf.check_conf("a {", parsed(), "c.conf")
-    assert in_words(problem.said, "chinese") == "c.conf，第 1 行：段 a 没有结束；请添加右花括号"
+    assert in_words(problem.localized_message, "chinese") == "c.conf，第 1 行：段 a 没有结束；请添加右花括号"
 
 
 def test_corosyncs_own_defaults_are_slow_not_wrong() -> None:
@@ -154,9 +154,9 @@ def test_corosyncs_own_defaults_are_slow_not_wrong() -> None:
 
 def test_settings_that_corosync_does_not_support_are_refused() -> None:
     cable = TOML + '[[links]]\nname = "ser0"\nkind = "serial"\ndevices = {{ a = "/dev/ttyS0", b = "/dev/ttyS0" }}\n'
-    with pytest.raises(SaidError) as refused:
+    with pytest.raises(LocalizedError) as refused:
         corosync_conf.format_conf(Settings.parse(cable.format(token_ms=1000), "quorate.toml"))
-    assert refused.value.said == say("conf.no-serial", links=("ser0",))
+    assert refused.value.localized_message == say("conf.no-serial", links=("ser0",))
 
 
 @pytest.mark.parametrize("text", ["a {", "}", "{", "word", ": x", "a {\n" * 20])

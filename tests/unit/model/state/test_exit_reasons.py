@@ -33,7 +33,7 @@ def recorded(later: int, said: entries.Sentence | None = LATE):
         status=2,
         call_id=1,
         reason=in_words(said) if said else "no disk",
-        said=entries.localized_field(said or ""),
+        localized_reason=entries.localized_field(said or ""),
     )
     apply_entry(state, result, ApplyContext(feature_set="3.19.0", can_commit_configuration=True, version=later))
     return [record for record in state.cib.status.iter("lrm_rsc_op") if record.get("rc-code") == "1"]
@@ -97,7 +97,7 @@ def test_unknown_causes_of_fencings_fall_back_to_the_text() -> None:
         delay_ms=0,
         cause="in words",
         at=0,
-        said=later,
+        localized_reason=later,
     )
     result = entries.FenceResult(
         id="f1",
@@ -108,6 +108,6 @@ def test_unknown_causes_of_fencings_fall_back_to_the_text() -> None:
         device="",
         confirmed=False,
         reason="in words",
-        said=later,
+        localized_reason=later,
     )
     assert (request.why, result.why) == ("in words", "in words")

@@ -336,7 +336,7 @@ def sought(cib: Cib, node: str) -> list[str]:
 
 
 def cleared(**more: object) -> HistoryCleared:
-    values: dict[str, object] = {"request": "r", "node": None, "resource": None}
+    values: dict[str, object] = {"request_id": "r", "node": None, "resource": None}
     return HistoryCleared(**(values | more))  # type: ignore[arg-type]
 
 

@@ -72,7 +72,7 @@ def steps(draw: st.DrawFn) -> Step:
             return lambda cib: status.record_cancel(cib, cancel)
         case "clear":
             cleared = HistoryCleared(
-                request="q",
+                request_id="q",
                 node=draw(st.none() | nodes),
                 resource=draw(st.none() | st.sampled_from(["r", "s", "s:0"])),
                 operation=draw(st.none() | st.just(operation)),

@@ -17,7 +17,7 @@ WORDS = re.compile(r"[A-Za-z']{2,}[ ,:;]+[a-z']{2,}")
 
 def test_no_sentence_is_written_where_a_code_belongs() -> None:
     places = said_places(SOURCE.rglob("*.py"))
-    assert {"problem", "remedy", "location"} <= places["Finding"].keys() and "said" in places["Problem"]
+    assert {"problem", "remedy", "location"} <= places["Finding"].keys() and "localized_detail" in places["Problem"]
     written = [
         f"{path.relative_to(SOURCE)}:{call.lineno}: {text!r}"
         for room in ROOMS

@@ -227,7 +227,7 @@ def test_the_reason_for_an_invalid_option_value_exists_in_every_language() -> No
     with pytest.raises(OptionError) as refused:
         CLUSTER_OPTIONS_BY_NAME["stonith-enabled"].parse("perhaps")
     assert str(refused.value) == "stonith-enabled='perhaps': must be true or false"
-    assert in_words(refused.value.said, "chinese") == "stonith-enabled='perhaps'：必须是 true 或 false"
+    assert in_words(refused.value.localized_message, "chinese") == "stonith-enabled='perhaps'：必须是 true 或 false"
 
 
 def test_the_warning_of_a_full_run_directory_has_a_blank_before_its_remedy() -> None:

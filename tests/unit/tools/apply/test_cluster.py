@@ -70,7 +70,7 @@ class Manager(FakeManager):
             faster, self.before_patch = self.before_patch, None
             faster()
         if isinstance(request, SettingsChange):
-            self.agreed = request.next
+            self.agreed = request.new_settings
         if isinstance(request, SettingsChange | SettingsQuery):
             nodes = (
                 NodeSettings(node="node1", is_member=True),

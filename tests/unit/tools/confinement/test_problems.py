@@ -106,7 +106,7 @@ def test_processes_with_one_reason_are_one_piece_of_advice() -> None:
 def test_it_says_when_somebody_has_switched_it_off(tmp_path: Path) -> None:
     (tmp_path / "unconfined").touch()
     (problem,) = check_processes(SELINUX, [process("engine", Unconfined("off"))], ())
-    assert "disabled" in in_words(problem.said)
+    assert "disabled" in in_words(problem.localized_message)
 
 
 @pytest.mark.parametrize(
@@ -148,7 +148,7 @@ def test_it_says_when_somebody_has_switched_it_off(tmp_path: Path) -> None:
 )
 def test_a_path_that_would_be_denied_comes_with_a_remedy(module: str, role: str, need: Need, first: str) -> None:
     (problem,) = check_processes(module, [process(role, Unconfined("need", need))], ())
-    assert problem.lines[0] == first and need.path in in_words(problem.said)
+    assert problem.lines[0] == first and need.path in in_words(problem.localized_message)
 
 
 def test_only_the_processes_of_this_machine_that_face_a_network_count(tmp_path: Path) -> None:

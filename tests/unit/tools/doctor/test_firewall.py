@@ -68,7 +68,7 @@ def test_ufw_gets_the_name_of_a_default_port_and_the_number_of_another() -> None
         {"iptables-save": UFW}, '[console]\nlisten = "0.0.0.0:8443"\nmetrics_listen = "127.0.0.1:9664"\n'
     )
     assert (link.lines, console.lines) == (("ufw allow quorate",), ("ufw allow 8443/tcp",))
-    assert in_words(link.said).startswith(
+    assert in_words(link.localized_message).startswith(
         "the firewall drops incoming traffic to UDP port 5405, which is for the heartbeats of link net0"
     )
 

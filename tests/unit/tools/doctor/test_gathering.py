@@ -62,7 +62,7 @@ def quorate(capsys: pytest.CaptureFixture[str]) -> Run:
 def change(xml: bytes) -> bytes:
     return entries.encode_change(
         entries.Change(
-            request="r",
+            request_id="r",
             origin="n1",
             client="test",
             user="root",
@@ -220,7 +220,10 @@ def test_a_file_that_only_root_may_read_is_not_a_fault_of_the_node(
     """Monitoring runs as a non-root user, so the result is unknown rather than unsafe."""
     quorate("keygen")
     refused = MachineProblem(
-        is_fatal=True, place="/etc/quorate/authkey", said=say("keys.unread", error="Permission denied"), is_refused=True
+        is_fatal=True,
+        place="/etc/quorate/authkey",
+        localized_message=say("keys.unread", error="Permission denied"),
+        is_refused=True,
     )
     monkeypatch.setattr(gathering, "examine_machine", lambda settings: [refused])
     (home / "good.xml").write_bytes(pair_cib(POWER, WEB).serialize())

@@ -32,7 +32,7 @@ from quorate.model.messages import enrolment
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.model.settings import corosync as corosync_conf
-from quorate.model.words import SaidError
+from quorate.model.words import LocalizedError
 from quorate.tools.enrolment import channel, invite, keys
 from quorate.tools.failure import CommandFailed, Exit
 from tests.messages import pattern_of
@@ -74,9 +74,9 @@ def test_a_code_is_read_however_it_is_typed() -> None:
             "0 l cannot occur in a code; type it as `quorate invite` shows it",
         ),
     ):
-        with pytest.raises(SaidError) as refused:
+        with pytest.raises(LocalizedError) as refused:
             enrolment.parse_code(typed)
-        assert refused.value.said == sentence and str(refused.value) == text
+        assert refused.value.localized_message == sentence and str(refused.value) == text
 
 
 def test_the_new_file_differs_in_its_own_lines_only(tmp_path: Path) -> None:
@@ -85,11 +85,11 @@ def test_the_new_file_differs_in_its_own_lines_only(tmp_path: Path) -> None:
     one, other = Settings.parse(old, "old"), Settings.parse(new, "new")
     assert (other.node, other.state_dir, other.log_file) == ("n2", '/a"b', "/var/log/q")
     assert other.digest() == one.digest() and "# the only line that differs" in new
-    with pytest.raises(SaidError, match=pattern_of("enrolment.other-form")):
+    with pytest.raises(LocalizedError, match=pattern_of("enrolment.other-form")):
         enrolment.rewrite_for_node(old.replace('node = "n1"', 'node = """n1"""'), {"node": "n2"})
-    with pytest.raises(SaidError) as refused:
+    with pytest.raises(LocalizedError) as refused:
         enrolment.rewrite_for_node("cluster = 1\n", {"node": "n2"})
-    assert refused.value.said == say("enrolment.no-line-of-node")
+    assert refused.value.localized_message == say("enrolment.no-line-of-node")
 
 
 def test_nodes_that_are_not_up_are_invited(tmp_path: Path) -> None:

@@ -52,7 +52,7 @@ class Node:
     ) -> None:
         self.index, self.at = self.index + 1, self.at + 3600
         change = entries.Change(
-            request=f"r{self.index}",
+            request_id=f"r{self.index}",
             origin="n1",
             client="crm",
             user="root",
@@ -65,7 +65,7 @@ class Node:
         )
         assert apply_stored_change(self.cib, change) == ""
         position = Position(1_000_000, self.index)
-        self.behind = lineages.with_change(self.behind, position, change.request)
+        self.behind = lineages.with_change(self.behind, position, change.request_id)
         if whole:
             self.save(entries.encode_change(msgspec.structs.replace(change, xml=None)))
         else:
@@ -87,7 +87,7 @@ class Node:
 def changed(xml: str, section: str = "resources") -> entries.Change:
     """Return a change that was made on another node."""
     return entries.Change(
-        request=xml,
+        request_id=xml,
         origin="n2",
         client="crm",
         user="root",

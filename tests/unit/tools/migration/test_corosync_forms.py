@@ -12,7 +12,7 @@ from quorate.model.migration.members import NodeLookup
 from quorate.model.sentences import Sentence
 from quorate.model.settings import UdpLink
 from quorate.model.settings.corosync import parse_conf
-from quorate.model.words import SaidError, in_words
+from quorate.model.words import LocalizedError, in_words
 
 PLAIN = """
 totem {
@@ -252,10 +252,10 @@ def test_an_import_error_is_one_sentence_with_its_file(text: str, code: str) -> 
     assert str(raised.value).startswith("corosync.conf: ") and "\n" not in str(raised.value)
 
 
-def problem_of(error: SaidError) -> Sentence:
+def problem_of(error: LocalizedError) -> Sentence:
     """Return the problem without its location."""
-    assert isinstance(error.said, Sentence)
-    problem = error.said.fields["problem"]
+    assert isinstance(error.localized_message, Sentence)
+    problem = error.localized_message.fields["problem"]
     assert isinstance(problem, Sentence)
     return problem
 

@@ -52,7 +52,7 @@ class Nodes:
                         answer = self.stores[name].all_secrets()
                 answers[name] = NodeAnswer(data=peer_requests.encode(answer))
             except SecretError as error:
-                answers[name] = peer_requests.refusal_answer(error.said)
+                answers[name] = peer_requests.refusal_answer(error.localized_message)
         return PeerAnswers(node="n1", answers=answers)
 
     def parameter(self, name: str) -> str | None:

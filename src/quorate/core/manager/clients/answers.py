@@ -23,9 +23,10 @@ def reply_to_client(client: int, serial: int, rc: int, message: LocalizedText, d
     """Return the effect that replies to a client's request with this serial number.
 
     The reply carries the message as plain text. If `message` is a localized message (`Sentence`), the reply also
-    carries that, in `said`.
+    carries that, in `localized_message`.
     """
     localized = message if isinstance(message, Sentence) else None
     return fx.AnswerClient(
-        client=client, answer=protocol.Reply(serial=serial, rc=rc, message=in_words(message), data=data, said=localized)
+        client=client,
+        answer=protocol.Reply(serial=serial, rc=rc, message=in_words(message), data=data, localized_message=localized),
     )

@@ -52,7 +52,7 @@ class ClientFenceRequests:
         if fence is not None and fence.result is not None and isinstance(request, protocol.FenceNodeRequest):
             # The client retries after a lost reply. A void result means that nothing was done, so the request is made
             # again.
-            if not fence.result.void:
+            if not fence.result.is_obsolete:
                 return [
                     reply_to_request(event, rc=0 if fence.result.confirmed else RC_ERROR, message=fence.result.reason)
                 ]

@@ -86,8 +86,8 @@ class LivenessChecks:
             case protocol.NodeRemovalRequest(forced=False, node=name):
                 return self._removal_objection(name)
             case SettingsChange(force=False) as change if (current_settings := self._settings.agreed) is not None:
-                remaining_ids = {node.id for node in change.next.nodes}
-                remaining_names = {node.name for node in change.next.nodes} - {change.replaced_node}
+                remaining_ids = {node.id for node in change.new_settings.nodes}
+                remaining_names = {node.name for node in change.new_settings.nodes} - {change.replaced_node}
                 objections = (
                     self._removal_objection(node.name)
                     if node.id not in remaining_ids

@@ -211,7 +211,7 @@ class LoggedRequests:
 
         A configuration change waits until this partition can commit it, which takes a moment after a view change.
         """
-        if not isinstance(entry, entries.Change) or entry.is_of_status:
+        if not isinstance(entry, entries.Change) or entry.changes_only_status:
             return True
         state, wall = self._cluster.state, self._cluster.wall_time
         return self._cluster.situation.rights.may_write or (
@@ -230,7 +230,7 @@ class LoggedRequests:
 
     def find(self, entry: entries.Entry) -> OpenRequest | None:
         """Return the open request that this entry was created for, or None."""
-        if request_id := getattr(entry, "request", ""):
+        if request_id := getattr(entry, "request_id", ""):
             return self._open_requests.get(request_id)
         return self._open_requests.find(lambda pending: pending.entry is entry or pending.entry == entry)
 
@@ -315,7 +315,7 @@ class LoggedRequests:
             )
         if (
             open_request.is_submitted
-            or getattr(open_request.entry, "request", "") in self._cluster.state.request_outcomes
+            or getattr(open_request.entry, "request_id", "") in self._cluster.state.request_outcomes
         ):
             return self._open_requests.close(key, rc=RC_INDETERMINATE, message=say("refusals.not-confirmed"))
         if not self._cluster.situation.synced:

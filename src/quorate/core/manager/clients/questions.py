@@ -83,7 +83,7 @@ def open_questions(
                 id=f"off:{name}:{record.boot_id}",
                 node=name,
                 choices=("off",),
-                text=in_words(wait.said),
+                text=in_words(wait.localized_message),
                 boot_id=record.boot_id,
                 loss_number=record.loss_count,
             )

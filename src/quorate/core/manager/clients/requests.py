@@ -70,9 +70,9 @@ from .status_page import StatusReplyBuilder
 from .waits import IdleWait, IdleWaits
 from .writes import ClientWrites
 
-# Log entries that change the status without necessarily changing the CIB version. `TakeoverWord` is an operator's
+# Log entries that change the status without necessarily changing the CIB version. `FailoverDecisionMade` is an operator's
 # decision on a failover.
-_UNVERSIONED_ENTRIES = (entries.FenceRequest, entries.FenceResult, entries.TakeoverWord)
+_UNVERSIONED_ENTRIES = (entries.FenceRequest, entries.FenceResult, entries.FailoverDecisionMade)
 
 
 class UnversionedChangeDetector:
@@ -394,7 +394,7 @@ class ClientRequestHandler(ManagerPart):
         if isinstance(entry, entries.FenceResult):
             return self._fence_requests.on_result(entry, event) if isinstance(event, ev.EntryApplied) else []
         # the entries by which clients wait for the cluster to become idle
-        if isinstance(entry, (entries.IdleAsked, entries.Noted)):
+        if isinstance(entry, (entries.IdleWaitRequested, entries.RequestOutcomeRecorded)):
             return self._answer_finished_waits(self._idle_waits.on_log_event(entry, event, now))
         open_request = self._logged_requests.find(entry)
         if open_request is not None:
@@ -446,7 +446,11 @@ class ClientRequestHandler(ManagerPart):
             return reply_to_request(event, rc=RC_UNSAFE, message=objection)
         message = in_words(objection)
         settings_reply = SettingsReply(
-            serial=event.request.serial, rc=RC_UNSAFE, message=message, agreed=self._settings.agreed, said=objection
+            serial=event.request.serial,
+            rc=RC_UNSAFE,
+            message=message,
+            agreed=self._settings.agreed,
+            localized_message=objection,
         )
         return fx.AnswerClient(client=event.client, answer=settings_reply)
 

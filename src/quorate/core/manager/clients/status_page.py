@@ -2,7 +2,7 @@
 other clients.
 
 A *banner* is a warning at the top of the status. It is a localized message (`Sentence`), which `say` builds from its
-code. Fields named `said` hold such a message.
+code.
 
 The facts come from the components (*parts*) of the manager, the node's main cluster process, and from the *engine*, the
 membership and messaging process.
@@ -192,12 +192,14 @@ class StatusReplyBuilder:
         present_votes = sum(
             electorate.votes.get(name, 0) for name in (*situation.online, *situation.nodes_in_grace_period)
         )
-        backoff_waits = [ClusterWait(code="slowed-down", said=message) for message in self._controller.delay_messages()]
+        backoff_waits = [
+            ClusterWait(code="slowed-down", localized_message=message) for message in self._controller.delay_messages()
+        ]
         waits = (*self._waiting_for.current_waits(now), *backoff_waits)
         quorum_warning = quorum_at_risk_banner(cluster, self._arbitration, now)
         # The banners about services that are down come first.
         banners = (
-            *(wait.said for wait in waits),
+            *(wait.localized_message for wait in waits),
             *self._banners(),
             *([quorum_warning] if quorum_warning is not None else []),
         )

@@ -104,9 +104,9 @@ class TicketCommands:
         ]
         if not outstanding_entries:
             self._withdrawals.clear()
-        unique_entries = {entry.request: entry for entry in outstanding_entries}.values()
+        unique_entries = {entry.request_id: entry for entry in outstanding_entries}.values()
         return [
-            fx.SubmitEntry(entry=msgspec.structs.replace(entry, request=f"{entry.request}-{epoch}"))
+            fx.SubmitEntry(entry=msgspec.structs.replace(entry, request_id=f"{entry.request_id}-{epoch}"))
             for entry in unique_entries
         ]
 

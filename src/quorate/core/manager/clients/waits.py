@@ -1,7 +1,7 @@
 """Tracks the clients that wait for the cluster to become idle, on any node.
 
 Only the DC knows whether anything is left to do. It answers its own clients directly, and those of other nodes through
-the replicated log: the client's node logs `IdleAsked`, and the DC replies with a `Noted` entry that has the same
+the replicated log: the client's node logs `IdleWaitRequested`, and the DC replies with a `RequestOutcomeRecorded` entry that has the same
 request id. A wait is announced again in each view (agreed membership), so it survives a change of the DC.
 
 At most `WAITS_MAX` waits of local clients are kept, and as many announced ones.
@@ -77,7 +77,7 @@ class IdleWaits:
 
     def on_log_event(
         self,
-        entry: entries.IdleAsked | entries.Noted,
+        entry: entries.IdleWaitRequested | entries.RequestOutcomeRecorded,
         event: ev.EntryApplied | ev.EntryCommitted | ev.EntryLost,
         now: int,
     ) -> list[IdleWait | ManagerOutput]:
@@ -85,16 +85,16 @@ class IdleWaits:
         again.
         """
         self._forget_former_view()
-        key = entry.request
+        key = entry.request_id
         match event:
-            case ev.EntryApplied() if isinstance(entry, entries.IdleAsked):
+            case ev.EntryApplied() if isinstance(entry, entries.IdleWaitRequested):
                 if len(self._announced_waits) < WAITS_MAX:
                     self._announced_waits.setdefault(key, False)
             case ev.EntryApplied():
                 self._announced_waits.pop(key, None)
                 if key in self._local_waits:
                     return [self._local_waits.pop(key)]
-            case ev.EntryLost() if isinstance(entry, entries.Noted):
+            case ev.EntryLost() if isinstance(entry, entries.RequestOutcomeRecorded):
                 if key in self._announced_waits:
                     self._announced_waits[key] = False
             case ev.EntryLost():
@@ -122,12 +122,12 @@ class IdleWaits:
             self._local_waits = {}
             for key in [key for key, is_answered in self._announced_waits.items() if not is_answered]:
                 self._announced_waits[key] = True
-                outputs.append(fx.SubmitEntry(entry=entries.Noted(request=key, rc=0, message="")))
+                outputs.append(fx.SubmitEntry(entry=entries.RequestOutcomeRecorded(request_id=key, rc=0, message="")))
             return outputs
         for key, wait in self._local_waits.items():
             if replica.is_synced and wait.view != self._view and now >= wait.not_before:
                 wait.view = self._view
-                outputs.append(fx.SubmitEntry(entry=entries.IdleAsked(request=key)))
+                outputs.append(fx.SubmitEntry(entry=entries.IdleWaitRequested(request_id=key)))
         return outputs
 
     def take_expired(self, now: int) -> list[IdleWait | ManagerOutput]:

@@ -141,7 +141,7 @@ class ClientWrites:
             situation.synced
             and not situation.rights.quorate
             and not situation.rights.may_write
-            and not entries.is_of_status(request.kind, request.section, request.xpath)
+            and not entries.changes_only_status(request.kind, request.section, request.xpath)
             and not (request.forced and may_force)
             and request.request not in state.request_outcomes
         ):
@@ -163,7 +163,7 @@ class ClientWrites:
                 )
                 return [reply_to_request(event, rc=RC_CONFIGURATION, message=message)]
         entry = entries.Change(
-            request=request.request,
+            request_id=request.request,
             origin=cluster.node,
             client=client_name(request.client),
             user=event.user,
@@ -203,7 +203,7 @@ class ClientWrites:
         """
         situation = self._cluster.situation
         lacks_quorum = situation.synced and not situation.rights.quorate and not situation.rights.may_write
-        return self.tickets.handle_without_quorum(entry) if lacks_quorum and entry.is_of_status else None
+        return self.tickets.handle_without_quorum(entry) if lacks_quorum and entry.changes_only_status else None
 
     def remove_node(self, event: ev.Asked, request: protocol.NodeRemovalRequest, now: int) -> list[ManagerOutput]:
         """Remove a node's element from the configuration, as an ordinary CIB change."""
@@ -239,11 +239,13 @@ class ClientWrites:
             except PatternError as error:
                 return [
                     reply_to_request(
-                        event, rc=RC_USAGE, message=say("refusals.no-expression", name=request.name, error=error.said)
+                        event,
+                        rc=RC_USAGE,
+                        message=say("refusals.no-expression", name=request.name, error=error.localized_message),
                     )
                 ]
         update = entries.AttributeUpdate(
-            request=request.request,
+            request_id=request.request,
             node=request.node or self._cluster.node,
             name=request.name,
             value=request.value,
@@ -270,7 +272,7 @@ class ClientWrites:
         set on this node.
         """
         pending_update = self._attributes.pending_update(update.node, update.name, update.set_type)
-        if pending_update is not None and pending_update.request == update.request:
+        if pending_update is not None and pending_update.request_id == update.request_id:
             return []
         if update.value is not None and (delay_ms > 0 or pending_update is not None):
             current_value = self._queries.attribute_value(update.node, update.name, update.set_type)
@@ -299,17 +301,17 @@ class ClientWrites:
             if recorded_outcome is not None and recorded_outcome[1]:
                 message = say("refusals.answer-used-so", node=request.node, outcome=recorded_outcome[1])
             return [reply_to_request(event, rc=RC_UNSAFE, message=message, data={"code": "used"})]
-        decision = entries.TakeoverWord(
-            request=request.request or self._open_requests.new_id(),
+        decision = entries.FailoverDecisionMade(
+            request_id=request.request or self._open_requests.new_id(),
             node=request.node,
             boot_id=request.boot_id or state.boot_ids.get(request.node, ""),
-            word=request.decision,
+            decision=request.decision,
             user=request.decided_by or event.user,
             at=self._cluster.wall_time,
             once=request.refuse_repeat,
             loss=request.loss_number,
         )
-        return self._logged_requests.submit(event, decision.request, decision, now)
+        return self._logged_requests.submit(event, decision.request_id, decision, now)
 
     def report_failure(self, event: ev.Asked, request: protocol.ResourceFail) -> list[ManagerOutput]:
         """Log a resource failure that an operator has reported.
@@ -357,12 +359,12 @@ class ClientWrites:
         self, event: ev.Asked, request: protocol.FenceHistoryRequest, now: int
     ) -> list[ManagerOutput]:
         key = request.request or self._open_requests.new_id()
-        entry = entries.HistoryCleared(request=key, node=request.target, resource=None, fences=True)
+        entry = entries.HistoryCleared(request_id=key, node=request.target, resource=None, fences=True)
         return self._logged_requests.submit(event, key, entry, now)
 
     def clear_history(self, event: ev.Asked, request: protocol.ClearHistory, now: int) -> list[ManagerOutput]:
         entry = entries.HistoryCleared(
-            request=request.request,
+            request_id=request.request,
             node=request.node,
             resource=request.resource,
             operation=request.operation,

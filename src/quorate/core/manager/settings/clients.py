@@ -34,7 +34,7 @@ from quorate.model.words import in_words
 
 from ..cluster import ClusterKnowledge
 from .files import SettingsFiles
-from .steps import finish_obstacle, quorum_loss_refusal, ring_obstacle
+from .steps import finish_obstacle, quorum_loss_refusal, removed_nodes_in_ring_refusal
 from .switching import ENGINE_CHANGE_PREFIX, EngineSwitcher
 
 CHANGE_TIMEOUT_NS = 20 * SECOND  # how long a client's change may take before it is answered with a timeout
@@ -86,7 +86,7 @@ class SettingsRequests:
             # RC_DISCONNECTED means a temporary obstacle, such as a membership change, so the request waits.
             if rc not in (RC_OK, RC_DISCONNECTED):
                 return [self._reply(event.client, request.serial, agreed, rc, message)]
-            if not rc and agreed is not None and request.next.is_equivalent(agreed):
+            if not rc and agreed is not None and request.new_settings.is_equivalent(agreed):
                 return [self._reply(event.client, request.serial, agreed)]
         duplicate = self._pending_changes.get(request.request)
         self._pending_changes[request.request] = pending
@@ -107,7 +107,7 @@ class SettingsRequests:
     def on_entry_lost(self, entry: entries.Entry) -> None:
         """Mark a change whose entry the log has lost, so that it is submitted again if it is still allowed."""
         if (
-            pending := self._pending_changes.get(getattr(entry, "request", "").removeprefix(ENGINE_CHANGE_PREFIX))
+            pending := self._pending_changes.get(getattr(entry, "request_id", "").removeprefix(ENGINE_CHANGE_PREFIX))
         ) is not None:
             pending.is_submitted = False
 
@@ -149,22 +149,22 @@ class SettingsRequests:
             # The obstacle is temporary if an arbiter (an external tie-breaker) or a disk has just not answered yet.
             is_temporary = situation.rights.quorate or situation.rights.is_decision_pending
             return (RC_DISCONNECTED if is_temporary else RC_QUORUM), say("refusals.settings-no-quorum")
-        if request.next.epoch != agreed.epoch:
+        if request.new_settings.epoch != agreed.epoch:
             return RC_UNSAFE, say("refusals.settings-old", epoch=agreed.epoch)
         if request.replaced_node:
             problem = self._replacement_refusal(request.replaced_node)
-            if problem or request.next.is_equivalent(agreed):
+            if problem or request.new_settings.is_equivalent(agreed):
                 return (RC_UNSAFE if problem else RC_OK), problem
-        if request.next.cluster != agreed.cluster:
+        if request.new_settings.cluster != agreed.cluster:
             return RC_CONFIGURATION, say("refusals.name-for-life", name=agreed.cluster)
-        if request.next.engine != agreed.engine:
-            return self._engine_change_refusal(agreed, request.next)
-        if problem := self._compatibility_refusal(request.next):
+        if request.new_settings.engine != agreed.engine:
+            return self._engine_change_refusal(agreed, request.new_settings)
+        if problem := self._compatibility_refusal(request.new_settings):
             return RC_CONFIGURATION, problem
-        step = agreement.begin_change(agreed, request.next)
+        step = agreement.begin_change(agreed, request.new_settings)
         if problem := agreement.change_refusal(agreed, step) or membership.settings_step_refusal(state, step):
             return RC_UNSAFE, problem
-        if problem := ring_obstacle(situation.view, agreed, step):
+        if problem := removed_nodes_in_ring_refusal(situation.view, agreed, step):
             return RC_DISCONNECTED, problem  # the removed node's Corosync may be about to exit
         quorum_problem = "" if request.force else quorum_loss_refusal(state, self._arbitration, step, now)
         return (RC_QUORUM, quorum_problem) if quorum_problem else (RC_OK, "")
@@ -220,10 +220,10 @@ class SettingsRequests:
     def _submit(self, pending: _PendingChange, agreed: AgreedSettings) -> fx.SubmitEntry:
         """Mark the change as submitted, and return the effect that logs its first step."""
         cluster = self._cluster
-        if pending.change.next.engine != agreed.engine:
-            pending.is_submitted, pending.target_engine = True, pending.change.next.engine
+        if pending.change.new_settings.engine != agreed.engine:
+            pending.is_submitted, pending.target_engine = True, pending.change.new_settings.engine
             return self._engine_switcher.announce(pending.change.request, pending.target_engine)
-        step = agreement.begin_change(agreed, pending.change.next)
+        step = agreement.begin_change(agreed, pending.change.new_settings)
         change = agreement.settings_change_entry(
             step,
             request=pending.change.request,
@@ -251,7 +251,7 @@ class SettingsRequests:
                 is_final
                 and not recorded_outcome[0]
                 and agreed is not None
-                and not agreed.is_equivalent(pending.change.next)
+                and not agreed.is_equivalent(pending.change.new_settings)
             ):
                 return RC_UNSAFE, say("refusals.settings-undone"), True
             return (RC_UNSAFE if recorded_outcome[0] else RC_OK), recorded_outcome[1], is_final
@@ -292,6 +292,6 @@ class SettingsRequests:
             message=in_words(message),
             agreed=agreed,
             nodes=self._files.node_settings(agreed),
-            said=message if isinstance(message, Sentence) else None,  # `message` in localized form
+            localized_message=message if isinstance(message, Sentence) else None,  # `message` in localized form
         )
         return fx.AnswerClient(client=client, answer=answer)

@@ -75,7 +75,9 @@ class SettingsFiles:
         request = f"{_REQUEST_PREFIX}{cluster.node}:{cluster.situation.incarnation}:{self._announcement_count}"
         return [
             fx.SubmitEntry(
-                entry=entries.Noted(request=request, rc=0, message=proposal.text if proposal is not None else "")
+                entry=entries.RequestOutcomeRecorded(
+                    request_id=request, rc=0, message=proposal.text if proposal is not None else ""
+                )
             )
         ]
 
@@ -94,10 +96,10 @@ class SettingsFiles:
             self.obsolete_edit = self._edited_file
         self._last_agreed_settings = agreed
 
-    def on_note(self, entry: entries.Noted) -> None:
+    def on_note(self, entry: entries.RequestOutcomeRecorded) -> None:
         """Record a member's announcement that its file has changed. Other notes are ignored."""
-        if entry.request.startswith(_REQUEST_PREFIX):
-            self._announced_files[entry.request.removeprefix(_REQUEST_PREFIX).partition(":")[0]] = (
+        if entry.request_id.startswith(_REQUEST_PREFIX):
+            self._announced_files[entry.request_id.removeprefix(_REQUEST_PREFIX).partition(":")[0]] = (
                 _parse_settings_or_none(entry.message)
             )
 

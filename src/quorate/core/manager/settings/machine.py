@@ -191,9 +191,9 @@ class SettingsTracker(ManagerPart):
                 return [*self._clients.on_timer(now), *self._advance(now)]
             case ev.SettingsFileChanged():
                 return self._files.on_file_changed(event.file_settings, self.agreed)
-            # A `Noted` log entry carries a notice to all nodes: a member's file has changed, or an engine change is
+            # A `RequestOutcomeRecorded` log entry carries a notice to all nodes: a member's file has changed, or an engine change is
             # announced.
-            case ev.EntryApplied(entry=entries.Noted() as note):
+            case ev.EntryApplied(entry=entries.RequestOutcomeRecorded() as note):
                 self._files.on_note(note)
                 self._engine_switcher.on_note(note)
             case ev.EntryLost():

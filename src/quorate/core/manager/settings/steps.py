@@ -46,7 +46,9 @@ from .switching import EngineSwitcher
 # themselves.
 
 
-def ring_obstacle(view: group.View | None, current: AgreedSettings | None, step: AgreedSettings) -> LocalizedText:
+def removed_nodes_in_ring_refusal(
+    view: group.View | None, current: AgreedSettings | None, step: AgreedSettings
+) -> LocalizedText:
     """Return a refusal that names the removed nodes whose Corosync is still in the ring, or "".
 
     Dropping a node from corosync.conf while it is still in the ring breaks the ring for all nodes for minutes.
@@ -64,7 +66,7 @@ def ring_obstacle(view: group.View | None, current: AgreedSettings | None, step:
 def finish_obstacle(state: ReplicatedState, view: group.View | None, agreed: AgreedSettings) -> LocalizedText:
     """Return why the change in progress cannot be finished yet, or ""."""
     step = agreement.complete_change(agreed)
-    return membership.settings_step_refusal(state, step) or ring_obstacle(view, agreed, step)
+    return membership.settings_step_refusal(state, step) or removed_nodes_in_ring_refusal(view, agreed, step)
 
 
 def quorum_loss_refusal(
@@ -248,6 +250,8 @@ class SettingsSteps:
             if node.name not in staying_names and stop_evidence(state.presence(node.name)) is None:
                 return None
         step = agreement.begin_change(agreed, proposal)
-        if membership.settings_step_refusal(state, step) or ring_obstacle(self._cluster.situation.view, agreed, step):
+        if membership.settings_step_refusal(state, step) or removed_nodes_in_ring_refusal(
+            self._cluster.situation.view, agreed, step
+        ):
             return None
         return None if quorum_loss_refusal(state, self._arbitration, step, now) else step

@@ -257,11 +257,13 @@ class EngineSwitcher:
     def announce(self, request: str, engine: str) -> fx.SubmitEntry:
         """Return the effect that announces a change to this engine through the log."""
         self.revert_reason = ""
-        return fx.SubmitEntry(entry=entries.Noted(request=ENGINE_CHANGE_PREFIX + request, rc=0, message=engine))
+        return fx.SubmitEntry(
+            entry=entries.RequestOutcomeRecorded(request_id=ENGINE_CHANGE_PREFIX + request, rc=0, message=engine)
+        )
 
-    def on_note(self, entry: entries.Noted) -> None:
+    def on_note(self, entry: entries.RequestOutcomeRecorded) -> None:
         """Record the announcement of an engine change. Other notes are ignored."""
-        if entry.request.startswith(ENGINE_CHANGE_PREFIX):
+        if entry.request_id.startswith(ENGINE_CHANGE_PREFIX):
             self._announced_engine = entry.message
 
     def on_engine_gone(self) -> None:

@@ -38,7 +38,7 @@ def unpack_location(ws: WorkingSet, element: etree._Element) -> None:
         except PatternError as error:
             ws.warn(
                 "location-pattern",
-                say("warnings.location-pattern", name=constraint_id, pattern=pattern, error=error.said),
+                say("warnings.location-pattern", name=constraint_id, pattern=pattern, error=error.localized_message),
                 constraint_id,
                 "error",
             )

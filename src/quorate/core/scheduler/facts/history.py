@@ -160,7 +160,7 @@ def _unpack_resource_history(
     if not operations and lock_time <= 0:
         # The history was cleared, but the resource may still be running. "doubted" collects the resources that await a
         # probe for that reason.
-        if status_marks.is_sought(element):
+        if status_marks.is_awaiting_probe(element):
             ws.stage_cache.setdefault("doubted", set()).add((node.index, identifier))
             request_removed_probe(ws, node, element)
             # "holding" nodes left the cluster while resources were running there

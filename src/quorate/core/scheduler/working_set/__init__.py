@@ -409,13 +409,15 @@ class Message(msgspec.Struct, kw_only=True):
 
     level: str  # "error", "warning", "info"
     code: str  # A stable identifier.
-    said: LocalizedText  # The message itself: translatable, or plain text if it comes from the `model` package.
+    localized_message: LocalizedText = msgspec.field(
+        name="said"
+    )  # The message itself: translatable, or plain text if it comes from the `model` package.
     object_id: str | None = msgspec.field(default=None, name="place")  # The ID of the object that the message is about.
 
     @property
     def text(self) -> str:
         """The message in English."""
-        return in_words(self.said)
+        return in_words(self.localized_message)
 
 
 class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
@@ -530,7 +532,7 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
         return ticket
 
     def warn(self, code: str, message: LocalizedText, object_id: str | None = None, level: str = "warning") -> None:
-        self.messages.append(Message(level=level, code=code, said=message, object_id=object_id))
+        self.messages.append(Message(level=level, code=code, localized_message=message, object_id=object_id))
 
 
 class Relation(msgspec.Struct, eq=False):

@@ -125,8 +125,7 @@ def main(arguments: Sequence[str], shell: Shell, mutants: Mapping[str, ScenarioM
     if options.mutants:
         return run_mutants(mutants, seeds, lambda mutant: find_catching_seed(mutant, seeds, shell, options.jobs))
     mutant = mutants.get(options.mutant)
-    # a mutant's `acts` are the names of the scenarios that expose it
-    scenario_names = scenario_names or (mutant.acts if mutant is not None else ())
+    scenario_names = scenario_names or (mutant.scenarios if mutant is not None else ())
     required_pieces = mutant.pieces if mutant is not None else ()
     simulate_seed = functools.partial(
         run_seed, shell=shell, scenario_names=scenario_names, required_pieces=required_pieces, mutant=mutant
@@ -163,7 +162,7 @@ def _run_campaign(
             sys.stderr.flush()
     elapsed_s = (time.clock_gettime_ns(time.CLOCK_BOOTTIME) - start_ns) / SECOND
     print(f"{totals.format_headline()} in {elapsed_s:.0f} s, digest {totals.digest:08x}")
-    print(f"acts: {format_counts(totals.acts)}")
+    print(f"acts: {format_counts(totals.scenario_counts)}")
     if totals.failed_seeds:
         print(f"violations: {format_counts(totals.violations)}")
         print("seeds with violations: " + " ".join(map(str, totals.failed_seeds)))

@@ -309,10 +309,10 @@ def status_of_the_backup() -> list[Any]:
 def instances_forgotten() -> list[Any]:
     """Make clearing a primitive's history also clear that of the clone instances that it has become."""
 
-    def patched_concerns(self: HistoryCleared, resource: str) -> bool:
+    def patched_applies_to(self: HistoryCleared, resource: str) -> bool:
         return self.resource in (None, resource, resource.rpartition(":")[0])
 
-    return [mock.patch.object(HistoryCleared, "concerns", patched_concerns)]
+    return [mock.patch.object(HistoryCleared, "applies_to", patched_applies_to)]
 
 
 @mutant("a resource that is no longer configured is stopped without its parameters", "delete rename address-then-clone")
@@ -500,7 +500,7 @@ def each_failure_is_new() -> list[Any]:
     def update_backoff(self: Controller, event: Any, now: int, state: Any) -> None:
         original(self, event, now, state)
         if isinstance(event.entry, ActionResult) and event.entry.rc:
-            self._backoff.reset_counts(HistoryCleared(request="", node=None, resource=None))
+            self._backoff.reset_counts(HistoryCleared(request_id="", node=None, resource=None))
 
     return [mock.patch.object(Controller, "_update_backoff", update_backoff)]
 

@@ -92,7 +92,7 @@ class Rollout:
             serial, key = day.cluster.new_request("update")
             options = UpdateOptions(timeout_s=STEP_TIMEOUT_S, watch_s=WATCH_S, check_command=("check",))
             change = protocol.UpdateChange(
-                serial=serial, request=key, verb=verb, run_id=self.run_id, turns=turns, options=options
+                serial=serial, request=key, verb=verb, run_id=self.run_id, node_turns=turns, options=options
             )
             day.cluster.ask(node, change, answers.append)
         deadline = day.world.now + ANSWER_TIMEOUT_NS
@@ -219,7 +219,7 @@ def update_without_faults(day: SimulatedDay) -> str:
             return ""
         run = rollout.wait_for_end()
         if run.step is not UpdateStep.DONE and (
-            len(rollout.update_model.install_started_nodes) > sum(turn.is_done for turn in run.turns)
+            len(rollout.update_model.install_started_nodes) > sum(turn.is_done for turn in run.node_turns)
             or run.drained_node
         ):
             day.fail("an update met no trouble", f"it stopped: {in_words(last_stop_cause(run))}", "update-stops")
@@ -280,7 +280,7 @@ def _update_with_fault(day: SimulatedDay, inject: Callable[[Rollout, UpdateRun],
         run = rollout.wait_until(
             lambda run: (
                 run.step is step
-                and (step is UpdateStep.FETCHING or sum(turn.is_done for turn in run.turns) >= done_count)
+                and (step is UpdateStep.FETCHING or sum(turn.is_done for turn in run.node_turns) >= done_count)
             )
         )
         day.wait(0, 12_000 if step is UpdateStep.INSTALLING else 1_200)

@@ -70,7 +70,7 @@ def _print_report(outcomes: Iterable[LifecycleOutcome], trace_lines: int, option
                 f", {outcome.node_count} nodes at first",
             )
     print(f"{totals.format_headline()}, digest {totals.digest:08x}")
-    print(f"acts: {format_counts(totals.acts)}")
+    print(f"acts: {format_counts(totals.scenario_counts)}")
     if totals.failed_seeds:
         print("seeds with violations: " + " ".join(map(str, totals.failed_seeds)))
     return 1 if totals.failed_seeds else 0

@@ -177,7 +177,9 @@ class AdministeredCluster(SimulatedCluster):
         if new_settings is None:
             self.ask(name, query, on_reply)
         else:
-            self.ask(name, SettingsChange(serial=serial, request=request, next=new_settings, force=force), on_reply)
+            self.ask(
+                name, SettingsChange(serial=serial, request=request, new_settings=new_settings, force=force), on_reply
+            )
         return replies
 
     def set_option(self, node: str, name: str, value: str, timeout_ns: int = 25 * SECOND) -> bool:

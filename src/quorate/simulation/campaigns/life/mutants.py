@@ -74,8 +74,8 @@ def older_taken() -> list[Any]:
         self: SettingsRequests, change: SettingsChange, agreed: AgreedSettings | None, now: int
     ) -> tuple[int, LocalizedText]:
         epoch = agreed.epoch if agreed is not None else 0
-        new_settings = msgspec.structs.replace(change.next, epoch=epoch)
-        return original(self, msgspec.structs.replace(change, next=new_settings), agreed, now)
+        new_settings = msgspec.structs.replace(change.new_settings, epoch=epoch)
+        return original(self, msgspec.structs.replace(change, new_settings=new_settings), agreed, now)
 
     return [mock.patch.object(SettingsRequests, "_refusal", refusal)]
 

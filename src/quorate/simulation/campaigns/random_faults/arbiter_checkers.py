@@ -64,7 +64,7 @@ class ArbiterChecker(Observer):
                     arbiter_state.effective_verdict is not None
                     and arbiter_state.effective_verdict.is_in_force(node.now)
                 )
-                if arbiter_state.arbiter.is_same_party(arbiter) and arbiter_state.is_voter and is_counted:
+                if arbiter_state.arbiter.is_same_third_party(arbiter) and arbiter_state.is_voter and is_counted:
                     raise Violation("two-grants", f"{arbiter.name} grants to {holder}, and {name} still counts it")
 
     def _has_slow_clock(self, name: str) -> bool:
@@ -172,7 +172,7 @@ class ArbiterChecker(Observer):
         """Check that a node that lacks the votes stops its exclusive resources in time.
 
         Each node promises the others to self-fence within a set time after it loses quorum. That time,
-        `promises.owed.off_ms`, is the limit here.
+        `promises.binding_promise.off_ms`, is the limit here.
         """
         manager = node.manager
         exclusive_resources = [
@@ -182,7 +182,7 @@ class ArbiterChecker(Observer):
         ]
         if (
             manager is None
-            or not manager.promises.owed.off_ms
+            or not manager.promises.binding_promise.off_ms
             or not _is_manager_running(node, now)
             or not exclusive_resources
         ):
@@ -192,7 +192,7 @@ class ArbiterChecker(Observer):
             self._unpermitted_since.pop(name, None)
             return
         since = self._unpermitted_since.setdefault(name, now)
-        limit_ns = manager.promises.owed.off_ms * MILLISECOND + POLL_SLACK_NS
+        limit_ns = manager.promises.binding_promise.off_ms * MILLISECOND + POLL_SLACK_NS
         if now > since + limit_ns:
             raise Violation(
                 "kept-without-right",

@@ -264,7 +264,7 @@ class PlannedCluster(SimulatedCluster):
     def change_settings(self, node: str, new_settings: AgreedSettings) -> None:
         """Request new cluster settings through `node`."""
         serial, request = self.new_request("settings")
-        self.ask(node, SettingsChange(serial=serial, request=request, next=new_settings, force=False))
+        self.ask(node, SettingsChange(serial=serial, request=request, new_settings=new_settings, force=False))
 
     def _modify(self, node: str, purpose: str, section: str, xml: str) -> None:
         serial, request = self.new_request(purpose)

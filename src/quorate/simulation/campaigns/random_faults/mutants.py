@@ -98,7 +98,9 @@ def failed_fencing_counts() -> list[Any]:
     original = apply_module._apply_fence_result
 
     def apply_fence_result(state: Any, entry: entries.FenceResult, rules: Any) -> Any:
-        changes = {name: getattr(entry, name) for name in entry.__struct_fields__} | {"confirmed": not entry.void}
+        changes = {name: getattr(entry, name) for name in entry.__struct_fields__} | {
+            "confirmed": not entry.is_obsolete
+        }
         return original(state, entries.FenceResult(**changes), rules)
 
     return [mock.patch.object(apply_module, "_apply_fence_result", apply_fence_result)]
@@ -201,9 +203,9 @@ def replicas_diverge() -> list[Any]:
 
     def apply(self: Any, sender: int, entry: Any, *, is_own: bool) -> None:
         if isinstance(entry, entries.AttributeUpdate | entries.HistoryCleared) and self.identity.node_id % 2:
-            entry = entries.Noted(request="", rc=0, message="")
+            entry = entries.RequestOutcomeRecorded(request_id="", rc=0, message="")
         if isinstance(entry, entries.Change) and self.identity.node_id % 2 and self.state.position.index == 2:
-            entry = entries.Noted(request="", rc=0, message="")
+            entry = entries.RequestOutcomeRecorded(request_id="", rc=0, message="")
         original(self, sender, entry, is_own=is_own)
 
     return [mock.patch.object(log.ReplicationMachine, "_apply", apply)]

@@ -170,8 +170,7 @@ def weakened_by_older_entry() -> list[Any]:
         outputs = original(self, now)
         node, table = self._cluster.node, self._cluster.promises
         if self._records.is_recorded(node, now):
-            # `owed` is the promise that currently binds the node
-            table.owed = table.records[node].promise
+            table.binding_promise = table.records[node].promise
         return outputs
 
     return [mock.patch.object(OwnPromise, "_step_towards_desired_promise", negotiate)]

@@ -6,7 +6,7 @@ promises to reset itself within 10 s (`off_ms`) after a majority of the votes la
 *renews* the promise. The vote (or *grant*) of an arbiter, an external tie-breaker, counts too. The *feeder* is the
 process that feeds the watchdog, and so enforces the promise.
 
-A node states its promise to the others, and its `owed` promise is the one that currently binds it. The feeder's `terms`
+A node states its promise to the others, and its `binding_promise` is the one that currently binds it. The feeder's `terms`
 are its instructions from the manager (the node's main daemon). A view is an agreed membership, and the *serving* node
 is the one that runs the services.
 """
@@ -72,17 +72,23 @@ class PromiseChecker(Observer):
                 latest_record is not None
                 and not latest_record.is_assumed
                 # the exception: a node that left the cluster with services running
-                and own_table.owed.reason != "left-serving"
-                and not own_table.owed.covers(latest_record.promise)
+                and own_table.binding_promise.reason != "left-serving"
+                and not own_table.binding_promise.covers(latest_record.promise)
             ):
                 raise Violation(
-                    "promise-not-owed", f"{name} has stated {latest_record.promise}, and its disk has {own_table.owed}"
+                    "promise-not-owed",
+                    f"{name} has stated {latest_record.promise}, and its disk has {own_table.binding_promise}",
                 )
 
     def on_service_started(self, node: str, resource: str) -> None:
         starting_node = self._cluster.nodes[node]
         terms = starting_node.feeder.terms
-        if terms is not None and terms.owed.off_ms and terms.owed.has_watchdog and not starting_node.feeder.is_armed:
+        if (
+            terms is not None
+            and terms.binding_promise.off_ms
+            and terms.binding_promise.has_watchdog
+            and not starting_node.feeder.is_armed
+        ):
             raise Violation("started-unarmed", f"{node} starts {resource} without the watchdog that it has promised")
 
 

@@ -58,7 +58,9 @@ def _random_duration_ns(rng: random.Random, min_ms: int, max_ms: int) -> int:
 def _max_failover_ns(cluster: PlannedCluster) -> int:
     """Return the longest time that a failover can take, given the promises that currently bind the nodes."""
     # `owed.off_ms` is the time within which the node has promised to stop running services.
-    promised_ms = (node.manager.promises.owed.off_ms for node in cluster.nodes.values() if node.manager is not None)
+    promised_ms = (
+        node.manager.promises.binding_promise.off_ms for node in cluster.nodes.values() if node.manager is not None
+    )
     lease_ns = LEASE_NS if cluster.arbiters.voting_models else 0
     return max([7_000, *promised_ms]) * MILLISECOND + 2 * cluster.plan.token_ms * MILLISECOND + lease_ns + 3 * SECOND
 

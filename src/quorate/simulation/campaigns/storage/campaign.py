@@ -42,5 +42,5 @@ def _print_report(outcomes: Iterable[StorageOutcome], trace_lines: int, option_t
         if outcome.violation:
             print_violation(outcome, trace_lines if is_first else 0, f"--storage{option_text}")
     print(f"{totals.format_headline()}, {writes} writes, digest {totals.digest:08x}")
-    print(f"acts: {format_counts(totals.acts)}")
+    print(f"acts: {format_counts(totals.scenario_counts)}")
     return 1 if totals.failed_seeds else 0

@@ -42,7 +42,7 @@ def _print_report(outcomes: Iterable[StoreOutcome], trace_lines: int, option_tex
         if outcome.violation:
             print_violation(outcome, trace_lines if is_first else 0, f"--store{option_text}")
     print(f"{totals.format_headline()}, {changes} changes, {refusals} refusals")
-    print(f"digest {totals.digest:08x}; acts: {format_counts(totals.acts)}")
+    print(f"digest {totals.digest:08x}; acts: {format_counts(totals.scenario_counts)}")
     if totals.failed_seeds:
         print(f"violations: {format_counts(totals.violations)}")
     return 1 if totals.failed_seeds else 0

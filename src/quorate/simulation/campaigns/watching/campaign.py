@@ -42,7 +42,7 @@ def _print_outcomes(outcomes: Iterable[ServicesOutcome], trace_lines: int, optio
         if outcome.violation:
             print_violation(outcome, trace_lines if is_first else 0, f"--services{options}")
     print(f"{totals.format_headline()}, digest {totals.digest:08x}")
-    print(f"acts: {format_counts(totals.acts)}")
+    print(f"acts: {format_counts(totals.scenario_counts)}")
     if totals.failed_seeds:
         print("seeds with violations: " + " ".join(map(str, totals.failed_seeds)))
     return 1 if totals.failed_seeds else 0

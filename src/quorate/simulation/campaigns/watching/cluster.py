@@ -103,6 +103,8 @@ class _Agents(SimulatedAgents):
 
 
 class _Runner(SimulatedAgentRunner):
+    _cluster: ServiceEventCluster
+
     def __init__(self, node: AgentNode, cluster: ServiceEventCluster) -> None:
         super().__init__(node, cluster)
         self._cluster = cluster

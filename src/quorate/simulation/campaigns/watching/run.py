@@ -152,7 +152,7 @@ class ServiceRun(Observer):
         assert dc is not None
         cib = dc.state.cib
         for resource in GROUP:
-            counts = find_failcounts(cib, HistoryCleared(request="", node=node, resource=resource))
+            counts = find_failcounts(cib, HistoryCleared(request_id="", node=node, resource=resource))
             fail_count = sum(
                 parse_score(pair.get("value")) or 0 for pair in counts if pair.get("name", "").startswith("fail-count")
             )

@@ -37,7 +37,7 @@ class Interruption(msgspec.Struct, frozen=True, kw_only=True):
     resource: str
     is_promoted: bool = False
     since: int  # When it was last known to work.
-    noticed: int  # When it was first known to be down.
+    detected_at: int = msgspec.field(name="noticed")  # When it was first known to be down.
     until: int | None = None  # None if it is still down.
     node: str = ""  # Where it runs afterwards; "" if it was no longer meant to run.
 
@@ -287,7 +287,9 @@ class AvailabilityTracker:
 
     def _open_gap(self, service: ServiceKey, since: int, noticed_at: int, action_key: str = "") -> None:
         if service not in self._open_gaps and self.should_run(service[0]):
-            interruption = Interruption(resource=service[0], is_promoted=service[1], since=since, noticed=noticed_at)
+            interruption = Interruption(
+                resource=service[0], is_promoted=service[1], since=since, detected_at=noticed_at
+            )
             self._open_gaps[service] = gap = TrackedInterruption(interruption, action_key)
             self._new_gaps.append(gap)
 
@@ -296,7 +298,7 @@ class AvailabilityTracker:
         gap = self._open_gaps.get(service)
         if gap is not None and fact.key and gap.stop_action_key == fact.key:
             started_at = max(gap.interruption.since, fact.at - fact.duration_ns)
-            gap.update(since=started_at, noticed=max(gap.interruption.noticed, started_at))
+            gap.update(since=started_at, detected_at=max(gap.interruption.detected_at, started_at))
 
 
 def _service_keys(resource: str, *, is_promoted: bool) -> tuple[ServiceKey, ...]:

@@ -244,11 +244,15 @@ def facts_of_entry(at: int, message: entries.Message, node_names: Mapping[str, s
                 reason_text="its manager did not come back in time",
                 is_alive=True,
             )
-        case entries.PeerLapsed():  # An absent node's permission to run resources has expired.
+        case entries.PeerLeaseExpired():  # An absent node's permission to run resources has expired.
             yield Fact(at=at, kind=FactKind.WAIT_EXPIRED, node=message.node, reason_text=message.cause)
-        case entries.TakeoverWord():  # An operator has allowed or forbidden the failover from a lost node.
+        case entries.FailoverDecisionMade():  # An operator has allowed or forbidden the failover from a lost node.
             yield Fact(
-                at=at, kind=FactKind.FAILOVER_DECISION, node=message.node, actor=message.user, reason_text=message.word
+                at=at,
+                kind=FactKind.FAILOVER_DECISION,
+                node=message.node,
+                actor=message.user,
+                reason_text=message.decision,
             )
         case entries.ShutdownAsked():
             yield Fact(
@@ -258,7 +262,7 @@ def facts_of_entry(at: int, message: entries.Message, node_names: Mapping[str, s
                 actor=message.user or "",
                 signal=message.signal or None,
             )
-        case entries.Change() if not message.is_of_status and (message.command or message.user):
+        case entries.Change() if not message.changes_only_status and (message.command or message.user):
             yield from _change_facts(at, message, node_names or {})
         case entries.AttributeUpdate() if not message.name.startswith(_DERIVED_ATTRIBUTE_PREFIXES):
             yield Fact(
@@ -348,7 +352,7 @@ def _onset_fact(at: int, message: entries.ActionResult) -> Fact | None:
 
 
 def _failure_message(message: entries.ActionResult) -> LocalizedText:
-    return message_or_fallback(message.said, message.reason) or say(
+    return message_or_fallback(message.localized_reason, message.reason) or say(
         "reasons.said-code", why=result_message(message.rc, 0), code=message.rc
     )
 

@@ -142,7 +142,7 @@ def _action_result(record: etree._Element, resource: etree._Element, node: str) 
         call_id=_int_attribute(record, "call-id"),
         reason=record.get("exit-reason") or "",
         execution_ms=_int_attribute(record, "exec-time"),
-        said=entries.localized_field(exit_reason(record)),
+        localized_reason=entries.localized_field(exit_reason(record)),
     )
 
 
@@ -182,7 +182,7 @@ def _fencing_facts(fences: Iterable[FenceRecord]) -> Iterator[Fact]:
             delay_ms=0,
             cause=fence.cause,
             at=fence.began_at,
-            said=entries.localized_field(fence.cause_message),
+            localized_reason=entries.localized_field(fence.cause_message),
         )
         yield from facts_of_entry(fence.began_at * SECOND, request)
         if fence.ended_at:
@@ -197,7 +197,7 @@ def _fencing_facts(fences: Iterable[FenceRecord]) -> Iterator[Fact]:
                 by_hand=fence.device == MANUAL_DEVICE,
                 reason=fence.reason,
                 at=fence.ended_at,
-                said=entries.localized_field(fence.failure_message),
+                localized_reason=entries.localized_field(fence.failure_message),
             )
             yield from facts_of_entry(fence.ended_at * SECOND, result)
 
@@ -252,14 +252,14 @@ def _lost_fact(node: str, boot_id: str, at: int) -> Fact:
 def _loss_facts(loss: NodeLoss, *, has_rebooted: bool) -> Iterator[Fact]:
     yield _lost_fact(loss.node, loss.boot_id, loss.lost_at)
     if loss.decision:
-        decision = entries.TakeoverWord(  # an operator's decision to allow or forbid the failover
-            request="", node=loss.node, boot_id=loss.boot_id, word=loss.decision, user=loss.decided_by
+        decision = entries.FailoverDecisionMade(  # an operator's decision to allow or forbid the failover
+            request_id="", node=loss.node, boot_id=loss.boot_id, decision=loss.decision, user=loss.decided_by
         )
         yield from facts_of_entry(loss.decided_at * SECOND, decision)
     if loss.presumed_off_at:
         yield from facts_of_entry(
             loss.presumed_off_at * SECOND,
-            entries.PeerLapsed(node=loss.node, boot_id=loss.boot_id, cause=""),  # the node is presumed to be off
+            entries.PeerLeaseExpired(node=loss.node, boot_id=loss.boot_id, cause=""),  # the node is presumed to be off
         )
     if loss.returned_at:
         yield Fact(

@@ -446,7 +446,7 @@ def _build_incident(draft: _IncidentDraft, now: int) -> Incident | None:
         default=facts[0].at,
     )
     started_at = min(started_at, facts[0].at, *(fact.onset.at for fact in facts if fact.onset is not None))
-    interruptions = tuple(sort_interruptions(gap for gap in all_interruptions if gap.noticed >= started_at))
+    interruptions = tuple(sort_interruptions(gap for gap in all_interruptions if gap.detected_at >= started_at))
     is_busy = draft.has_work_in_flight(now)
     is_over = not (
         is_busy or draft.lost_nodes or draft.failed_devices or any(gap.until is None for gap in interruptions)

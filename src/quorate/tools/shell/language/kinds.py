@@ -114,7 +114,7 @@ def objects(configuration: Element) -> Iterator[ConfigObject]:
                     yield obj
 
 
-def in_listing_order(unsorted_objects: Iterator[ConfigObject] | list[ConfigObject]) -> list[ConfigObject]:
+def sort_for_listing(unsorted_objects: Iterator[ConfigObject] | list[ConfigObject]) -> list[ConfigObject]:
     """Return the objects in the order of `show`: by kind, then by id."""
     return sorted(
         unsorted_objects,

@@ -20,7 +20,7 @@ from .. import completions
 from ..agent_checks import ConfigFinding
 from ..agents import agent_spec_of
 from ..configuration import DEFAULT_HIDDEN_PATTERNS
-from ..language.kinds import in_listing_order, objects
+from ..language.kinds import objects, sort_for_listing
 from ..language.lexer import LanguageError
 from ..language.render import render
 from ..language.render_sets import RenderOptions
@@ -128,7 +128,7 @@ def format_staged_diff(session: Session) -> str:
     )
     cluster_lines = [
         line
-        for obj in in_listing_order(objects(staged.original.configuration))
+        for obj in sort_for_listing(objects(staged.original.configuration))
         for line in render(obj, render_options).splitlines()
     ]
     staged_lines = [line for obj in staged.objects() for line in render(obj, render_options).splitlines()]

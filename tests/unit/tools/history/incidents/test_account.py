@@ -23,7 +23,7 @@ def told(one: Incident) -> str:
 def away(one: Incident) -> list[tuple[str, float, float | None]]:
     """Return (resource, noticed, until) of each interruption, with times in seconds."""
     return [
-        (interruption.resource, interruption.noticed / SECOND, interruption.until and interruption.until / SECOND)
+        (interruption.resource, interruption.detected_at / SECOND, interruption.until and interruption.until / SECOND)
         for interruption in one.interruptions
     ]
 
@@ -103,7 +103,7 @@ def test_the_last_answer_of_a_service_is_that_of_its_monitor() -> None:
         [runs(("web", "n1")), dies(0, "n1"), *done(0, "stop", "n1"), *done(1, "start", "n1", took_s=2)]
     )
     (gone,) = one.interruptions
-    assert (gone.since, gone.noticed, gone.until) == (-10 * SECOND, 0, 3 * SECOND)
+    assert (gone.since, gone.detected_at, gone.until) == (-10 * SECOND, 0, 3 * SECOND)
     assert "Unavailable: web for 3.0 to 13.0 s" in told(one)
 
 

@@ -75,16 +75,16 @@ def test_the_dc_records_it_until_somebody_cleans_up() -> None:
     (finding,) = multiple_active_findings(rig.state.cib.root)
     assert (finding.resource, finding.nodes, finding.recording_nodes) == ("app", ("n1", "n2"), ("n1", "n2"))
     for cleared in (
-        entries.HistoryCleared(request="r1", node=None, resource="other"),
+        entries.HistoryCleared(request_id="r1", node=None, resource="other"),
         entries.HistoryCleared(
-            request="r2", node=None, resource=None, fences=True
+            request_id="r2", node=None, resource=None, fences=True
         ),  # stonith_admin --history --cleanup
-        entries.HistoryCleared(request="", node=None, resource="app", failures_only=True),
+        entries.HistoryCleared(request_id="", node=None, resource="app", failures_only=True),
         internal_cleanup(probe()),
     ):
         rig.foreign(cleared)
         assert multiple_active_findings(rig.state.cib.root) == (finding,)
-    rig.foreign(entries.HistoryCleared(request="r3", node=None, resource="app"))
+    rig.foreign(entries.HistoryCleared(request_id="r3", node=None, resource="app"))
     assert multiple_active_findings(rig.state.cib.root) == ()
 
 

@@ -10,7 +10,7 @@ from quorate.tools.history.incidents.entries import Fact, FactKind, facts_of_ent
 
 def change(xml: bytes, command: str) -> list[Fact]:
     message = entries.Change(
-        request="r", origin="n1", client="c", user="root", kind="modify", section="nodes", xml=xml, command=command
+        request_id="r", origin="n1", client="c", user="root", kind="modify", section="nodes", xml=xml, command=command
     )
     return list(facts_of_entry(0, message, {"1": "n1"}))
 
