@@ -115,8 +115,8 @@ TAKEOVER = Question(
     node="db1",
     until=NOW + 1080,
     choices=(
-        Choice(decision="now", text=told("Fail over now", "cluster.say-now", "warning", node="db1")),
-        Choice(decision="no", text=told("Do not fail over", "cluster.say-no", node="db1")),
+        Choice(word="now", text=told("Fail over now", "cluster.say-now", "warning", node="db1")),
+        Choice(word="no", text=told("Do not fail over", "cluster.say-no", node="db1")),
     ),
 )
 LOSS = Incident(
@@ -221,9 +221,7 @@ def hostile() -> Status:
         verdict=bad,
         notes=(bad,),
         questions=(
-            Question(
-                id=HOSTILE, text=bad, node=HOSTILE, choices=(Choice(decision=HOSTILE, text=bad, confirm=HOSTILE),)
-            ),
+            Question(id=HOSTILE, text=bad, node=HOSTILE, choices=(Choice(word=HOSTILE, text=bad, confirm=HOSTILE),)),
         ),
         nodes=(
             replace(NODES[1], name=HOSTILE, attributes={HOSTILE: HOSTILE}),

@@ -143,7 +143,7 @@ def test_all_works_without_javascript(browser: Browser, cluster: StandIn, addres
         assert page.get_by_role("heading", level=1).inner_text() == "Fail over now?"
         page.get_by_role("button", name="Fail over now").click()
         assert page.get_by_text("It is done").is_visible()
-        assert cluster.done == [(Answer(question="17", decision="now"), samples.LOST.etag)]
+        assert cluster.done == [(Answer(question="17", word="now"), samples.LOST.etag)]
 
 
 def test_all_works_by_keyboard(browser: Browser, cluster: StandIn, address: str) -> None:

@@ -174,7 +174,7 @@ def _for_alert_link(time_line: TimeLine) -> TimeLine:
     """
     questions = (
         msgspec.structs.replace(
-            question, choices=tuple(choice for choice in question.choices if choice.decision in ALERT_LINK_ANSWERS)
+            question, choices=tuple(choice for choice in question.choices if choice.word in ALERT_LINK_ANSWERS)
         )
         for question in time_line.questions
     )

@@ -143,7 +143,7 @@ class Resource(msgspec.Struct, frozen=True, kw_only=True):
 class Choice(msgspec.Struct, frozen=True, kw_only=True):
     """A possible answer to a question."""
 
-    decision: str = msgspec.field(name="word")  # The answer as the API takes it: "now", "no" or "off".
+    word: str  # The answer as the API takes it: "now", "no" or "off".
     text: Text
     confirm: str = ""  # The text that the operator must type to confirm: the node's name.
 
@@ -317,7 +317,7 @@ class Run(msgspec.Struct, frozen=True, kw_only=True, tag_field="act", tag="run")
 
 class Answer(msgspec.Struct, frozen=True, kw_only=True, tag_field="act", tag="answer"):
     question: str  # The id of the question.
-    decision: str = msgspec.field(name="word")  # The `decision` of the chosen `Choice`.
+    word: str  # The `word` of the chosen `Choice`. The API reads the fields of an action by their attribute names.
     confirm: str = ""
 
 

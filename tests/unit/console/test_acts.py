@@ -311,7 +311,7 @@ def test_a_question_is_answered_once(tmp_path: Path, monkeypatch: pytest.MonkeyP
         link = Principal(user="", incident="n3-b-n3")
         assert (await post(found, "/nodes/n2/standby", who=link)).status == 403
         (shown,) = (await found.incident_timeline(link, link.incident)).questions
-        assert shown.id == question.id and [choice.decision for choice in shown.choices] == ["now", "no"]
+        assert shown.id == question.id and [choice.word for choice in shown.choices] == ["now", "no"]
         assert (await post(found, path, {"word": "now"}, who=link)).status == 200
         assert (await found.status(ROOT)).questions == ()
         assert (await post(found, path, {"word": "no"})).status == 404

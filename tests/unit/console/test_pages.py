@@ -158,7 +158,7 @@ def test_a_link_user_can_answer_the_question_of_its_incident() -> None:
     tree = html.document_fromstring(ask(app, "GET", address).text)
     assert texts(tree, "//main//button") == ["Fail over now"] and "shop" not in tree.text_content()
     answer = send(app, "/act/answer", fields(tree))
-    assert cluster.done[0][0] == Answer(question="17", decision="now") and answer.headers["location"].startswith(
+    assert cluster.done[0][0] == Answer(question="17", word="now") and answer.headers["location"].startswith(
         f"{path}?done="
     )
     assert "It is done" in ask(app, "GET", answer.headers["location"]).text
@@ -308,7 +308,7 @@ def test_a_question_is_answered() -> None:
     tree = html.document_fromstring(ask(app, "GET", path).text)
     assert texts(tree, "//main//button") == ["Fail over now"]
     assert send(app, "/act/answer", fields(tree)).status == 303
-    assert cluster.done[0][0] == Answer(question="17", decision="now")
+    assert cluster.done[0][0] == Answer(question="17", word="now")
 
 
 def test_a_staged_change_is_made_or_dropped() -> None:

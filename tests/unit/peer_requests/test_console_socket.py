@@ -228,7 +228,7 @@ def test_the_link_of_an_alert_gives_the_one_answer(tmp_path: Path) -> None:
         ):
             answer = await courier.ask(visits.ForwardedRequest(proof=who.credential, request=request))
             assert isinstance(answer, protocol.Reply) and answer.rc == 4
-        assert (await found.run_action(other, Answer(question=question.id, decision="no"))).request_id, (
+        assert (await found.run_action(other, Answer(question=question.id, word="no"))).request_id, (
             "it is about the node of the alert"
         )
 

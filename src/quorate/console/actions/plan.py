@@ -482,23 +482,23 @@ def _plan_answer(context: PlanContext, action: Answer) -> ActionPlan:
     )
     if question is None:
         raise CommandRefused(ExitCode.NOSUCH, say("reasons.no-question", question=action.question))
-    if action.decision not in question.choices:
+    if action.word not in question.choices:
         raise CommandRefused(
-            ExitCode.USAGE, say("reasons.no-answer-to-this", word=action.decision, words=tuple(question.choices))
+            ExitCode.USAGE, say("reasons.no-answer-to-this", word=action.word, words=tuple(question.choices))
         )
     node = question.node
-    if action.decision == "off":
+    if action.word == "off":
         return _plan_confirm_off(context, node)
     request = protocol.FailoverDecisionRequest(
         serial=0,
         request="",
         node=node,
-        decision=action.decision,
+        decision=action.word,
         boot_id=question.boot_id,
         loss_number=question.loss_number,
     )
     return ActionPlan(
-        effects=_node_event_effects(context, "node-down" if action.decision == "now" else "", node, action.decision),
+        effects=_node_event_effects(context, "node-down" if action.word == "now" else "", node, action.word),
         extra_requests=(request,),
     )
 

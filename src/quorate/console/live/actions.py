@@ -433,7 +433,7 @@ def _require_permission(principal: Principal, action: ConsoleAction) -> None:
         require_scope(principal, "operate")
     elif (
         not isinstance(action, Answer)
-        or action.decision not in ALERT_LINK_ANSWERS
+        or action.word not in ALERT_LINK_ANSWERS
         or principal.incident != incident_id_of_question(action.question)
     ):
         raise incident_only_error(principal)

@@ -5,7 +5,7 @@ A page shows the predicted *effects*: what the cluster would do because of the a
 exactly those effects or does nothing.
 
 When a node is lost, the cluster may ask the operator a *question*. An `Answer` is the action that answers it. Its
-`decision` is "now" (fail over at once), "no" (do not fail over) or "off" (the node is off). `i18n` turns a message code
+`word` is "now" (fail over at once), "no" (do not fail over) or "off" (the node is off). `i18n` turns a message code
 into text in the user's language; the texts of "pages.*" are in `model/words/english/pages`.
 """
 
@@ -82,13 +82,13 @@ def _action_label(i18n: Localizer, action: ConsoleAction, status: Status) -> Chi
             return i18n("pages.act-reboot" if fence_action == "reboot" else "pages.act-off", node=node)
         case ConfirmOff(node=node):
             return i18n("pages.act-confirm", node=node)
-        case Answer(question=question, decision=answer):
+        case Answer(question=question, word=answer):
             texts = [
                 choice.text
                 for candidate in status.questions
                 if candidate.id == question
                 for choice in candidate.choices
-                if choice.decision == answer
+                if choice.word == answer
             ]
             return i18n.text(texts[0]) if texts else answer
 
@@ -101,7 +101,7 @@ def _maintenance_label(i18n: Localizer, action: Maintenance) -> str:
 
 def _explanation(i18n: Localizer, action: ConsoleAction, status: Status) -> str | None:
     match action:
-        case Answer(question=question, decision=answer) if answer in _ANSWER_EXPLANATIONS:
+        case Answer(question=question, word=answer) if answer in _ANSWER_EXPLANATIONS:
             nodes = [candidate.node for candidate in status.questions if candidate.id == question]
             return i18n(_ANSWER_EXPLANATIONS[answer], node=nodes[0]) if nodes else None
         case Standby(on=True):
@@ -129,7 +129,7 @@ def _confirmation_text(action: ConsoleAction, status: Status) -> str:
             for question in status.questions
             if question.id == action.question
             for choice in question.choices
-            if choice.decision == action.decision
+            if choice.word == action.word
         )
         return next((choice.confirm for choice in choices), "")
     return ""

@@ -120,7 +120,7 @@ def _question_section(view: PageView, question: Question) -> Element:
     choices: Child = [
         button(
             i18n.text(choice.text),
-            paths.action_preview(Answer(question=question.id, decision=choice.decision)),
+            paths.action_preview(Answer(question=question.id, word=choice.word)),
             "main" if not number else "",
         )
         for number, choice in enumerate(question.choices)

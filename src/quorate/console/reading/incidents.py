@@ -226,7 +226,7 @@ def incident_id_of_question(question_id: str) -> str:
 
 def _choice(node: str, answer: str) -> Choice:
     text = cluster_text(_LEVEL_BY_ANSWER.get(answer, "notice"), f"say-{answer}", node=node)
-    return Choice(decision=answer, text=text, confirm=node if answer == "off" else "")
+    return Choice(word=answer, text=text, confirm=node if answer == "off" else "")
 
 
 def _question_text(question: PendingDecision) -> Text:
