@@ -27,7 +27,7 @@ from quorate.model.settings.changes import set_options
 path = places.places(places.load_settings(Path("/etc/quorate/quorate.toml"))).manager_socket
 agreed = manager_client.ask(path, protocol.SettingsQuery(serial=1), 10).agreed
 following = set_options(agreed, dict([sys.argv[1].split("=")]))
-told = manager_client.ask(path, protocol.SettingsChange(serial=2, request=sys.argv[1], next=following), 40)
+told = manager_client.ask(path, protocol.SettingsChange(serial=2, request=sys.argv[1], new_settings=following), 40)
 print(told.rc, told.message)
 """
 

@@ -41,7 +41,7 @@ def test_a_timestamp_is_never_read_half_written(tmp_path: Path) -> None:
     stamping = (
         f"from quorate.host.stamp import *\nw = StampWriter(Path({str(path)!r}), {times[0]})\nprint(flush=True)\n"
     )
-    stamping += f"for _ in range(200_000):\n for now in {times}: w.stamp(now, 1)"
+    stamping += f"for _ in range(200_000):\n for now in {times}: w.write_timestamp(now, 1)"
     reader, seen = StampReader(path), set()
     with subprocess.Popen([sys.executable, "-Pc", stamping], stdout=subprocess.PIPE) as writer:
         assert writer.stdout is not None and writer.stdout.readline()

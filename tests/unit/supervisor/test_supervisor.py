@@ -55,7 +55,7 @@ def child(name):
     return program
 
 def manager():
-    StampWriter(where.stamp, clock.now())
+    StampWriter(where.liveness_file, clock.now())
     note("manager started")
     if manager_does.startswith("exits"):
         while "watchdog started" not in (directory / "notes").read_text():

@@ -90,7 +90,7 @@ def test_the_kernel_reports_carrier_loss_on_a_direct_cable() -> None:
         "ip('link', 'set', 'here', 'up'); ip('link', 'set', 'there', 'up')\n"
         "time.sleep(1.2)\n"
         "news, carriers = open_netlink_monitor(), Carriers([Cable()])\n"
-        "found = carriers.faults(now()); print(carriers.turns())\n"
+        "found = carriers.faults(now()); print(carriers.poll_changes())\n"
         "ip('link', 'set', 'there', 'down')\n"
         "while not found:\n"
         "    assert select.select([news], [], [], 20)[0], 'the kernel says nothing'\n"
