@@ -22,13 +22,13 @@ their limits are in docs/group-api.md. In short:
 
 * The first event is a `View` that includes this node. Each later event belongs to the view before it.
 * All members receive the same messages in the same order. A member's messages arrive in the order in which it sent
-them.
+  them.
 * Members that move together from one view to the next (`View.together`) have received the same messages in the old
-view.
+  view.
 * `send` returns once the message has also been delivered here, in order. If a membership change leaves its outcome
-unknown, it raises `MessageLost`: the others may or may not have received it.
+  unknown, it raises `MessageLost`: the others may or may not have received it.
 * The membership ends if the node, its engine or its cluster manager fails, or if this program reads too slowly. `Ended`
-is then raised with the cause. Joining again starts a new membership.
+  is then raised with the cause. Joining again starts a new membership.
 """
 
 from __future__ import annotations

@@ -39,6 +39,7 @@ from .listeners import Listeners
 # 2. the manager (the main cluster process) and its scheduler;
 # 3. the quorum disk processes and the watchdog feeder;
 # 4. the processes that only serve requests.
+#
 # After steps 1 and 2, the reload waits until the previous membership, called the view, is restored. An old program is
 # stopped only when its successor is ready. If the successor fails to load, the old program keeps running.
 

@@ -83,7 +83,7 @@ class Supervisor:
     """Starts the processes of a node, and restarts them when they exit.
 
     * `poll_children` is called periodically. It returns the new list of children when the settings have changed,
-    otherwise None.
+      otherwise None.
     * `engine_switcher` says when this node must switch to another engine.
     * `heartbeat_addresses` returns the heartbeat addresses and ports of the current engine.
     """

@@ -291,6 +291,11 @@ class DiskNode:
         return [self._in_flight]
 
     def _on_io_done(self, event: DiskDone, now: int) -> list[Effect]:
+        """Handle the end of a disk operation.
+
+        A write is followed by a read of the slots and the mailbox. After a successful read, this handles any poison
+        pill, advances the lease and checks the peers. Every read is followed by the scheduling of the next heartbeat.
+        """
         operation = self._in_flight
         if operation is None or operation.key != event.key:
             return []

@@ -2,8 +2,7 @@
 
 As in SBD, each node has a *slot* that only it writes, and a mailbox for a poison pill (an order to self-fence). The
 disk also acts as a tie-breaker: one node at a time holds a *lease* on its votes. Each period with one holder is a
-numbered
-*term*, and the holder is elected with Disk Paxos. `disk` and `disk_lease` implement these protocols, and
+numbered *term*, and the holder is elected with Disk Paxos. `disk` and `disk_lease` implement these protocols, and
 `host/disk/access` does the I/O.
 
 The layout, in blocks of 512 or 4096 bytes, is: two copies of the header, two copies of each node's slot, and one

@@ -180,7 +180,7 @@ def timing_problems(times: DiskTimeouts) -> tuple[TimingProblem, ...]:
 # - The target acknowledges the pill, and its slot then stays unchanged for longer than self-fencing may take.
 # - Another boot writes the slot, so the targeted boot is over. If the request named no boot, the sender must also have
 #   seen the targeted boot write the slot during this eviction. Otherwise it may have aimed at a boot that ended long
-# ago.
+#   ago.
 # - The target stays silent, with the pill in its mailbox, for as long as its watchdog needs to reset it. The target
 #   publishes that time in its slot, and the sender adds the clock drift. Silence proves nothing about a node whose
 #   watchdog is not armed.

@@ -5,35 +5,34 @@ one of these waits runs. The exception is the promise expiry, which does not del
 at once, the one that ends last applies.
 
 The *manager* is a node's main cluster process, and the *engine* is its messaging layer (quorate's own, or Corosync). A
-*promise* is a node's guarantee to self-fence within a given time. A *late order* is a fencing request that was issued
-for an earlier boot of the node and is still being executed, so it may power off the new boot.
+*promise* is a node's guarantee to self-fence within a given time. A *stale request* is a fencing request that was
+issued for an earlier boot of the node and is still being executed, so it may power off the new boot. Function names
+call it `late_order` here, and `late_command` in `fencing/race`.
 
-| Wait                  | Begins when                                          | Lasts                                             |
-|-----------------------|------------------------------------------------------|---------------------------------------------------|
-| manager grace         | the node is up, but its manager is gone              | `manager_grace_ms`                                |
-| engine restart        | the node is lost, but its machine still responds     | at most 5 s (*)
-          |
-| engine change         | all nodes begin to switch to another engine          | 18 s plus one token timeout (*)
-          |
-| failover delay        | the node is lost, and a failover delay is configured | `takeover_ms`, or until an operator
-decides       |
-| never seen            | the DC's manager starts, and the node is missing     | `dc-deadtime`                                     |
-| quorum regained       | this partition regains permission to fence           | two token timeouts                                |
-| rejoin                | a node that left with services is to be fenced       | `dc-deadtime`                                     |
-| late order            | a request to fence its earlier boot is still open    | until it ends, or counts as hung (15 s or more)   |
-| boot after late order | such a request has powered off the new boot          | as long as the request took, plus 5 s             |
-| promise expiry        | the node is lost, and has promised to self-fence     | until it has certainly self-fenced
-          |
+| Wait            | Begins when                                       | Lasts                                       |
+|-----------------|---------------------------------------------------|---------------------------------------------|
+| manager grace   | the node is up, but its manager is gone           | `manager_grace_ms`                          |
+| engine restart  | the node is lost, but its machine still responds  | at most 5 s (*)                             |
+| engine change   | all nodes begin to switch to another engine       | 18 s plus one token timeout (*)             |
+| failover delay  | the node is lost, and such a delay is configured  | `takeover_ms`, or until an operator decides |
+| never seen      | the DC's manager starts, and the node is missing  | `dc-deadtime`                               |
+| quorum regained | this partition regains permission to fence        | two token timeouts                          |
+| rejoin          | a node that left with services is to be fenced    | `dc-deadtime`                               |
+| stale request   | a request to fence its earlier boot is still open | until it ends or counts as hung (>= 15 s)   |
+| second boot     | a stale request has powered off the new boot      | as long as the request took, plus 5 s       |
+| promise expiry  | the node is lost, and has promised to self-fence  | until it has certainly self-fenced          |
 
 (*) If fencing is disabled, the time that the node needs to stop its services is added.
 
-| What ends a wait early                      | Which waits                                                                 |
-|---------------------------------------------|-----------------------------------------------------------------------------|
-| the node rejoins                            | all                                                                         |
-| an operator runs `stonith_admin --reboot`   | all: an operator's request needs only the partition's permission to fence   |
-| an operator runs `stonith_admin --confirm`  | all; refused while the node shows signs of life, unless forced              |
-| an operator runs `quorate takeover now`     | the failover delay; refused in the same way. After `no` the delay never ends |
-| the node's machine stops responding         | the engine restart                                                          |
+| What ends a wait early                     | Which waits                                                        |
+|--------------------------------------------|--------------------------------------------------------------------|
+| the node rejoins                           | all                                                                |
+| an operator runs `stonith_admin --reboot`  | all: such a request needs only the partition's permission to fence |
+| an operator runs `stonith_admin --confirm` | all; refused while the node shows signs of life, unless forced     |
+| an operator runs `quorate takeover now`    | the failover delay; refused in the same way                        |
+| the node's machine stops responding        | the engine restart                                                 |
+
+After `quorate takeover no`, the failover delay never times out.
 
 The functions below are in the order of the first table. A function named `..._until` returns the first instant at which
 the wait is over, in BOOTTIME ns. The last three functions say which step of the cluster is held back. These modules
@@ -42,7 +41,7 @@ track the times, set the timers and log the waits:
 * `controller/absence`: manager grace, never seen, quorum regained, rejoin
 * `manager/engine_restarts`: engine restart, engine change
 * `arbitration/machine`: failover delay
-* `fencing/race`: late order, boot after late order
+* `fencing/race`: stale request, second boot
 * `manager/watchdog_waits`: promise expiry
 
 Whether this partition may act at all is decided in `core/quorum`. The delays within a requested fencing are elsewhere
@@ -177,7 +176,7 @@ HUNG_MIN_MS, HUNG_FACTOR = (
 
 
 def late_order_until(begun_at: int, device_ms: int, delay_ms: int) -> int:
-    """Return when the wait ends for an open request against an earlier boot, which may still power off the new boot.
+    """Return when the wait ends for a stale request, which may still power off the new boot.
 
     After that the request counts as hung. The wait also ends when the request has a result.
     """
@@ -186,16 +185,16 @@ def late_order_until(begun_at: int, device_ms: int, delay_ms: int) -> int:
 
 # The loss of a node is noticed within this many token timeouts plus this fixed time.
 LOSS_NOTICE_TOKEN_TIMEOUTS, LOSS_NOTICE_NS = 3, 2 * SECOND
-BOOT_RESERVE_NS = 5 * SECOND  # Extra time for a node to boot after a late order has powered it off.
+BOOT_RESERVE_NS = 5 * SECOND  # Extra time for a node to boot after a stale request has powered it off.
 
 
 def late_order_notice_ns(token_ms: int) -> int:
-    """Return for how long after the end of a late order a loss of its target is attributed to that order."""
+    """Return for how long after the end of a stale request a loss of its target is attributed to that request."""
     return LOSS_NOTICE_NS + LOSS_NOTICE_TOKEN_TIMEOUTS * token_ms * MILLISECOND
 
 
 def late_order_boot_until(begun_at: int, ended_at: int) -> int:
-    """Return when the wait ends for a node that a late order (a fencing request for its earlier boot) has powered off.
+    """Return when the wait ends for a node that a stale request has powered off.
 
     The node had managed to boot while that request was open. The request's duration is therefore enough time to boot
     again.
@@ -243,7 +242,7 @@ def is_fencing_held_back(
 def is_request_held_back(target: str, postponed: Collection[str], *, by_operator: bool) -> bool:
     """Return whether a needed fencing must not be submitted to the replicated log yet.
 
-    An operator's request is never held back. The cluster's own requests also wait for a late order and for the boot
+    An operator's request is never held back. The cluster's own requests also wait for a stale request and for the boot
     after it, which the caller checks.
     """
     return not by_operator and target in postponed

@@ -832,6 +832,9 @@ class Arbitration:
     def _process_vote_answer(
         self, state: ArbiterState, pending: PendingArbiterRequest, answer: ArbiterAnswer, operation: Operation, now: int
     ) -> None:
+        """Update this node's record of the grant from a voting arbiter's answer, and log the answer if it is a verdict
+        on the partition.
+        """
         if answer.verdict is Verdict.SILENT:
             return
         may_log = self._may_log(state, answer, now)

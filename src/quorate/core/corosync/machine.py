@@ -8,23 +8,24 @@ one membership of Corosync itself.
 Corosync provides an agreed order of messages and membership changes within a ring. This module adds the following:
 
 * Corosync's membership changes in steps, each node may see different steps, and the quorum service reports a ring on a
-separate stream. So the engines agree after every change. Each *freezes* its view (stops delivering messages), waits for
-the quorum callback of the same ring, and multicasts its state (`EngineState`). The new view begins, at the same point
-of the order for all, when every member has sent its state after the same change, with the same ring and members.
+  separate stream. So the engines agree after every change. Each *freezes* its view (stops delivering messages), waits
+  for the quorum callback of the same ring, and multicasts its state (`EngineState`). The new view begins, at the same
+  point of the order for all, when every member has sent its state after the same change, with the same ring and
+  members.
 * Every engine is in the group as long as it runs, and its state says whether it has a manager. So all engines know all
-views of a ring, and a view id (ring sequence, ring representative, number within the ring) is never reused.
+  views of a ring, and a view id (ring sequence, ring representative, number within the ring) is never reused.
 * A node that was paused may have missed messages, although Corosync lets it rejoin. So a node counts as up to date
-(`transitional`) only with proof: the same previous view, and the same count and digest of delivered messages. All other
-nodes are synchronized again.
+  (`transitional`) only with proof: the same previous view, and the same count and digest of delivered messages. All
+  other nodes are synchronized again.
 * Corosync may deliver in a new ring what was queued in the previous one. So each message names its view and is valid
-only there.
+  only there.
 * An accepted multicast is only queued, so a submission is complete only when it is delivered back to its sender. If the
-ring stays the same, a message that was not delivered before the freeze reached nobody and is sent again. In a new ring
-its fate is unknown, and it is reported as lost.
+  ring stays the same, a message that was not delivered before the freeze reached nobody and is sent again. In a new
+  ring its fate is unknown, and it is reported as lost.
 * Corosync keeps a stalled engine in the group. An engine that does not answer is excluded by an ordered message until
-it is heard again.
+  it is heard again.
 * A Corosync that has just started is alone for a moment, even if its peers are up. A ring without quorum is not
-reported that early, because a node whose Corosync was killed would otherwise stop its services.
+  reported that early, because a node whose Corosync was killed would otherwise stop its services.
 
 The start of a view depends only on the group's stream, which is the same for all nodes in a ring.
 """

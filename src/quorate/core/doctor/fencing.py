@@ -1,10 +1,13 @@
 """The findings of `quorate doctor` about fencing: whether every node can be fenced, whether that was ever tested, and
 what to do if not.
 
-A `SplitBrainProtection` summarizes the configured fencing and quorum settings. A *promise* is a node's guarantee to
-self-fence within a known time, and an *arbiter* is a tie-breaker outside the cluster. `say` builds a localized message
-from its code.
-from its code.
+A `SplitBrainProtection` summarizes the configured fencing and quorum settings. Its field `both_may_continue` is true if
+both partitions may keep running after a split: with `two_node`, or with no-quorum-policy=ignore and no voting arbiter.
+Only a fence device can then decide between them. A watchdog cannot, because neither partition has a reason to
+self-fence.
+
+A *promise* is a node's guarantee to self-fence within a known time, and an *arbiter* is a tie-breaker outside the
+cluster. `say` builds a localized message from its code.
 """
 
 from __future__ import annotations
@@ -85,6 +88,7 @@ _BMC_AGENTS = SINGLE_HOST_BMC_AGENTS | {
 
 
 def fencing_findings(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
+    """Yield all findings about fencing. There are none for a single node, or if the CIB cannot be read."""
     if len(facts.settings.nodes) < 2 or not facts.is_cib_readable:
         return
     if not protection.is_fencing_enabled:
@@ -116,6 +120,11 @@ def fencing_findings(facts: DoctorFacts, protection: SplitBrainProtection) -> It
 
 
 def _check_no_device(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
+    """Yield a finding for a cluster that has fencing enabled but no fence device, unless its watchdogs can fence.
+
+    The usual remedy is to configure devices. If `stonith-watchdog-timeout` is set and watchdogs would be enough, the
+    remedy is to complete the watchdog setup instead.
+    """
     if facts.options.watchdog_wait_ms and not protection.both_may_continue:
         return  # the watchdogs are the fence device; the module `promises` reports nodes that have none
     alternative: LocalizedText = say("doctor.or-without-device") if protection.has_promises else ""
@@ -141,6 +150,12 @@ def _check_no_device(facts: DoctorFacts, protection: SplitBrainProtection) -> It
 
 
 def _check_disabled(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
+    """Yield the finding for `stonith-enabled=false`, if there is one.
+
+    If the nodes promise to self-fence, disabled fencing is safe, and only a missing watchdog gets a warning. Otherwise
+    it is unsafe. The remedy is to enable fencing, after configuring devices if none can stop a node. If a stop has
+    failed, the operator is sent to that failure first, because enabling fencing would fence its node at once.
+    """
     watchdog = facts.settings.watchdog.device
     if protection.has_promises and watchdog:
         return
@@ -243,24 +258,22 @@ def _check_bmcs(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterato
     """
     names = [node.name for node in facts.settings.nodes]
     for device in protection.devices:
-        targets = [command_prefix for command_prefix in names if command_prefix in device.hosts]
+        targets = [subject for subject in names if subject in device.hosts]
         if len(targets) > 1 and is_single_target(device):
             description, remedy = "doctor.device-for-several", "doctor.name-its-node-and-others"
         elif device.agent in SINGLE_HOST_BMC_AGENTS and not device.hosts and "pcmk_host_check" not in device.options:
             description, remedy = "doctor.device-for-anybody", "doctor.name-its-node"
         else:
             continue
-        command_prefix = f"crm_resource --resource {device.id}"
-        unmap_commands = (
-            (f"{command_prefix} --delete-parameter pcmk_host_map",) if "pcmk_host_map" in device.options else ()
-        )
+        subject = f"crm_resource --resource {device.id}"  # the start of each command about this device
+        unmap_commands = (f"{subject} --delete-parameter pcmk_host_map",) if "pcmk_host_map" in device.options else ()
         yield Finding(
             code="device-for-anybody",
             severity=Severity.UNSAFE,
             problem=say(description, device=device.id, agent=device.agent, nodes=tuple(targets)),
             location=location_in_configuration(device.id),
             remedy=say(remedy),
-            remedy_lines=(*unmap_commands, f"{command_prefix} --set-parameter pcmk_host_list --parameter-value NODE"),
+            remedy_lines=(*unmap_commands, f"{subject} --set-parameter pcmk_host_list --parameter-value NODE"),
         )
     if (bmc_only_nodes := nodes_with_only_bmcs(facts, protection)) and not protection.has_promises:
         needs_arbiter = len(names) == 2 and not protection.has_voting_arbiter
@@ -314,7 +327,7 @@ def _stopped_devices(facts: DoctorFacts, protection: SplitBrainProtection) -> It
         facts.running_cluster is None
         or not facts.running_cluster.status.quorate
         or facts.cib is None
-        or facts.is_planned
+        or facts.is_planned  # the configuration is only proposed, so its devices cannot have started yet
     ):
         return
     cib, devices, has_watchdogs = facts.cib, protection.devices, protection.watchdog_wait_ms > 0
@@ -356,8 +369,10 @@ def _stopped_devices(facts: DoctorFacts, protection: SplitBrainProtection) -> It
 def _check_fence_history(
     facts: DoctorFacts, unfenceable: Collection[str], *, both_may_continue: bool
 ) -> Iterator[Finding]:
-    """Yield the findings for nodes whose fencing failed, last worked long ago, or was never tested although a device
-    could fence them.
+    """Yield the findings for nodes whose fencing failed, last worked long ago, or was never tested.
+
+    The nodes in `unfenceable` have no device, so they are not reported as untested. `both_may_continue` says that a
+    split leads to a fence race, which changes the wording of that finding.
     """
     if facts.fencing_attempts is None:
         return

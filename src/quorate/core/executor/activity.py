@@ -31,7 +31,7 @@ from .queue import ResourceKey
 #   other node can be running it. This allows a restart in place under no-quorum-policy=freeze, or while a lost node
 #   is still to be fenced.
 # - A fence device needs only `may_fence` or `may_keep_services`, because fencing is how a partition gets
-# `may_take_over`.
+#   `may_take_over`.
 # - A resource with `requires=quorum` or `requires=nothing` needs less (`model/cib/start_requirements`).
 
 STARTING_OPERATIONS = frozenset({"start", "migrate_from"})

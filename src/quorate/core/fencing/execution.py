@@ -4,9 +4,14 @@ A job tries the fencing levels in order. Each action of a level's device is a *s
 device, by its `list` or `status` action, whether it can fence the target. A *virtual device* (the watchdog, for
 example) runs no agent, and only waits until the target has certainly self-fenced.
 
+The *situation* (`ClusterSituation`) is the latest report of the membership and of this partition's permissions. A
+*view* is one membership that the messaging layer has agreed on. A node is *in the view* as soon as it is such a member.
+It is *online* only once it has also synchronized the replicated state, and so reads new log entries.
+`situation.synced` is false from a membership change until the members have synchronized.
+
 A job continues only while the request is open, this node is permitted to fence, and the target has not rebooted. This
-is checked again before each agent run, also after a delay. While the nodes are agreeing on a new membership (a *view*),
-the job waits. A running agent is never interrupted, because half a reboot is worse than a whole one.
+is checked again before each agent run, also after a delay. While the situation is not synced, the job waits. A running
+agent is never interrupted, because half a reboot is worse than a whole one.
 
 In a *fence race*, both partitions may fence each other. After a failure they retry in alternating time slots, their
 *turns*.
@@ -81,22 +86,19 @@ class FenceJob(msgspec.Struct):
     steps: list[FenceStep] = msgspec.field(default_factory=list)
     step_index: int = msgspec.field(default=0, name="step")
     step_tries: int = msgspec.field(default=0, name="tries")
-    run_count: int = msgspec.field(
-        default=0, name="runs"
-    )  # The number of agent runs so far, which makes their keys unique.
+    # The number of agent runs so far, which makes their keys unique.
+    run_count: int = msgspec.field(default=0, name="runs")
     agent_key: str = ""  # The key of the running agent; "" if none runs.
-    step_began_at: int = msgspec.field(
-        default=0, name="began"
-    )  # When the current step or host check was first tried. All its tries share one timeout.
+    # When the current step or host check was first tried. All its tries share one timeout.
+    step_began_at: int = msgspec.field(default=0, name="began")
     # Set while the running agent only checks whether this device can fence the target.
     checked_device: FenceDevice | None = msgspec.field(default=None, name="check")
     check_tries: int = msgspec.field(default=0, name="questions")  # The number of tries of that host check.
     # Devices that are known to be able to fence the target.
     verified_devices: set[str] = msgspec.field(name="checked", default_factory=set)
     timer_fires_at: int = msgspec.field(default=0, name="waits_until")  # 0 if the job's timer is not set.
-    awaited_agents: set[str] = msgspec.field(
-        name="waits_for", default_factory=set
-    )  # Agents whose metadata has not been loaded yet.
+    # Agents whose metadata has not been loaded yet.
+    awaited_agents: set[str] = msgspec.field(name="waits_for", default_factory=set)
     is_paused: bool = msgspec.field(default=False, name="held")  # Paused because this node is between views.
     virtual_wait_until: int = msgspec.field(default=0, name="passes_at")  # When the wait of a virtual device ends.
     # The device, action and timeout of a run that waits because of the action limit.
@@ -148,7 +150,7 @@ class FenceExecution:
         # Devices that never returned a host list in their current configuration. They are asked for the target's status
         # instead.
         self._without_host_list: dict[str, FenceDevice] = {}
-        self._situation: ev.ClusterSituation | None = None
+        self._situation: ev.ClusterSituation | None = None  # None until the first one arrives.
         self._effects: list[fx.Effect] = []
 
     def unfinished_requests(self) -> tuple[str, ...]:
@@ -252,6 +254,11 @@ class FenceExecution:
         return self._drain_effects()
 
     def on_situation(self, situation: ev.ClusterSituation, now: int, state: ReplicatedState) -> list[fx.Effect]:
+        """Handle a change of the membership or of the permissions.
+
+        Once the members have synchronized, this resubmits the results and requests that the log lacks, resumes paused
+        jobs, and ends those that must not continue.
+        """
         self._situation = situation
         if not situation.synced:
             for job in self.jobs.values():
@@ -345,6 +352,7 @@ class FenceExecution:
         return self._drain_effects()
 
     def _continue_job(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
+        """Resume a job from the point at which it was waiting."""
         if job.successful_device:
             self._verify_success(job, now, state)
         elif job.queued_run is not None:
@@ -356,6 +364,7 @@ class FenceExecution:
             self._run_step(job, now, state)
 
     def _start_next_level(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
+        """Begin the next fencing level, or fail the job if none is left."""
         if self._stop_if_needed(job, now, state):
             return
         if job.level_index < 0:
@@ -404,6 +413,7 @@ class FenceExecution:
         )
 
     def _levels(self, request: entries.FenceRequest, state: ReplicatedState) -> tuple[FenceLevel, ...]:
+        """Return the target's fencing levels whose devices are all named in the request and may run on this node."""
         self_fencing = self._self_fence_waits(request.target, state)
         distrusted_devices = distrusted_devices_for(state, request.target)
         levels = levels_for(
@@ -530,6 +540,9 @@ class FenceExecution:
     def _on_host_check_exited(
         self, job: FenceJob, device: FenceDevice, event: ev.AgentExited, now: int, state: ReplicatedState
     ) -> None:
+        """Handle the result of a host check: retry it, run the step if the device can fence the target, or fail the
+        level.
+        """
         target = job.request.target
         check_action = job.action
         # The metadata has arrived in the meantime, and shows that no check was needed.
@@ -617,6 +630,7 @@ class FenceExecution:
             self._start_agent(job, device, action, timeout_ms, now, state)
 
     def _on_step_exited(self, job: FenceJob, event: ev.AgentExited, now: int, state: ReplicatedState) -> None:
+        """Handle the result of a step: go on to the next step, retry this one, or fail the level."""
         step = job.steps[job.step_index]
         if event.rc == 0 and not event.timed_out and not event.is_still_alive:
             job.has_acted = True
@@ -653,6 +667,7 @@ class FenceExecution:
         return used_fraction < RETRY_TIME_FRACTION and not event.is_not_installed and not event.is_still_alive
 
     def _on_step_done(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
+        """Go on to the next step. After the last step that the fencing needs, verify the success first."""
         device = job.steps[job.step_index].device.id
         job.step_index += 1
         job.step_tries = job.step_began_at = 0
@@ -669,9 +684,10 @@ class FenceExecution:
     def _verify_success(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
         """Submit the result after a device has reported success, once the target has had time to leave the view.
 
-        A node that is off drops out of the view. If the target stays in it, the device has reported a false success. An
-        online target self-fences when it reads that it was fenced, so the success is submitted anyway. A target that is
-        not online would never read the result, so the level fails.
+        A node that is off drops out of the view. If the target stays in it, the device has reported a false success.
+        What follows depends on whether the target reads the replicated log:
+        - An online target does, and self-fences when it reads that it was fenced. The success is submitted anyway.
+        - A target that is in the view but not online would never read the result, so the level fails.
         """
         fence = state.fences.get(job.request.id)
         if self._is_missing_from_state(job, state) and now < job.deadline:
@@ -741,11 +757,22 @@ class FenceExecution:
         self._start_next_level(job, now, state)
 
     def _stop_reason(self, job: FenceJob, now: int, state: ReplicatedState) -> str:
-        """Return a keyword that says why the job must not continue, or "" if it may."""
+        """Return a keyword that says why the job must not continue, or "" if it may.
+
+        - "settled": the request already has a result, or no longer exists.
+        - "booted": the target has rebooted since the request was made.
+        - "no-right": this partition has lost its permission to fence.
+        - "postponed": the cluster now waits before it acts against the target (`arbitration/lost_node_waits`).
+        - "back": the target is online again.
+        - "timeout": the job's deadline has passed.
+
+        "postponed" and "back" apply only to the DC's own requests against an absent node, and only until an agent has
+        acted.
+        """
         situation = self._situation
         fence = state.fences.get(job.request.id)
         if fence is None or not fence.is_open:
-            return "settled"  # The request already has a result, or no longer exists.
+            return "settled"
         boot_id = state.boot_ids.get(job.request.target, "")
         if job.request.action != "on" and boot_id not in ("", job.request.boot_id):
             return "booted"

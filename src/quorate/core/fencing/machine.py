@@ -14,7 +14,7 @@ the target or an operator's confirmation ends the retries.
 
 A request names the target's boot id, so that a node that has since rebooted is not fenced because of its earlier boot.
 But a command that was already sent to a device cannot be revoked, and may hit the new boot. A node that goes down
-because of such a *late command* is given time to boot again instead of being fenced (`race`).
+because of such a stale request (a *late command*) is given time to boot again instead of being fenced (`race`).
 
 Source: docs/rules.md, "Rules of the log", rules 4 and 8.
 """
@@ -345,6 +345,11 @@ class Fencer(ManagerPart):
         self._effects.append(fx.StopNode(mode=stop_mode, cause=f"fenced according to {result.device}, and still alive"))
 
     def _on_result(self, result: entries.FenceResult, now: int, state: ReplicatedState) -> None:
+        """Handle a fencing result from the replicated log: update the failure count for the backoff, and log the
+        outcome.
+
+        An operator's request that became obsolete is retried if its target has not rebooted.
+        """
         self._effects += self._execution.on_result_applied(result, now)
         began_at = self._open_since.pop(result.id, now)
         if (
@@ -596,6 +601,12 @@ class Fencer(ManagerPart):
     def _choose_executor_and_submit(
         self, due_request: PendingFenceRequest, now: int, state: ReplicatedState, situation: ev.ClusterSituation
     ) -> None:
+        """Choose the node that executes a due request, and submit the request.
+
+        Nodes that are being fenced are not chosen, and nodes that still run a stale request are avoided. If no node can
+        execute the request, it is retried later. An operator's request that no online node could execute is submitted
+        anyway, so that it fails with a reply.
+        """
         levels = self._levels(due_request.target, state, due_request.action)
         failure_key = (due_request.target, due_request.boot_id, due_request.action == "on")
         attempt = self._failures.get(failure_key, (0, 0))[0] + 1
@@ -685,6 +696,7 @@ class Fencer(ManagerPart):
     def _submit(
         self, due_request: PendingFenceRequest, executor: str, levels: Sequence[FenceLevel], attempt: int, now: int
     ) -> None:
+        """Submit a due request to the replicated log, with its executor, its devices and a timeout for all levels."""
         del self._due_requests[due_request.required_state]
         self._request_count += 1
         turns = (

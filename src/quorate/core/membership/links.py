@@ -5,22 +5,22 @@ probation. The members of the view are chosen elsewhere (neighbourhood.py, messa
 packet, the token is the failure detection timeout, and a run is one incarnation of a peer's membership process.
 
 * A link to a peer is up after three beats. It goes down after `token_ns` of silence, on a good-bye packet, or when the
-peer restarts. A peer is heard while any link to it is up.
+  peer restarts. A peer is heard while any link to it is up.
 * After a link was lost, it is on probation: beats must arrive without interruption for `probation_ns` before it is up
-again. That time doubles (up to 32 s) with each loss of a link that was up for less than sixty token timeouts.
+  again. That time doubles (up to 32 s) with each loss of a link that was up for less than sixty token timeouts.
 * A loss counts against the link only if the peer comes back with the same run. A new run means that the peer restarted
-and the link was not at fault. So a restarted peer needs no probation, and all nodes readmit it after three beats.
+  and the link was not at fault. So a restarted peer needs no probation, and all nodes readmit it after three beats.
 * When the settings change, links and peers are added and removed in place. Those that remain keep their state.
 * After this node has stalled, no timeouts are checked until the queued packets have been processed.
 * If `token_min_ms` is set, the timeout adapts: each link learns how long a timeout it needs (steadiness.py), and the
-nodes announce these timeouts in their beats. A peer is lost when all its links have been silent for the longest
-announced timeout, so all nodes lose it at the same moment. Silence from before the end of a local stall is ignored.
+  nodes announce these timeouts in their beats. A peer is lost when all its links have been silent for the longest
+  announced timeout, so all nodes lose it at the same moment. Silence from before the end of a local stall is ignored.
 * In a two-node cluster, a link may be a direct cable, which loses its carrier when the peer loses power. Such a link
-counts as silent once it has had no carrier for `NO_CARRIER_BEATS`. Half of the adaptive timeout is then enough on the
-other links. This shortcut is not used while the adaptive timeout equals the token, so that a flapping carrier does not
-cause a healthy peer to be lost each time.
+  counts as silent once it has had no carrier for `NO_CARRIER_BEATS`. Half of the adaptive timeout is then enough on the
+  other links. This shortcut is not used while the adaptive timeout equals the token, so that a flapping carrier does
+  not cause a healthy peer to be lost each time.
 * A link may pass packets in one direction only. Packets for a peer are sent on links where the *peer* hears this node.
-A peer that is heard but receives no messages is treated as lost.
+  A peer that is heard but receives no messages is treated as lost.
 """
 
 from __future__ import annotations

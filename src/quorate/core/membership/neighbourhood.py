@@ -254,7 +254,7 @@ def _has_same_relayed_reports(previous: Heartbeat, beat: Heartbeat) -> bool:
 #
 # Cliques are compared by these criteria, in order:
 # 1. the most incumbents (members of one current view), provided that they are a majority of all configured nodes and
-# are not resuming from a pause;
+#    are not resuming from a pause;
 # 2. the largest size;
 # 3. the fewest nodes that are resuming from a pause;
 # 4. the most incumbents;

@@ -25,10 +25,10 @@ from quorate.model.ids import NodeId
 
 # The driver creates the events below, and passes the current time `now` with each. It has four duties:
 # 1. It passes a packet on only after the header check, the source check, the seal (authenticated encryption) and
-# `replay.ReplayGuard` have accepted it. Challenge and ChallengeAnswer packets do not reach the engine, except for the
-# answers to the engine's MTU probes.
+#    `replay.ReplayGuard` have accepted it. Challenge and ChallengeAnswer packets do not reach the engine, except for
+#    the answers to the engine's MTU probes.
 # 2. It does not decode an authentic packet in an unsupported protocol version, but reports the problem "version" with
-# the header's `version` and `oldest`. It answers a challenge in the version of that challenge.
+#    the header's `version` and `oldest`. It answers a challenge in the version of that challenge.
 # 3. It drains the sockets before it fires timers, so that timeouts are checked only after all received packets.
 # 4. It fires each timer once, at or after its time. Setting a timer again moves it.
 

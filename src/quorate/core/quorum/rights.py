@@ -5,35 +5,36 @@ services of other nodes.
 
 Terms:
 * arbiter: an external tie-breaker. A voting arbiter grants its votes to one partition. A veto arbiter has the power to
-veto a partition.
+  veto a partition.
 * engine: the membership layer (quorate's own or Corosync). A view is one membership that it reports.
 * manager: a node's main cluster process.
 * policy: no-quorum-policy.
 
 Quorum:
 * It needs more than half of the expected votes. With `two_node`, one vote of two is enough. With `tie_breakers`,
-exactly half is enough if the first tie-breaker is a member.
+  exactly half is enough if the first tie-breaker is a member.
 * The votes of members count, and so do those of arbiters whose grant this partition holds. A node that is up but has
-lost its manager still counts for a grace period, because nothing fails over from it during that time.
+  lost its manager still counts for a grace period, because nothing fails over from it during that time.
 * With `wait_for_all`, the partition has no quorum until an arbiter has granted its votes, or until some member has seen
   all configured nodes together since it started.
 * A node that starts alone during an unfinished change of engine must first search for peers on both engines
-(`manager/settings/switching`).
+  (`manager/settings/switching`).
 
 Permissions:
 * *keep* needs quorum, or the policy ignore or freeze. The policy demote keeps resources that are not promoted; stop and
-suicide keep nothing. Without quorum, *keep* also holds in two cases: for a short time after the loss of a member, while
-an arbiter may still answer; and during a change of engine, while the other nodes may have switched before this one.
+  suicide keep nothing. Without quorum, *keep* also holds in two cases: for a short time after the loss of a member,
+  while an arbiter may still answer; and during a change of engine, while the other nodes may have switched before this
+  one.
 * *fence* needs quorum, or the policy ignore if no arbiter has votes.
 * *write* needs quorum, and the replicated log must report that it is writable. The log gives each view a number (its
-epoch), and is writable once enough nodes have stored that number on disk.
+  epoch), and is writable once enough nodes have stored that number on disk.
 * *take over* needs the same as *fence*, and every absent node must be known to be stopped (`conditions`).
 
 Exceptions:
 * A veto by an arbiter removes quorum and all four permissions while any absent node is not known to be stopped.
-Otherwise it is only reported. Until a veto arbiter has answered, only *keep* remains.
+  Otherwise it is only reported. Until a veto arbiter has answered, only *keep* remains.
 * If no settings have been agreed and the nodes' files differ in who votes (`file_comparison`), only *keep* remains:
-nothing is started or stopped.
+  nothing is started or stopped.
 
 Invariant: two partitions of one cluster never both have `may_take_over` by majority. With `two_node` or the policy
 ignore, a partition must first know that the other is stopped, so at most one is left alive to use the permission.

@@ -3,19 +3,19 @@
 It decides when a change is committed, when this node continues alone, and how the nodes resynchronize.
 
 * With both nodes present, a change is committed when both disks have it. The disks that must have every acknowledged
-change are the replica set. Its generation grows each time the set changes.
+  change are the replica set. Its generation grows each time the set changes.
 * A node that is alone accepts no changes until the other is known to be powered off; reads and leases keep working. The
-cluster manager reports whether the other node has been fenced or has left. `replica_set.py` has the exact rule.
+  cluster manager reports whether the other node has been fenced or has left. `replica_set.py` has the exact rule.
 * A node whose disk has failed, or that is leaving, withdraws from the store, so that the other may continue alone.
 * Each membership of the store's process group is a view. Messages from another view are ignored.
 * When the nodes reconnect, each completes its disk writes and describes its state in a hello. One node (the joiner)
-saves a snapshot (an image) of the state of the other (the source). Both then save the two-disk replica set. No change
-is accepted meanwhile.
+  saves a snapshot (an image) of the state of the other (the source). Both then save the two-disk replica set. No change
+  is accepted meanwhile.
 * A node is "unbroken" if it has had the complete state and the two-disk replica set on its disk during its current
-boot. It then knows that the other node has not continued without it. A `ContinuityMarker` in the run directory records
-this; it survives a restart of the process, but not a reboot.
+  boot. It then knows that the other node has not continued without it. A `ContinuityMarker` in the run directory
+  records this; it survives a restart of the process, but not a reboot.
 * After an exception the machine handles no more events, because it may have applied half an entry. `DisabledStore`
-replaces it.
+  replaces it.
 
 A claim is a named lock that at most one node holds; a command can run under it. A reason is a message code, such as
 "may-be-old", whose text is in `model/words/english/store`. Invariants: see `simulation/campaigns/store/checks`.

@@ -9,20 +9,18 @@ export queues requests.
 
 Invariants (`quorate simulate --storage` checks them against ground truth):
 * Two exports are never local at once. Only a promoted one opens the volume, and the volume exists only on the owner of
-the disks. A demoted export never reopens the volume by itself: the RAID set below it is being stopped, and a stop that
-finds the set in use leads to fencing.
+  the disks. A demoted export never reopens the volume by itself: the RAID set below it is being stopped, and a stop
+  that finds the set in use leads to fencing.
 * Two exports never forward to each other, because a remote export lends nothing.
 * A hold ends within `hold_limit_ns`. The export then closes its clients' sessions and fails the queued requests, and
-the clients use their other path.
+  the clients use their other path.
 * There are no ghost writes, that is, old requests that reach the volume after the client has retried them over its
-other path. If a client was lost while its requests were queued, or this node was stalled, no queued request is
-forwarded.
+  other path. If a client was lost while its requests were queued, or this node was stalled, no queued request is
+  forwarded.
 * The RAID set's journal is in write-back mode only while it has two good copies.
 
 If a switchover is cancelled, the agent gets no clone notification. So a remote export that has been holding for
 `OWNER_RECHECK_DELAY_NS` polls the old owner once per second. If that node still lends the volume, forwarding resumes.
-An export that was remote before a hold therefore polls its owner once per second, starting after
-`OWNER_RECHECK_DELAY_NS`. If the owner still lends, the switchover was cancelled.
 
 A failed step is retried, after one second at first and ten seconds at most. An action that waits for the failed step is
 answered at once, except that a stop or demote fails only after several attempts.

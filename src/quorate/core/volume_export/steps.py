@@ -8,9 +8,9 @@ exporting it to the peer controller (the borrower), whose export is then *remote
 
 The order of the steps keeps data safe:
 * Lending stops before the export holds or becomes remote. The peer's requests therefore drain to the volume, and two
-exports never forward to each other.
+  exports never forward to each other.
 * When an export closes, it first ends the clients' sessions, and then fails the queued requests. No client gets a false
-reply, and no request that a client may have retried over its other path is forwarded.
+  reply, and no request that a client may have retried over its other path is forwarded.
 * A session with a dead peer is ended last, so that nothing waits for it.
 * While the RAID set moves from one controller to the other, both hold, and the next owner already lends. The previous
   owner can therefore log in to the next one before I/O resumes.

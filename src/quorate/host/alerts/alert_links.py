@@ -1,4 +1,4 @@
-"""Builds the two kinds of link that an alert can contain, for the alert runner and the alert service.
+"""Builds the two kinds of link that an alert to an operator can contain, and verifies the answers that come back.
 
 An *incident link* opens the incident in the web console, and gives the on-call operator read-only access without a
 login. The console looks up the incident only when the link is opened, because the alert is sent while the incident is
@@ -7,8 +7,13 @@ still in progress. If no console is reachable from other machines, there is no i
 An *answer link* lets an operator answer an alert that asks for a decision, such as whether to fail over now. It carries
 the decision as a signed token.
 
-The console's URL and the key that signs incident links come from the console registry. That is a JSON file which
-`peer_requests/console` maintains, and which is decoded into the class `Book`.
+Two different keys are used:
+- The *console key* signs incident links. It is stored with the console's URL in the *console registry*, a JSON file
+  that `peer_requests/console` maintains and that is decoded into the class `Book`.
+- The *answer key* signs answer tokens. It is derived from the cluster's key file (with Corosync: from its authkey).
+
+An answer link that points to the console has both signatures, so that the console can reject a forged link without
+knowing the answer key.
 """
 
 from __future__ import annotations
@@ -42,7 +47,10 @@ def load_registry(path: Path) -> Book:
 
 
 def incident_link(registry: Book, event: AlertEvent, now_seconds: int) -> str:
-    """Return the link to the event's incident in the console, or "" if the event is not an incident."""
+    """Return the link to the event's incident in the console. It is valid for one day.
+
+    Return "" if the event is not an incident, or if the console has no URL or key.
+    """
     values = event.values
     is_success = event.kind == "resource" and values.get("rc") == values.get("target_rc")
     if not (registry.url and registry.key and values.get("node")) or event.kind not in INCIDENT_KINDS or is_success:
@@ -54,31 +62,31 @@ def incident_link(registry: Book, event: AlertEvent, now_seconds: int) -> str:
     return f"{registry.url}{DUTY_PATH}?t={quote(sign(on_call_access, registry.key, DUTY))}"
 
 
-# Answer links: the node signs the tokens that an alert carries, and verifies those that come back. The signing key is
-# derived from the cluster's key file (with Corosync: from its authkey). The file is read on every use, so key rotation
-# needs no restart. The newest key signs, and every key still in the file is accepted.
+# Answer links: the node signs the tokens that an alert carries, and verifies those that come back. The key file is read
+# on every use, so key rotation needs no restart. The newest key signs, and every key still in the file is accepted.
 
 
 ANSWER_SECONDS = 3600  # how long an answer token is valid if no automatic action is scheduled
 ADDRESSEE_CHARACTERS_MAX = 100
 _SIGNATURE_CHARACTERS = 32
 COROSYNC_KEY = Path("/etc/corosync/authkey")
-PATH = "/answer"
+PATH = "/answer"  # the URL path of answer links
 
 
 def sign_token(token: str, key: str) -> str:
-    """Return a short signature of `token`. The console uses it to reject forged links before it passes the token to the
-    cluster daemon for the full check.
+    """Return a short signature of an answer token, made with the console key.
+
+    The console uses it to reject forged links before it passes the token to the cluster daemon for the full check.
     """
     return signature(token, key, "answer")[:_SIGNATURE_CHARACTERS]
 
 
 class Links:
-    """Creates and verifies the tokens and links with which operators answer alerts.
+    """Creates the links in alerts, and creates and verifies the tokens with which operators answer.
 
-    `receiver_url` is the URL of the answer receiver (see `receiver`). If it is empty, the console receives the answers,
-    and its URL is in the registry file at `registry_path`. With neither, there are no links, and tokens can only be
-    used with `quorate answer`.
+    `receiver_url` is the URL of the answer receiver, an HTTP endpoint that accepts answers (see `receiver`). If it is
+    empty, the console receives the answers, and its URL is in the registry file at `registry_path`. With neither, there
+    are no links, and tokens can only be used with `quorate answer`.
     """
 
     def __init__(self, cluster: str, key_file: Path, receiver_url: str = "", registry_path: Path | None = None) -> None:
@@ -120,7 +128,7 @@ class Links:
         return answers.read(token, signing_keys, self._cluster, int(time.time()))
 
     def _keys(self) -> list[bytes]:
-        """Return the signing keys, newest first, or an empty list if no key file can be read."""
+        """Return the answer keys, newest first, or an empty list if no key file can be read."""
         try:
             return [answers.derive_key(key.secret) for key in keys.load_keys(self._key_file)]
         except authkey.AuthKeyError:

@@ -5,12 +5,18 @@ Knowing the processes lets the node notice a crash without waiting for the next 
 behind. The agent runner reports each action to `ServiceTracker`. The tracking is not a precondition for running a
 service: one whose processes are unknown is still run.
 
-Each action that may start processes runs under a wrapper, the *keeper*. It reports the service's *main processes*:
-those that the action left running and whose parent is not part of the service. For example, the nginx master is a main
-process and its workers are not. This code runs in the *manager*, quorate's main daemon. A *survey* is a snapshot of a
-service's live processes.
+A service's *main processes* are those that an action left running and whose parent is not part of the service. For
+example, the nginx master is a main process and its workers are not. A service is tracked in these stages:
 
-The module `known` holds the main processes, `exits` watches them, and `clearing` kills what a stop leaves.
+1. An action that may start processes runs under a wrapper program, the *keeper*, which records the main processes.
+2. For `SETTLE_DELAY_S` after a start, the service is *settling*: its daemon may still fork, and the parent may exit.
+3. Then the main processes are watched, and an exit is reported as a *stop hint*: a sign that the service may have
+   stopped. If one had already exited while settling, the list is *unconfirmed* until a successful monitor renews it.
+4. After a successful stop, the remaining processes of the service are killed. Other processes that its actions started are
+   recorded as *left running*.
+
+This code runs in the *manager*, quorate's main daemon. A *survey* is a snapshot of a service's live processes. The
+module `known` holds the main processes, `exits` watches them, and `clearing` kills what a stop leaves.
 """
 
 from __future__ import annotations
@@ -37,17 +43,16 @@ from .records import KeeperRecord, KeeperRecords
 from .survey import Survey, survey
 from .usage import ServiceLocation
 
-SPAWNING_ACTIONS = frozenset(
-    {"start", "promote", "demote", "reload", "reload-agent", "migrate_from"}
-)  # actions that may start or replace processes
+# the actions that may start or replace processes
+SPAWNING_ACTIONS = frozenset({"start", "promote", "demote", "reload", "reload-agent", "migrate_from"})
 SETTLE_DELAY_S = 3.0  # how long a service is "settling" after a start; its daemon may still fork in this time
 
 
 class ServiceTracker:
-    """The services that run on this node.
+    """Tracks the processes of the services that run on this node.
 
-    `report_stop_hint` is called when a service may have stopped. Watching kernel events is optional: `guard` catches an
-    internal error in that code and then disables it.
+    `report_stop_hint` is called when a service may have stopped. Watching kernel events is optional: after an internal
+    error in that code, `guard` disables the watching, and the manager keeps running.
     """
 
     def __init__(
@@ -110,10 +115,10 @@ class ServiceTracker:
         self._killed_action_processes.setdefault(service, []).extend(spawned_processes)
 
     def on_action_finished(self, service: str, operation: str, killed_pgid: int = 0) -> int:
-        """Record the main processes after one of SPAWNING_ACTIONS. `killed_pgid` is the action's process group, if that
-        was killed.
+        """Record the main processes after one of SPAWNING_ACTIONS has finished.
 
-        Return the errno with which executing the agent failed, or 0.
+        They come from the keeper's record or, if that names none, from a survey. `killed_pgid` is the action's process
+        group if the action was killed. Return the errno if the agent could not be executed, and otherwise 0.
         """
         record = self._records.read(service) or KeeperRecord()
         is_start, spawned_processes = operation == "start", self._killed_action_processes.pop(service, ())
@@ -138,8 +143,10 @@ class ServiceTracker:
         return record.error
 
     def on_monitor_success(self, service: str, duration_s: float = 0.0) -> None:
-        """Handle a monitor that took `duration_s` and found the service running, possibly with different processes than
-        before.
+        """Update the main processes after a monitor has found the service running.
+
+        The service may have replaced its processes since they were recorded. `duration_s` is how long the monitor took.
+        If a process exited in that time, the monitor's result may be outdated and is ignored.
         """
         if self._exits.has_exit_within(service, duration_s):
             return  # the monitor may have checked before that exit
@@ -158,8 +165,8 @@ class ServiceTracker:
             if service not in self._unconfirmed_services and {process.key for process in mains} == {
                 process.key for process in live_mains
             }:
-                # Keep the exited main process. It may have been replaced externally, and the living ones may be mere
-                # helpers.
+                # No new process was found, so keep the old list, including any process that has exited. The service may
+                # have been restarted outside the cluster, and the surviving processes may be mere helpers.
                 mains = previous_mains
             self._unconfirmed_services.discard(service)
             if mains != previous_mains:
@@ -231,7 +238,8 @@ class ServiceTracker:
     def is_failure_observable(self, service: str, parameter_values: Iterable[str]) -> bool:
         """Return whether a kernel event would reveal the service's failure.
 
-        That is so if its processes are watched, or if one of its parameter values is a local address or a mount point.
+        That is so if its processes are watched or are about to be, or if one of its parameter values is a local address
+        or a mount point. As a side effect, the mount points are recorded in `mounts`.
         """
         candidates = tuple(parameter_values)
         if mounts := tuple(
@@ -252,6 +260,7 @@ class ServiceTracker:
         return self._exits.is_recovering(service)
 
     def has_unit(self, service: str) -> bool:
+        """Return whether the service runs as a systemd unit whose cgroup is known."""
         return service in self._unit_cgroups
 
     def locations(self) -> dict[str, ServiceLocation]:
@@ -266,7 +275,11 @@ class ServiceTracker:
         return by_service | {name: ServiceLocation(cgroup=group) for name, group in self._unit_cgroups.items()}
 
     def _on_settled(self, service: str, mains: tuple[Process, ...]) -> None:
-        """Add the processes that were forked since the service's start, unless it was restarted in the meantime."""
+        """End the settling period and begin to watch the service, unless it was stopped or restarted in the meantime.
+
+        `mains` are the main processes just after the start. If all are alive, those that were forked since are added.
+        Otherwise the list is marked as unconfirmed.
+        """
         self._settling_services.discard(service)
         if service not in self._known_processes.services() or self._known_processes.main_processes(service) != mains:
             return

@@ -118,6 +118,7 @@ class WatchdogSettings(msgspec.Struct, frozen=True, kw_only=True):
 #   the CIB, because a user who may write the CIB must not control them.
 # - [console]: where this node serves the web console and its API.
 # - [store]: the two nodes that hold the cluster's key-value store, and where etcd clients reach it (docs/store.md).
+#
 # [alerts] and [console] may differ between nodes.
 
 

@@ -1,9 +1,17 @@
 """Reports the nodes' self-fencing promises to clients, and refuses a failover time that the nodes cannot keep.
 
-A promise is a node's commitment to run no services once it has been cut off from the majority for `off_ms`
+A *promise* is a node's guarantee to run no services once it has been cut off from the majority for `off_ms`
 (docs/decisions/0500-self-fencing-promises.md). Each node announces its promise to the cluster. If a node has not, for
-example because it runs an older quorate version, its promise is *assumed* from the cluster options. A banner is a
-warning at the top of the cluster status.
+example because it runs an older quorate version, its promise is *assumed* from the cluster options.
+
+A promise is *stronger* than another if it guarantees more, for example a shorter `off_ms` (`Promise.covers`). Other
+nodes rely on a promise, so a node cannot simply drop it. The node announces a weaker one, or none, and is *released*
+from the old one when a majority of the votes has recorded that (`manager/own_promise`).
+
+Two sources determine a promise. The *options* are the cluster properties in the CIB, such as `failover-time`. The
+*settings* come from quorate.toml, such as the token timeout and the watchdog device.
+
+A *banner* is a warning at the top of the cluster status.
 """
 
 from __future__ import annotations
@@ -63,7 +71,7 @@ def promise_banners(cluster: ClusterKnowledge) -> Iterator[Sentence]:
     promises = [
         entry for entry in node_promises(cluster) if entry.node in cluster.situation.online and entry.promise.off_ms
     ]
-    if cluster.unreleased_nodes:  # these nodes have not been released from an earlier, stronger promise yet
+    if cluster.unreleased_nodes:  # under the current options they should promise nothing, but are not released yet
         yield say("promise.still-bound", nodes=cluster.unreleased_nodes)
     if short_promise := next((entry for entry in promises if entry.promise.reason == "too-short"), None):
         has_failover_time = isinstance(cluster.options.failover_time_ms, int)

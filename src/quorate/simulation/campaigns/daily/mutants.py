@@ -1,15 +1,20 @@
 """Mutants (deliberate bugs) for the simulation of daily administration (`quorate simulate --daily`).
 
-Each mutant disables one safeguard, and the simulation must detect the result. A mutant returns patches that replace
-functions of the core and the tools for one run, so that code needs no test hooks.
+Mutants test the simulation itself: each disables one safeguard, and the simulation must then report a violation. Each
+function below returns `mock` patches that replace parts of the core or the tools for one run, so that this code needs
+no test hooks. Its docstring describes the wrong behaviour that the patches introduce.
 
-The decorator takes a description of the bug, the scenarios that expose it, and optionally the parts of the
-configuration that they need (see `configuration`). For example, `@mutant("...", "left-drill", "plain")` runs the
-scenario "left-drill" with a plain primitive. The function's name, with hyphens, is the mutant's name on the command
-line.
+`@mutant` takes a description of the bug, the scenarios that expose it, and optionally the parts of the configuration
+that they need (see `configuration`). The last two are space-separated names. For example,
+`@mutant("...", "left-drill", "plain")` runs the scenario "left-drill" with a plain primitive. The function's name, with
+hyphens, is the mutant's name on the command line, so the functions cannot be renamed.
 
-The manager is a node's main daemon, and the engine its membership layer. `quorate reload` replaces both while services
-keep running. An update is a rolling update, whose steps each node's updater process executes.
+Terms:
+- The *manager* is a node's main daemon, and the *engine* is its membership layer. `quorate reload` replaces both while
+  services keep running.
+- An *update* is a rolling update of the nodes' packages. Each node's *updater* process executes its steps.
+- A *drill* is a test failover. A temporary location constraint moves a service from its *home* node to a target (the
+  *outbound phase*), and then back (the *return phase*). In a *hard drill*, the home node's power is cut.
 """
 
 from __future__ import annotations
@@ -144,10 +149,7 @@ def dates_not_awaited() -> list[Any]:
 
 @mutant("a drill moves the service but never moves it back", "left-drill", "plain")
 def no_way_back() -> list[Any]:
-    """Omit the return phase from the constraint of a drill.
-
-    A drill is a test failover from a service's home node to a target (the outbound phase) and back.
-    """
+    """Omit the return phase from the constraint of a drill."""
     return [
         mock.patch.object(
             drill_scenarios,
@@ -177,7 +179,7 @@ def drill_without_end() -> list[Any]:
     "a hard drill has no outbound phase, so a home node that boots at once keeps the service", "left-drill", "plain"
 )
 def hard_drill_stays() -> list[Any]:
-    """Omit the preference for the target from the constraint of a hard drill, in which the home node's power is cut."""
+    """Omit the outbound phase, which prefers the target node, from the constraint of a hard drill."""
 
     def constraint(resource: str, home: str, target: str, *, marker_attribute: str, **times: Any) -> bytes:
         return build_detour_constraint(resource, home, None if marker_attribute else target, **times)
@@ -249,7 +251,7 @@ def update_sees_no_failure() -> list[Any]:
 
 @mutant("a node reboots when any node has its turn", "reboots-at-once", "plain")
 def reboot_out_of_turn() -> list[Any]:
-    """Let a node reboot when any node has permission to."""
+    """Let a node reboot whenever any node holds the reboot permit, even if that is another node."""
     return [
         mock.patch.object(
             updater.Updater,
@@ -291,7 +293,7 @@ def probes_not_awaited() -> list[Any]:
 
 @mutant("a monitor that a stop has cancelled is still shown as pending", "stop-while-looked-at")
 def ended_monitor_stays() -> list[Any]:
-    """Keep a monitor as pending after a stop has cancelled it."""
+    """Keep showing a monitor as pending after a stop has cancelled it."""
     return [mock.patch.object(status, "drop_pending_monitors", lambda cib, node, resource: None)]
 
 
@@ -307,7 +309,7 @@ def status_of_the_backup() -> list[Any]:
     "chain",
 )
 def instances_forgotten() -> list[Any]:
-    """Make clearing a primitive's history also clear that of the clone instances that it has become."""
+    """When the history of a primitive is cleared after it was cloned, also clear the history of its clone instances."""
 
     def patched_applies_to(self: HistoryCleared, resource: str) -> bool:
         return self.resource in (None, resource, resource.rpartition(":")[0])
@@ -323,7 +325,7 @@ def orphan_without_parameters() -> list[Any]:
 
 @mutant("a service counts as running on a node where its agent has only failed since boot", "late-daemon", "plain")
 def failed_probe_condemns() -> list[Any]:
-    """Treat a resource as active on a node where its probe has only failed since boot."""
+    """Treat a resource as active on a node where every probe of it since boot has failed."""
     return [mock.patch.object(unseen, "never_seen_marks_for", lambda cib, entry, counts_probes: {})]
 
 
@@ -557,7 +559,7 @@ def remote_not_looked_into() -> list[Any]:
 
 @mutant("a remote node decides which attributes are private on members", "remote-private", "remote")
 def remote_decides_privacy() -> list[Any]:
-    """Let a remote node decide which attributes are private on the members."""
+    """Let a remote node decide which node attributes are private on the full cluster members."""
     return [mock.patch.object(private, "_is_remote", lambda cib, state, node: False)]
 
 

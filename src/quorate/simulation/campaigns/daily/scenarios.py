@@ -2,11 +2,15 @@
 faults.
 
 A scenario takes the `SimulatedDay` (one simulated run, with its cluster and helpers) and returns a description of what
-it did, or "" if it could not run. The name of its function, with hyphens, is its name in `--acts`. Resource names such
-as "mail" and "big" are those of the random configurations in `configuration`.
+it did, or "" if it could not run. The name of its function, with hyphens, is its name in `--acts`, so the functions
+cannot be renamed. Resource names such as "mail" and "big" are those of the random configurations in `configuration`.
+
+Most scenarios assert nothing themselves, because checkers watch the whole run. They fail it if, for example, a node is
+fenced that `allow_fencing` has not named, or a service stops during a `non_disruptive_scenario`.
 
 `day.crm` runs a command and returns its exit code, so a true result means failure. `day.wait` takes a range of
-milliseconds. The manager is a node's main daemon, and the engine is its membership layer.
+milliseconds, and `day.wait_idle` waits until the cluster has nothing left to do. A node has *joined* when it is a
+synchronized cluster member. The manager is a node's main daemon, and the engine is its membership layer.
 """
 
 from __future__ import annotations
@@ -76,7 +80,7 @@ def _pick_resource(day: SimulatedDay, *tags: str) -> str | None:
 
 
 STOP_TIMEOUT_NS = 60 * SECOND  # Longer than it takes to stop anything.
-LEAVE_TIMEOUT_S = 90  # A leaving node waits for a start that takes most of a minute.
+LEAVE_TIMEOUT_S = 90  # A leaving node may have to wait for a slow start, which takes almost a minute.
 
 
 def _ask_to_stop(day: SimulatedDay, name: str) -> None:
@@ -110,6 +114,7 @@ def _end_maintenance(day: SimulatedDay, names: Sequence[str], command: str) -> N
 
 @non_disruptive_scenario
 def upgrade_in_node_maintenance(day: SimulatedDay) -> str:
+    """Put one node in maintenance, restart its cluster software, and end the maintenance."""
     name = day.pick_node(joined=True)
     if name is None or day.crm(f"node maintenance {name}"):
         return ""
@@ -122,6 +127,7 @@ def upgrade_in_node_maintenance(day: SimulatedDay) -> str:
 
 @non_disruptive_scenario
 def upgrade_in_maintenance_mode(day: SimulatedDay) -> str:
+    """Restart the cluster software of one node or of all nodes while `maintenance-mode` is set."""
     if day.crm("-F configure property maintenance-mode=true"):
         return ""
     day.wait_idle(10 * SECOND)
@@ -153,6 +159,7 @@ def maintenance_ends_too_early(day: SimulatedDay) -> str:
 
 @scenario
 def unmanaged_upgrade(day: SimulatedDay) -> str:
+    """Restart a node's cluster software while one resource is unmanaged."""
     resource, name = _pick_resource(day), day.pick_node(joined=True)
     if resource is None or name is None or day.crm(f"resource unmanage {resource}"):
         return ""
@@ -190,7 +197,7 @@ def stop_and_start(day: SimulatedDay) -> str:
 
 @scenario
 def stop_while_looked_at(day: SimulatedDay) -> str:
-    """Stop a service again while its first monitor is running."""
+    """Stop and start a service, and then stop it again while its first monitor is running."""
     resource = _pick_resource(day, "primitive")
     if (
         resource is None
@@ -319,6 +326,7 @@ def move(day: SimulatedDay) -> str:
 
 @non_disruptive_scenario
 def refresh(day: SimulatedDay) -> str:
+    """Run `crm resource refresh`, for one resource or for all."""
     resource = _pick_resource(day)
     if "ms" in _resource_ids(day):
         # "ms" is the promotable clone. A refresh restarts the resources that are ordered after its promotion, as in
@@ -337,7 +345,9 @@ def cleanup(day: SimulatedDay) -> str:
 
 @scenario
 def set_parameter(day: SimulatedDay) -> str:
-    """Change a parameter. Some agents can reload, in the old or the new way, and the others are restarted."""
+    """Change a resource parameter. The resource is reloaded (`reload` or `reload-agent`) if its agent supports that,
+    and is otherwise restarted.
+    """
     configuration = configuration_of(day)
     candidates = (
         []
@@ -370,7 +380,7 @@ def clone_the_running(day: SimulatedDay) -> str:
 
 @scenario
 def address_then_clone(day: SimulatedDay) -> str:
-    """Paste two lines from a manual: create an address, and clone it before it has started."""
+    """Create a virtual IP and clone it before it has started, as when two commands are pasted from a manual."""
     if "shared" in str(_resource_ids(day)):
         return ""
     day.crm("-F configure primitive shared ocf:simulated:Address params ip=10.0.0.200 op monitor interval=10s")
@@ -393,6 +403,7 @@ def delete(day: SimulatedDay) -> str:
 
 @scenario
 def rename(day: SimulatedDay) -> str:
+    """Rename a primitive without stopping it first."""
     resource = _pick_resource(day, "primitive")
     if resource is None:
         return ""
@@ -453,6 +464,7 @@ def misspell(day: SimulatedDay) -> str:
 
 @non_disruptive_scenario
 def restart_manager(day: SimulatedDay) -> str:
+    """Kill a node's manager, which its supervisor then restarts."""
     name = day.pick_node()
     if name is None:
         return ""
@@ -462,6 +474,7 @@ def restart_manager(day: SimulatedDay) -> str:
 
 @non_disruptive_scenario
 def restart_engine(day: SimulatedDay) -> str:
+    """Kill a node's engine, which its supervisor then restarts."""
     name = day.pick_node()
     if name is None:
         return ""
@@ -503,7 +516,7 @@ def heal_network(day: SimulatedDay) -> None:
 
 @scenario
 def cut(day: SimulatedDay) -> str:
-    """Cut one node off for a moment."""
+    """Isolate one node from the network for 1 to 20 seconds."""
     name = day.pick_node()
     if name is None:
         return ""
@@ -515,6 +528,7 @@ def cut(day: SimulatedDay) -> str:
 
 @scenario
 def service_dies(day: SimulatedDay) -> str:
+    """Crash a random running service."""
     fault = ServiceDies.draw(day.cluster, day.rng)
     if fault is None:
         return ""
@@ -599,7 +613,11 @@ def blocked_until_cleanup(day: SimulatedDay) -> str:
 
 @scenario
 def turmoil_while_promoting(day: SimulatedDay) -> str:
-    """Lose the node of the promoted instance. During or just after the next promotion, a node joins or the DC dies."""
+    """Cut the power of the node that runs the promoted instance, and disturb the promotion that follows.
+
+    The node boots again within seconds, so it may rejoin during or just after that promotion. In most runs, the DC also
+    loses its manager or its power at that time.
+    """
     nodes = day.cluster.nodes
     promoted_instances = [
         (name, instance)

@@ -1,35 +1,33 @@
-"""The invariants of the replicated two-node key-value store, checked against the simulator's ground truth.
+"""Checks the invariants of the replicated two-node key-value store against what really happens in the simulation.
 
-Terms:
-- open: a node is open while it serves requests.
-- continue alone: to serve requests without the peer.
-- boot: one period for which a node is up, from power-on to power-off.
-- revision: the version number of the whole store, as in etcd.
-- claim: a named lock that one node holds, and under which a job runs.
-- in-sync replica set (`ReplicaSet`; "crew" in violation codes): the disks that hold all values. Its generation grows
-  with each change of that set.
-- disabled store: what runs in place of the store after the store has raised an exception.
+The store resembles etcd: it has keys, leases and watchers, and its *revision* grows with every change. Each node keeps
+a copy on its disk. A node is *open* while it serves requests, and *continues alone* if it does so without its peer.
+The *in-sync replica set* (`ReplicaSet`; "crew" in violation codes) names the disks that hold all values. Its
+*generation* grows each time that set changes. A *boot* is one period for which a node is up.
 
-Invariants:
+The invariants are listed below. This module checks those that concern the nodes' state and the events that they report.
+The other modules of this package check the rest.
+
 1. The history of each key is linearizable: replies carry revisions, each revision has the same content on both nodes,
    and a later request never gets an older revision.
 2. An open node has every acknowledged change. While one node continues alone, the other is not open.
-3. A claim never belongs to two boots that both have power.
+3. A claim (a named lock under which one node runs a job) is never held by two boots that are both still running.
 4. No lease expires earlier than its TTL after the last confirmed renewal, unless the boot that owns it has ended. A
    lease that was reported as expired never returns.
 5. A watcher neither misses nor repeats a change.
 6. When the faults end and both nodes are up with their disks, the store opens within `OPEN_TIMEOUT_NS` (see `run`).
-7. The loss of the peer alone never causes a renewal to be refused.
+7. The loss of the peer alone never causes a lease renewal to be refused.
 8. Revision and generation never decrease.
 9. No single fault closes the store if the nodes use wait_for_all (see `run`).
-10. A restore changes all its values in one revision.
-11. A node that was notified that it has left the store is in no in-sync replica set.
-12. A lease that is not renewed expires soon on a node that accepts changes.
+10. Restoring a backup changes all its values in one revision.
+11. Once a node has been notified that its peer continues without it, its disk is not in the peer's in-sync replica set.
+12. A lease that is not renewed expires within `MAX_LEASE_OVERRUN_NS` of its deadline on a node that accepts changes.
 13. A generation has the same in-sync replica set on all disks.
 14. A node discards its values only if an operator has declared its disk lost.
-15. A replica that has failed to apply an entry does not continue: nodes that have applied the same number of entries
-    have the same values.
-16. The claims of a disabled store are granted elsewhere only after their jobs have stopped (see 3).
+15. Nodes that have applied the same number of log entries have the same values. So a node that has failed to apply an
+    entry must not continue.
+16. If an exception has disabled a node's store, its claims are granted elsewhere only after their jobs have stopped
+    (see 3).
 """
 
 from __future__ import annotations
@@ -70,8 +68,9 @@ class StoreChecker:
         self._writable_since.pop(node.name, None)
 
     def on_loss_accepted(self, node: Node, abandoned_disk: str) -> None:
-        """Record that an operator has accepted the loss of the changes that this node lacks. `abandoned_disk` is the
-        other node's disk.
+        """Record that an operator has told `node` to continue without the other node's disk, `abandoned_disk`.
+
+        Changes that only that disk holds are given up, so they no longer count as acknowledged.
         """
         assert node.store is not None
         self.acknowledged_count = node.store.log.length
@@ -90,7 +89,7 @@ class StoreChecker:
         self._watched_revisions[node.name] = None
 
     def on_changed(self, node: Node, events: tuple[KeyEvent, ...]) -> None:
-        """Check the events of one revision that a node reports to its watchers."""
+        """Check the events of one revision that a node reports to its watchers (invariants 1, 4, 5 and 10)."""
         revision = events[0].revision
         if self.events_by_revision.setdefault(revision, events) != events:
             raise Violation(
@@ -117,7 +116,7 @@ class StoreChecker:
                     raise Violation("lease-ended", f"{event.key!r} is gone {early_ns / SECOND:.1f} s too early")
 
     def check_node(self, node: Node) -> None:
-        """Check the state of a node's store after an event."""
+        """Check the state of a node's store after a simulated event (invariants 2, 8, 11, 12, 13 and 15)."""
         store = node.store
         if store is None:
             return
@@ -133,7 +132,7 @@ class StoreChecker:
         if store.is_replicating:
             self.barred_disks.discard(store.disk)
         peer_store = node.peer.store
-        # `is_withdrawal_confirmed`: the node was notified that it has left the store.
+        # `is_withdrawal_confirmed` means that the peer has reported that it continues without this node.
         if store.is_withdrawal_confirmed and peer_store is not None and store.disk in peer_store.log.replica_set.disks:
             raise Violation(
                 "released",
@@ -162,6 +161,10 @@ class StoreChecker:
             raise Violation("both-open", f"{node.name} continues alone while {node.peer.name} is open")
 
     def _check_leases(self, node: Node, store: Store) -> None:
+        """Check that no lease of this node outlives its deadline for too long (invariant 12).
+
+        Expiring a lease is a write, so only the time for which the node has been able to write counts.
+        """
         now = self._pair.world.now
         if not store.is_open or store.reason_to_refuse_writes() or node.last_fault_at > now:
             self._writable_since.pop(node.name, None)
