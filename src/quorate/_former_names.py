@@ -71,7 +71,9 @@ class _AliasLoader:
 
 
 class _FormerNameFinder:
-    """The entry in `sys.meta_path`. It comes first, or Python would load a second copy of a module in a renamed package."""
+    """The entry in `sys.meta_path`. It comes first, or Python would load a second copy of a module in a renamed
+    package.
+    """
 
     def find_spec(self, fullname: str, path: object = None, target: object = None) -> "ModuleSpec | None":
         current_module = current_name(fullname)

@@ -45,5 +45,7 @@ def read_lines(path: str | os.PathLike[str]) -> list[str]:
 
 
 def split_lines(text: str) -> list[str]:
-    """Split at line feeds only. `str.splitlines` also splits at carriage returns and form feeds, which the kernel leaves in names."""
+    """Split at line feeds only. `str.splitlines` also splits at carriage returns and form feeds, which the kernel
+    leaves in names.
+    """
     return [line for line in text.split("\n") if line]

@@ -99,7 +99,9 @@ def set_read_only(path: str, is_read_only: bool = True) -> None:
 
 
 def parse_mounts(table: bytes) -> dict[str, str]:
-    """Return the kind of file system at each mount point of a mountinfo table. Names are bytes, with octal escapes (proc(5))."""
+    """Return the kind of file system at each mount point of a mountinfo table. Names are bytes, with octal escapes
+    (proc(5)).
+    """
     rows = (line.split(b" ") for line in table.split(b"\n") if line)
     return {
         os.fsdecode(re.sub(rb"\\([0-7]{3})", lambda match: bytes([int(match[1], 8)]), row[4])): os.fsdecode(

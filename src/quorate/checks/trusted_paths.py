@@ -35,7 +35,9 @@ def foreign_writer(paths: Iterable[str], uid: int = 0) -> Sentence | None:
 
 
 def command_paths(argv: Sequence[str]) -> tuple[str, ...]:
-    """Return the files that a command line executes: its program, other programs among its arguments, and an interpreter's script."""
+    """Return the files that a command line executes: its program, other programs among its arguments, and an
+    interpreter's script.
+    """
     program = shutil.which(argv[0]) or argv[0]
     is_interpreter = any(_INTERPRETER.fullmatch(os.path.basename(argument)) for argument in argv)
     files = [
@@ -139,7 +141,9 @@ def _has_acl(path: str) -> bool:
 
 
 def _group_members(gid: int) -> tuple[str, frozenset[int] | None]:
-    """Return the name and the members of a group. The members are None if they cannot be listed, as with a directory service."""
+    """Return the name and the members of a group. The members are None if they cannot be listed, as with a directory
+    service.
+    """
     try:
         group = grp.getgrgid(gid)
         with open("/etc/group", errors="replace") as file:

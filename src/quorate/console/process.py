@@ -113,8 +113,8 @@ class Console:
     async def serve(
         self, sockets: Mapping[str, socket.socket], pages: Guard, metrics: Starlette, log_channel: LogForOthers
     ) -> None:
-        """Serve pages and metrics until cancelled. `sockets` has the bound sockets under the keys `CONSOLE_LISTENER` and
-        `METRICS_LISTENER`.
+        """Serve pages and metrics until cancelled. `sockets` has the bound sockets under the keys `CONSOLE_LISTENER`
+        and `METRICS_LISTENER`.
         """
         # The supervisor opens the log file, and passes its descriptor over `log_channel`.
         asyncio.get_running_loop().add_reader(log_channel.fileno(), log_channel.take, self._log)

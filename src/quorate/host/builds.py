@@ -94,7 +94,9 @@ def _acquire_copy(package_dir: Path, copies_dir: Path) -> Path:
 
 
 def _build_id(package_dir: Path) -> str:
-    """Return a name that changes whenever a file of the package is written or replaced. Hashing the contents would take too long."""
+    """Return a name that changes whenever a file of the package is written or replaced. Hashing the contents would take
+    too long.
+    """
     digest = hashlib.sha256(os.fsencode(package_dir))
     for name, status in _source_files(str(package_dir), ""):
         digest.update(os.fsencode(f"\0{name} {status.st_size} {status.st_mtime_ns} {status.st_ctime_ns}"))

@@ -100,8 +100,9 @@ def _reason_to_skip() -> Unconfined | None:
 
 
 def _wait_for_threads() -> Unconfined | None:
-    """Wait until this process has only one thread. SELinux refuses a process with several threads, and AppArmor would confine only one of
-    them."""
+    """Wait until this process has only one thread. SELinux refuses a process with several threads, and AppArmor would
+    confine only one of them.
+    """
     deadline = clock.now() + _THREAD_EXIT_TIMEOUT_NS
     while len(os.listdir("/proc/self/task")) > 1:
         if clock.now() > deadline:
@@ -111,7 +112,9 @@ def _wait_for_threads() -> Unconfined | None:
 
 
 def _change_label(security_module: str, role: str) -> Unconfined | None:
-    """Ask the kernel to give this process the label of a role. Sources: aa_change_profile(2), setcon(3), proc_pid_attr(5)."""
+    """Ask the kernel to give this process the label of a role. Sources: aa_change_profile(2), setcon(3),
+    proc_pid_attr(5).
+    """
     name = confinement.name_of(security_module, role)
     try:
         file = next(filter(os.path.exists, confinement.label_files(security_module, "self")), "/proc/self/attr/current")

@@ -33,7 +33,9 @@ class OptionalPartGuard:
         self.is_disabled = False
 
     def call(self, default: _T, function: Callable[_P, _T], *arguments: _P.args, **keywords: _P.kwargs) -> _T:
-        """Return the result of the part's function, or `default` if the part is disabled or fails now. Any thread may call this."""
+        """Return the result of the part's function, or `default` if the part is disabled or fails now. Any thread may
+        call this.
+        """
         if self.is_disabled:
             return default
         try:

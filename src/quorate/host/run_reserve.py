@@ -36,7 +36,9 @@ Result = TypeVar("Result")
 
 
 def fill(run_dir: Path) -> None:
-    """Create the spare files that are missing or too small, unless that would take the last free space. It never raises."""
+    """Create the spare files that are missing or too small, unless that would take the last free space. It never
+    raises.
+    """
     directory = run_dir / RESERVE_DIRECTORY
     with contextlib.suppress(OSError):  # the manager's check of the run directory reports the cause
         filesystem = os.statvfs(run_dir)

@@ -51,8 +51,8 @@ class Unconfined(msgspec.Struct, frozen=True):
 
 
 def active(read_file: Callable[[str], str]) -> str:
-    """Return the security module that this kernel uses, or "" for none. `read_file` returns the text of a file, or "" if it
-    is missing.
+    """Return the security module that this kernel uses, or "" for none. `read_file` returns the text of a file, or ""
+    if it is missing.
     """
     if read_file(SELINUX_ENFORCE):
         return SELINUX

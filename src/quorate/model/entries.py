@@ -5,8 +5,8 @@ Most messages are *entries* of a replicated log, such as a CIB change, an action
 member applies them in order, with the same outcome. Side effects, such as running an agent, happen only once the entry
 is committed (`core/replication`).
 
-The others (`Hello`, `Snapshot`, `Synced`, `Ack`, `Proceed`, `MessageFragment`) establish a common starting state after each
-membership change, and report each member's progress. One agreed membership is called a *view*. Each view gets an
+The others (`Hello`, `Snapshot`, `Synced`, `Ack`, `Proceed`, `MessageFragment`) establish a common starting state after
+each membership change, and report each member's progress. One agreed membership is called a *view*. Each view gets an
 *epoch*, which is like a Raft term: a node *promises* the epoch by writing it to disk before it answers.
 
 All are msgspec values with short tags, and `encode` and `decode` are the only codec. Entries use node names instead of
@@ -204,8 +204,8 @@ class MessageFragment(msgspec.Struct, frozen=True, kw_only=True, tag="part"):
 
 
 def localized_field(message: Sentence | str) -> Sentence | msgspec.UnsetType:
-    """Return the value for the `localized_reason` field that accompanies an English text: the localized message, or unset for plain
-    text.
+    """Return the value for the `localized_reason` field that accompanies an English text: the localized message, or
+    unset for plain text.
     """
     return message if isinstance(message, Sentence) else msgspec.UNSET
 

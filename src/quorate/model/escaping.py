@@ -109,7 +109,9 @@ def replace_invisible(text: str) -> str:
 
 
 def invisible_character_names(text: str) -> tuple[str, ...]:
-    """Return the distinct names of the characters that `replace_invisible` would change, such as ("no-break space (U+00A0)",)."""
+    """Return the distinct names of the characters that `replace_invisible` would change, such as ("no-break space
+    (U+00A0)",).
+    """
     if text.isascii():
         return ()
     import unicodedata

@@ -88,7 +88,9 @@ def nowayout_problem(limits: DriverLimits, timeout_ms: int) -> LocalizedText:
 
 
 def expiries_to_reset(identity: str) -> int:
-    """Return how often the watchdog may have to expire before it resets the machine. Intel's TCO timer can ignore its first expiry."""
+    """Return how often the watchdog may have to expire before it resets the machine. Intel's TCO timer can ignore its
+    first expiry.
+    """
     return 2 if identity == "iTCO_wdt" else 1
 
 

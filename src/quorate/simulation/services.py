@@ -103,7 +103,9 @@ class AgentFaults(msgspec.Struct):
 
 
 class SimulatedAgents:
-    """The resource agents of a cluster. `outcome` decides how an action will end, and `SimulatedAgentRunner` executes it."""
+    """The resource agents of a cluster. `outcome` decides how an action will end, and `SimulatedAgentRunner` executes
+    it.
+    """
 
     def __init__(self, random_between: Callable[[int, int], int]) -> None:
         self._random_between = random_between

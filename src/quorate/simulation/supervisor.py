@@ -196,8 +196,8 @@ class SimulatedSupervisor:
     def stop_process(self, process_name: str, duration: int, is_killable: bool = True) -> None:
         """Send SIGSTOP to "engine", "manager" or "both", and SIGCONT after `duration`.
 
-        If only the manager is stopped, its liveness timestamp goes stale after `MANAGER_STALL_NS`. The supervisor then kills
-        it. If it cannot be killed, the engine reports it absent, and finds it alive again when it resumes.
+        If only the manager is stopped, its liveness timestamp goes stale after `MANAGER_STALL_NS`. The supervisor then
+        kills it. If it cannot be killed, the engine reports it absent, and finds it alive again when it resumes.
         """
         until = self.environment.world.now + duration
         for name, process in self.processes.items():

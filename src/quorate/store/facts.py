@@ -203,8 +203,8 @@ def agents_by_fencing_level(cib: Cib, fence: protocol.FenceRecord) -> list[set[s
 class ManagerStatusFollower:
     """Follows the manager's status for the store, until cancelled.
 
-    `notify` receives each new `ManagerReport`, and `LeaveRequested` once when this node leaves. While there is no manager,
-    the last known state remains.
+    `notify` receives each new `ManagerReport`, and `LeaveRequested` once when this node leaves. While there is no
+    manager, the last known state remains.
     """
 
     def __init__(self, socket: Path, peer: str, notify: Callable[[ManagerReport | LeaveRequested], None]) -> None:

@@ -27,7 +27,9 @@ from .failure import CommandFailed
 
 
 def read_settings(path: Path) -> Settings:
-    """Read a quorate.toml. Raises SettingsError, also when the file cannot be read. QUORATE_RUN overrides the run directory."""
+    """Read a quorate.toml. Raises SettingsError, also when the file cannot be read. QUORATE_RUN overrides the run
+    directory.
+    """
 
     def read_error(problem: Sentence, remedy: Sentence) -> SettingsError:
         return SettingsError([Mistake(source=str(path), line=0, key="", what=problem, remedy=remedy)])

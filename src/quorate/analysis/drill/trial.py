@@ -358,8 +358,8 @@ class DrillRunner:
     ) -> str:
         """Wait until the service runs on a node that satisfies `is_expected`, and return that node.
 
-        Raises `DrillStoppedError` after the time limit, or if the service is home again without having run anywhere else
-        since `earlier_cib`.
+        Raises `DrillStoppedError` after the time limit, or if the service is home again without having run anywhere
+        else since `earlier_cib`.
         """
         plan = self._plan
         deadline, has_left = _now() + plan.time_limit_s, False

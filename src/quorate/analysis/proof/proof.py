@@ -80,8 +80,8 @@ def prove(
 ) -> Proof:
     """Simulate the faults on a cluster, and return a verdict for each.
 
-    `is_selected` chooses the cases to simulate. `seeds_max` limits the number of runs per case. With `in_pairs`, pairs of faults
-    are simulated instead of single ones.
+    `is_selected` chooses the cases to simulate. `seeds_max` limits the number of runs per case. With `in_pairs`, pairs
+    of faults are simulated instead of single ones.
     """
     cluster, _ = form_cluster(settings, cib, recorded_durations)
     service_names = tuple(cluster.services)

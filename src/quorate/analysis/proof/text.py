@@ -203,7 +203,8 @@ def format_row(
 ) -> str:
     """Return the line for a verdict.
 
-    `similar_verdicts` lists all verdicts with the same cause, beginning with this one. The line then stands for all of them.
+    `similar_verdicts` lists all verdicts with the same cause, beginning with this one. The line then stands for all of
+    them.
     """
     label = (
         f"{_format_seconds(verdict.outage_seconds):>4} s"
@@ -254,8 +255,8 @@ def _format_seconds(seconds: float) -> str:
 
 
 def detail_message(verdict: FaultVerdict, proof: Proof, similar_verdicts: Sequence[FaultVerdict] = ()) -> LocalizedText:
-    """Return a message that says which services are affected, and why. It covers all verdicts in `similar_verdicts`, if that is
-    given.
+    """Return a message that says which services are affected, and why. It covers all verdicts in `similar_verdicts`, if
+    that is given.
     """
     run = verdict.worst_run
     affected_names = _names_message(

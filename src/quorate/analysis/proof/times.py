@@ -67,7 +67,9 @@ class ActionDurations:
     """The durations of the agent actions of one configuration, based on its status section."""
 
     def __init__(self, cib: Cib, recorded_durations: MeasuredDurations | None = None) -> None:
-        """Read the durations from the status. `recorded_durations` adds those from a recording, which goes further back."""
+        """Read the durations from the status. `recorded_durations` adds those from a recording, which goes further
+        back.
+        """
         self._measured_ms = _durations_in_status(cib)
         for key, ms in (recorded_durations or {}).items():
             self._measured_ms[key] = max(ms, self._measured_ms.get(key, 0))

@@ -100,8 +100,8 @@ def build_verdict(
 ) -> FaultVerdict:
     """Return the verdict for the runs of one case.
 
-    `service_order` lists the services in configuration order. The keyword arguments are the fields of `FaultVerdict` that
-    describe the case: `id`, `localized_message`, `key`, `kind` and `service`.
+    `service_order` lists the services in configuration order. The keyword arguments are the fields of `FaultVerdict`
+    that describe the case: `id`, `localized_message`, `key`, `kind` and `service`.
     """
     simulated_runs = [run for run in runs if not run.problem] or list(runs)
     worst_run = max(

@@ -82,7 +82,9 @@ class SessionAuthenticator:
         self.is_plain = is_plain
 
     async def authenticate(self, request: Request) -> Authentication | None:
-        """Return the authenticated user of this request, or None for a public path. See `web.guard.RequestAuthenticator`."""
+        """Return the authenticated user of this request, or None for a public path. See
+        `web.guard.RequestAuthenticator`.
+        """
         if request.url.path.startswith(PUBLIC_PATHS):
             return None
         authorization = request.headers.get("authorization", "")
@@ -116,7 +118,9 @@ class SessionAuthenticator:
         )
 
     async def public_client_key(self, request: Request, body: bytes) -> str:
-        """Return the rate-limit key of this request, or "" if the sender is anonymous. See `web.guard.RequestAuthenticator`."""
+        """Return the rate-limit key of this request, or "" if the sender is anonymous. See
+        `web.guard.RequestAuthenticator`.
+        """
         parameters = dict(request.query_params)
         if request.headers.get("content-type", "").startswith(FORM_TYPE):
             parameters |= parse_form(FORM_TYPE, body)

@@ -1,9 +1,9 @@
 """Staged configuration changes: uploaded through the web console's API, previewed, and committed later.
 
 A user uploads a complete configuration, which is stored as a patch against the current one. Its *effects* are what the
-cluster would do because of it. This module sets the limits on number, size and age (`STAGED_COUNT_MAX`, `STAGED_BYTES_MAX`,
-`STAGED_AGE_MAX_S`). To make room for a new change, the oldest change of the heaviest user is evicted. A
-staged change is visible to the user who staged it and to users who may read the whole CIB.
+cluster would do because of it. This module sets the limits on number, size and age (`STAGED_COUNT_MAX`,
+`STAGED_BYTES_MAX`, `STAGED_AGE_MAX_S`). To make room for a new change, the oldest change of the heaviest user is
+evicted. A staged change is visible to the user who staged it and to users who may read the whole CIB.
 """
 
 from __future__ import annotations

@@ -159,7 +159,9 @@ class StatusViewer:
         self._restricted_caches: dict[tuple[str, tuple[str, ...]], StatusCache] = {}
 
     async def console_status(self, since: float = 0.0) -> StatusReply:
-        """Return the console's own view of the status, no older than `since` (see `monotonic_seconds`). Raises RequestRefused."""
+        """Return the console's own view of the status, no older than `since` (see `monotonic_seconds`). Raises
+        RequestRefused.
+        """
         return await _cached_status(self._console_cache, since)
 
     async def status_for(self, principal: Principal, since: float) -> StatusReply:
@@ -171,8 +173,8 @@ class StatusViewer:
     ) -> VisibleStatus:
         """Return the status both complete and as the user sees it.
 
-        `allow_alert_link` also admits a client that came through the signed link in an alert. Raises RequestRefused if the
-        user may read nothing.
+        `allow_alert_link` also admits a client that came through the signed link in an alert. Raises RequestRefused if
+        the user may read nothing.
         """
         cache = self._cache_of(principal, allow_alert_link=allow_alert_link)
         user = CONSOLE_USER if cache is self._console_cache else principal.user

@@ -244,8 +244,8 @@ POSTPONING_KINDS = ("manual", "delay")  # Kinds of arbiter that only delay a fai
 
 
 def nodes(snapshot: ClusterSnapshot, console_urls: Mapping[str, str]) -> Iterator[Node]:
-    """Yield the cluster nodes in order of id, then the remote and guest nodes. `console_urls` has the URL of each node's
-    console by name.
+    """Yield the cluster nodes in order of id, then the remote and guest nodes. `console_urls` has the URL of each
+    node's console by name.
     """
     reply = snapshot.reply
     fencings_in_progress = pending_fencings(reply)

@@ -43,8 +43,8 @@ def form_token(request: Request) -> str:
 
 
 async def read_form(request: Request) -> dict[str, str]:
-    """Return the fields of a submitted form. If a field occurs twice, the last value wins. Raises RequestRefused if the body
-    is not a form.
+    """Return the fields of a submitted form. If a field occurs twice, the last value wins. Raises RequestRefused if the
+    body is not a form.
     """
     return parse_form(request.headers.get("content-type", ""), await request.body())
 
@@ -176,7 +176,9 @@ class Guard:
         self._check_rate(client or _address_key(request))
 
     async def _read_checked_body(self, request: Request, authentication: Authentication | None, user: str) -> bytes:
-        """Read the body of a state-changing request, and check that it is not a cross-site forgery. Raises RequestRefused."""
+        """Read the body of a state-changing request, and check that it is not a cross-site forgery. Raises
+        RequestRefused.
+        """
         if authentication is None:
             try:
                 _check_origin(request)
@@ -296,8 +298,8 @@ class _ResponseRunner:
         await self._app(self._scope, self._receive, self._on_send)
 
     async def run(self) -> None:
-        """Serve the request, and close a stream once its session is no longer valid. Raises RequestRefused if the client has
-        too many streams.
+        """Serve the request, and close a stream once its session is no longer valid. Raises RequestRefused if the
+        client has too many streams.
         """
         task = asyncio.create_task(self._call_app())
         try:

@@ -26,8 +26,8 @@ def filter_status(
 ) -> protocol.StatusReply:
     """Return the status as a restricted user may see it.
 
-    `visible_cib` is the part of the CIB that the user may read, and `all_resource_ids` has the ids of all resources. A message
-    that names a hidden node or resource is left out.
+    `visible_cib` is the part of the CIB that the user may read, and `all_resource_ids` has the ids of all resources. A
+    message that names a hidden node or resource is left out.
     """
     visible_nodes = _node_names_in(visible_cib)
     hidden = hidden_names(status, visible_cib, all_resource_ids)

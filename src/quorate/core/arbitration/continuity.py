@@ -24,8 +24,8 @@ class QuorumContinuity:
     def note_quorum(self, now: int, *, has_node_quorum: bool = False, leases_until: int = 0) -> None:
         """Record the partition's current quorum.
 
-        `has_node_quorum` means that the nodes' votes alone give quorum. If quorum depends on grants, `leases_until` is when
-        the first of their leases expires. With neither, the partition has no quorum.
+        `has_node_quorum` means that the nodes' votes alone give quorum. If quorum depends on grants, `leases_until` is
+        when the first of their leases expires. With neither, the partition has no quorum.
         """
         if has_node_quorum or self._has_node_quorum or leases_until:
             self.exclusive_until = max(now, leases_until)

@@ -126,8 +126,8 @@ def engine_change_until(announced_at: int, token_ms: int, stop_services_ms: int)
 def failover_delay_until(lost_at: int, decision: str, postponing_arbiters: Iterable[Arbiter]) -> int:
     """Return when the failover delay ends.
 
-    `postponing_arbiters` has the arbiters (configured third parties) of the kinds `delay` and `manual`, which impose the delay.
-    `decision` is the operator's answer to whether to fail over: "now", "no", or "" if there is none.
+    `postponing_arbiters` has the arbiters (configured third parties) of the kinds `delay` and `manual`, which impose
+    the delay. `decision` is the operator's answer to whether to fail over: "now", "no", or "" if there is none.
     """
     if decision == "now":
         return 0

@@ -290,8 +290,8 @@ class RejoinWait:
         return min(at for at in self._deadlines.values() if now < at)
 
     def scheduler_input(self, cib: Cib, now: int, spared_nodes: Collection[str] = ()) -> Cib:
-        """Return the CIB for the scheduler, with the awaited nodes marked. `spared_nodes` has the lost nodes whose fencing is
-        held back.
+        """Return the CIB for the scheduler, with the awaited nodes marked. `spared_nodes` has the lost nodes whose
+        fencing is held back.
         """
         awaited_nodes = {node for node, at in self._deadlines.items() if now < at} | {*spared_nodes}
         if not awaited_nodes:

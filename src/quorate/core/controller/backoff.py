@@ -78,7 +78,8 @@ class ActionBackoff:
     def skip_next_pauses(self, excluded_resources: Collection[str] = ()) -> None:
         """Let each action be tried once immediately, because the configuration has changed.
 
-        This does not apply to the resources in `excluded_resources`, because their agents may have made the change themselves.
+        This does not apply to the resources in `excluded_resources`, because their agents may have made the change
+        themselves.
         """
         for records in (self._attempts, self._refused_attempts):
             for key, attempts in records.items():

@@ -4,8 +4,8 @@ That state machine is the *engine*: it uses a Corosync process group (CPG) to gi
 cluster process, an agreed membership and ordered messages. It does no I/O. The *driver*, which connects it to Corosync,
 must do the following:
 
-* Deliver the events of the process group (`TotemChanged`, `MembersChanged`, `GroupMessageReceived`) in Corosync's order, and then
-  `GroupStreamDrained` when no more are waiting.
+* Deliver the events of the process group (`TotemChanged`, `MembersChanged`, `GroupMessageReceived`) in Corosync's
+  order, and then `GroupStreamDrained` when no more are waiting.
 * Deliver quorum events as they arrive.
 * Answer each `SendMulticast` immediately with `MulticastResult`.
 * Open a new handle on `JoinGroup`, retrying until it succeeds, and close it on `LeaveGroup`. No event of a closed

@@ -1,11 +1,11 @@
 """The doctor: the health checks of a cluster, behind `quorate doctor`. It does no I/O; callers gather the facts.
 
 `summarize_health` summarizes the cluster's current state as a list of points (single statements, each with a severity).
-`examine_cluster` runs all rules and reports what the cluster lacks to be safe. It returns outages first and then the other
-findings by severity, and sets aside those that the operator has accepted.
+`examine_cluster` runs all rules and reports what the cluster lacks to be safe. It returns outages first and then the
+other findings by severity, and sets aside those that the operator has accepted.
 
-Every finding code is listed in `FINDING_CODES`. Its explanation is in `quorate.model.words`, and docs/doctor.md is checked
-against it.
+Every finding code is listed in `FINDING_CODES`. Its explanation is in `quorate.model.words`, and docs/doctor.md is
+checked against it.
 """
 
 from __future__ import annotations

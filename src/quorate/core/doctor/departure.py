@@ -318,7 +318,8 @@ def objection_to_leaving(
 ) -> LocalizedText:
     """Return a localized message that says why the cluster cannot do without the node, or "" if it can.
 
-    `stoppable_primitives` has the primitives that need not run elsewhere. `silent_arbiters` has the arbiters that do not answer.
+    `stoppable_primitives` has the primitives that need not run elsewhere. `silent_arbiters` has the arbiters that do
+    not answer.
     """
     ws = unpack(cib.root, now)
     primitives_by_resource = {

@@ -504,8 +504,8 @@ def run_directory_problem(
 
 
 def disk_space_problem(directory: str, free_bytes: int, total_bytes: int) -> MachineProblem | None:
-    """Return the problem that a disk is nearly full, or None if it has enough space. `free_bytes` is the number of bytes
-    available to root.
+    """Return the problem that a disk is nearly full, or None if it has enough space. `free_bytes` is the number of
+    bytes available to root.
     """
     percent = 100 - 100 * free_bytes // total_bytes if total_bytes else 0
     if free_bytes >= LOW_DISK_SPACE_BYTES and percent < FULL_PERCENT:

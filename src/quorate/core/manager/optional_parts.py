@@ -21,7 +21,9 @@ _D = TypeVar("_D")
 
 
 class OptionalParts:
-    """The optional parts of one manager. A part that has raised an exception stays disabled, because its state may be half changed."""
+    """The optional parts of one manager. A part that has raised an exception stays disabled, because its state may be
+    half changed.
+    """
 
     def __init__(self) -> None:
         self.disabled: dict[OptionalPart, str] = {}  # the error that disabled each part

@@ -301,8 +301,8 @@ class PromiseRecords(ManagerPart):
         return outputs
 
     def _update_bound_members(self, now: int) -> None:
-        """Update `ClusterKnowledge.unreleased_nodes`. It lists the members that should promise nothing under the current
-        options, but are still bound by an earlier promise.
+        """Update `ClusterKnowledge.unreleased_nodes`. It lists the members that should promise nothing under the
+        current options, but are still bound by an earlier promise.
         """
         cluster, records = self._cluster, self._cluster.promises.records
         stated_names = (name for name in self._exempt_members if name in records and not records[name].is_assumed)

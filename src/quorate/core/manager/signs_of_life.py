@@ -116,8 +116,8 @@ class SignsOfLife:
     def shows_sign_of_life(self, name: str) -> bool:
         """Return whether a lost node shows any sign that its machine is running.
 
-        This includes a node that is only presumed off (`PRESUMED_OFF`), because it may still be running. It excludes nodes
-        that a fence device, an operator or a clean shutdown has declared off.
+        This includes a node that is only presumed off (`PRESUMED_OFF`), because it may still be running. It excludes
+        nodes that a fence device, an operator or a clean shutdown has declared off.
         """
         presence = self._cluster.state.presence(name)
         return presence in (Presence.LOST, Presence.PRESUMED_OFF) and any(

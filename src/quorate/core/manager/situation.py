@@ -1,4 +1,5 @@
-"""Computes the node's current `ClusterSituation`: which nodes are present, which is the DC, and what this partition may do.
+"""Computes the node's current `ClusterSituation`: which nodes are present, which is the DC, and what this partition may
+do.
 
 What the partition may do is given by its `rights`: the permissions to keep services, to fence, to change the
 configuration and to take over services. The situation is the summary on which the components of the manager, the node's
@@ -45,8 +46,8 @@ def current_situation(
 ) -> ev.ClusterSituation:
     """Return the situation that follows from the replicated state, the arbiters' verdicts and the lost nodes' promises.
 
-    `is_searching_engines` says that this node has yet to search for the others on another engine. `is_engine_switch_pending` says that all
-    nodes are changing their engine and this node has not switched yet.
+    `is_searching_engines` says that this node has yet to search for the others on another engine.
+    `is_engine_switch_pending` says that all nodes are changing their engine and this node has not switched yet.
     """
     replica, electorate, presences = cluster.log, cluster.electorate, cluster.state.presences
     policy = cluster.options.effective_no_quorum_policy

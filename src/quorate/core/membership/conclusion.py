@@ -1,8 +1,8 @@
 """Computes the outcome of a membership change: the new member list, and which messages each member must still deliver
 before it moves on. This is a pure function of the states that the members report.
 
-A *view* is an agreed member list. Within a view, messages travel in consecutively numbered *blocks*. When the view ends,
-its members may have received different blocks, yet they must all deliver the same ones. They therefore agree on a
+A *view* is an agreed member list. Within a view, messages travel in consecutively numbered *blocks*. When the view
+ends, its members may have received different blocks, yet they must all deliver the same ones. They therefore agree on a
 *cut*: the highest number up to which they together hold every block. If A has blocks 1 to 7, and B has 1 to 5 and 8,
 the cut is 8. Each fetches what it lacks, delivers exactly up to the cut, and only then installs the new view.
 

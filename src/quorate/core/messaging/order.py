@@ -35,8 +35,8 @@ MAX_BLOCKS_BEFORE_BULK = 8
 class OrderLog:
     """The blocks of one view, by number.
 
-    All blocks up to `received_up_to` have arrived, and `delivered_up_to` is at most `received_up_to`. Blocks up to `stable_up_to` have been
-    freed. `version` is the protocol version of the view's packets.
+    All blocks up to `received_up_to` have arrived, and `delivered_up_to` is at most `received_up_to`. Blocks up to
+    `stable_up_to` have been freed. `version` is the protocol version of the view's packets.
     """
 
     def __init__(self, view: ViewKey, version: int = VERSION_OLDEST) -> None:
@@ -90,7 +90,9 @@ class OrderLog:
 
 
 class _SenderStream:
-    """The blocks that one sender has submitted in this view. Blocks that arrive ahead of their turn wait in `early_blocks`."""
+    """The blocks that one sender has submitted in this view. Blocks that arrive ahead of their turn wait in
+    `early_blocks`.
+    """
 
     def __init__(self) -> None:
         self.next_stream_number = 1
@@ -117,8 +119,8 @@ class Sequencer:
         self.stable_up_to = 0
 
     def submit(self, sender: int, first_stream_number: int, blocks: Iterable[Block], is_bulk: bool) -> None:
-        """Queue a sender's blocks, whose stream numbers start at `first_stream_number`. Drop duplicates and blocks that are too far
-        ahead.
+        """Queue a sender's blocks, whose stream numbers start at `first_stream_number`. Drop duplicates and blocks that
+        are too far ahead.
         """
         stream = self._streams.get(sender)
         if stream is None:

@@ -3,8 +3,8 @@
 This is part of the engine, the node's messaging layer. Its client is the manager, the node's cluster manager process. A
 view is an agreed member list. core/messaging/rounds.py decides who is in a view and when it changes.
 
-The manager hands over messages (submissions), each labelled with an ID (the field `token`). They are packed or split into
-blocks. A member sends its blocks to the view's coordinator, and resends them until it sees them in the order. The
+The manager hands over messages (submissions), each labelled with an ID (the field `token`). They are packed or split
+into blocks. A member sends its blocks to the view's coordinator, and resends them until it sees them in the order. The
 coordinator numbers the blocks (order.Sequencer) and multicasts them. Each member delivers them in that order as soon as
 there is no gap. A block is *stable* once all members have received it. Nothing waits for a timer unless a packet was
 lost.
@@ -215,7 +215,9 @@ class OrderedDelivery:
             self._outbox.to_manager(group.FlowControl(room_bytes=free_bytes))
 
     def freeze(self) -> None:
-        """Suspend the current view until `complete_install`. Blocks that an unfinished `prepare_install` has fetched are kept."""
+        """Suspend the current view until `complete_install`. Blocks that an unfinished `prepare_install` has fetched
+        are kept.
+        """
         self.is_frozen = True
         self.pending_install = None
 
@@ -360,8 +362,8 @@ class OrderedDelivery:
         self._reconcile_manager()
 
     def _reconcile_manager(self) -> None:
-        """Queue a leave or a join if the local manager has changed since this node answered the proposal. The `InstallView`
-        names the manager as it was at that time.
+        """Queue a leave or a join if the local manager has changed since this node answered the proposal. The
+        `InstallView` names the manager as it was at that time.
         """
         assert self.view is not None
         agreed_manager = self.view.managers.get(self._own_id, 0)
@@ -468,8 +470,8 @@ class OrderedDelivery:
         return self.has_all_blocks_to_cut
 
     def _send_blocks(self, peer: NodeId, log: OrderLog, ranges: Iterable[tuple[int, int]]) -> None:
-        """Resend blocks to one peer: as `OrderedBlocks` while the view is running, and as `FetchReply` if it is frozen or has
-        ended.
+        """Resend blocks to one peer: as `OrderedBlocks` while the view is running, and as `FetchReply` if it is frozen
+        or has ended.
         """
         sent_count = 0
         is_live = log is self.log and not self.is_frozen and self.sequencer is not None

@@ -100,9 +100,9 @@ def watchdog_timeout_ms(promise: Promise, fresh_ms: int, configured_ms: int, exp
 class PromiseEnforcer:
     """Enforces one node's promise.
 
-    At each check, call `choose_promise`, set the watchdog's timeout, call `enforce`, and act on `next_action`. The *terms*
-    are the manager's instructions to the feeder: the requested and the owed promise, the voting rules, and whether
-    services are running.
+    At each check, call `choose_promise`, set the watchdog's timeout, call `enforce`, and act on `next_action`. The
+    *terms* are the manager's instructions to the feeder: the requested and the owed promise, the voting rules, and
+    whether services are running.
     """
 
     def __init__(self, previous_state: FeederState | None = None) -> None:
@@ -166,8 +166,8 @@ class PromiseEnforcer:
     def _countdown_start(self, terms: FeederTerms) -> int:
         """Return the time from which `off_ms` is counted, which is normally that of the last renewal.
 
-        The manager may discover running services long after the last renewal (`terms.services_found_at`). The count then starts
-        at that discovery, so that the services get the full time to stop.
+        The manager may discover running services long after the last renewal (`terms.services_found_at`). The count
+        then starts at that discovery, so that the services get the full time to stop.
         """
         return (
             terms.services_found_at

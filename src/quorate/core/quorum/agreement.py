@@ -66,8 +66,8 @@ def _quorum_without_awaited(agreed: AgreedSettings, voting_nodes: Sequence[Confi
 
 
 def electorate_from_cib(cib: Cib, local_electorate: Electorate) -> Electorate:
-    """Return the electorate of this CIB. `local_electorate` comes from this node's file, and is used until settings have been
-    agreed.
+    """Return the electorate of this CIB. `local_electorate` comes from this node's file, and is used until settings
+    have been agreed.
     """
     cached = cib.derived_cache.get("electorate")
     if cached is None or cached[0] != cib.configuration_changes:

@@ -3,9 +3,9 @@
 This module decides whether the resources that an absent node may have run are certain to be stopped. It does not decide
 which partition may act (quorum), how a node is stopped (fencing), or what is started afterwards (scheduler).
 
-An absent node is known to be stopped by exactly one kind of evidence (`StopEvidence`). A decision of an arbiter (an external
-tie-breaker) can be such evidence too. Anything else, and silence in particular, means "unknown", and unknown never
-counts as "stopped".
+An absent node is known to be stopped by exactly one kind of evidence (`StopEvidence`). A decision of an arbiter (an
+external tie-breaker) can be such evidence too. Anything else, and silence in particular, means "unknown", and unknown
+never counts as "stopped".
 
 In the comments below, the *manager* is a node's main cluster process.
 """

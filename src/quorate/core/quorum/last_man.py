@@ -3,9 +3,10 @@
 This module decides which nodes are in the electorate, when a node leaves or re-enters it, and how a change is made so
 that two partitions can never both have a majority, no matter which nodes know of the change.
 
-The electorate is stored in its own property set in the CIB (`ELECTORATE_SET_ID`), and log entries change it like any other
-configuration. It is therefore durable, committed and included in snapshots. When the membership changes, the newest
-version known to any member applies, because the member with the greatest log position supplies the configuration.
+The electorate is stored in its own property set in the CIB (`ELECTORATE_SET_ID`), and log entries change it like any
+other configuration. It is therefore durable, committed and included in snapshots. When the membership changes, the
+newest version known to any member applies, because the member with the greatest log position supplies the
+configuration.
 
 Each change has two steps. First both electorates count: a majority of the former *and* one of the next is needed, both
 for the partition's permissions and to commit entries. When that step is committed and every member has it,
@@ -75,8 +76,8 @@ def current_electorate(electorate: Electorate, cib: Cib) -> Electorate:
 def next_voters(
     electorate: Electorate, cib: Cib, present_nodes: Sequence[str], outage_ns: Mapping[str, int], window_ns: int
 ) -> Voters | None:
-    """Return the next version of the voters, or None if no change is needed. `outage_ns` is how long each absent node has
-    been offline.
+    """Return the next version of the voters, or None if no change is needed. `outage_ns` is how long each absent node
+    has been offline.
     """
     voters = parse_voters(voters_text(cib)) or Voters(version=0, names=tuple(electorate.votes))
     if voters.former:

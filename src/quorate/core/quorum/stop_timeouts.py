@@ -80,7 +80,9 @@ def longest_configured_stop_ms(cib: Cib) -> int:
 
 
 def clean_stop_ms(cib: Cib) -> int:
-    """Return how long a node gets to stop its services: the sum of their stop timeouts, and at most `longest_configured_stop_ms`."""
+    """Return how long a node gets to stop its services: the sum of their stop timeouts, and at most
+    `longest_configured_stop_ms`.
+    """
     limit_ms, total_ms = longest_configured_stop_ms(cib), 0
     resources = cib.section("resources")
     if resources is None:

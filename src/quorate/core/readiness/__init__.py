@@ -2,8 +2,8 @@
 each node.
 
 This is the readiness check of a failover drill, hence the `drill.` message codes. The module does no I/O. The node
-where the service runs is the *reference*, because the service is known to work there. A `ReadinessProblem` is one problem found on
-a node.
+where the service runs is the *reference*, because the service is known to work there. A `ReadinessProblem` is one
+problem found on a node.
 
 Most facts must be equal, and a difference is a problem of the other node. Some facts, such as a missing library, are
 reported only when something is wrong. Others need their own rule (`special`): file contents, user IDs, ports and

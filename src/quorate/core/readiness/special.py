@@ -1,8 +1,8 @@
 """Readiness checks that need their own rule: paths, file contents, packages, user IDs, ports, certificates and the
 output of test commands.
 
-A readiness check finds out whether a node could start a service. Each node reports facts, and each `ReadinessFact` has a kind,
-the name of the thing that it describes, and a value ("" if the thing is absent).
+A readiness check finds out whether a node could start a service. Each node reports facts, and each `ReadinessFact` has
+a kind, the name of the thing that it describes, and a value ("" if the thing is absent).
 
 Each check takes the facts about one service on one node and on the reference node, where the service is known to work.
 It yields a severity and a localized message for each problem. `say` builds such a message from its code.

@@ -1,12 +1,12 @@
 """The fixed tags by which a recording (the saved state and input events of a cluster manager) names classes and
 methods.
 
-A tag never changes and is never used for anything else, whatever its class is called and wherever it lives. So renaming or moving a class
-only changes the reference here. `tests/unit/core/recording/test_tags.py` fails if the manager can hold a class that has
-no tag.
+A tag never changes and is never used for anything else, whatever its class is called and wherever it lives. So renaming
+or moving a class only changes the reference here. `tests/unit/core/recording/test_tags.py` fails if the manager can
+hold a class that has no tag.
 
-To remove a class or a method, move its tag to `RETIRED_TAGS` in `migrations`. That module also says how to add, rename and
-remove attributes.
+To remove a class or a method, move its tag to `RETIRED_TAGS` in `migrations`. That module also says how to add, rename
+and remove attributes.
 """
 
 from __future__ import annotations

@@ -336,7 +336,8 @@ def _close_monitors(state: ReplicatedState, entry: entries.ActionRequest, rules:
 def _split_cleanup_for_holding_nodes(
     state: ReplicatedState, entry: entries.HistoryCleared
 ) -> list[entries.HistoryCleared]:
-    """Split a history cleanup so that it keeps the history of nodes that have left with running services (`LEFT_WITH_SERVICES`).
+    """Split a history cleanup so that it keeps the history of nodes that have left with running services
+    (`LEFT_WITH_SERVICES`).
 
     No probe could find those services again. The fail counts of such nodes may still be cleared.
     """
@@ -519,7 +520,8 @@ def mark_stopped(state: ReplicatedState, name: str, presence: Presence, rules_ve
     """Mark a node as known to run no resources: erase its history and attributes, and drop its pending actions.
 
     A clean shutdown proves that only for the resources that were stopped before it. If others may still run there, the
-    node becomes `LEFT_WITH_SERVICES`. Its history is then kept, and so are its attributes, which may put it in maintenance.
+    node becomes `LEFT_WITH_SERVICES`. Its history is then kept, and so are its attributes, which may put it in
+    maintenance.
 
     `rules_version` is the newest version of the rules that all members support.
     """

@@ -1,8 +1,8 @@
 """Sends and receives this node's messages for the replicated log.
 
 `Outbox` queues entries until this node is synced and the engine (the membership and messaging process) has room for
-them. `MessageCodec` splits long messages and reassembles them. Each message is valid only in the view (agreed membership)
-that it was sent in.
+them. `MessageCodec` splits long messages and reassembles them. Each message is valid only in the view (agreed
+membership) that it was sent in.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
 """Tracks refuted fencings: a device reported success, but the node was still running or rejoined with the same boot id.
 
-The fence history keeps such a result with the reason `STILL_RUNNING_REASON`; a genuine success has no reason. All members, and the
-next DC, therefore know which device to distrust. The device is trusted again once it has really fenced the same node.
+The fence history keeps such a result with the reason `STILL_RUNNING_REASON`; a genuine success has no reason. All
+members, and the next DC, therefore know which device to distrust. The device is trusted again once it has really fenced
+the same node.
 
 Devices that only revoke a node's disk access are an exception, because they do not stop the node at once. The node's
 watchdog notices the missing disks within about a minute and resets the node (`model/fencing/agents`). A node that still

@@ -195,8 +195,8 @@ def _serial_link(cluster_settings: AgreedSettings, link: settings.SerialLink, ow
 def open_links(links: tuple[Link, ...], may_start_without_links: bool, log: Log) -> None:
     """Open the links that work, and log the others, which `LinkSet` retries later.
 
-    Raises LinkError if no link works, unless `may_start_without_links` is set. That is the case after an engine restart, when the node
-    is already running.
+    Raises LinkError if no link works, unless `may_start_without_links` is set. That is the case after an engine
+    restart, when the node is already running.
     """
     errors: dict[str, LinkError] = {}
     for link in links:

@@ -40,8 +40,8 @@ LogCallback = Callable[[str, str, dict[str, str]], None]
 class SchedulerClient:
     """The manager's connection to the scheduler process.
 
-    `post` receives the `SchedulerFinished` events. `report(severity, code, fields)` writes to the log. `save_input` saves an
-    input on which the worker died or timed out, and returns its file name.
+    `post` receives the `SchedulerFinished` events. `report(severity, code, fields)` writes to the log. `save_input`
+    saves an input on which the worker died or timed out, and returns its file name.
     """
 
     def __init__(

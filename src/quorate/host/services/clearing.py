@@ -82,7 +82,9 @@ class ProcessCleanup:
         self._sigkill_round_at: float | None = None  # the first round in which all processes got SIGKILL
 
     def poll(self) -> None:
-        """Signal what is left of the service, and poll again until it is gone. Each round also finds what was forked meanwhile."""
+        """Signal what is left of the service, and poll again until it is gone. Each round also finds what was forked
+        meanwhile.
+        """
         live_processes = self._find_processes((*self._processes_to_kill.values(), *self._processes_to_leave.values()))
         elapsed_s = (clock.now() - self._started_at) / SECOND
         if live_processes and self._first_classified_at is None:

@@ -42,7 +42,9 @@ class ProcessExit(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ServiceExitWatcher:
-    """Watches the services of this node. `report` is called when a process has exited, or when an address or a mount is gone."""
+    """Watches the services of this node. `report` is called when a process has exited, or when an address or a mount is
+    gone.
+    """
 
     def __init__(self, loop: Loop, report: Callable[[ServiceStopHint], None], guard: OptionalPartGuard) -> None:
         self.guard = guard

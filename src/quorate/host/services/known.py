@@ -175,8 +175,8 @@ class KnownProcesses:
         self._records.remove(service)
 
     def survey(self, service: str, extra_processes: Collection[Process] = ()) -> Survey:
-        """Return a snapshot of the service's live processes. `extra_processes` are further processes that are known to belong to
-        it.
+        """Return a snapshot of the service's live processes. `extra_processes` are further processes that are known to
+        belong to it.
         """
         known_processes = (
             *self.main_processes(service),

@@ -12,8 +12,8 @@ example, the nginx master is a main process and its workers are not. A service i
 2. For `SETTLE_DELAY_S` after a start, the service is *settling*: its daemon may still fork, and the parent may exit.
 3. Then the main processes are watched, and an exit is reported as a *stop hint*: a sign that the service may have
    stopped. If one had already exited while settling, the list is *unconfirmed* until a successful monitor renews it.
-4. After a successful stop, the remaining processes of the service are killed. Other processes that its actions started are
-   recorded as *left running*.
+4. After a successful stop, the remaining processes of the service are killed. Other processes that its actions started
+   are recorded as *left running*.
 
 This code runs in the *manager*, quorate's main daemon. A *survey* is a snapshot of a service's live processes. The
 module `known` holds the main processes, `exits` watches them, and `clearing` kills what a stop leaves.

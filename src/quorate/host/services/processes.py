@@ -168,7 +168,9 @@ def read_stat(pid: int) -> ProcessStat | None:
 
 
 def read_uid(pid: int) -> int | None:
-    """Return the real user ID of a process, or None if it is gone. A setuid program keeps that of the user who started it."""
+    """Return the real user ID of a process, or None if it is gone. A setuid program keeps that of the user who started
+    it.
+    """
     try:
         lines = Path(f"/proc/{pid}/status").read_bytes().split(b"\n")
     except OSError:

@@ -150,7 +150,9 @@ def read_pid(path: str) -> int:
 
 
 def _belongs_to_parents_service(child: int, parent: int) -> bool:
-    """Return whether a child is part of its parent's service. `su` opens a login session for the service; `sshd` opens one for a user."""
+    """Return whether a child is part of its parent's service. `su` opens a login session for the service; `sshd` opens
+    one for a user.
+    """
     control_group = read_control_group(child)
     if f"{control_group}/".startswith(f"{read_control_group(parent)}/"):
         return True

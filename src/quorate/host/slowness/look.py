@@ -239,8 +239,8 @@ class WaitSampler:
         return list(dict.fromkeys((*self._processes, *self._service_pids)))
 
     def facts(self, window_ms: int, counters_before: dict[str, tuple[str, int]]) -> dict[str, Any]:
-        """Return the result of all samples. `counters_before` holds the I/O counters of the block devices from before the first
-        sample.
+        """Return the result of all samples. `counters_before` holds the I/O counters of the block devices from before
+        the first sample.
         """
         counters_after = files.completed_requests()
         processes = [

@@ -398,7 +398,9 @@ def _find_local_node(config: str | None, key_file: str) -> LocalNode:
 
 
 def run_updater(config: str | None, key_file: str) -> int:
-    """Run this node's updater and return its exit code. After an upgrade, it replaces itself with the installed version."""
+    """Run this node's updater and return its exit code. After an upgrade, it replaces itself with the installed
+    version.
+    """
     os.umask(places.UMASK)
     try:
         local_node = _find_local_node(config, key_file)

@@ -57,8 +57,8 @@ class VolumeInitiator:
         ] = {}  # For each owner, the path and text of a node record, with NAME in place of the target name.
 
     def find_target(self, owner: str) -> None:
-        """Find the target through which `owner` lends the volume. Raises ExportStepFailed if there is none. This is quick
-        even if the owner is dead.
+        """Find the target through which `owner` lends the volume. Raises ExportStepFailed if there is none. This is
+        quick even if the owner is dead.
         """
         portal = self._portal(owner)
         address, _, port = portal.rpartition(":")

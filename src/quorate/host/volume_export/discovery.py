@@ -34,7 +34,8 @@ def discover_targets(
 ) -> list[str]:
     """Return the names of the targets that a machine offers to `initiator`.
 
-    `connect_seconds` is the timeout for connecting, and `response_seconds` for each response. Raises OSError, DiscoveryError.
+    `connect_seconds` is the timeout for connecting, and `response_seconds` for each response. Raises OSError,
+    DiscoveryError.
     """
     with socket.create_connection((address, port), connect_seconds) as connection:
         connection.settimeout(response_seconds)

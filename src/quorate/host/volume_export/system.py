@@ -51,7 +51,9 @@ class SystemAccess:
         return result.stdout
 
     def call_device_mapper(self, action: str, name: str, table: str = "") -> str:
-        """Call `suspend`, `resume`, `load`, `clear`, `table` or `status` of a device-mapper device. Raises ExportStepFailed."""
+        """Call `suspend`, `resume`, `load`, `clear`, `table` or `status` of a device-mapper device. Raises
+        ExportStepFailed.
+        """
         arguments = (name, table) if action == "load" else (name,)
         try:
             return getattr(mapper, action)(*arguments) or ""

@@ -62,9 +62,9 @@ class QuorateStack(ClusterStack):
     ) -> LabPlan:
         """Return the plan of a lab that runs this stack.
 
-        With `like_production`, the nodes get the settings that `quorate init` would write, a system log and a systemctl.
-        Without it, `wait_for_all` is off, so a node need not have seen all others before it starts services. Most tests
-        want that.
+        With `like_production`, the nodes get the settings that `quorate init` would write, a system log and a
+        systemctl. Without it, `wait_for_all` is off, so a node need not have seen all others before it starts services.
+        Most tests want that.
         """
         base_plan = LabPlan(nodes=tuple(nodes), networks=tuple(networks))
         lines = [

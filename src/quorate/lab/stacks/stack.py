@@ -98,12 +98,12 @@ class ClusterStack(ABC):
         interval_s: float = 0.1,
         backs_off: bool = True,
     ) -> T:
-        """Poll `condition` until it returns a true value, and return that value. A command that fails in the meantime counts
-        as false.
+        """Poll `condition` until it returns a true value, and return that value. A command that fails in the meantime
+        counts as false.
 
-        `description` describes the condition for the error message. `timeout` is raised to at least `MIN_TIMEOUT_SECONDS`. With
-        `backs_off`, the interval between polls grows to a tenth of the time waited, up to a second, because most polls
-        start a command.
+        `description` describes the condition for the error message. `timeout` is raised to at least
+        `MIN_TIMEOUT_SECONDS`. With `backs_off`, the interval between polls grows to a tenth of the time waited, up to a
+        second, because most polls start a command.
         """
         timeout = max(timeout, MIN_TIMEOUT_SECONDS)
         start_ns = boottime_ns()

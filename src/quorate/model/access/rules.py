@@ -59,8 +59,8 @@ class Limit(msgspec.Struct, frozen=True, kw_only=True):
     others: int = 0  # The limit for all such users together.
 
     def has_room(self, user_count: int, total_count: int) -> bool:
-        """Return whether a user other than root may take one more. That user holds `user_count`, and all such users together
-        hold `total_count`.
+        """Return whether a user other than root may take one more. That user holds `user_count`, and all such users
+        together hold `total_count`.
         """
         return user_count < self.each and total_count < self.others
 
@@ -76,7 +76,9 @@ class Listener(msgspec.Struct, frozen=True, kw_only=True):
     credential: str = ""  # The credential that a network client must present.
 
     def allows(self, role: Role, request: object) -> bool:
-        """Return whether a role may send a request, which is given as a value or by its name. A request without a rule is denied."""
+        """Return whether a role may send a request, which is given as a value or by its name. A request without a rule
+        is denied.
+        """
         rule = self.requests.get(request_name(request))
         return rule is not None and role in rule.roles
 

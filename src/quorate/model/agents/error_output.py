@@ -136,7 +136,9 @@ def _most_relevant_text(output_lines: Sequence[str], width: int, *, may_shorten:
 
 
 def _last_lines(output_lines: Sequence[str], width: int, *, may_shorten: bool) -> str:
-    """Return the last line, shortened if that is needed and `may_shorten` allows it, with as many preceding lines as fit."""
+    """Return the last line, shortened if that is needed and `may_shorten` allows it, with as many preceding lines as
+    fit.
+    """
     joined = ""
     for line in reversed(output_lines):
         candidate = f"{line}; {joined}" if joined else shorten(line, width) if may_shorten else line

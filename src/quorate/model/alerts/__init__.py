@@ -5,9 +5,9 @@ This module defines how an alert is read with its recipients, attributes and fil
 those of its alert, and attribute sets may have date rules. It also defines the kinds of events, and which filter passes
 each. `core/alerts` decides when an event occurs, and `host/alerts` runs the agents.
 
-Besides Pacemaker's kinds of events (node, fencing, resource, attribute), quorate has its own. `QUORATE_KINDS` assigns each
-of those to a class of Pacemaker's <select>, and the event passes if that class is selected. An alert can instead list
-the wanted kinds in its meta attribute `quorate-kinds` ("none" for none).
+Besides Pacemaker's kinds of events (node, fencing, resource, attribute), quorate has its own. `QUORATE_KINDS` assigns
+each of those to a class of Pacemaker's <select>, and the event passes if that class is selected. An alert can instead
+list the wanted kinds in its meta attribute `quorate-kinds` ("none" for none).
 
 An alert can also carry a *question*, which asks an operator whether the services of a lost node should fail over. In
 identifiers, that failover is called a "takeover".

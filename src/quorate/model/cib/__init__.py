@@ -1,9 +1,9 @@
 """The cluster information base (CIB): a versioned XML document, and the operations on it.
 
 `Cib` is a mutable document with one owner. `apply` runs one operation with cibadmin's semantics, in place and
-atomically. `create_patchset` and `apply_patchset` use Pacemaker's version 2 patch sets. `validate` checks against quorate's own schema
-tables. Every change goes through `Edit`, which maintains the index of IDs, can undo, and produces the patch set of its
-changes.
+atomically. `create_patchset` and `apply_patchset` use Pacemaker's version 2 patch sets. `validate` checks against
+quorate's own schema tables. Every change goes through `Edit`, which maintains the index of IDs, can undo, and produces
+the patch set of its changes.
 """
 
 from __future__ import annotations

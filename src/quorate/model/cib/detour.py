@@ -37,9 +37,9 @@ def build_detour_constraint(
 ) -> bytes:
     """Return the constraint that moves a resource to `target` until `return_at`, and then to `home` until `end_at`.
 
-    `return_at` and `end_at` are wall-clock seconds. If `target` is None, there is only the move home. With `promoted`, the
-    constraint applies to the promoted instance of a clone. With `marker_attribute`, the resource leaves only when its
-    home node has lost the attribute of that name.
+    `return_at` and `end_at` are wall-clock seconds. If `target` is None, there is only the move home. With `promoted`,
+    the constraint applies to the promoted instance of a clone. With `marker_attribute`, the resource leaves only when
+    its home node has lost the attribute of that name.
     """
     location = etree.Element(
         "rsc_location", id=f"{PREFER_ID_PREFIX}{resource}", rsc=resource, role="Promoted" if promoted else "Started"

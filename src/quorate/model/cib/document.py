@@ -159,7 +159,8 @@ def _version_field(root: Element, name: str) -> int:
 
 
 class Cib:
-    """A CIB document with one owner. Change it through `Edit` or `apply`; after any other change, call `invalidate_caches`.
+    """A CIB document with one owner. Change it through `Edit` or `apply`; after any other change, call
+    `invalidate_caches`.
 
     The index holds only the IDs of the configuration section, where they are unique; the status section repeats the IDs
     of resources. It is built on first use and kept up to date by `Edit`.
@@ -229,8 +230,8 @@ class Cib:
     def restore(cls, root: Element, change_counter: int) -> Cib:
         """Restore a document that was saved by another process.
 
-        `change_counter` is the value that `configuration_changes` had there. It is kept, because that process used it as a
-        cache key. Documents that are created later get greater values.
+        `change_counter` is the value that `configuration_changes` had there. It is kept, because that process used it
+        as a cache key. Documents that are created later get greater values.
         """
         global _document_numbers
         cib = cls(root)
@@ -267,8 +268,8 @@ class Cib:
         return child
 
     def section(self, name: str | None) -> Element | None:
-        """Return the element for a scope name in `SECTIONS`, or None if an optional section is absent. Raises LocalizedError
-        (a ValueError with a localized message) for an unknown name.
+        """Return the element for a scope name in `SECTIONS`, or None if an optional section is absent. Raises
+        LocalizedError (a ValueError with a localized message) for an unknown name.
         """
         if name is None or name in ("all", "cib"):
             return self._root

@@ -187,8 +187,8 @@ class Edit:
         self._undo_actions.append(undo)
 
     def move(self, element: Element, before: Element | None, *, always_record: bool = False) -> None:
-        """Move an element among its siblings: before one of them, or to the end. With `always_record`, record a move even if
-        it is already there.
+        """Move an element among its siblings: before one of them, or to the end. With `always_record`, record a move
+        even if it is already there.
         """
         parent = element.getparent()
         if parent is None:

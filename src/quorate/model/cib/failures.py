@@ -3,8 +3,8 @@
 If a resource has several failures on the node, a failed stop counts as the cause, and otherwise the newest. This module
 also interprets a cause in the fencing history (`failed_resource`, `is_fencing_requested`).
 
-A cause has the type `LocalizedText`: either a `Sentence` (a message code with fields, built by `say`) or plain text. Causes that
-were written by earlier releases are plain text.
+A cause has the type `LocalizedText`: either a `Sentence` (a message code with fields, built by `say`) or plain text.
+Causes that were written by earlier releases are plain text.
 """
 
 from __future__ import annotations

@@ -62,8 +62,8 @@ def resource_location(cib: Cib, resource: str, set_tag: str) -> PairLocation:
 
 
 def ordered_sets(parent: Element, set_tag: str, first_set_id: str | None = None) -> list[Element]:
-    """Return the sets without rules in order of precedence: the one with the ID `first_set_id`, then by descending score, then
-    in document order.
+    """Return the sets without rules in order of precedence: the one with the ID `first_set_id`, then by descending
+    score, then in document order.
     """
     sets = [pair_set for pair_set in parent.iterchildren(set_tag) if pair_set.find("rule") is None]
     return sorted(

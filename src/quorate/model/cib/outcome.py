@@ -1,5 +1,5 @@
-"""`CibResult`, which `operations.apply` and `patchset.apply_patchset` return: an exit code, and either an error or the changes
-made.
+"""`CibResult`, which `operations.apply` and `patchset.apply_patchset` return: an exit code, and either an error or the
+changes made.
 """
 
 from __future__ import annotations

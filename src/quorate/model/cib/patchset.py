@@ -1,9 +1,9 @@
 """Create a version 2 patch set from two documents, and apply one to a document.
 
-`reconcile_element` turns one document into another with a small `Edit`, and the patch set is the record of that edit. Siblings
-are matched by tag and ID; indistinguishable ones are removed and recreated together. A patch set can name a comment
-only by its position, and only to delete it. So a comment is never moved: it stays where it is, or is deleted and
-recreated.
+`reconcile_element` turns one document into another with a small `Edit`, and the patch set is the record of that edit.
+Siblings are matched by tag and ID; indistinguishable ones are removed and recreated together. A patch set can name a
+comment only by its position, and only to delete it. So a comment is never moved: it stays where it is, or is deleted
+and recreated.
 
 Source: the output of `crm_diff`, and what `cibadmin --patch` does with it.
 """
@@ -238,8 +238,8 @@ def apply_patchset(
 ) -> CibResult:
     """Apply a patch set atomically. Afterwards the document has the patch set's target version.
 
-    If `check_version` is false, it applies to a document of any version. If `adopt_target_version` is false, the version changes
-    only as far as the patch set's own changes say.
+    If `check_version` is false, it applies to a document of any version. If `adopt_target_version` is false, the
+    version changes only as far as the patch set's own changes say.
     """
     edit = Edit(cib)
     source = cib.version

@@ -2,7 +2,8 @@
 users.
 
 A *member* is a full cluster node, as opposed to a remote node. Private attributes have the same lifetime as transient
-ones. The scheduler, and clients that read or change the CIB, get the document without them (`without_private_attributes`).
+ones. The scheduler, and clients that read or change the CIB, get the document without them
+(`without_private_attributes`).
 
 Whether an attribute is private is decided when it is first set. There are two sets of rules, because a cluster uses the
 old ones until all its members are upgraded:

@@ -76,8 +76,8 @@ class _IdOwners:
         self._cache: dict[str, tuple[Element, ...]] = {}
 
     def owners(self, id: str) -> tuple[Element, ...]:
-        """Return the first two elements that define an ID. Elements in `NON_UNIQUE_ID_TAGS` do not count, because their IDs
-        need not be unique.
+        """Return the first two elements that define an ID. Elements in `NON_UNIQUE_ID_TAGS` do not count, because their
+        IDs need not be unique.
         """
         cached = self._cache.get(id)
         if cached is None:

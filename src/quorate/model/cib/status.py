@@ -8,7 +8,8 @@ and the caller increments the CIB's version.
 Elements are reached by ID from the status section downwards, never by searching the document, because IDs repeat from
 node to node.
 
-`mark_awaiting_probe` replaces a resource's history on a node with a mark that says "may be running here, must be probed".
+`mark_awaiting_probe` replaces a resource's history on a node with a mark that says "may be running here, must be
+probed".
 
 Source: status sections of Pacemaker 2.1.5 clusters; Pacemaker Explained, "Status"; Pacemaker Administration.
 """

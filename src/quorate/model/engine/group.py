@@ -10,13 +10,13 @@ membership. The contract, tested by one suite for all engines:
   (`transitional`) have delivered the same messages in the earlier one.
 * `members` are the nodes whose manager has joined, and only they receive messages. When a manager joins or leaves, a
   `ViewChanged` is delivered in the agreed order, with the `minor` part of the view ID incremented.
-* Each `SubmitRequest` ends in exactly one of: `MessageDelivered` to the submitter (with its token) or `SubmissionLost`. Submissions
-  are never refused below the bound given by the last `FlowControl`; above it they are answered by `SubmissionLost` with
-  cause "overflow".
+* Each `SubmitRequest` ends in exactly one of: `MessageDelivered` to the submitter (with its token) or `SubmissionLost`.
+  Submissions are never refused below the bound given by the last `FlowControl`; above it they are answered by
+  `SubmissionLost` with cause "overflow".
 * A message is at most `MESSAGE_BYTES_MAX`; a longer one is the submitter's error.
-* Each `ReconfigureRequest` ends in a `ReconfigureReply`, unless a newer one supersedes it. It does not end a view by itself: only
-  nodes that are added or removed change the view, as if they joined or left. Nodes may be reconfigured at different
-  times and in any order.
+* Each `ReconfigureRequest` ends in a `ReconfigureReply`, unless a newer one supersedes it. It does not end a view by
+  itself: only nodes that are added or removed change the view, as if they joined or left. Nodes may be reconfigured at
+  different times and in any order.
 """
 
 from __future__ import annotations

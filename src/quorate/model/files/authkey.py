@@ -97,7 +97,9 @@ def next_epoch(epoch: int) -> int:
 
 
 def is_newer_epoch(epoch: int, other_epoch: int) -> bool:
-    """Return whether `epoch` is newer than `other_epoch`. Epochs wrap around, so it must be less than half the range ahead."""
+    """Return whether `epoch` is newer than `other_epoch`. Epochs wrap around, so it must be less than half the range
+    ahead.
+    """
     return 0 < (epoch - other_epoch) % EPOCH_MAX <= EPOCH_MAX // 2
 
 

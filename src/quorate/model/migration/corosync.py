@@ -2,8 +2,8 @@
 
 This module converts the links, the timeouts and the quorum options, and suggests a replacement for a quorum device. The
 module `members` determines the nodes. A setting without a counterpart is reported by its key, except for the tuning of
-Corosync's own protocol, its logging and its cipher. Each `BehaviourDifference` has a localized message, which `say` builds from
-its code.
+Corosync's own protocol, its logging and its cipher. Each `BehaviourDifference` has a localized message, which `say`
+builds from its code.
 """
 
 from __future__ import annotations

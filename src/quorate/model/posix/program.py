@@ -135,7 +135,9 @@ NO_CHAR, WORD_CHAR, OTHER_CHAR = 0, 1, 2  # kinds of neighbour of a position: no
 
 
 def char_kind(char: str) -> int:
-    """Return the kind of the character next to a position: `WORD_CHAR`, `OTHER_CHAR`, or `NO_CHAR` if there is none (`char` is "")."""
+    """Return the kind of the character next to a position: `WORD_CHAR`, `OTHER_CHAR`, or `NO_CHAR` if there is none
+    (`char` is "").
+    """
     if not char:
         return NO_CHAR
     return WORD_CHAR if char == "_" or (char.isascii() and char.isalnum()) else OTHER_CHAR

@@ -110,8 +110,8 @@ def split_token_ms(token_ms: int) -> tuple[int, int]:
 
 
 def udp_links_by_number(settings: Settings) -> dict[int, UdpLink]:
-    """Return the udp links by their numbers, which Corosync uses too. Raises LocalizedError if Corosync cannot support the
-    links.
+    """Return the udp links by their numbers, which Corosync uses too. Raises LocalizedError if Corosync cannot support
+    the links.
     """
     if serial_links := _serial_link_names(settings):
         raise LocalizedError(say("conf.no-serial", links=serial_links))

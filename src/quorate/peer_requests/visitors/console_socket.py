@@ -242,8 +242,8 @@ class ConsoleSocket:
 
     @contextlib.contextmanager
     def _request_slot(self, user: str, request: protocol.Request) -> Iterator[None]:
-        """Count a request as in flight for a user while the block runs. Raises ConsoleRequestRefused if the user has too many of its
-        type.
+        """Count a request as in flight for a user while the block runs. Raises ConsoleRequestRefused if the user has
+        too many of its type.
         """
         key = user, type(request)
         if self._in_flight[key] >= REQUESTS_MAX:

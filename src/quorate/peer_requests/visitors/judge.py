@@ -297,7 +297,9 @@ class Authenticator:
         return alert_link
 
     def start_alert_session(self, link: str, incident: str) -> NewSession:
-        """Start a session that may see only one incident, for the holder of an alert link. Raises ConsoleRequestRefused."""
+        """Start a session that may see only one incident, for the holder of an alert link. Raises
+        ConsoleRequestRefused.
+        """
         alert_link = self.verify_alert_link(link)
         return self._start_session(
             Session(

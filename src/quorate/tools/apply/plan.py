@@ -2,8 +2,8 @@
 
 The document is a file that declares the desired settings and resources.
 
-Everything is checked before anything changes. The cluster-wide settings (`AgreedSettings`) change first, on all nodes or on
-none. Then the CIB changes in one patch, which applies only to the CIB version on which the plan was made. After a
+Everything is checked before anything changes. The cluster-wide settings (`AgreedSettings`) change first, on all nodes
+or on none. Then the CIB changes in one patch, which applies only to the CIB version on which the plan was made. After a
 concurrent change the plan is made again, and the run continues only if the new plan is the same.
 """
 
@@ -353,8 +353,8 @@ def _check_settings(settings_client: SettingsClient, new_settings: AgreedSetting
 
 
 def _absent_node_warnings(status: protocol.StatusReply, *, requires_known_state: bool) -> Iterator[str]:
-    """Yield a warning for each absent node. With `requires_known_state`, raise `ClusterNotReady` for a node whose state is
-    unknown.
+    """Yield a warning for each absent node. With `requires_known_state`, raise `ClusterNotReady` for a node whose state
+    is unknown.
 
     An unreachable node may still run services. A change is risky then: if it adds the cluster's first fence device, for
     example, that node is fenced at once.

@@ -1,8 +1,8 @@
 """Apply the settings in a cluster document (the TOML file given to `quorate apply`).
 
 The settings are either proposed to a running cluster or written to this machine's quorate.toml. `Settings` is the
-content of a whole quorate.toml. `AgreedSettings` is its cluster-wide part: nodes, links, timing, quorum and arbiters (external
-tie-breakers).
+content of a whole quorate.toml. `AgreedSettings` is its cluster-wide part: nodes, links, timing, quorum and arbiters
+(external tie-breakers).
 
 A document must produce the same quorate.toml on every machine, including one that joins later. Therefore nothing is
 silently adopted from the cluster: a node id or link number that differs is refused. A change that needs work on each

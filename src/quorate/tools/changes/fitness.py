@@ -2,8 +2,8 @@
 
 The checks cover its link addresses, ports and devices, its key, its clock and its arbiters (external tie-breakers).
 
-Each node runs these checks on request before the cluster changes its settings, and replies with a `CheckSettingsResult` report.
-Only what would be new on this node is tested. Nothing is changed.
+Each node runs these checks on request before the cluster changes its settings, and replies with a `CheckSettingsResult`
+report. Only what would be new on this node is tested. Nothing is changed.
 """
 
 from __future__ import annotations

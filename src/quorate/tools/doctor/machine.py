@@ -1,8 +1,8 @@
 """The checks of `quorate doctor` on the local machine: NICs, time zone, cgroups, automatic updaters and quorate's
 key-value store.
 
-Each check yields `MachineProblem`s. `localized_message` holds the message, which `say` builds from a message code, and `lines` holds
-shell commands that fix the problem.
+Each check yields `MachineProblem`s. `localized_message` holds the message, which `say` builds from a message code, and
+`lines` holds shell commands that fix the problem.
 """
 
 from __future__ import annotations
@@ -110,7 +110,9 @@ def is_virtual_machine(root: Path = Path("/")) -> bool:
 
 
 def watchdog_identity(settings: Settings) -> str:
-    """Return the name that the driver of the configured watchdog reports, or "". A missing device is reported by `quorate check`."""
+    """Return the name that the driver of the configured watchdog reports, or "". A missing device is reported by
+    `quorate check`.
+    """
     device = Path(settings.watchdog.device)
     try:
         device_number = device.stat().st_rdev if device.is_char_device() else 0

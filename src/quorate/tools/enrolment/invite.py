@@ -1,8 +1,8 @@
 """`quorate invite`: for a few minutes, this node hands out quorate.toml and the cluster key to the invited nodes.
 
 Each invited node gets a one-time code, which the operator types into `quorate join` there. `Invitation` tracks which
-nodes may still get the files, and `InvitationServer` serves them on the addresses of this node's links. The invitation ends
-when every node has its files, on timeout, after too many wrong codes, or on ctrl-C. Its codes are then invalid.
+nodes may still get the files, and `InvitationServer` serves them on the addresses of this node's links. The invitation
+ends when every node has its files, on timeout, after too many wrong codes, or on ctrl-C. Its codes are then invalid.
 """
 
 from __future__ import annotations

@@ -151,7 +151,8 @@ def is_start_delayed_by_wait(explanation: causes.Explanation, wait_reasons: tupl
 def _lost_node(wait_reason: protocol.WaitReason) -> object:
     """Return the name of the node that a wait reason is about.
 
-    It is a field of the structured message `localized_detail`. An earlier release sends only a text, which begins with the name.
+    It is a field of the structured message `localized_detail`. An earlier release sends only a text, which begins with
+    the name.
     """
     return (
         wait_reason.text.partition(" ")[0]

@@ -281,8 +281,8 @@ class ResourceListWriter:
         self.writer.add_item(self._format_line(rsc, name, node))
 
     def write_brief(self, resources: list[Resource], *, by_node: bool = False, with_totals: bool = False) -> None:
-        """Write the number of active resources by agent and node. With `with_totals`, or if inactive ones are listed, add
-        the total.
+        """Write the number of active resources by agent and node. With `with_totals`, or if inactive ones are listed,
+        add the total.
         """
         with_totals = with_totals or (self.options.inactive and not by_node)
         count_by_agent: Counter[str] = Counter(r.agent for r in resources)

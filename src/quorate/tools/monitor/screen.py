@@ -46,8 +46,8 @@ class Screen:
         sys.stdout.flush()
 
     def read_key(self, timeout_seconds: float | None) -> str | None:
-        """Return the next key press, or None if there is none within `timeout_seconds`. A background process only waits and
-        gets None.
+        """Return the next key press, or None if there is none within `timeout_seconds`. A background process only waits
+        and gets None.
         """
         if not self._is_in_foreground():
             time.sleep(1 if timeout_seconds is None else timeout_seconds)

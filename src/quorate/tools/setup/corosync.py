@@ -2,8 +2,8 @@
 
 `quorate init` writes them with `write_corosync_files`, and `quorate check` validates them with `examine_corosync`.
 
-In a `MachineProblem`, `localized_message` is the localizable message with its remedy, and `lines` are the commands that fix the
-problem. `is_refused` means that this user was not permitted to make the check.
+In a `MachineProblem`, `localized_message` is the localizable message with its remedy, and `lines` are the commands that
+fix the problem. `is_refused` means that this user was not permitted to make the check.
 """
 
 from __future__ import annotations

@@ -216,8 +216,8 @@ def replace(cib: Cib, old_object: ConfigObject, element: Element, kind: ObjectKi
 
 
 def merge(cib: Cib, existing_element: Element, new_element: Element) -> None:
-    """Merge `new_element` into `existing_element`: set its name-value pairs, and add the sets and rules that `existing_element` lacks.
-    Nothing is removed.
+    """Merge `new_element` into `existing_element`: set its name-value pairs, and add the sets and rules that
+    `existing_element` lacks. Nothing is removed.
     """
     for name, value in new_element.attrib.items():
         if name not in ("id", "uname", "type"):

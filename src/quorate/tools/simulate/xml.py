@@ -43,7 +43,9 @@ def add_modifications(root: Element, events: Iterable[InjectedEvent]) -> None:
 
 
 def add_scores(root: Element, result: Schedule, with_scores: bool, with_utilization: bool) -> None:
-    """Add the allocation scores, the utilization, or both. At least one of `with_scores` and `with_utilization` must be true."""
+    """Add the allocation scores, the utilization, or both. At least one of `with_scores` and `with_utilization` must be
+    true.
+    """
     tag_by_choice = {
         (True, False): "allocations",
         (False, True): "utilizations",

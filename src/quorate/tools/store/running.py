@@ -45,7 +45,9 @@ class GuardedCommand:
         self.claim.close()
 
     def run(self) -> JobFinished | None:
-        """Run the command until its main process exits. Return None if the guardian was killed; the job is then killed too."""
+        """Run the command until its main process exits. Return None if the guardian was killed; the job is then killed
+        too.
+        """
         forwarded_signals = {
             signum for signum in _FORWARDED_SIGNALS if signal.getsignal(signum) is not signal.SIG_IGN
         }  # ignored signals stay ignored, as under nohup
@@ -106,7 +108,9 @@ def _is_from_keyboard(siginfo: signal.struct_siginfo) -> bool:
 
 
 def _caller_environment() -> dict[bytes, bytes]:
-    """Return the environment without the LC_CTYPE that Python sets if it starts in the C locale, as under cron (PEP 538)."""
+    """Return the environment without the LC_CTYPE that Python sets if it starts in the C locale, as under cron (PEP
+    538).
+    """
     environment = {key: value for key, value in os.environb.items() if key != b"LC_CTYPE"}
     for entry in processes.read_proc_file(os.getpid(), "environ").split(b"\0"):
         if entry.startswith(b"LC_CTYPE="):

@@ -1,8 +1,9 @@
 """Tracks the clients that wait for the cluster to become idle, on any node.
 
 Only the DC knows whether anything is left to do. It answers its own clients directly, and those of other nodes through
-the replicated log: the client's node logs `IdleWaitRequested`, and the DC replies with a `RequestOutcomeRecorded` entry that has the same
-request id. A wait is announced again in each view (agreed membership), so it survives a change of the DC.
+the replicated log: the client's node logs `IdleWaitRequested`, and the DC replies with a `RequestOutcomeRecorded` entry
+that has the same request id. A wait is announced again in each view (agreed membership), so it survives a change of the
+DC.
 
 At most `WAITS_MAX` waits of local clients are kept, and as many announced ones.
 """

@@ -6,9 +6,9 @@ This module decides:
 - when an added node gets its vote;
 - when files that were all edited in the same way become the cluster's settings.
 
-A change takes two steps. Each step is a complete settings object (`AgreedSettings`) that is written to the replicated log. The
-first step keeps the previous settings in its field `previous_settings`, and quorum then needs a majority under both.
-The second step finishes or undoes the change. `core/quorum/agreement` builds the steps.
+A change takes two steps. Each step is a complete settings object (`AgreedSettings`) that is written to the replicated
+log. The first step keeps the previous settings in its field `previous_settings`, and quorum then needs a majority under
+both. The second step finishes or undoes the change. `core/quorum/agreement` builds the steps.
 
 An arbiter is a tie-breaker that is not a node. It records the newest lineage of the log (comparable to a Raft term),
 and refuses its vote to partitions with an older one. The engine is the membership and messaging layer (quorate's own,

@@ -39,8 +39,8 @@ def order_probes(ws: WorkingSet) -> None:
 def _order_refresh_probes(ws: WorkingSet, refreshed_histories: set[tuple[int, str]]) -> None:
     """Order the probe of a refreshed resource before the stops of its dependents, even if the probe has already begun.
 
-    A refresh clears the history, so the resource's state is unknown although it may be running. `refreshed_histories` holds (node
-    index, history name) pairs.
+    A refresh clears the history, so the resource's state is unknown although it may be running. `refreshed_histories`
+    holds (node index, history name) pairs.
     """
     probes = [
         action

@@ -157,7 +157,8 @@ class RelationUpdater:
     def _update(self, then: Action, changed_predecessor: Action | None) -> Iterator[tuple[Action, Action | None]]:
         """Apply the relations that lead to `then`, and yield the (action, changed predecessor) pairs to update next.
 
-        If `changed_predecessor` is given and there are very many relations, the other primitive predecessors are skipped.
+        If `changed_predecessor` is given and there are very many relations, the other primitive predecessors are
+        skipped.
         """
         change_bits = 0
         previous_flags = then.flags

@@ -13,8 +13,8 @@ actions wait for its real result.
 - An operation that the transition does not need is not adopted. The controller blocks other actions for that resource
   on that node until the operation has finished.
 
-This applies only to history entries that quorate's replicated log has written (`PENDING_ORIGIN`), and never to scheduler inputs
-that Pacemaker recorded.
+This applies only to history entries that quorate's replicated log has written (`PENDING_ORIGIN`), and never to
+scheduler inputs that Pacemaker recorded.
 """
 
 from __future__ import annotations

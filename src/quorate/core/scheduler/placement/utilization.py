@@ -107,8 +107,8 @@ def colocated_resources(
 
 
 def _add_required_capacity(rsc: Resource, colocated: list[Resource], required_capacity: dict[str, int]) -> None:
-    """Add the capacity that `rsc` will use on one node to `required_capacity`. Skip members that are listed in `colocated`
-    themselves.
+    """Add the capacity that `rsc` will use on one node to `required_capacity`. Skip members that are listed in
+    `colocated` themselves.
     """
     if not rsc.provisional:
         return

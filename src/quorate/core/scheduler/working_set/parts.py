@@ -1,5 +1,5 @@
-"""The scheduler's queries about a resource's members and nodes, and `VARIANT_METHODS`, the dispatch table for the resource
-variants (primitive, group, clone and bundle).
+"""The scheduler's queries about a resource's members and nodes, and `VARIANT_METHODS`, the dispatch table for the
+resource variants (primitive, group, clone and bundle).
 """
 
 from __future__ import annotations
@@ -69,7 +69,9 @@ def is_interleaved(rsc: Resource) -> bool:
 
 
 def _collect_nodes(rsc: Resource, use_current_nodes: bool, nodes: list[Node]) -> list[Node]:
-    """Add to `nodes` each node on which `rsc` or a member is active (if `use_current_nodes`) or assigned, without duplicates."""
+    """Add to `nodes` each node on which `rsc` or a member is active (if `use_current_nodes`) or assigned, without
+    duplicates.
+    """
     if rsc.children:
         for child in rsc.children:
             _collect_nodes(child, use_current_nodes, nodes)

@@ -1,4 +1,6 @@
-"""Simplified Chinese: how lists and times are written. The sentences are in the modules, one for each part of the program."""
+"""Simplified Chinese: how lists and times are written. The sentences are in the modules, one for each part of the
+program.
+"""
 
 from __future__ import annotations
 

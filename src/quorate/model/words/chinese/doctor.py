@@ -1,4 +1,6 @@
-"""What `quorate doctor` finds, and what to do about it. Ends without a full stop; who shows it adds one, or a colon before commands."""
+"""What `quorate doctor` finds, and what to do about it. Ends without a full stop; who shows it adds one, or a colon
+before commands.
+"""
 
 from __future__ import annotations
 

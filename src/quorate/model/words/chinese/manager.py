@@ -1,4 +1,6 @@
-"""What the manager says of the cluster: what stands at the top of each status, and what is waited for. Without a full stop at the end."""
+"""What the manager says of the cluster: what stands at the top of each status, and what is waited for. Without a full
+stop at the end.
+"""
 
 from __future__ import annotations
 

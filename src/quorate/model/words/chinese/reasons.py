@@ -1,4 +1,6 @@
-"""Why an action has failed, why a node is fenced or is not, and what the console refuses. Written as `english.reasons` is."""
+"""Why an action has failed, why a node is fenced or is not, and what the console refuses. Written as `english.reasons`
+is.
+"""
 
 from __future__ import annotations
 

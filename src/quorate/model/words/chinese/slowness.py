@@ -1,4 +1,6 @@
-"""What the processes of a slow operation waited for. Each stands behind "did not complete within 20s:", so it is in the past."""
+"""What the processes of a slow operation waited for. Each stands behind "did not complete within 20s:", so it is in the
+past.
+"""
 
 from __future__ import annotations
 

@@ -591,8 +591,8 @@ MUTANTS: tuple[GroupMutant, ...] = (
 def find_failing_run(mutant: GroupMutant, seeds: range = range(60)) -> GroupSeedResult | None:
     """Return the first run that exposes the mutant, or None.
 
-    A mutant with `fault_kinds` runs with these faults, which expose it sooner. The others run with the faults that the seed
-    draws.
+    A mutant with `fault_kinds` runs with these faults, which expose it sooner. The others run with the faults that the
+    seed draws.
     """
     with mutant.patch():
         for seed in seeds:

@@ -1,7 +1,7 @@
 """Parse one line of the crm configuration language into the CIB element that it describes.
 
-`parse` dispatches on the first token, using the table `PARSER_BY_KEYWORD`. It generates no ids for elements that the user did not
-name. The functions are pure: what they need to know about the configuration is passed in a `ParseContext`.
+`parse` dispatches on the first token, using the table `PARSER_BY_KEYWORD`. It generates no ids for elements that the
+user did not name. The functions are pure: what they need to know about the configuration is passed in a `ParseContext`.
 """
 
 from __future__ import annotations

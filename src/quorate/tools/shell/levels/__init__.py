@@ -16,8 +16,8 @@ or 1 on failure. To abort, it raises `CommandFailed`; the shell then prints the 
         ),
     )
 
-`MODULE_BY_LEVEL` maps each level's name to its module. A level that is not reachable from the top is entered through its
-parent's `sublevels`. The top-level commands (`crm status`, `crm verify`) belong to the level `root`.
+`MODULE_BY_LEVEL` maps each level's name to its module. A level that is not reachable from the top is entered through
+its parent's `sublevels`. The top-level commands (`crm status`, `crm verify`) belong to the level `root`.
 """
 
 from __future__ import annotations
