@@ -87,7 +87,7 @@ def test_the_service_moves_to_the_other_node_and_back(site: Site) -> None:
     ).stdout
     assert "Done: web is back on" in output and site.place() == home
     assert "cli-prefer" not in site.lab.run("n1", ["cibadmin", "--query"]).stdout
-    assert "<h1>Drill" in site.lab.read("n1", "/var/log/drill.html")
+    assert "<h1>Failover drill" in site.lab.read("n1", "/var/log/drill.html")
     assert "web  planned move" in site.lab.run("n1", ["quorate", "history", "drills"]).stdout
 
 
