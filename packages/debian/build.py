@@ -1,4 +1,4 @@
-"""Build dist/quorate_VERSION_ARCH.deb and dist/quorate-arbiter_VERSION_all.deb for `make deb`, using only dpkg-deb."""
+"""Build the packages quorate, quorate-arbiter and quorate-pacemaker in dist/ for `make deb`, using only dpkg-deb."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from pathlib import Path
 from packages import content
 from packages.content import PREFIX, TOP
 from quorate.tools.installation.layout import NEEDRESTART_DIR, OWN_COMMANDS
+from quorate.tools.options import PACEMAKER_VERSION
 
 HERE = Path(__file__).resolve().parent
 REINSTALL_COMMAND = "apt-get install --reinstall ./quorate_*.deb"  # the package is in no repository
@@ -72,12 +73,22 @@ def arbiter(root: Path, fields: dict[str, str]) -> Path:
     return pack(root, "quorate-arbiter", fields)
 
 
+def pacemaker_provider(root: Path, fields: dict[str, str]) -> Path:
+    """Build the package that provides Pacemaker's package names.
+
+    These are not provided by `quorate` itself, because pacemaker-remote conflicts with every provider of `pacemaker`.
+    Installing quorate would then remove it from a running remote node.
+    """
+    install_documents(root, "quorate-pacemaker")
+    return pack(root, "quorate-pacemaker", {**fields, "PACEMAKER_VERSION": PACEMAKER_VERSION})
+
+
 def main() -> None:
     version = "-".join(content.release())
     architecture = content.output("dpkg", "--print-architecture")
     content.check_architecture(architecture)
     fields = {"VERSION": version, "ARCHITECTURE": architecture}
-    for make in (quorate, arbiter):
+    for make in (quorate, arbiter, pacemaker_provider):
         with tempfile.TemporaryDirectory() as temporary:
             root = Path(temporary) / "root"
             root.mkdir()

@@ -49,7 +49,10 @@ def main() -> int:
     if os.geteuid() != 0:
         sys.exit("confinement: this needs root, for the disk and the network of the machines")
     directory = Path(os.environ.get("CONFINEMENT_LAB", "/var/tmp/confinement-lab")).absolute()
-    if subprocess.run(["sh", HERE / "image.sh", directory, *DIST.glob("quorate*.deb")], check=False).returncode:
+    if subprocess.run(
+        ["sh", HERE / "image.sh", directory, *DIST.glob("quorate_*.deb"), *DIST.glob("quorate-arbiter_*.deb")],
+        check=False,
+    ).returncode:
         sys.exit("confinement: the machines' disk image could not be built: see above")
     scratch = directory / "run"
     shutil.rmtree(scratch, ignore_errors=True)
