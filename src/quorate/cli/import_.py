@@ -1,7 +1,7 @@
 """The command `quorate import [STEP]`, which migrates a Corosync and Pacemaker cluster to quorate.
 
 This module implements the first step: it derives quorate's files from those of the old cluster, and reports what will
-differ. The later steps are in the module `steps`. The *engine* is the membership and messaging layer: quorate's own
+differ. The later steps are in the modules `steps` and `switch`. The *engine* is the membership and messaging layer: quorate's own
 ("heartbeat"), or Corosync.
 """
 
@@ -29,7 +29,7 @@ from quorate.model.words import in_words
 from quorate.tools.commands import agents
 from quorate.tools.failure import CommandFailed, Exit, print_error_and_return
 from quorate.tools.invocation import invocation_from_process
-from quorate.tools.migration import old_cluster, steps
+from quorate.tools.migration import old_cluster, steps, switch, unit_ties
 from quorate.tools.node_files import is_local_address
 from quorate.tools.pacemaker_commands.crm_verify import verify_cib
 
@@ -92,7 +92,7 @@ class ImportPlan(msgspec.Struct, frozen=True, kw_only=True):
 @click.option(
     "--force",
     is_flag=True,
-    help="Replace files that have other content (they are kept as *.old). With manage: continue although a node or a service is missing.",
+    help="Replace files that have other content (they are kept as *.old). With manage: skip its checks.",
 )
 def import_(
     step: str,
@@ -128,7 +128,7 @@ def import_(
         elif step == "hold":
             lines = steps.put_pacemaker_in_maintenance(undo)
         elif step == "switch":
-            lines = steps.switch_cluster_stack(settings_path, undo)
+            lines = switch.switch_cluster_stack(settings_path, undo)
         else:
             lines = steps.start_managing_services(settings_path, undo, force)
     except (CommandFailed, MigrationError) as error:
@@ -183,6 +183,7 @@ def plan_import(
         *conversion.differences,
         *configuration_differences(source.cib, conversion.members, now),
         *_missing_agents(source.cib),
+        *_unit_ties(),
     ]
     return ImportPlan(
         source=source,
@@ -211,6 +212,16 @@ def _local_node_name(corosync_config: corosync_conf.Section, known_members: Node
         (member.name for member in members if any(is_local_address(address) for address in member.addresses.values())),
         "",
     )
+
+
+def _unit_ties() -> list[BehaviourDifference]:
+    """Return a note for each file that ties something to pacemaker.service. Raises CommandFailed."""
+    try:
+        return unit_ties.find_ties(switch.ROOT).differences
+    except OSError as error:
+        raise CommandFailed(
+            Exit.INSUFFICIENT_PRIV, f"{error.filename} cannot be read ({error.strerror}); run this as root"
+        ) from None
 
 
 def _missing_agents(cib: Cib) -> Iterator[BehaviourDifference]:

@@ -17,15 +17,16 @@ import click
 import msgspec
 
 from quorate.tools.failure import Exit, print_error_and_return
-from quorate.tools.installation import installation_prefix
+from quorate.tools.installation import diversions, installation_prefix
 from quorate.tools.installation.accounts import create_account, missing_accounts
 from quorate.tools.installation.layout import (
     GENERATED_HEADER,
-    LOCAL_UNIT_DIR,
     OWN_COMMANDS,
+    PACEMAKER_UNIT_ALIAS,
     PACKAGE_UNIT_DIRS,
     Symlink,
     UnitFile,
+    can_create_alias,
     path_in_root,
     required_symlinks,
     unit_files,
@@ -146,6 +147,8 @@ def setup(dry_run: bool, remove: bool, quiet: bool, root: Path) -> int:
                 f"{prefix_in_root}: quorate is not installed there; install it first, because this only links it",
             )
         symlinks, systemd_units = required_symlinks(install_prefix, root), unit_files(install_prefix, root)
+        if not remove and not can_create_alias(root):
+            symlinks = [link for link in symlinks if link.command != PACEMAKER_UNIT_ALIAS]
         if remove and not dry_run and (running_service := _running_service(systemd_units, root)):
             return print_error_and_return(
                 Exit.ERROR,
@@ -155,7 +158,9 @@ def setup(dry_run: bool, remove: bool, quiet: bool, root: Path) -> int:
         if not dry_run and _is_read_only(root, symlinks, remove):
             return print_error_and_return(Exit.ERROR, READ_ONLY_MESSAGE.format(program=install_prefix / "bin/quorate"))
         result = installer.remove(symlinks, systemd_units) if remove else installer.install(symlinks, systemd_units)
-        if any(path.parent == LOCAL_UNIT_DIR for path in result.changed_paths) and not dry_run:
+        if remove and not dry_run:
+            diversions.restore(root.absolute())
+        if any(path.suffix == ".service" for path in result.changed_paths) and not dry_run:
             _reload_systemd(root)
         accounts_to_create = [] if remove else missing_accounts(root)
     except PermissionError as error:

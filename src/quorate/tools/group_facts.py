@@ -26,9 +26,10 @@ from quorate.model.settings import (
 
 from .client import Connection, run_dir
 from .failure import CommandFailed
-from .invocation import Invocation
+from .invocation import DIVERTED_DIR, Invocation
 
-REAL_COMMAND_DIRECTORIES = ("/usr/sbin", "/sbin", "/usr/bin", "/bin")  # where Corosync's own programs are searched
+# where the real programs of Corosync and Pacemaker are searched
+REAL_COMMAND_DIRECTORIES = (DIVERTED_DIR, "/usr/sbin", "/sbin", "/usr/bin", "/bin")
 REAL_COMMAND_TIMEOUT_SECONDS = 60  # the timeout for Corosync's real command
 PROVIDER = "quorate"
 MTU = {"serial": 256}  # link type -> MTU in bytes, where it differs from the default

@@ -31,6 +31,8 @@ COMPAT_COMMANDS = (
 )  # fmt: skip
 # The programs that pcs and crmsh call in the directory of Pacemaker's daemons. Users do not run them directly.
 PACEMAKER_DAEMONS = ("pacemaker-based", "pacemaker-controld", "pacemaker-fenced", "pacemaker-schedulerd")
+PACEMAKERD = "pacemakerd"  # Agents call this program to learn Pacemaker's version.
+DIVERTED_DIR = "/usr/lib/quorate-diverted"  # where Pacemaker's own programs are after `quorate import switch`
 
 INPUT_BYTES_MAX = 64 * 1024 * 1024
 STDIN = "-"  # the file name that means standard input

@@ -61,6 +61,7 @@ NO_CHECKS = {
         "tools/confinement/problems.py",
         "tools/firewall.py",
         "tools/installation/accounts.py",
+        "tools/installation/diversions.py",
         "cli/setup.py",
         "tools/migration/old_cluster.py",
         "tools/shell/levels/cluster.py",

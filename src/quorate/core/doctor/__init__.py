@@ -83,6 +83,7 @@ FINDING_CODES = (
     "port-closed",
     "unconfined",  # a process is not confined by SELinux or AppArmor
     "denied",  # SELinux or AppArmor has denied access
+    "old-stack",  # commands or units still lead to Pacemaker
     "watchdog-missing",
     "watchdog-unfit",  # the watchdog's driver does not support the configured timeout
     "no-fencing",

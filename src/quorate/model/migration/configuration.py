@@ -171,6 +171,7 @@ def configuration_differences(
     options = options_at(pacemaker_cib, now)
     if options.have_watchdog:
         yield BehaviourDifference(place="have-watchdog", consequence=say("migration.sbd"))
+        yield BehaviourDifference(place="have-watchdog", consequence=say("migration.sbd-reset"))
     for device, limitation in ineffective_devices(pacemaker_cib, read_devices(pacemaker_cib)):
         yield BehaviourDifference(place=device.id, consequence=format_agent_problem(device.agent, limitation))
 

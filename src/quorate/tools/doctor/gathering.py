@@ -43,7 +43,7 @@ from ..failure import CommandFailed
 from ..node_files import is_manager_running, read_settings
 from ..peer_requests import ask_peers
 from ..setup.check import examine_machine, relax_for_startup
-from . import machine, storage_files, stored
+from . import machine, old_stack, storage_files, stored
 from .machine import local_interfaces, local_zone_facts
 from .stored import read_stored_cib
 
@@ -79,6 +79,7 @@ def gather_facts(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> G
     if cib is None and is_manager_running(settings):
         problems = (*problems, *machine.cgroup_problems(), *machine.store_problems(settings))
         problems = (*problems, *machine.patching_problems(), *confinement.confinement_problems())
+        problems = (*problems, *old_stack.old_stack_problems(settings))
     elif cib is None:
         problems = (*_last_exit_problems(settings), *problems)
     uninspected = [
@@ -314,6 +315,7 @@ def examine_for_peer(config: Path) -> peer_requests.NodeExamination:
         problems += [*_disk_space_problems(settings), *machine.cgroup_problems(), *machine.store_problems(settings)]
         problems += [
             *machine.patching_problems(),
+            *old_stack.old_stack_problems(settings),
             *firewall.firewall_problems(settings, local_interfaces()),
             *confinement.confinement_problems(),
         ]

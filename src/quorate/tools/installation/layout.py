@@ -16,7 +16,7 @@ from pathlib import Path
 
 import msgspec
 
-from ..invocation import COMPAT_COMMANDS, PACEMAKER_DAEMONS
+from ..invocation import COMPAT_COMMANDS, PACEMAKER_DAEMONS, PACEMAKERD
 
 OWN_COMMANDS = ("quorate", "quorate-arbiter", "quorate-witness")
 SBIN = Path("/usr/sbin")  # agents call commands here by absolute path, and fence agents are searched here
@@ -61,7 +61,7 @@ class Symlink(msgspec.Struct, frozen=True):
             is_foreign
             or self.command in COMPAT_COMMANDS
             or self.command in PACEMAKER_DAEMONS
-            or self.command == PACEMAKER_UNIT_ALIAS
+            or self.command in (PACEMAKERD, PACEMAKER_UNIT_ALIAS)
         )
 
 
@@ -109,17 +109,18 @@ def _daemon_links(prefix: Path, root: Path) -> Iterator[Symlink]:
     """
     program = prefix / "bin" / "crm_attribute"
     if path_in_root(root, program).exists():
-        directory = DEBIAN_DAEMON_DIR if _is_debian(root) else DEFAULT_DAEMON_DIR
+        directory = DEBIAN_DAEMON_DIR if is_debian(root) else DEFAULT_DAEMON_DIR
         for name in PACEMAKER_DAEMONS:
             yield Symlink(directory / name, program, name)
+        yield Symlink(SBIN / PACEMAKERD, program, PACEMAKERD)
 
 
-def _is_debian(root: Path) -> bool:
+def is_debian(root: Path) -> bool:
     return path_in_root(root, Path("/etc/debian_version")).exists()
 
 
 def _shared_file_links(prefix: Path, root: Path) -> Iterator[Symlink]:
-    zsh_dir = DEBIAN_ZSH_COMPLETION_DIR if _is_debian(root) else ZSH_COMPLETION_DIR
+    zsh_dir = DEBIAN_ZSH_COMPLETION_DIR if is_debian(root) else ZSH_COMPLETION_DIR
     for source, destination in (*((directory, directory) for directory in SHARED_DIRS), (ZSH_COMPLETION_DIR, zsh_dir)):
         for name in _file_names(path_in_root(root, prefix / source)):
             yield Symlink(
@@ -212,6 +213,28 @@ UNIT_NAME = "quorate.service"
 
 def has_systemd() -> bool:
     return os.path.isdir("/run/systemd/system") and shutil.which("systemctl") is not None
+
+
+def has_packaged_unit(root: Path, service: str) -> bool:
+    """Return whether a package has installed this service's unit. quorate's alias is a link, and does not count."""
+    paths = (path_in_root(root, directory / f"{service}.service") for directory in PACKAGE_UNIT_DIRS)
+    return any(path.is_file() and not path.is_symlink() for path in paths)
+
+
+def is_masked(root: Path, service: str) -> bool:
+    path = path_in_root(root, LOCAL_UNIT_DIR / f"{service}.service")
+    return path.is_symlink() and os.readlink(path) == os.devnull
+
+
+def can_create_alias(root: Path) -> bool:
+    """Return whether pacemaker.service may become an alias of quorate.service now.
+
+    systemd can lose a running unit that gets a second name, and later abort. Removing a mask from an alias has the same
+    effect. Through the alias, quorate would also inherit Pacemaker's drop-ins and dependencies, such as that on sbd.
+    """
+    is_running = path_in_root(root, Path(f"/run/systemd/units/invocation:{UNIT_NAME}")).is_symlink()
+    has_ties = any(path_in_root(root, LOCAL_UNIT_DIR).glob(f"{PACEMAKER_UNIT_ALIAS}.*/*"))
+    return not (is_running or has_ties or is_masked(root, "pacemaker"))
 
 
 def start_command() -> str:

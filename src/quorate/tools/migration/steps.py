@@ -2,7 +2,7 @@
 
 1. Write each node's files (`write_settings`, `write_state`).
 2. quorate import hold: put Pacemaker into maintenance mode.
-3. quorate import switch: on each node, stop the old cluster stack and start quorate.
+3. quorate import switch: on each node, stop the old cluster stack and start quorate (the module `switch`).
 4. quorate import manage: end maintenance mode, so that quorate manages the services where they are running.
 
 Services are never stopped. A step that would stop a service is refused.
@@ -22,28 +22,26 @@ from collections.abc import Iterator, Sequence
 from contextlib import closing
 from pathlib import Path
 
-from quorate import __version__
 from quorate.base import directories
+from quorate.core.doctor import DoctorFacts, examine_cluster
 from quorate.model.cib import Cib, options_at
 from quorate.model.cib.options import literal_option_values
 from quorate.model.entries import Position
 from quorate.model.files import authkey
-from quorate.model.migration.configuration import active_nodes_by_resource, build_first_cib
-from quorate.model.migration.members import ImportedNode
-from quorate.model.sentences import say
+from quorate.model.migration.configuration import active_nodes_by_resource
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings import corosync as corosync_conf
 from quorate.model.settings.corosync import Section
 from quorate.model.state.files import GENERATION_NAME, JOURNAL_NAME, decode_generation, encode_generation
-from quorate.model.words import in_words
-from quorate.tools.installation.layout import has_systemd
 from quorate.tools.pacemaker_commands import execute
 
 from ..backends import open_backend
+from ..doctor import old_stack
+from ..doctor.gathering import gather_facts
+from ..doctor.old_stack import IMPORTED_CIB_FILE
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..node_files import is_manager_running, read_settings, write_atomically
-from ..setup.check import PORT_IN_USE_CODE, examine_machine
 from . import old_cluster
 
 # The files of a migrated node: quorate.toml, the key, and the configuration with which its manager starts. The key is
@@ -53,7 +51,6 @@ from . import old_cluster
 
 # The imported CIB's position in the replicated log: after the empty state, and before anything that a cluster writes.
 INITIAL_POSITION = Position(0, 1)
-_IMPORTED_CIB_FILE = "imported.xml"  # Pacemaker's CIB as it was read, in the state directory
 
 
 def derive_key_file_text(corosync_config: Section, cluster: str) -> str | None:
@@ -79,7 +76,7 @@ def derive_key_file_text(corosync_config: Section, cluster: str) -> str | None:
 def imported_cib(settings: Settings) -> Cib | None:
     """Return Pacemaker's CIB as it was last read, or None if this node was not imported."""
     try:
-        return Cib.parse((Path(settings.state_dir) / _IMPORTED_CIB_FILE).read_bytes())
+        return Cib.parse((Path(settings.state_dir) / IMPORTED_CIB_FILE).read_bytes())
     except FileNotFoundError:
         return None
 
@@ -120,7 +117,7 @@ def write_state(settings: Settings, pacemaker_cib: Cib, initial_cib: Cib) -> Non
     _archive_cluster_state(state_dir)
     directories.own(state_dir, 0o750)
     directories.own(state_dir / "cib", 0o700)
-    write_atomically(state_dir / _IMPORTED_CIB_FILE, pacemaker_cib.serialize(pretty=True).decode(), 0o600)
+    write_atomically(state_dir / IMPORTED_CIB_FILE, pacemaker_cib.serialize(pretty=True).decode(), 0o600)
     write_atomically(
         state_dir / "cib" / "cib-1.xml",
         encode_generation(1, 0, INITIAL_POSITION, initial_cib.serialize()).decode(),
@@ -137,10 +134,10 @@ def undo_import(settings: Settings, settings_path: Path) -> list[str]:
         raise CommandFailed(
             Exit.EXISTS, "quorate runs on this node; go back to Pacemaker first: quorate import switch --undo"
         )
-    if not (state_dir / _IMPORTED_CIB_FILE).exists():
+    if not (state_dir / IMPORTED_CIB_FILE).exists():
         raise CommandFailed(Exit.NOSUCH, f"{settings_path} was not imported, so there is nothing to undo")
     _archive_cluster_state(state_dir)
-    (state_dir / _IMPORTED_CIB_FILE).unlink()
+    (state_dir / IMPORTED_CIB_FILE).unlink()
     lines = []
     for path in (settings_path, Path(settings.key_file)):
         if path.exists():
@@ -221,117 +218,10 @@ def put_pacemaker_in_maintenance(undo: bool) -> list[str]:
     return ["Pacemaker leaves the services alone (maintenance-mode=true). They keep running, unmonitored."]
 
 
-def switch_cluster_stack(config: Path, undo: bool) -> list[str]:
-    """Stop the old cluster stack and start quorate, or undo that. Run this on each node."""
-    settings = read_local_settings(config)
-    old_units = ["pacemaker"] if settings.engine == "corosync" else ["pacemaker", "corosync"]
-    if undo:
-        _check_maintenance_mode(settings)
-        return _swap_units(["quorate"], old_units[::-1])
-    if is_manager_running(settings):
-        raise CommandFailed(Exit.EXISTS, "quorate runs on this node already; there is nothing to switch")
-    if imported_cib(settings) is None:
-        raise CommandFailed(Exit.NOSUCH, "this node has no imported configuration; run `quorate import` first")
-    cib = old_cluster.running_cib()
-    if cib is None and old_cluster.is_process_running("pacemakerd"):
-        raise CommandFailed(
-            Exit.DISCONNECT, "Pacemaker runs here and cannot be queried (cibadmin --query); see its log"
-        )
-    if cib is not None and not options_at(cib, int(time.time())).maintenance_mode:
-        raise CommandFailed(
-            Exit.UNSAFE,
-            "Pacemaker still manages the services and would stop them when it stops; run `quorate import hold` first, on one node",
-        )
-    _check_no_dlm()
-    _check_readiness(settings)
-    if cib is not None:
-        initial_cib = build_first_cib(
-            cib, _members(settings, cib), cluster=settings.cluster, version=__version__, engine=settings.engine
-        )
-        write_state(settings, cib, initial_cib)
-    return _swap_units(old_units, ["quorate"])
-
-
-def _check_no_dlm() -> None:
-    """Check that the DLM is not running here.
-
-    The DLM exits without Corosync, and without Pacemaker's fencer its locks block forever after the loss of a node.
-    Raises CommandFailed.
-    """
-    if old_cluster.is_process_running("dlm_controld"):
-        raise CommandFailed(
-            Exit.UNSAFE,
-            "the DLM runs here (dlm_controld), and it does not work with quorate; let Pacemaker stop it and all that needs it, and delete "
-            "these resources (docs/compatibility.md)",
-        )
-
-
-def _check_readiness(settings: Settings) -> None:
-    """Check that quorate can start, before anything is stopped here. Raises CommandFailed."""
-    for problem in examine_machine(settings):
-        if problem.is_fatal and problem.message_code != PORT_IN_USE_CODE:  # Corosync still holds the port
-            message = in_words(say("flaws.at", place=problem.place, problem=problem.full_message))
-            raise CommandFailed(Exit.CONFIG, f"quorate could not start here: {message}")
-    if has_systemd():
-        try:
-            old_cluster.run_command(["systemctl", "cat", "quorate"], WAIT_SECONDS)
-        except CommandFailed:
-            raise CommandFailed(
-                Exit.NOT_INSTALLED,
-                "systemd does not know quorate.service; copy systemd/quorate.service to /etc/systemd/system, and `systemctl daemon-reload`",
-            ) from None
-
-
-def _members(settings: Settings, cib: Cib) -> tuple[ImportedNode, ...]:
-    pacemaker_ids = {node.get("uname", ""): node.get("id", "") for node in cib.configuration.iterfind("nodes/node")}
-    return tuple(
-        ImportedNode(
-            name=node.name,
-            id=node.id,
-            former_id=pacemaker_ids.get(node.name, str(node.id)),
-            votes=node.votes,
-            addresses={},
-        )
-        for node in settings.nodes
-    )
-
-
-def _check_maintenance_mode(settings: Settings) -> None:
-    """Check that quorate is in maintenance mode or is not running. Raises CommandFailed."""
-    if not is_manager_running(settings):
-        return
-    with closing(open_backend(_local_invocation(settings))) as backend:
-        if not options_at(backend.cib(), int(time.time())).maintenance_mode:
-            raise CommandFailed(
-                Exit.UNSAFE,
-                "quorate manages the services and would stop them when it stops; run `quorate import manage --undo` first",
-            )
-
-
-def _swap_units(to_stop: Sequence[str], to_start: Sequence[str]) -> list[str]:
-    """Stop and disable the units `to_stop`, then start and enable `to_start`, in order. Without systemd, return
-    instructions instead.
-    """
-    if not has_systemd():
-        stops, starts = ", then ".join(to_stop), ", then ".join(to_start)
-        return [
-            f"systemd does not run here. With your service manager, stop {stops}; start {starts}. Configure the next boot too.",
-            "To run quorate by hand, start it with `quorate run` and stop it with `quorate stop`.",
-        ]
-    commands = [["systemctl", "disable", "--now", *to_stop], ["systemctl", "enable", "--now", *to_start]]
-    for number, command in enumerate(commands):
-        try:
-            old_cluster.run_command(command, WAIT_SECONDS)
-        except CommandFailed as failure:
-            remaining_commands = "; then: ".join(" ".join(argv) for argv in commands[number:])
-            raise CommandFailed(failure.code, f"{failure.message}; correct that, then: {remaining_commands}") from None
-    return [f"Done: {' '.join(command)}" for command in commands]
-
-
 def start_managing_services(config: Path, undo: bool, force: bool) -> list[str]:
     """Let quorate manage the services, or undo that. Run this once, on any node, after all nodes have switched."""
     settings = read_local_settings(config)
-    call = _local_invocation(settings)
+    call = local_invocation(settings)
     with closing(open_backend(call)) as backend:
         if undo:
             _set_option(call, "maintenance-mode", "true")
@@ -351,8 +241,41 @@ def start_managing_services(config: Path, undo: bool, force: bool) -> list[str]:
                 Exit.UNSAFE,
                 f"{'; '.join(missing_services)}; wait a moment, look at `crm_mon -1`, or use --force to start the missing resources",
             )
-        _end_maintenance(call, imported_cib(settings))
+        pacemaker_cib = imported_cib(settings)
+        if not force:
+            facts = gather_facts(config, None, call.environ).facts
+            _check_nodes_switched_alike(facts)
+            _check_sbd_is_replaced(facts, pacemaker_cib)
+        _end_maintenance(call, pacemaker_cib)
         return ["quorate manages the services."]
+
+
+def _check_nodes_switched_alike(facts: DoctorFacts) -> None:
+    """Check that Pacemaker's commands lead to quorate on all nodes, or on none. Raises CommandFailed.
+
+    Otherwise DRBD's fence handler would fail on the primary but work on its outdated peer, which could be promoted.
+    """
+    peers = facts.running_cluster.peers if facts.running_cluster is not None else {}
+    problems = {facts.settings.node: facts.machine.problems, **{name: peer.problems for name, peer in peers.items()}}
+    incomplete_nodes = sorted(
+        name for name in problems if any(problem.code == old_stack.CODE for problem in problems[name])
+    )
+    if 0 < len(incomplete_nodes) < len(problems):
+        raise CommandFailed(
+            Exit.UNSAFE,
+            f"the switch is incomplete on {' and '.join(incomplete_nodes)}; run `quorate import switch` there, or use --force",
+        )
+
+
+def _check_sbd_is_replaced(facts: DoctorFacts, pacemaker_cib: Cib | None) -> None:
+    """Check that a cluster that fenced with SBD can still fence. Raises CommandFailed."""
+    if pacemaker_cib is None or not options_at(pacemaker_cib, facts.now).have_watchdog:
+        return
+    if any(finding.code == "no-fencing" for finding in examine_cluster(facts).findings):
+        raise CommandFailed(
+            Exit.UNSAFE,
+            "Pacemaker fenced with SBD, and quorate cannot fence yet; set up what `quorate doctor` names, or use --force",
+        )
 
 
 def _missing_services(settings: Settings, current_nodes: dict[str, set[str]], unswitched: Sequence[str]) -> list[str]:
@@ -370,7 +293,7 @@ def _missing_services(settings: Settings, current_nodes: dict[str, set[str]], un
     return messages
 
 
-def _local_invocation(settings: Settings) -> Invocation:
+def local_invocation(settings: Settings) -> Invocation:
     environ = {**os.environ, "QUORATE_RUN": settings.run_dir}
     return Invocation(name="quorate import", args=[], out=sys.stdout, err=sys.stderr, cwd=os.getcwd(), environ=environ)
 

@@ -20,7 +20,7 @@ from types import ModuleType
 from quorate.model.escaping import format_invisible_warning
 
 from ..failure import CommandFailed, Exit
-from ..invocation import COMPAT_COMMANDS, PACEMAKER_DAEMONS, Invocation
+from ..invocation import COMPAT_COMMANDS, PACEMAKER_DAEMONS, PACEMAKERD, Invocation
 
 LONG_RUNNING_OPTIONS = (
     "wait",
@@ -44,7 +44,7 @@ WATCH_OPTIONS = {"corosync-quorumtool": "m", "corosync-cmapctl": "tT"}
 def command_module(name: str) -> ModuleType:
     """Import and return the module that implements one of `COMPAT_COMMANDS` or `PACEMAKER_DAEMONS`."""
     return importlib.import_module(
-        f"{__name__}.{'pacemaker_daemon' if name in PACEMAKER_DAEMONS else name.replace('-', '_')}"
+        f"{__name__}.{'pacemaker_daemon' if name in (*PACEMAKER_DAEMONS, PACEMAKERD) else name.replace('-', '_')}"
     )
 
 
@@ -62,7 +62,7 @@ def execute(call: Invocation) -> int:
 
 def _execute(call: Invocation) -> int:
     name = os.path.basename(call.name).removesuffix(".cgi")
-    if name not in COMPAT_COMMANDS and name not in PACEMAKER_DAEMONS:
+    if name not in (*COMPAT_COMMANDS, *PACEMAKER_DAEMONS, PACEMAKERD):
         call.print_error(f"{call.name}: unknown command; the commands are {', '.join(sorted(COMPAT_COMMANDS))}")
         return Exit.USAGE
     try:
@@ -105,8 +105,9 @@ def needs_caller_process(name: str, args: list[str], stdout_tty: bool) -> bool:
         return True
     if name == "crm_mon":
         return not _is_one_shot(args) or _has_any_option(args, ("daemonize",), "d")
-    if name == "crm_resource":  # a long-running operation must stop when its caller does
-        return _has_any_option(args, LONG_RUNNING_OPTIONS, "")
+    if name == "crm_resource":
+        # a long-running operation must stop when its caller does, and --xml-file may name the caller's /dev/stdin
+        return _has_any_option(args, (*LONG_RUNNING_OPTIONS, "xml-file"), "x")
     return False
 
 

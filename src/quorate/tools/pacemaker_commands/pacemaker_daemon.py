@@ -1,5 +1,5 @@
 """Stand-ins for pacemaker-based, -controld, -fenced and -schedulerd that only print the metadata that pcs and crmsh
-request.
+request, and for pacemakerd, which only prints the version that agents request.
 
 pcs 0.11 and crmsh run these programs from Pacemaker's daemon directory to learn which options exist. Later releases of
 pcs use the commands' `--list-options` instead. quorate has no such daemons, so an attempt to start one prints how to
@@ -16,11 +16,13 @@ from collections.abc import Callable
 import msgspec
 from lxml import etree
 
+from quorate import __version__
+from quorate.model.cib.status import FEATURE_SET
 from quorate.model.options import CLUSTER_OPTIONS, FENCING_OPTIONS, Option, ValueKind
 from quorate.model.options.cluster import no_effect_options
 
 from ..failure import Exit
-from ..invocation import Invocation
+from ..invocation import PACEMAKERD, Invocation
 from ..options import PACEMAKER_VERSION
 from .option_lists import add_descriptions, allowed_values, takes_time_or_keyword, with_newer_names
 
@@ -86,6 +88,8 @@ _DAEMONS = {
 
 def main(call: Invocation) -> int:
     name = call.name.rpartition("/")[2]
+    if name == PACEMAKERD:
+        return _run_pacemakerd(call)
     match call.args:
         case ["metadata"]:
             call.out.write(_format_metadata(name))
@@ -98,6 +102,24 @@ def main(call: Invocation) -> int:
         case _:
             call.print_error(
                 f"{name}: this program only answers `metadata` and `version`. To run a node, start quorate: systemctl start quorate"
+            )
+            return Exit.USAGE
+    return Exit.OK
+
+
+def _run_pacemakerd(call: Invocation) -> int:
+    match call.args:
+        case ["-$" | "--version"]:
+            # As in Pacemaker's answer, both lines contain its name. Older resource agents cannot parse that, and then
+            # use `uname -n` as the node name. With one line they would use another name than they did under Pacemaker.
+            call.print(
+                f"Pacemaker {PACEMAKER_VERSION}\nReplaced by quorate {__version__}, which has the Pacemaker commands"
+            )
+        case ["-F" | "--features"]:
+            call.print(f"Pacemaker {PACEMAKER_VERSION} (Build: quorate-{__version__})\n Supporting v{FEATURE_SET}:")
+        case _:
+            call.print_error(
+                f"{PACEMAKERD}: this program only answers --version and --features. To run a node: systemctl start quorate"
             )
             return Exit.USAGE
     return Exit.OK

@@ -359,7 +359,7 @@ def test_every_finding_has_a_case() -> None:
         *outages.DRILL_CODES,
         dependencies.LOCAL_DATA_CODE,
     }  # these have their own test files
-    elsewhere |= {"port-closed", "unconfined", "denied", *promises.CODES}
+    elsewhere |= {"old-stack", "port-closed", "unconfined", "denied", *promises.CODES}
     elsewhere |= {"no-service-groups", *operation_timeouts.CODES, live.NODE_UNHEALTHY_CODE, storage.NFS_CLIENTS_CODE}
     assert {code for code, _, _ in BITES} == set(FINDING_CODES) - elsewhere
 

@@ -267,3 +267,19 @@ def test_needrestart_moves_no_service(unit: str) -> None:
     assert os.access(program, os.X_OK)
     if unit in ("quorate.service", "quorate-remote.service"):
         assert "systemctl restart" not in program.read_text()
+
+
+@pytest.mark.parametrize(
+    "obstacle",
+    [
+        "run/systemd/units/invocation:quorate.service",
+        "etc/systemd/system/pacemaker.service",
+        "etc/systemd/system/pacemaker.service.requires/sbd.service",
+    ],
+    ids=["quorate runs", "the name is masked", "quorate would inherit sbd"],
+)
+def test_the_alias_is_not_created_where_it_would_do_harm(machine: Path, obstacle: str) -> None:
+    (machine / obstacle).parent.mkdir(parents=True)
+    (machine / obstacle).symlink_to(os.devnull)
+    setup(machine)
+    assert "/usr/lib/systemd/system/pacemaker.service" not in placed(machine)

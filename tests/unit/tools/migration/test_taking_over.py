@@ -4,96 +4,29 @@ from __future__ import annotations
 
 import bz2
 import os
-from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
-from click.testing import CliRunner, Result
 
-from quorate.cli.import_ import import_
 from quorate.model.cib import Cib, options_at, parse_fragment
 from quorate.model.cib.holdings import holder_boot_ids
 from quorate.model.files import authkey
 from quorate.model.migration.configuration import active_nodes_by_resource, build_first_cib, configuration_differences
 from quorate.model.migration.members import ImportedNode
-from quorate.model.settings import Settings
 from quorate.tools.doctor.stored import read_stored_cib
-from quorate.tools.failure import CommandFailed
-from quorate.tools.migration import old_cluster, steps
+from quorate.tools.migration import old_cluster, switch
 from tests.unit.core.doctor.departure_helpers import running
 
-CONF = """# Größe in latin-1
-totem {
-    version: 2
-    cluster_name: shop
-    keyfile: KEY
-    secauth: on
-}
-nodelist {
-    node {
-        name: n1
-        nodeid: 1
-        ring0_addr: 10.0.0.1
-    }
-    node {
-        name: n2
-        nodeid: 2
-        ring0_addr: 10.0.0.2
-    }
-}
-quorum {
-    provider: corosync_votequorum
-    two_node: 1
-}
-"""
+from .import_helpers import CONF, Place
+
 MEMBERS = tuple(ImportedNode(name=f"n{n}", id=n, former_id=str(n), votes=1, addresses={}) for n in (1, 2))
 
 
 @pytest.fixture(autouse=True)
-def nothing_runs(monkeypatch: pytest.MonkeyPatch) -> None:
+def nothing_runs(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """Report no running processes, whatever this machine has installed."""
     monkeypatch.setattr(old_cluster, "is_process_running", lambda program: False)
-
-
-class Place:
-    """The old cluster's files, and a directory for each node."""
-
-    def __init__(self, directory: Path) -> None:
-        self.directory = directory
-        (directory / "authkey").write_bytes(b"k" * 256)
-        conf = CONF.replace("KEY", str(directory / "authkey"))
-        (directory / "corosync.conf").write_bytes(b"\xef\xbb\xbf" + conf.replace("\n", "\r\n").encode("latin-1"))
-        cib = running(("web", "n1"), ("db", "n2"), count=2, load_threshold="80%")
-        (directory / "cib.xml").write_bytes(b"\xef\xbb\xbf" + cib.serialize(pretty=True).replace(b"\n", b"\r\n"))
-
-    def run(self, *words: str, node: str = "n1") -> Result:
-        """Run the command with temporary directories, because the default paths in quorate.toml are this machine's."""
-        own = self.directory / node
-        defaults = (
-            {"--corosync-conf": "corosync.conf", "--cib": "cib.xml"}
-            if not {"--undo", "switch", "hold", "manage"} & set(words)
-            else {}
-        )
-        files = [
-            part for name, file in defaults.items() if name not in words for part in (name, str(self.directory / file))
-        ]
-        places = [
-            "--config",
-            str(own / "quorate.toml"),
-            "--key-file",
-            str(own / "key"),
-            "--state-dir",
-            str(own / "state"),
-            "--run-dir",
-            str(own / "run"),
-        ]
-        return CliRunner().invoke(import_, [*words, *files, *places, "--node", node], standalone_mode=False)
-
-    def settings(self, node: str = "n1") -> Settings:
-        return Settings.parse((self.directory / node / "quorate.toml").read_text(), "quorate.toml")
-
-    def files(self) -> set[str]:
-        return {str(path.relative_to(self.directory)) for path in self.directory.rglob("*") if path.is_file()}
+    monkeypatch.setattr(switch, "ROOT", tmp_path / "machine")
 
 
 @pytest.fixture
@@ -237,32 +170,6 @@ def test_what_cannot_be_imported_is_reported() -> None:
     first = build_first_cib(cib, MEMBERS, cluster="shop", version="1", engine="heartbeat")
     assert [node.get("uname") for node in first.configuration.iterfind("nodes/node")] == ["n1", "n2"]
     assert active_nodes_by_resource(first) == {"web": {"n1"}}
-
-
-def test_systemd_exchanges_the_units_and_a_failure_names_what_is_left(
-    place: Place, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    assert place.run().return_value == 0
-    done: list[str] = []
-
-    def run(command: Sequence[str], seconds: int) -> str:
-        done.append(" ".join(command))
-        if len(done) > 3:
-            raise CommandFailed(1, "it does not start")
-        return ""
-
-    monkeypatch.setattr(steps, "examine_machine", lambda settings: iter(()))
-    monkeypatch.setattr(steps, "has_systemd", lambda: True)
-    monkeypatch.setattr(old_cluster, "run_command", run)
-    assert place.run("switch").return_value == 0
-    commands = ["systemctl disable --now pacemaker corosync", "systemctl enable --now quorate"]
-    assert done == ["systemctl cat quorate", *commands]
-    failed = place.run("switch", "--undo")
-    assert failed.return_value == 1
-    assert (
-        "correct that, then: systemctl disable --now quorate; then: systemctl enable --now corosync pacemaker"
-        in failed.output
-    )
 
 
 @pytest.mark.parametrize("former", [{}, {"failover_time": "auto"}])

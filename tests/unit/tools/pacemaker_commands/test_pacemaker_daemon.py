@@ -49,3 +49,19 @@ def test_starting_a_daemon_by_hand_points_to_the_service() -> None:
     call, out, err = capturing_invocation("pacemaker-controld")
     assert pacemaker_commands.execute(call) == 64
     assert "systemctl start quorate" in err.getvalue() and not out.getvalue()
+
+
+def test_pacemakerd_names_pacemaker_in_both_lines_of_its_version() -> None:
+    """Agents take the second word of each line with "Pacemaker ". One such line would change their node name."""
+    call, out, _ = capturing_invocation("/usr/sbin/pacemakerd", "-$")
+    assert pacemaker_commands.execute(call) == 0
+    assert [line.split()[1] for line in out.getvalue().splitlines() if "Pacemaker " in line] == ["2.1.5", "by"]
+
+
+def test_pacemakerd_starts_nothing() -> None:
+    call, _, _ = capturing_invocation("/usr/sbin/pacemakerd")
+    assert pacemaker_commands.execute(call) == 64
+
+
+def test_a_cib_file_of_crm_resource_is_opened_by_the_caller() -> None:
+    assert pacemaker_commands.needs_caller_process("crm_resource", ["-x", "/dev/stdin", "--list"], False)

@@ -113,4 +113,5 @@ SENTENCES: Mapping[str, str] = {
     "drill-old": "某项服务最近一次实际接管演练已超过 400 天",
     "zones-differ": "各节点的时区不同",
     "accepted-unknown": "quorate.toml 的 [doctor.accepted] 中有不存在的代码",
+    "old-stack": "节点上已运行 quorate，但仍有命令或 systemd 单元指向 Pacemaker 或 Corosync",
 }

@@ -85,4 +85,10 @@ SENTENCES: Mapping[str, str] = {
     "assembles-all": "此控制器启动时会组装它看到的每个 RAID，包括正在另一个控制器上运行的 RAID",
     "name-own-raids": "请在 ARRAY 行中写明这台机器自身的 RAID，添加这一行，然后运行 `update-initramfs -u`",
     "no-reservations": "缺少 {path}：LIO 会执行客户端的预留请求，却以错误作答",
+    "old-commands": "{names:several} 仍属于原来的集群软件，因此 DRBD 的隔离脚本和监控检查访问不到 quorate",
+    "no-commands": "缺少 cibadmin，因此 DRBD 的隔离脚本和监控检查访问不到 quorate",
+    "old-units": "{names:several} 未被屏蔽，可能在 quorate 之外再启动一套集群软件",
+    "complete-switch": "请在该节点上完成切换，这不会停止任何服务",
+    "remove-old-packages": "请卸载 Pacemaker 的软件包，然后链接 quorate 的命令",
+    "link-commands": "请链接 quorate 的命令",
 }

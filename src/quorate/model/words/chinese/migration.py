@@ -15,7 +15,7 @@ SENTENCES: Mapping[str, str] = {
     "moved-default": "变为 {section} 中的 {name}",
     "calls-program": "让 crm_mon 调用程序，在此不支持：请为该程序配置告警（docs/alerts.md）",
     "sbd": (
-        "此处不使用 SBD：请关闭它的服务，并在 quorate.toml 的 [watchdog] 下写明看门狗；它使用的磁盘改为 disk 类型的仲裁器"
+        "此处不使用 SBD：`switch` 会停用它的服务；请在 quorate.toml 的 [watchdog] 下写明看门狗；它使用的磁盘改为 disk 类型的仲裁器"
         "（docs/quorum-disk.md）"
     ),
     "agent-missing": "没有安装在此节点上；安装之前 {resources:row} 不能在此运行",
@@ -65,4 +65,11 @@ SENTENCES: Mapping[str, str] = {
     "id-twice": "{one} 和 {other} 的 nodeid 相同；请在文件中更正",
     "address-twice": "{one} 和 {other} 的地址 {address} 相同；请在文件中更正",
     "address-of-two-links": "{node} 的两条链路的地址 {address} 相同；请在文件中更正",
+    "tie-copied": "`switch` 会把 {names:several} 沿用到 quorate.service",
+    "tie-dropped": "{names:several} 不会被沿用；如果 quorate 需要，请使用 `systemctl edit quorate`",
+    "tie-of-other-unit": "在 {names:several} 中引用了 pacemaker.service，而 `switch` 会屏蔽它；切换时请改为 quorate.service",
+    "sbd-reset": (
+        "使用无盘 SBD 时，仍运行 Pacemaker 的节点失去法定票数后会被重启；"
+        "因此在 `hold` 之后、第一次 `switch` 之前，请在所有节点上停止 Pacemaker（docs/migration.md）"
+    ),
 }

@@ -142,4 +142,5 @@ SENTENCES: Mapping[str, str] = {
     "drill-old": "the last tested failover of a service was more than 400 days ago",
     "zones-differ": "the nodes have different time zones",
     "accepted-unknown": "[doctor.accepted] in quorate.toml has a code that does not exist",
+    "old-stack": "commands or systemd units of a node still lead to Pacemaker or Corosync, although quorate runs there",
 }

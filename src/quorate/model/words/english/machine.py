@@ -115,4 +115,13 @@ SENTENCES: Mapping[str, str] = {
     ),
     "name-own-raids": "name the machine's own RAIDs in ARRAY lines, add this line, and run `update-initramfs -u`",
     "no-reservations": "{path} is missing: LIO answers clients' reservations with an error, though it applies them",
+    "old-commands": (
+        "{names:several} still {names:belongs|belong} to the old stack, "
+        "so DRBD's fence handler and monitoring checks do not reach quorate"
+    ),
+    "no-commands": "cibadmin is missing, so DRBD's fence handler and monitoring checks do not reach quorate",
+    "old-units": "{names:several} {names:is|are} not masked, and could start a second cluster stack beside quorate",
+    "complete-switch": "complete the switch on that node, which stops nothing",
+    "remove-old-packages": "remove Pacemaker's packages, then link quorate's commands",
+    "link-commands": "link quorate's commands",
 }

@@ -26,7 +26,7 @@ SENTENCES: Mapping[str, str] = {
     "moved-default": "becomes {name} in {section}",
     "calls-program": "has crm_mon call a program, which it does not do here: configure an alert with this program (docs/alerts.md)",
     "sbd": (
-        "SBD is not used here: disable its service, and name the watchdog under [watchdog] in quorate.toml; a disk "
+        "SBD is not used here: `switch` disables its service; name the watchdog under [watchdog] in quorate.toml; a disk "
         "that it used becomes an arbiter of kind disk (docs/quorum-disk.md)"
     ),
     "agent-missing": "is not installed on this node; {resources:row} cannot run here until it is",
@@ -91,4 +91,11 @@ SENTENCES: Mapping[str, str] = {
     "id-twice": "{one} and {other} have the same nodeid; correct it there",
     "address-twice": "{one} and {other} have the same address {address}; correct it there",
     "address-of-two-links": "two links of {node} have the same address {address}; correct it there",
+    "tie-copied": "`switch` carries {names:several} over to quorate.service",
+    "tie-dropped": "{names:several} {names:is|are} not carried over; if quorate needs {names:it|them}, use `systemctl edit quorate`",
+    "tie-of-other-unit": "has pacemaker.service in {names:several}, which `switch` masks; write quorate.service there when you switch",
+    "sbd-reset": (
+        "with diskless SBD, a node that still runs Pacemaker is reset when it loses quorum; "
+        "so after `hold`, stop Pacemaker on all nodes before the first `switch` (docs/migration.md)"
+    ),
 }

@@ -1,0 +1,62 @@
+"""Finds what would reach or start an installed Pacemaker on a node where quorate runs.
+
+DRBD's fence handler and monitoring checks call /usr/sbin/cibadmin and the like by path. If those are still Pacemaker's,
+they fail or answer from an old configuration, and a DRBD pair cannot fail over.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from pathlib import Path
+
+from quorate.model.messages.peer_requests import MachineProblem
+from quorate.model.sentences import LocalizedText, say, with_remedy
+from quorate.model.settings import Settings
+
+from ..group_facts import real_command_path
+from ..installation.diversions import can_divert
+from ..installation.layout import SBIN, has_packaged_unit, is_masked, path_in_root
+from ..invocation import COMPAT_COMMANDS
+
+CODE = "old-stack"
+IMPORTED_CIB_FILE = "imported.xml"  # Pacemaker's CIB as `quorate import` read it, in the state directory
+_REPAIR_COMMAND = "quorate import switch"
+
+
+def old_stack_problems(settings: Settings, root: Path = Path("/")) -> Iterator[MachineProblem]:
+    """Yield a problem for commands that do not reach quorate, and one for units that could start the old stack."""
+    is_imported = os.path.exists(Path(settings.state_dir) / IMPORTED_CIB_FILE)
+    if not is_imported and not (root / "run/systemd/system").is_dir():
+        return  # a test cluster in namespaces sees the commands of its host
+    # On a node that was never imported, Corosync may be installed for a change of the engine.
+    with_corosync = is_imported and settings.engine != "corosync"
+    directory = path_in_root(root, SBIN)
+    commands = tuple(
+        name
+        for name in COMPAT_COMMANDS
+        if (with_corosync or not name.startswith("corosync-")) and real_command_path(name, (str(directory),))
+    )
+    if commands:
+        problem = say("machine.old-commands", names=commands)
+        yield (
+            _problem(str(SBIN), problem, say("machine.complete-switch"), _REPAIR_COMMAND)
+            if can_divert(root)
+            else _problem(str(SBIN), problem, say("machine.remove-old-packages"), "quorate setup")
+        )
+    elif is_imported and not os.path.lexists(directory / "cibadmin"):
+        yield _problem(str(SBIN), say("machine.no-commands"), say("machine.link-commands"), "quorate setup")
+    units = tuple(
+        unit
+        for unit in (("pacemaker", "corosync") if with_corosync else ("pacemaker",))
+        if has_packaged_unit(root, unit) and not is_masked(root, unit)
+    )
+    if units and (root / "run/systemd/system").is_dir():
+        yield _problem(
+            "systemd", say("machine.old-units", names=units), say("machine.complete-switch"), _REPAIR_COMMAND
+        )
+
+
+def _problem(place: str, problem: LocalizedText, remedy: LocalizedText, command: str) -> MachineProblem:
+    message = with_remedy(problem, remedy)
+    return MachineProblem(code=CODE, is_fatal=False, place=place, localized_message=message, lines=(command,))

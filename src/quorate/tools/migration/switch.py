@@ -1,0 +1,249 @@
+"""The step `quorate import switch`, which hands one machine from Corosync and Pacemaker to quorate, or back.
+
+The switch stops and masks the old units, takes over the names of their commands, carries over what was tied to
+pacemaker.service, and starts quorate. Everything that can be checked is checked before anything is stopped. Each part
+can be repeated, so running the command again resumes an interrupted switch. On a node where quorate already runs, it
+completes a switch that an earlier release made.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+
+from quorate import __version__
+from quorate.model.cib import Cib, options_at
+from quorate.model.migration.configuration import build_first_cib
+from quorate.model.migration.members import ImportedNode
+from quorate.model.sentences import say
+from quorate.model.settings import Settings
+from quorate.model.words import in_words
+
+from ..backends import open_backend
+from ..failure import CommandFailed, Exit
+from ..group_facts import REAL_COMMAND_DIRECTORIES, real_command_path
+from ..installation import diversions, installation_prefix
+from ..installation.layout import LOCAL_UNIT_DIR, has_packaged_unit, has_systemd, is_masked, path_in_root
+from ..node_files import is_manager_running, write_atomically
+from ..setup.check import PORT_IN_USE_CODE, examine_machine
+from . import old_cluster, resets, unit_ties
+from .steps import WAIT_SECONDS, imported_cib, local_invocation, read_local_settings, write_state
+
+ROOT = Path("/")
+_SBD_MARKER = "imported-sbd"  # an empty file in the state directory: sbd was enabled before the switch
+_NO_DIVERSIONS_WARNING = (
+    "warning: Pacemaker's commands keep their names on this system, so DRBD's handlers and monitoring checks do not "
+    "reach quorate. Remove the packages pacemaker and pacemaker-cli before `quorate import manage`."
+)
+
+
+def switch_cluster_stack(config: Path, undo: bool) -> list[str]:
+    """Switch this node to quorate, or back to Pacemaker, and return the lines to print. Raises CommandFailed."""
+    settings = read_local_settings(config)
+    try:
+        if undo:
+            return _switch_back(settings)
+        return _complete_switch(settings) if is_manager_running(settings) else _switch(settings)
+    except OSError as error:
+        command = "quorate import switch --undo" if undo else "quorate import switch"
+        raise CommandFailed(Exit.ERROR, f"{error}; correct that, then run `{command}` again") from None
+
+
+def _switch(settings: Settings) -> list[str]:
+    earlier_cib = imported_cib(settings)
+    if earlier_cib is None:
+        raise CommandFailed(Exit.NOSUCH, "this node has no imported configuration; run `quorate import` first")
+    cib = _running_cib_in_maintenance()
+    _check_no_dlm()
+    if settings.engine != "corosync":
+        resets.check_no_reset(cib or earlier_cib, ROOT)
+    _check_readiness(settings)
+    if cib is not None:
+        initial_cib = build_first_cib(
+            cib, _members(settings, cib), cluster=settings.cluster, version=__version__, engine=settings.engine
+        )
+        write_state(settings, cib, initial_cib)
+    if not has_systemd():
+        return _manual_steps(_old_units(settings), ["quorate"])
+    # An unpackaged pacemaker.service may be quorate's own alias.
+    units = [unit for unit in _old_units(settings) if has_packaged_unit(ROOT, unit)]
+    lines = [_systemctl("disable", "--now", *units)] if units else []
+    return [*lines, *_retire_old_stack(settings), _systemctl("enable", "--now", "quorate")]
+
+
+def _complete_switch(settings: Settings) -> list[str]:
+    """Do what is left on a node where quorate runs. Nothing is stopped or started."""
+    if old_cluster.is_process_running("pacemakerd"):
+        raise CommandFailed(
+            Exit.UNSAFE,
+            "Pacemaker runs beside quorate; stop it with `quorate import hold` and then `systemctl stop pacemaker`, "
+            "which leaves the services running, and run this again",
+        )
+    if has_systemd():
+        _check_units_can_be_masked(settings)
+        if lines := list(_retire_old_stack(settings)):
+            return lines
+    raise CommandFailed(Exit.EXISTS, "quorate runs on this node already; there is nothing to switch")
+
+
+def _retire_old_stack(settings: Settings) -> Iterator[str]:
+    """Keep the stopped stack from starting again, and direct its callers to quorate. Yield a line for each change."""
+    if any(path_in_root(ROOT, LOCAL_UNIT_DIR).glob("*.requires/sbd.service")):
+        write_atomically(Path(settings.state_dir) / _SBD_MARKER, "", 0o600)
+        yield _systemctl("disable", "sbd")
+    units = [unit for unit in _old_units(settings) if has_packaged_unit(ROOT, unit) and not is_masked(ROOT, unit)]
+    if units:
+        _systemctl("disable", *units)
+        yield _systemctl("mask", *units)
+    if diversions.can_divert(ROOT):
+        links = diversions.divertible_links(installation_prefix(), ROOT, with_corosync=settings.engine != "corosync")
+        if paths := diversions.divert(links, ROOT):
+            yield f"Done: {len(paths)} names of the old stack, such as {paths[0]}, lead to quorate"
+    elif real_command_path("cibadmin", (str(path_in_root(ROOT, Path("/usr/sbin"))),)):
+        yield _NO_DIVERSIONS_WARNING
+    if paths := unit_ties.write_ties(unit_ties.find_ties(ROOT), ROOT):
+        _systemctl("daemon-reload")
+        yield f"Written: {', '.join(map(str, paths))}; in effect from quorate's next start"
+
+
+def _switch_back(settings: Settings) -> list[str]:
+    _check_maintenance_mode(settings)
+    units = _old_units(settings)[::-1]
+    if not has_systemd():
+        return _manual_steps(["quorate"], units)
+    _check_old_stack_is_installed(units)
+    lines = [_systemctl("disable", "--now", "quorate")]
+    if paths := diversions.restore(ROOT):
+        lines.append(f"Done: {len(paths)} names, such as {paths[0]}, are the old stack's again")
+    unit_ties.remove_ties(ROOT)
+    lines.append(_systemctl("unmask", *units))
+    sbd_marker = Path(settings.state_dir) / _SBD_MARKER
+    if sbd_marker.exists():
+        lines.append(_systemctl("enable", "sbd"))
+        sbd_marker.unlink()
+    return [*lines, _systemctl("enable", "--now", *units)]
+
+
+def _old_units(settings: Settings) -> list[str]:
+    """Return the units that quorate replaces, in the order in which they stop."""
+    return ["pacemaker"] if settings.engine == "corosync" else ["pacemaker", "corosync"]
+
+
+def _systemctl(*arguments: str) -> str:
+    """Run systemctl, and return a line that says so. Raises OSError."""
+    command = ["systemctl", *arguments]
+    try:
+        old_cluster.run_command(command, WAIT_SECONDS)
+    except CommandFailed as failure:
+        raise OSError(failure.message) from None
+    return f"Done: {' '.join(command)}"
+
+
+def _manual_steps(to_stop: list[str], to_start: list[str]) -> list[str]:
+    stops, starts = ", then ".join(to_stop), ", then ".join(to_start)
+    return [
+        f"systemd does not run here. With your service manager, stop {stops}; start {starts}. Configure the next boot too.",
+        "To run quorate by hand, start it with `quorate run` and stop it with `quorate stop`.",
+    ]
+
+
+def _running_cib_in_maintenance() -> Cib | None:
+    """Return the CIB of the running Pacemaker, or None if it is stopped. Raises CommandFailed outside maintenance mode."""
+    cib = old_cluster.running_cib()
+    if cib is None and old_cluster.is_process_running("pacemakerd"):
+        raise CommandFailed(
+            Exit.DISCONNECT, "Pacemaker runs here and cannot be queried (cibadmin --query); see its log"
+        )
+    if cib is not None and not options_at(cib, int(time.time())).maintenance_mode:
+        raise CommandFailed(
+            Exit.UNSAFE,
+            "Pacemaker still manages the services and would stop them when it stops; run `quorate import hold` first, on one node",
+        )
+    return cib
+
+
+def _check_units_can_be_masked(settings: Settings) -> None:
+    """Check that no unit file of the administrator is where the mask must go. Raises CommandFailed."""
+    for unit in _old_units(settings):
+        path = LOCAL_UNIT_DIR / f"{unit}.service"
+        if path_in_root(ROOT, path).is_file():
+            raise CommandFailed(
+                Exit.CONFIG,
+                f"{path} keeps this unit from being masked; move its changes into a drop-in in {path}.d, and delete it",
+            )
+
+
+def _check_old_stack_is_installed(units: list[str]) -> None:
+    """Check that Pacemaker and Corosync can start, before quorate is stopped. Raises CommandFailed."""
+    directories = tuple(str(path_in_root(ROOT, Path(directory))) for directory in REAL_COMMAND_DIRECTORIES)
+    programs = {"pacemaker": "pacemakerd", "pacemaker-cli-utils": "cibadmin", "corosync": "corosync"}
+    missing_packages = [
+        package
+        for package, program in programs.items()
+        if real_command_path(program, directories) is None
+        or (package in units and not has_packaged_unit(ROOT, package))
+    ]
+    if missing_packages:
+        raise CommandFailed(
+            Exit.NOT_INSTALLED,
+            f"the old stack could not start here, and nothing was changed; install it first: {' '.join(missing_packages)}",
+        )
+
+
+def _check_no_dlm() -> None:
+    """Check that the DLM is not running here.
+
+    The DLM exits without Corosync, and without Pacemaker's fencer its locks block forever after the loss of a node.
+    Raises CommandFailed.
+    """
+    if old_cluster.is_process_running("dlm_controld"):
+        raise CommandFailed(
+            Exit.UNSAFE,
+            "the DLM runs here (dlm_controld), and it does not work with quorate; let Pacemaker stop it and all that needs it, and delete "
+            "these resources (docs/compatibility.md)",
+        )
+
+
+def _check_readiness(settings: Settings) -> None:
+    """Check that quorate can start, before anything is stopped here. Raises CommandFailed."""
+    for problem in examine_machine(settings):
+        if problem.is_fatal and problem.message_code != PORT_IN_USE_CODE:  # Corosync still holds the port
+            message = in_words(say("flaws.at", place=problem.place, problem=problem.full_message))
+            raise CommandFailed(Exit.CONFIG, f"quorate could not start here: {message}")
+    if has_systemd():
+        _check_units_can_be_masked(settings)
+        try:
+            old_cluster.run_command(["systemctl", "cat", "quorate"], WAIT_SECONDS)
+        except CommandFailed:
+            raise CommandFailed(
+                Exit.NOT_INSTALLED,
+                "systemd does not know quorate.service; copy systemd/quorate.service to /etc/systemd/system, and `systemctl daemon-reload`",
+            ) from None
+
+
+def _members(settings: Settings, cib: Cib) -> tuple[ImportedNode, ...]:
+    pacemaker_ids = {node.get("uname", ""): node.get("id", "") for node in cib.configuration.iterfind("nodes/node")}
+    return tuple(
+        ImportedNode(
+            name=node.name,
+            id=node.id,
+            former_id=pacemaker_ids.get(node.name, str(node.id)),
+            votes=node.votes,
+            addresses={},
+        )
+        for node in settings.nodes
+    )
+
+
+def _check_maintenance_mode(settings: Settings) -> None:
+    """Check that quorate is in maintenance mode or is not running. Raises CommandFailed."""
+    if not is_manager_running(settings):
+        return
+    with closing(open_backend(local_invocation(settings))) as backend:
+        if not options_at(backend.cib(), int(time.time())).maintenance_mode:
+            raise CommandFailed(
+                Exit.UNSAFE,
+                "quorate manages the services and would stop them when it stops; run `quorate import manage --undo` first",
+            )

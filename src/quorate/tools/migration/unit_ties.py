@@ -1,0 +1,147 @@
+"""Finds what an administrator has tied to pacemaker.service, and carries it over to quorate.service.
+
+Ties are the unit's drop-ins, the units that it wants or requires, other units that name it, and the variables of
+Pacemaker's environment file. Dependencies, limits and variables are copied into one drop-in of quorate.service. Keys
+that describe Pacemaker's own process, such as `ExecStart` and `Restart`, are only reported.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import msgspec
+
+from quorate.model.migration import BehaviourDifference
+from quorate.model.patterns import lazy_pattern
+from quorate.model.sentences import say
+
+from ..installation.layout import LOCAL_UNIT_DIR, PACEMAKER_UNIT_ALIAS, PACKAGE_UNIT_DIRS, UNIT_NAME, path_in_root
+from ..node_files import write_atomically
+
+DROP_IN = LOCAL_UNIT_DIR / f"{UNIT_NAME}.d" / "from-pacemaker.conf"
+ENVIRONMENT_FILE = Path("/etc/quorate/pacemaker.env")  # readable only by root, because a variable may hold a password
+_HEADER = "# Written by `quorate import switch`; `quorate import switch --undo` deletes it.\n"
+_PACEMAKER_ENVIRONMENT_FILES = (Path("/etc/default/pacemaker"), Path("/etc/sysconfig/pacemaker"))
+_PACEMAKER_VARIABLE_PREFIXES = ("PCMK_", "VALGRIND_OPTS")
+_DEPENDENCY_KEYS = ("Requires", "Wants", "After", "Before")
+_REVERSE_ORDER = {"After": "Before", "Before": "After"}
+_HARD_DEPENDENCY_KEYS = ("Requires", "Requisite", "BindsTo", "PartOf")
+_OLD_STACK_UNITS = frozenset(f"{name}.service" for name in ("pacemaker", "corosync", "corosync-qdevice", "sbd"))
+_ASSIGNMENT = lazy_pattern(r"(\w+)\s*=\s*(.*)")
+
+
+class UnitTies(msgspec.Struct, kw_only=True):
+    """The lines to copy, and a note for the user about each file that they come from."""
+
+    unit_lines: list[str] = msgspec.field(default_factory=list)  # for the drop-in's section [Unit]
+    service_lines: list[str] = msgspec.field(default_factory=list)  # for its section [Service]
+    variable_lines: list[str] = msgspec.field(default_factory=list)  # for `ENVIRONMENT_FILE`
+    differences: list[BehaviourDifference] = msgspec.field(default_factory=list)
+
+    def note(self, path: Path, code: str, names: list[str]) -> None:
+        """Report these keys, units or variables of a file, if there are any."""
+        if names:
+            consequence = say(code, names=tuple(dict.fromkeys(names)))
+            self.differences.append(BehaviourDifference(place=str(path), consequence=consequence))
+
+
+def find_ties(root: Path) -> UnitTies:
+    """Read the ties from the machine at `root`."""
+    ties = UnitTies()
+    directories = (*PACKAGE_UNIT_DIRS, LOCAL_UNIT_DIR)
+    # as in systemd, a drop-in in /etc hides a packaged one of the same name
+    drop_ins = {
+        path.name: path
+        for directory in directories
+        for path in _find(root, directory, f"{PACEMAKER_UNIT_ALIAS}.d/*.conf")
+    }
+    for _, path in sorted(drop_ins.items()):
+        _add_drop_in(ties, root, path)
+    for key in ("Requires", "Wants"):
+        directory = LOCAL_UNIT_DIR / f"{PACEMAKER_UNIT_ALIAS}.{key.lower()}"
+        units = [path.name for path in _find(root, directory, "*") if path.name not in _OLD_STACK_UNITS]
+        ties.unit_lines += [f"{key}={unit}" for unit in units]
+        ties.note(directory, "migration.tie-copied", units)
+    for path in (*_find(root, LOCAL_UNIT_DIR, "*.*"), *_find(root, LOCAL_UNIT_DIR, "*.d/*.conf")):
+        _add_dependent_unit(ties, root, path)
+    for path in _PACEMAKER_ENVIRONMENT_FILES:
+        variables = [pair for pair in _assignments(root, path) if not pair[0].startswith(_PACEMAKER_VARIABLE_PREFIXES)]
+        ties.variable_lines += [f"{name}={value}" for name, value in variables]
+        ties.note(path, "migration.tie-copied", [name for name, _ in variables])
+    return ties
+
+
+def _add_drop_in(ties: UnitTies, root: Path, path: Path) -> None:
+    copied_keys, dropped_keys = [], []
+    for key, value in _assignments(root, path):
+        if key in _DEPENDENCY_KEYS:
+            units = [unit for unit in value.split() if unit not in _OLD_STACK_UNITS]
+            if not units:
+                continue
+            ties.unit_lines.append(f"{key}={' '.join(units)}")
+        elif key == "RequiresMountsFor":
+            ties.unit_lines.append(f"{key}={value}")
+        elif key.startswith(("Environment", "Limit")) and key not in ("LimitMEMLOCK", "LimitRTPRIO"):
+            ties.service_lines.append(f"{key}={value}")  # the heartbeats need quorate's values of those two limits
+        else:
+            dropped_keys.append(key)
+            continue
+        copied_keys.append(key)
+    ties.note(path, "migration.tie-copied", copied_keys)
+    ties.note(path, "migration.tie-dropped", dropped_keys)
+
+
+def _add_dependent_unit(ties: UnitTies, root: Path, path: Path) -> None:
+    """Keep the order between the cluster and a local unit that names pacemaker.service. `path` is a unit or a drop-in."""
+    unit = path.name if path.parent == LOCAL_UNIT_DIR else path.parent.name.removesuffix(".d")
+    if unit in _OLD_STACK_UNITS or unit == UNIT_NAME or path_in_root(root, path).is_symlink():
+        return
+    keys = [key for key, value in _assignments(root, path) if PACEMAKER_UNIT_ALIAS in value.split()]
+    # a template has no single name that quorate.service could refer to
+    order_keys = [key for key in keys if key in _REVERSE_ORDER and "@." not in unit]
+    ties.unit_lines += [f"{_REVERSE_ORDER[key]}={unit}" for key in order_keys]
+    ties.note(path, "migration.tie-copied", [f"{key}={PACEMAKER_UNIT_ALIAS}" for key in order_keys])
+    other_keys = [key for key in keys if key in (*_HARD_DEPENDENCY_KEYS, *_REVERSE_ORDER) and key not in order_keys]
+    ties.note(path, "migration.tie-of-other-unit", other_keys)
+
+
+def _find(root: Path, directory: Path, pattern: str) -> list[Path]:
+    return sorted(Path("/") / path.relative_to(root) for path in path_in_root(root, directory).glob(pattern))
+
+
+def _assignments(root: Path, path: Path) -> Iterator[tuple[str, str]]:
+    """Yield the keys and values of a unit file or an environment file. A missing file has none. Raises OSError."""
+    file = path_in_root(root, path)
+    if not file.is_file():
+        return
+    lines = (line.strip() for line in file.read_text("utf-8-sig", errors="replace").splitlines())
+    text = "\n".join(line for line in lines if not line.startswith(("#", ";")))
+    for line in text.replace("\\\n", " ").splitlines():
+        if match := _ASSIGNMENT.fullmatch(line):
+            yield match[1], match[2]
+
+
+def write_ties(ties: UnitTies, root: Path) -> list[Path]:
+    """Write the drop-in and the environment file, and return those written. Raises OSError.
+
+    A file that exists is left alone, because the administrator may have edited it since.
+    """
+    # The file's variables override those of `Environment`, as they did for Pacemaker.
+    service_lines = [*ties.service_lines, *([f"EnvironmentFile=-{ENVIRONMENT_FILE}"] if ties.variable_lines else [])]
+    drop_in_lines = (
+        ["[Unit]", *ties.unit_lines, "[Service]", *service_lines] if ties.unit_lines or service_lines else []
+    )
+    written_paths = []
+    for path, lines, mode in ((ENVIRONMENT_FILE, ties.variable_lines, 0o600), (DROP_IN, drop_in_lines, 0o644)):
+        if lines and not path_in_root(root, path).exists():
+            text = _HEADER + "\n".join(lines) + "\n"
+            write_atomically(path_in_root(root, path), text, mode)
+            written_paths.append(path)
+    return written_paths
+
+
+def remove_ties(root: Path) -> None:
+    """Delete what `write_ties` wrote. Raises OSError."""
+    for path in (DROP_IN, ENVIRONMENT_FILE):
+        path_in_root(root, path).unlink(missing_ok=True)
