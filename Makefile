@@ -63,6 +63,7 @@ help-all:
 	@echo "make nemesis     FAULTS=1000 random faults on live clusters of each recipe, judged from outside (RECIPES=lock-lapse,fencing SEED=1 JOBS=9 MUTANT=name)"
 	@echo "make truth       checks the predictions of quorate prove for five clusters on live nodes (CLUSTER=web, lock, disk, database or unstoppable: one)"
 	@echo "make demo-machines  two machines with systemd are set up by docs/install.md; then what a client notices when they are upgraded, rebooted or lost"
+	@echo "make demo-migration  three machines with systemd go from Debian's Pacemaker with diskless SBD to quorate, and back; needs root"
 	@echo "make demo-ansible  an Ansible play takes three empty nodes to a served address; needs root (ALL=1: also bad input, a new node and lost ones; ANSIBLE=newest)"
 	@echo "make soak-update  quorate update on three machines with systemd: a reboot, a broken package, power cuts in each step (ONLY=\"reboot broken\")"
 	@echo "make demo-storage  two storage controllers and a client as virtual machines: a port fails, then the power"
@@ -116,6 +117,10 @@ demo-storage soak-storage soak-watchdog: export KEEP := $(KEEP)
 demo-storage soak-storage: export RATE := $(RATE)
 demo-machines: deb
 	@$(PYTHON) -m tests.machines.installation
+
+.PHONY: demo-migration
+demo-migration: deb
+	@$(PYTHON) -m tests.machines.installation.migration
 
 .PHONY: demo-ansible
 demo-ansible: .venv/.ready packages
