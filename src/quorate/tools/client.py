@@ -32,6 +32,7 @@ SOCKET_NAME = "manager.sock"
 CONNECT_TIMEOUT_SECONDS = 5.0  # also how long to wait for a crashed manager to restart
 REPLY_TIMEOUT_SECONDS = 30.0
 RECONNECT_SECONDS = 10.0  # how long to wait for a restarting manager after a lost reply
+_SHORTEST_WAIT_SECONDS = 0.001  # a timeout of 0 would make the socket non-blocking
 
 AnswerT = TypeVar("AnswerT", bound=msgspec.Struct)
 
@@ -83,14 +84,19 @@ class ManagerTransport(Protocol):
 
 
 class Connection:
-    """A connection to the manager that sends one request at a time. Use it as a context manager, or call `close`."""
+    """A connection to the manager that sends one request at a time. Use it as a context manager, or call `close`.
 
-    def __init__(self, directory: str, *, client: str, user: str = "") -> None:
+    `time_limit_seconds` bounds all requests together, including reconnections, and replaces their own timeouts.
+    """
+
+    def __init__(self, directory: str, *, client: str, user: str = "", time_limit_seconds: float | None = None) -> None:
         self.path = os.path.join(directory, SOCKET_NAME)
         self.client = client
         self.user = user
         self._socket: socket.socket | None = None
         self._serial = 0
+        self._time_limit_seconds = time_limit_seconds
+        self._opened_at_ns = _boottime_ns()
 
     def __enter__(self) -> Connection:
         return self
@@ -159,7 +165,7 @@ class Connection:
                     )
                 return _require_reply_type(self._roundtrip(request, timeout), protocol.Reply)
             except _ConnectionLost as error:
-                if _boottime_ns() > deadline:
+                if _boottime_ns() > deadline or self._is_out_of_time():
                     raise CommandFailed(
                         Exit.INDETERMINATE,
                         f"The answer was lost and the cluster on {self.path} does not come back ({error}): "
@@ -185,9 +191,18 @@ class Connection:
             try:
                 return self._open_socket()
             except OSError as error:
-                if isinstance(error, PermissionError) or _boottime_ns() > deadline:
+                if isinstance(error, PermissionError) or _boottime_ns() > deadline or self._is_out_of_time():
                     raise self._connect_error(error) from None
             time.sleep(0.05)
+
+    def _seconds_left(self, default: float) -> float:
+        """Return what is left of the time limit, or `default` if there is no limit. The result is always positive."""
+        if self._time_limit_seconds is None:
+            return default
+        return max(self._time_limit_seconds - (_boottime_ns() - self._opened_at_ns) / 1e9, _SHORTEST_WAIT_SECONDS)
+
+    def _is_out_of_time(self) -> bool:
+        return self._seconds_left(REPLY_TIMEOUT_SECONDS) <= _SHORTEST_WAIT_SECONDS
 
     def _open_socket(self) -> socket.socket:
         connection = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
@@ -209,7 +224,7 @@ class Connection:
 
     def _roundtrip(self, request: protocol.Request, timeout: float) -> protocol.Answer:
         connection = self._connect()
-        connection.settimeout(timeout)
+        connection.settimeout(self._seconds_left(timeout))
         data = protocol.encode(request)
         if len(data) > protocol.FRAME_BYTES_MAX:
             raise CommandFailed(Exit.DATAERR, f"The request is larger than {protocol.FRAME_BYTES_MAX // 2**20} MiB")
@@ -221,8 +236,9 @@ class Connection:
                     return answer
         except TimeoutError:
             self.close()
+            waited = self._time_limit_seconds or timeout
             raise CommandFailed(
-                Exit.TIMEOUT, f"The cluster did not answer within {timeout:g} s; the request may still take effect"
+                Exit.TIMEOUT, f"The cluster did not answer within {waited:g} s; the request may still take effect"
             ) from None
         except (msgspec.DecodeError, msgspec.ValidationError) as error:
             self.close()

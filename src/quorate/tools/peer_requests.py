@@ -35,6 +35,7 @@ _RETRY_EXIT_CODES = (Exit.TIMEOUT, Exit.PROTOCOL)
 # Added to the socket timeout. When the request's own timeout expires, the service still sends a reply that names the
 # nodes that did not answer, and that reply must have time to arrive.
 _TIMEOUT_MARGIN_SECONDS = 10.0
+_PING_MARGIN_SECONDS = 0.1  # short, because DRBD suspends I/O while its fence handler waits for a ping
 _NOT_STORED_ANSWER = peer_requests.encode(0)  # the answer of a node that did not store a secret
 
 SendRequest = Callable[..., peer_requests.PeerAnswers]  # a replacement for `ask_peers`
@@ -139,14 +140,37 @@ def ask_until_answered(
         time.sleep(_RETRY_PAUSE_SECONDS)
 
 
+def ping_node(environ: Mapping[str, str], node: str, timeout_seconds: float) -> None:
+    """Send a request to `node` and wait for its answer, which proves that the node was alive after this call began.
+
+    The request stores an empty list of secrets, because that changes nothing and nodes of every release answer it.
+    Raises CommandFailed(124) if no answer arrives in time, CommandFailed(102) if the node is offline or leaves, and
+    whatever `ask_peers` raises.
+    """
+    answer = ask_peers(
+        environ,
+        peer_requests.StoreSecretsRequest(secrets=()),
+        (node,),
+        timeout_seconds=timeout_seconds,
+        margin_seconds=_PING_MARGIN_SECONDS,
+    ).answers.get(node)
+    if answer is None or answer.message_code == "errands.late":
+        raise CommandFailed(Exit.TIMEOUT, f"{node} did not answer in time")
+    if answer.problem:
+        raise CommandFailed(Exit.DISCONNECT, f"{node} does not answer: {answer.problem}")
+
+
 def ask_peers(
     environ: Mapping[str, str],
     request: peer_requests.PeerTask,
     nodes: tuple[str, ...] | None,
     *,
     timeout_seconds: float = 30.0,
+    margin_seconds: float = _TIMEOUT_MARGIN_SECONDS,
 ) -> peer_requests.PeerAnswers:
     """Send a request to `nodes` through the local peer RPC service, and return the answers by node.
+
+    The service has `margin_seconds` beyond the timeout to report which nodes did not answer.
 
     Raises CommandFailed(102) if the cluster is not running on this node, and CommandFailed(4) if permission is denied.
     """
@@ -155,7 +179,7 @@ def ask_peers(
         peer_requests.PeerRequest(work=request, nodes=nodes, timeout_ms=int(timeout_seconds * 1000))
     )
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
-        connection.settimeout(timeout_seconds + _TIMEOUT_MARGIN_SECONDS)
+        connection.settimeout(timeout_seconds + margin_seconds)
         try:
             connection.connect(path)
             connection.sendall(frames.frame(body), socket.MSG_NOSIGNAL)  # SIGPIPE would kill the command

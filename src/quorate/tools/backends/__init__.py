@@ -25,6 +25,7 @@ from ..invocation import STDIN, Invocation
 _ADMIN_SHADOW_DIR = "/var/lib/pacemaker/cib"
 _LEGACY_SHADOW_DIR = "/var/lib/quorate/shadow"  # from quorate's first releases; files there are still used
 _ADMINISTRATORS = ("root", "hacluster")
+_TIMEOUT_MS_MAX = 2**31 - 1  # the longest wait that poll(2) accepts
 
 
 class Backend(Protocol):
@@ -153,8 +154,11 @@ def _group_name(id: int) -> str | None:
         return None
 
 
-def open_backend(call: Invocation) -> Backend:
-    """Return the backend that the command's environment selects."""
+def open_backend(call: Invocation, *, timeout_ms: int = 0) -> Backend:
+    """Return the backend that the command's environment selects.
+
+    Unless `timeout_ms` is 0, a running cluster has that long to answer all of the command's requests.
+    """
     if is_offline(call):
         from .offline import OfflineBackend
 
@@ -171,5 +175,11 @@ def open_backend(call: Invocation) -> Backend:
     # If set, `manager_transport` is an existing connection to the node's main daemon, so no socket is needed.
     directory = "" if call.manager_transport is not None else run_dir(call.environ)
     return LiveBackend(
-        directory, client=call.name, user=user, groups=groups, transport=call.manager_transport, argv=call.args
+        directory,
+        client=call.name,
+        user=user,
+        groups=groups,
+        transport=call.manager_transport,
+        argv=call.args,
+        time_limit_seconds=min(timeout_ms, _TIMEOUT_MS_MAX) / 1000 or None,
     )

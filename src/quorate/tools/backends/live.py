@@ -40,13 +40,16 @@ class LiveBackend:
         groups: tuple[str, ...] = (),
         transport: ManagerTransport | None = None,
         argv: Sequence[str] = (),
+        time_limit_seconds: float | None = None,
     ) -> None:
         """Connect to the manager whose socket is in `run_directory`, unless `transport` already provides a connection.
 
         `groups` are the groups of `user`. `argv` holds the arguments after the command name; they are recorded in the
-        configuration history.
+        configuration history. `time_limit_seconds` bounds all requests over the socket together.
         """
-        self._connection: ManagerTransport = transport or Connection(run_directory, client=client, user=user)
+        self._connection: ManagerTransport = transport or Connection(
+            run_directory, client=client, user=user, time_limit_seconds=time_limit_seconds
+        )
         self._groups = groups
         self._command_line = (client, argv)
 

@@ -23,7 +23,7 @@ from ..failure import CommandFailed, Exit, errno_text
 from ..invocation import Invocation
 from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from .output import CommandOutput, run_with_output
-from .times import check_duration_options
+from .times import check_duration_options, duration_option_ms
 
 # Rendering for `cibadmin --show-access`: the configuration, annotated with what a user may read and write. An
 # annotation appears where the access changes; the content of an element inherits the element's access.
@@ -259,7 +259,7 @@ def _run(call: Invocation, parsed: ParsedArgs, command: str) -> int:
         return _print_digest(call, command, xml)
     if "user" in parsed and "show-access" not in parsed:
         call.environ = {**call.environ, "CIB_user": parsed.get_text("user")}
-    with closing(open_backend(call)) as backend:
+    with closing(open_backend(call, timeout_ms=duration_option_ms(parsed, "timeout"))) as backend:
         if command == "query":
             return _query(call, parsed, backend)
         if xml is None and command not in ("upgrade", "erase", "bump") and parsed.get("xpath") is None:

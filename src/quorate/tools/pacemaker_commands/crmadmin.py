@@ -2,20 +2,27 @@
 
 from __future__ import annotations
 
+import os
+import time
 from contextlib import closing
 
 from lxml import etree
 
+from quorate.model.messages.peer_requests import SOCKET_NAME as PEER_SOCKET_NAME
 from quorate.tools.monitor.formatting import format_iso_time
 
 from ..backends import Backend, open_backend
+from ..client import run_dir
 from ..commands import nodes, resources
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt, with_options
+from ..peer_requests import ping_node
 from .output import CommandOutput, run_with_output
-from .times import check_duration_options
+from .times import check_duration_options, duration_option_ms
 
+DEFAULT_TIMEOUT_MS = 30_000  # as in Pacemaker
+TIMEOUT_MS_MAX = 600_000  # the peer RPC service waits no longer than this
 IDLE_PROBE_MS = 300  # a DC that does not confirm within this time that it is idle counts as busy
 _COMMAND_GROUP, _ADDITIONAL_GROUP = "Command Options", "Additional Options"
 TABLE = OptionTable(
@@ -71,7 +78,9 @@ def _run(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
     if command is None:
         raise CommandFailed(Exit.USAGE, "No command given: see --help")
     operation, value = command
-    with closing(open_backend(call)) as backend:
+    timeout_ms = min(duration_option_ms(parsed, "timeout") or DEFAULT_TIMEOUT_MS, TIMEOUT_MS_MAX)
+    deadline = time.clock_gettime(time.CLOCK_BOOTTIME) + timeout_ms / 1000
+    with closing(open_backend(call, timeout_ms=timeout_ms)) as backend:
         if operation == "nodes":
             return _print_nodes(parsed, output, backend, value)
         if not backend.live:
@@ -79,7 +88,7 @@ def _run(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
         if operation == "dc_lookup":
             return _print_dc(parsed, output, backend)
         if operation == "status":
-            return _print_controller_state(parsed, output, backend, value)
+            return _print_controller_state(parsed, output, backend, value, deadline)
         if operation == "kill":
             backend.request("shutdown", node=value)
             return 0
@@ -101,7 +110,14 @@ def _print_dc(parsed: ParsedArgs, output: CommandOutput, backend: Backend) -> in
     return 0
 
 
-def _print_controller_state(parsed: ParsedArgs, output: CommandOutput, backend: Backend, node: str) -> int:
+def _print_controller_state(
+    parsed: ParsedArgs, output: CommandOutput, backend: Backend, node: str, deadline: float
+) -> int:
+    """Print the state of a node's controller, with the result "ok" only if that node has answered during this call.
+
+    A dead node remains a member until its loss is detected, and DRBD's fence handler resumes writes without fencing
+    when it reads "ok". `deadline` is in seconds of CLOCK_BOOTTIME.
+    """
     status = backend.status(cib=False)
     member = next((n for n in status.nodes if n.name == node), None)
     if member is None:
@@ -109,28 +125,51 @@ def _print_controller_state(parsed: ParsedArgs, output: CommandOutput, backend: 
     # the node is down, or its manager (the cluster daemon) is not a member
     if not member.in_view or not member.has_manager:
         raise CommandFailed(Exit.DISCONNECT, f"Controller on {node} does not answer: the node is not a member")
+    has_answered = node == status.node or _ping_if_possible(output.call, node, deadline)
     if node == status.node:
         state = status.controller_state
     elif node == status.dc:
-        state = _remote_dc_state(backend)
+        state = _remote_dc_state(backend, deadline)
+        has_answered = has_answered or state == "S_IDLE"  # only the DC itself reports that it is idle
     else:
         state = "S_NOT_DC"
+    result = "ok" if has_answered else "unconfirmed"
     if output.is_xml:
-        output.add_element("crmd", node_name=node, state=state, result="ok")
+        output.add_element("crmd", node_name=node, state=state, result=result)
     elif "quiet" in parsed:
         output.print_line(state)
     else:
-        output.print_line(f"Controller on {node} in state {state}: ok")
+        output.print_line(f"Controller on {node} in state {state}: {result}")
     return 0
 
 
-def _remote_dc_state(backend: Backend) -> str:
+def _ping_if_possible(call: Invocation, node: str, deadline: float) -> bool:
+    """Return True once the node has answered, or False if this caller cannot ask it. Raise CommandFailed otherwise.
+
+    Only root may use the peer RPC service, and remote nodes do not have one.
+    """
+    if call.manager_transport is not None or not os.path.exists(os.path.join(run_dir(call.environ), PEER_SOCKET_NAME)):
+        return False
+    try:
+        ping_node(call.environ, node, _remaining_ms(deadline) / 1000)
+    except CommandFailed as failure:
+        if failure.code != Exit.INSUFFICIENT_PRIV:
+            raise
+        return False
+    return True
+
+
+def _remaining_ms(deadline: float) -> int:
+    return max(1, int((deadline - time.clock_gettime(time.CLOCK_BOOTTIME)) * 1000))
+
+
+def _remote_dc_state(backend: Backend, deadline: float) -> str:
     """Return the controller state of a DC on another node.
 
     This node can only find out whether the DC is idle. That is enough for cluster shells, which wait for S_IDLE.
     """
     try:
-        resources.wait_until_idle(backend, IDLE_PROBE_MS)
+        resources.wait_until_idle(backend, min(IDLE_PROBE_MS, _remaining_ms(deadline)))
     except CommandFailed as failure:
         if failure.code != Exit.TIMEOUT:
             raise

@@ -11,7 +11,7 @@ from lxml import etree
 from quorate.model.messages import protocol
 from tests.unit.tools.fake_manager import FakeManager
 
-from .attributes_live_helpers import run
+from .attributes_live_helpers import peer_service, run
 
 
 @pytest.fixture
@@ -109,7 +109,8 @@ def test_crm_node_and_crmadmin_show_nodes_and_controllers(manager: FakeManager) 
     assert run(manager, "crm_node", "-N", "0")[0] == 64
     assert run(manager, "crmadmin", "-D")[1] == "Designated Controller is: node1\n"
     assert run(manager, "crmadmin", "-S", "node1")[1] == "Controller on node1 in state S_IDLE: ok\n"
-    assert run(manager, "crmadmin", "-S", "node2")[1] == "Controller on node2 in state S_NOT_DC: ok\n"
+    with peer_service(manager):
+        assert run(manager, "crmadmin", "-S", "node2")[1] == "Controller on node2 in state S_NOT_DC: ok\n"
     assert run(manager, "crmadmin", "-S", "nobody")[0] == 105
 
 
@@ -118,7 +119,8 @@ def test_the_state_of_another_nodes_controller_is_asked_of_it(manager: FakeManag
     manager.dc = "node2"
     assert run(manager, "crmadmin", "-S", "node2")[1] == "Controller on node2 in state S_IDLE: ok\n"
     manager.refuse["wait-idle"] = protocol.Reply(serial=0, rc=124, message="the cluster is not idle yet")
-    assert run(manager, "crmadmin", "-S", "node2")[1] == "Controller on node2 in state S_TRANSITION_ENGINE: ok\n"
+    with peer_service(manager):
+        assert run(manager, "crmadmin", "-S", "node2")[1] == "Controller on node2 in state S_TRANSITION_ENGINE: ok\n"
 
 
 def test_cleaning_up_and_fencing(manager: FakeManager) -> None:
