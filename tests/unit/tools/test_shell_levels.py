@@ -118,6 +118,8 @@ def test_transitions_that_were_kept_are_listed_shown_and_compared(place: Place) 
         path.write_bytes(bz2.compress(text.encode()))
         os.utime(path, (1_800_000_000 + number, 1_800_000_000 + number))
     assert [line.split()[0] for line in place.crm("history", "transitions")[1].splitlines()] == ["0", "1"]
+    assert [line.split()[0] for line in place.crm("history", "transitions", "1")[1].splitlines()] == ["1"]
+    assert place.crm("history", "transitions", "0")[:2] == (0, "")
     assert "other" in place.crm("history", "diff", "0", "1")[1]
     assert "r1" in place.crm("history", "transition", "0")[1]
     assert "has no transition 7" in place.crm("history", "transition", "7")[2]

@@ -307,28 +307,38 @@ def ban_resource(
 def clear_move_constraints(
     backend: Backend,
     ws: WorkingSet,
-    resource: str,
+    resource: str | None,
     *,
     node: str | None = None,
     force: bool = False,
     only_expired: bool = False,
 ) -> list[str]:
-    """Remove the move and ban constraints of a resource, and return their ids."""
+    """Remove the move and ban constraints of a resource (of all resources if it is None), and return their ids."""
     constraints = _constraints_section(backend)
     ids: list[str] = []
     for location in constraints.iterfind("rsc_location"):
         id = str(location.get("id", ""))
-        is_prefer, is_ban = id == f"cli-prefer-{resource}", id.startswith(f"cli-ban-{resource}-on-")
-        if not is_prefer and not is_ban:
+        if not _is_move_or_ban(location, resource) or (only_expired and not _has_expired(location, ws.now)):
             continue
-        if only_expired:
-            if _has_expired(location, ws.now):
-                ids.append(id)
-        elif node is None or _refers_to_node(location, node) or (is_prefer and force):
+        if node is None or _refers_to_node(location, node) or (force and id.startswith("cli-prefer-")):
             ids.append(id)
     for id in ids:
         backend.change("delete", section="constraints", xml=etree.tostring(etree.Element("rsc_location", id=id)))
     return ids
+
+
+def _is_move_or_ban(location: etree._Element, resource: str | None) -> bool:
+    """Return whether a move or ban of `resource` (of any resource if it is None) created this constraint.
+
+    The id `cli-ban-web-on-x-on-n1` fits both `web` and `web-on-x`, so the `rsc` attribute decides between them. That
+    attribute alone is not enough, because cluster shells change it when they put the resource into a group.
+    """
+    id, target = location.get("id", ""), location.get("rsc", "")
+    if resource is None:
+        return id.startswith(("cli-prefer-", "cli-ban-"))
+    if target != resource and id.startswith(f"cli-ban-{target}-on-"):
+        return False
+    return id == f"cli-prefer-{resource}" or id.startswith(f"cli-ban-{resource}-on-")
 
 
 def _delete_conflicting(

@@ -136,7 +136,7 @@ class ConfigurationHistory:
     def latest_changes(self, count: int) -> list[HistoryEntry]:
         while len(self.changes) <= count and self.read_older_file():
             pass
-        return self.changes[-count:]
+        return self.changes[-count:] if count else []
 
     @property
     def changes(self) -> list[HistoryEntry]:

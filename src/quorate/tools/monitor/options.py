@@ -79,9 +79,17 @@ class DisplayOptions(msgspec.Struct, kw_only=True):
         return bool(self.sections & (SUMMARY_SECTIONS | {"options"}))
 
 
-def apply_section_option(sections: set[str], text: str, *, include: bool, default: frozenset[str]) -> None:
-    """Apply one --include or --exclude value."""
+def apply_section_option(sections: set[str], text: str, *, include: bool, default: frozenset[str]) -> str | None:
+    """Apply one --include or --exclude value.
+
+    If it includes `bans` or `bans:PREFIX`, return the prefix, which may be empty. Otherwise return None.
+    """
+    ban_prefix = None
     for section_name in (part.strip() for part in text.split(",") if part.strip()):
+        if include and section_name.partition(":")[0] == "bans":
+            sections.add("bans")
+            ban_prefix = section_name.partition(":")[2]
+            continue
         if section_name in ("default", "defaults") and include:
             sections |= default
             continue
@@ -108,6 +116,7 @@ def apply_section_option(sections: set[str], text: str, *, include: bool, defaul
             sections |= named_sections
         else:
             sections -= named_sections
+    return ban_prefix
 
 
 # The interactive keys of `crm_mon`, each of which toggles a part of the display. Source: Pacemaker's crm_mon 3. Only

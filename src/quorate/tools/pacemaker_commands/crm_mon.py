@@ -147,7 +147,7 @@ TABLE = OptionTable(
     ),
     notes="While crm_mon refreshes the screen, you can press the letter of a display option to switch that part on or off.\n"
     "? shows the keys, q quits crm_mon. With NO_COLOR=1 there are no colours.\n\n"
-    "Sections for --include and --exclude: all, attributes, bans, counts, dc, default, failcounts, failures, fencing, "
+    "Sections for --include and --exclude: all, attributes, bans[:PREFIX], counts, dc, default, failcounts, failures, fencing, "
     "fencing-failed,\nfencing-pending, fencing-succeeded, maint-mode, nodes, none, operations, options, resources, "
     "stack, summary, tickets, times.\nThe options are applied to the default set of the output format, in the "
     "order given.",
@@ -230,7 +230,11 @@ def _display_options(parsed: ParsedArgs, output_format: str) -> DisplayOptions:
         if key in ("include", "exclude"):
             if value == "list":
                 raise CommandFailed(Exit.USAGE, "sections: " + ", ".join(sorted(DEFAULT_XML_SECTIONS)))
-            apply_section_option(display_options.sections, value, include=key == "include", default=default_sections)
+            ban_prefix = apply_section_option(
+                display_options.sections, value, include=key == "include", default=default_sections
+            )
+            if ban_prefix is not None:
+                display_options.ban_prefix = ban_prefix
         elif key in section_by_option:
             display_options.sections.add(section_by_option[key])
         elif key == "timing-details":

@@ -80,7 +80,16 @@ def main(call: Invocation, parsed: ParsedArgs) -> int:
         raise CommandFailed(
             Exit.USAGE, f"Invalid --list-options value '{option_type}'. Allowed values: primitive, fencing"
         )
+    if "xml-file" in parsed:
+        _select_cib_file(call, parsed.get_text("xml-file"))
     return run_with_output(call, parsed, lambda output: _run(call, parsed, output))
+
+
+def _select_cib_file(call: Invocation, name: str) -> None:
+    """Make the command read and change the file `name`, whatever CIB_file and CIB_shadow say."""
+    if not name:  # an empty CIB_file would select the running cluster
+        raise CommandFailed(Exit.USAGE, "--xml-file needs the name of a file")
+    call.environ = {key: value for key, value in call.environ.items() if key != "CIB_shadow"} | {"CIB_file": name}
 
 
 def _run(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:

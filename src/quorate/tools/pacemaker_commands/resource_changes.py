@@ -190,12 +190,9 @@ def clear_expired_moves_and_bans(call: Invocation, output: CommandOutput, node: 
         ws = resources.load_working_set(backend, call.now())
         if node is not None:
             node = constraints.require_node(ws, node)
-        for rsc in ws.resources:
-            for id in constraints.clear_move_constraints(
-                backend, ws, rsc.id, node=None, force=False, only_expired=True
-            ):
-                if not output.is_xml:
-                    output.print_line(f"Removing constraint: {id}")
+        for id in constraints.clear_move_constraints(backend, ws, None, node=node, only_expired=True):
+            if not output.is_xml:
+                output.print_line(f"Removing constraint: {id}")
     return 0
 
 

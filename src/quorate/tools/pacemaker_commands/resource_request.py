@@ -243,7 +243,7 @@ TABLE = OptionTable(
         ),
         opt(
             "x xml-file",
-            "Read the configuration from a file instead of the cluster",
+            "Read and change the configuration in a file instead of the cluster",
             "FILE",
             group=_ADDITIONAL_GROUP,
             hidden=True,

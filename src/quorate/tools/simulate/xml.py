@@ -115,18 +115,23 @@ def add_actions(root: Element, ws: WorkingSet) -> None:
         if "reason" in fields:
             element.set("reason", fields["reason"])
     for change in simulate_summary.resource_changes(ws):
-        element = etree.SubElement(
-            parent, "rsc_action", {"action": change.verb.strip().lower(), "resource": change.resource}
-        )
-        for name, value in detail_attributes(change.verb.strip().lower(), change.details.strip()):
-            element.set(name, value)
-        reason = change.reason.strip()
-        is_blocked = reason.endswith("(blocked)")
-        reason = reason.removesuffix("(blocked)").strip().removeprefix("due to ").strip()
-        if reason:
-            element.set("reason", reason)
-        if is_blocked:
-            element.set("blocked", "true")
+        add_resource_action(parent, change)
+
+
+def add_resource_action(parent: Element, change: simulate_summary.SummaryLine) -> None:
+    """Add one line of the transition summary as an `rsc_action` element."""
+    element = etree.SubElement(
+        parent, "rsc_action", {"action": change.verb.strip().lower(), "resource": change.resource}
+    )
+    for name, value in detail_attributes(change.verb.strip().lower(), change.details.strip()):
+        element.set(name, value)
+    reason = change.reason.strip()
+    is_blocked = reason == "blocked" or reason.endswith("(blocked)")
+    reason = "" if reason == "blocked" else reason.removesuffix("(blocked)").strip().removeprefix("due to ").strip()
+    if reason:
+        element.set("reason", reason)
+    if is_blocked:
+        element.set("blocked", "true")
 
 
 def detail_attributes(action: str, details: str) -> list[tuple[str, str]]:

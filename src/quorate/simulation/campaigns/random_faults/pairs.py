@@ -110,7 +110,7 @@ def run_pairs(
             run_counts[name] += 1
             if outcome.violation:
                 violation_counts[name] += 1
-                for line in outcome.trace[-trace_lines:]:
+                for line in outcome.trace[-trace_lines:] if trace_lines else ():
                     print("   ", line)
                 print(f"{name}, {' then '.join(faults)}: VIOLATION {outcome.violation}")
                 print(f"again: quorate simulate --pairs{replay_options} --first {number} --seeds 1", flush=True)

@@ -210,7 +210,8 @@ def _transitions(session: Session, args: list[str]) -> int:
     inputs = _saved_input_paths(session)
     if not inputs:
         session.info("this node has kept no inputs of the scheduler; the DC has them")
-    for number, path in list(inputs.items())[-(parse_digits(args[0]) if args else DEFAULT_TRANSITION_COUNT) :]:
+    count = parse_digits(args[0]) if args else DEFAULT_TRANSITION_COUNT
+    for number, path in list(inputs.items())[-count:] if count else ():
         timestamp = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(os.stat(path).st_mtime))
         session.print_text(f"{number:>6}  {timestamp}  {path}")
     return 0
