@@ -87,9 +87,9 @@ def test_a_caller_that_cannot_ask_the_peer_gets_the_state_without_ok(manager: Fa
 )
 def test_the_timeout_holds_if_a_local_daemon_hangs(manager: FakeManager, daemon: str, words: tuple[str, ...]) -> None:
     with hung_daemon(Path(manager.directory, daemon)):
-        started = time.monotonic()
+        started = time.clock_gettime(time.CLOCK_BOOTTIME)
         assert run(manager, *words)[:2] == (124, "")
-    assert time.monotonic() - started < SOON_SECONDS
+    assert time.clock_gettime(time.CLOCK_BOOTTIME) - started < SOON_SECONDS
 
 
 def test_a_timeout_of_zero_means_the_default(manager: FakeManager) -> None:
