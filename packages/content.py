@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import gzip
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -141,6 +142,17 @@ def install_own_wheel(packages: Path, prefix: Path) -> None:
     (next(packages.glob("quorate-*.dist-info")) / "RECORD").unlink()
 
 
+def use_package_python(agents: Path) -> None:
+    """Make the agents below a directory run with the package's Python, because the system's `python3` may be too old.
+
+    An agent names its interpreter in its first line, or in an `exec` line if it begins as a shell script.
+    """
+    interpreter = os.fsencode(PREFIX / "bin/python3")
+    for file in sorted(agents.rglob("*")):
+        if file.is_file() and (text := file.read_bytes()).startswith(b"#!"):
+            file.write_bytes(re.sub(rb"(?m)^(#!|exec )/usr/bin/python3(?=\s)", rb"\g<1>" + interpreter, text))
+
+
 def create_environment(prefix: Path, reinstall_command: str) -> None:
     """Create the virtual environment and its commands. `reinstall_command` is suggested if a module is missing."""
     (prefix / "pyvenv.cfg").write_text("home = /usr/bin\ninclude-system-site-packages = false\n")
@@ -191,6 +203,7 @@ def install_programs(root: Path, architecture: str, reinstall_command: str) -> l
     packages.mkdir(parents=True)
     install_dependencies(packages, architecture)
     install_own_wheel(packages, prefix)
+    use_package_python(prefix / "share/quorate")
     create_environment(prefix, reinstall_command)
     compress_man_pages(prefix / "share/man/man8")
     put_units(root, ("quorate", "quorate-remote", "quorate-updater"))

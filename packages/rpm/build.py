@@ -92,7 +92,9 @@ def scripts() -> dict[str, str]:
 def names() -> dict[str, str]:
     """Return the template fields of the scripts and the spec file that are known before anything is built."""
     newest_first = [f"python{python}" for python in reversed(PYTHONS)]
+    suse_packages = [python.replace(".", "") for python in newest_first]
     fields = {
+        "SUSE_LIBRARIES": ", ".join(f"({package} if {package}-base)" for package in suse_packages),
         "PREFIX": str(PREFIX),
         "STATE": STATE,
         "FIRST": PYTHONS[0],

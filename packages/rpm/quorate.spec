@@ -13,6 +13,8 @@ License: GPL-2.0-or-later
 # Each extension module is loaded only by its own Python version. rpm would require the build machine's Python.
 AutoReqProv: no
 Requires: @PYTHONS@
+# SUSE has the interpreter in python311-base, but the module sqlite3 in python311. The arbiters need that module.
+Requires: @SUSE_LIBRARIES@
 Requires: libc.so.6(GLIBC_2.28)(64bit)
 Requires: iproute, nftables, psmisc, resource-agents
 # Red Hat's name, SUSE's name
@@ -81,12 +83,12 @@ set -- remove
 
 # These triggers run when a package with the same file names, or a Python, is installed or removed. They go by package
 # name, because a file trigger for several files does not always run.
-%triggerin -- pacemaker, pacemaker-cli, pacemaker-remote, corosync, crmsh, resource-agents, python3, python3.11, python3.12, python3.13, python3.14, python311-base, python312-base, python313-base
+%triggerin -- pacemaker, pacemaker-cli, pacemaker-remote, corosync, crmsh, resource-agents, python3, python3.11, python3.12, python3.13, python3.14, python311-base, python312-base, python313-base, python314-base
 @CHOOSE@
 set -- triggered
 @postinst@
 
-%triggerpostun -- pacemaker, pacemaker-cli, pacemaker-remote, corosync, crmsh, resource-agents, python3, python3.11, python3.12, python3.13, python3.14, python311-base, python312-base, python313-base
+%triggerpostun -- pacemaker, pacemaker-cli, pacemaker-remote, corosync, crmsh, resource-agents, python3, python3.11, python3.12, python3.13, python3.14, python311-base, python312-base, python313-base, python314-base
 @CHOOSE@
 set -- triggered
 @postinst@

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import re
+import shutil
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -69,3 +71,24 @@ def test_every_name_in_the_spec_file_is_filled_in() -> None:
     later = {"BUNDLED", "TREES", "LISTS", "VERSION", "RELEASE"}
     text = build.content.filled(build.HERE / "quorate.spec", {**build.names(), **build.scripts()})
     assert set(re.findall(r"@([\w-]+)@", text)) == later
+
+
+def test_the_agents_run_with_the_python_of_the_package(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    agents = tmp_path / "share/quorate"
+    shutil.copytree(build.TOP / "agents", agents, ignore=shutil.ignore_patterns("__pycache__"))
+    (tmp_path / "bin").mkdir()
+    program(tmp_path, "bin/python3", f'#!/bin/sh\necho chosen >&2\nexec {sys.executable} "$@"\n')
+    monkeypatch.setattr(build.content, "PREFIX", tmp_path)
+    build.content.use_package_python(agents)
+    assert [file for file in agents.rglob("*") if file.is_file() and b"/usr/bin/python" in file.read_bytes()] == []
+    for agent in ("resource/heartbeat/makeRAID", "resource/quorate/VolumeFront"):  # a "#!" line, and an `exec` line
+        done = subprocess.run([agents / agent, "meta-data"], capture_output=True, text=True, check=True)
+        assert done.stderr == "chosen\n" and "<resource-agent" in done.stdout
+
+
+@pytest.mark.parametrize("version", build.PYTHONS)
+def test_the_whole_standard_library_is_required_on_suse(version: str) -> None:
+    package = f"python{version.replace('.', '')}"
+    text = build.content.filled(build.HERE / "quorate.spec", build.names())
+    assert f"({package} if {package}-base)" in text
+    assert all(f"{package}-base" in line for line in text.splitlines() if line.startswith("%trigger"))
