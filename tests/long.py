@@ -23,6 +23,7 @@ LONG = {
     "unit/core/recording/test_old_recordings.py": "replay_shows_a_recording",
     "unit/core/scheduler/test_graph_xml.py": "text_is_the_tree_printed",
     "unit/host/manager/test_storage.py": "every_flipped_byte|every_cut_of_every_file",
+    "unit/host/update/test_real_managers.py": ALL,
     "unit/lab/test_nemesis_schedule.py": "settings_of_the_recipe",
     "unit/model/cib/test_cib_growth.py": "work_grows_with_the_change",
     "unit/model/cib/test_cib_operations_unit.py": "many_elements_may_name",

@@ -1,5 +1,6 @@
 #!/bin/sh
 # packages.sh rpm: ensure that this machine can build RPM packages.
+# packages.sh managers: ensure that it has the real dnf and zypper, for the tests of `quorate update`.
 # packages.sh ansible: ensure that it has ansible-core.
 # packages.sh machines: ensure that it can build the virtual machines of `make demo-confinement`.
 # packages.sh [--optional] [ENGINE]: ensure that it has what the lab's nodes need: the stock resource agents, the demo's
@@ -22,8 +23,25 @@ need() { # FILE-OR-COMMAND, then its package for apt-get, dnf, zypper and pacman
     case $installer in dnf) package=$3 ;; zypper) package=$4 ;; pacman) package=$5 ;; *) package=$2 ;; esac
     case " - $missing " in *" $package "*) ;; *) missing="$missing $package" ;; esac
 }
+need_managers() {
+    need rpmbuild rpm rpm-build rpm-build -
+    need createrepo_c createrepo-c createrepo_c createrepo_c -
+    need dnf dnf - - -
+    need zypper zypper - - -
+    need dpkg-scanpackages dpkg-dev - - -
+    plugins=$(cd "$(dirname "$0")/../.." && pwd)/build/dnf-plugins
+}
+# Debian does not install dnf's plug-ins beside zypper, so they are only unpacked. Without them one test is skipped.
+plugins=
+unpack_dnf_plugins() {
+    [ -n "$plugins" ] && [ ! -d "$plugins/usr" ] && [ "$installer" = apt-get ] && [ "$(id -u)" = 0 ] || return 0
+    (mkdir -p "$plugins" && cd "$plugins" && apt-get download -qq dnf-plugins-core && dpkg-deb -x ./*.deb .) >/dev/null 2>&1 ||
+        echo "dnf-plugins-core could not be downloaded, so the test of dnf's version locks is skipped."
+}
 if [ "$engine" = rpm ]; then
     need rpmbuild rpm rpm-build rpm-build -
+elif [ "$engine" = managers ]; then
+    need_managers
 elif [ "$engine" = ansible ]; then
     need ansible-playbook ansible-core ansible-core ansible-core ansible-core
 elif [ "$engine" = machines ]; then
@@ -68,8 +86,9 @@ else
     [ -z "$optional" ] || need gcc gcc gcc gcc gcc
     [ -z "$optional" ] || need /usr/include/stdlib.h libc6-dev glibc-devel glibc-devel glibc
     [ -z "$optional" ] || need ansible-playbook ansible-core ansible-core ansible-core ansible-core
+    [ -z "$optional" ] || need_managers
 fi
-[ -n "$missing" ] || exit 0
+[ -n "$missing" ] || { unpack_dnf_plugins; exit 0; }
 
 case $installer in
 apt-get) install="apt-get install --no-install-recommends$missing" ;;
@@ -109,6 +128,7 @@ if ! { apt-get update -qq && apt-get install -y -qq --no-install-recommends $mis
     exit 1
 fi
 rm -f "$log"
+unpack_dnf_plugins
 # These services are for the nodes, and must not start when this host boots.
 for service in nginx corosync prometheus apache2 redis-server mariadb haproxy; do
     case $missing in

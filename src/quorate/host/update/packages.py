@@ -1,12 +1,15 @@
 """Run package managers unattended for the updater (the per-node service behind `quorate update`): apt, dnf, zypper, or
 a program that the user supplies.
 
-Each one lists the available updates as a `PackageSurvey`, downloads exactly those versions, and installs them. None
-removes a package or replaces a configuration file that was changed locally. Every method raises `TaskFailed`.
+Each one lists the available updates as a `PackageSurvey`, downloads exactly those versions, and installs them. A
+configuration file that was changed locally is kept where the package allows it, and is named in a note in either case.
+Every method raises `TaskFailed`. What must survive from one task to the next is kept in the directory of the log.
 """
 
 from __future__ import annotations
 
+import contextlib
+import copy
 import os
 import shlex
 import shutil
@@ -14,18 +17,22 @@ import signal
 import subprocess
 import sys
 import tempfile
-from collections.abc import Collection, Sequence
+from collections import Counter
+from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 from typing import Protocol
 
 import msgspec
 
+from quorate.base import atomic_file
 from quorate.checks.programs import NotChecked, require_trusted
 from quorate.checks.trusted_paths import command_paths
 from quorate.host.log import timestamp
 from quorate.model import python
 from quorate.model.patterns import lazy_pattern
+from quorate.model.sentences import say
 from quorate.model.update import Package, PackageSurvey
+from quorate.model.words import in_words
 
 # The updater runs programs without a terminal and in English, and writes all their output to one log.
 
@@ -46,6 +53,10 @@ _ERROR_PREFIXES = ("E: ", "Err:", "dpkg: error", "Error", "error:", "Problem")
 
 class TaskFailed(Exception):
     """An update task failed. The message is one sentence, with the remedy if there is one."""
+
+
+class ProgramKilled(TaskFailed):
+    """A program was killed by a signal, so it may have left its work half done."""
 
 
 class ProgramResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -74,6 +85,12 @@ class UpdateProgramRunner:
         self._timeout_seconds = timeout_s
         self._environment = {**python.without_python_variables(os.environ), **_UNATTENDED_ENV, **(variables or {})}
 
+    def with_variable(self, name: str, value: str) -> UpdateProgramRunner:
+        """Return a runner whose programs get one more environment variable."""
+        runner = copy.copy(self)
+        runner._environment = {**self._environment, name: value}
+        return runner
+
     def run_checked(
         self, failure_text: str, argv: Sequence[str], *, success_codes: Collection[int] = (0,), no_timeout: bool = False
     ) -> ProgramResult:
@@ -83,7 +100,8 @@ class UpdateProgramRunner:
         result = self.run(argv, no_timeout=no_timeout)
         if result.code not in success_codes:
             detail = f": {result.error_summary}" if result.error_summary else ""
-            raise TaskFailed(f"{failure_text} ({Path(argv[0]).name} exited with {result.code}{detail}); see {self.log}")
+            failure = ProgramKilled if result.code < 0 else TaskFailed
+            raise failure(f"{failure_text} ({Path(argv[0]).name} exited with {result.code}{detail}); see {self.log}")
         return result
 
     def run(self, argv: Sequence[str], *, no_timeout: bool = False) -> ProgramResult:
@@ -154,8 +172,8 @@ class PackageManager(Protocol):
     def fetch(self, packages: Sequence[Package]) -> None: ...
 
     def install(self, packages: Sequence[Package]) -> tuple[str, ...]:
-        """Install packages and return notes for the user. This completes an interrupted installation, and may be
-        repeated.
+        """Install packages and return notes for the user. This may be repeated. It completes an interrupted
+        installation, or else fails with the command that does.
         """
 
     def wants_reboot(self) -> bool: ...
@@ -191,8 +209,13 @@ _KEEP_CONFFILES = ("--force-confdef", "--force-confold")
 
 
 class Apt:
+    """Updates with apt. It downloads and installs from a snapshot of the package lists of the plan, because apt's daily
+    timer may refresh the lists during a run, and apt then no longer knows the planned versions.
+    """
+
     def __init__(self, programs: UpdateProgramRunner) -> None:
         self._programs = programs
+        self._saved_lists = programs.log.parent / "apt-lists"
 
     def list_updates(self) -> PackageSurvey:
         """Return the available updates.
@@ -212,7 +235,30 @@ class Apt:
         output = run_checked(_LIST_FAILURE_TEXT, ["apt-get", "-q", "--simulate", "--with-new-pkgs", "upgrade"]).output
         packages = [Package(name, version, old_version) for name, old_version, version in _INSTALL_LINE.findall(output)]
         kept_back = _KEPT_BACK.search(output)
+        shutil.rmtree(self._saved_lists, ignore_errors=True)
+        if packages:
+            self._save_lists()
         return _make_survey("apt", packages, kept_back[1].split() if kept_back else ())
+
+    def _save_lists(self) -> None:
+        """Take the snapshot of the package lists. Hard links suffice, because apt replaces a list by renaming."""
+        output = self._programs.run_checked(
+            _LIST_FAILURE_TEXT, ["apt-get", "indextargets", "--format", "$(FILENAME)"]
+        ).output
+        index = next((Path(line) for line in output.splitlines() if line.startswith("/")), None)
+        if index is None:
+            return
+        (self._saved_lists / "partial").mkdir(parents=True)
+        for file in index.parent.iterdir():
+            if file.name == "lock" or not file.is_file():
+                continue
+            if file.is_symlink():  # The list of a `file:` source is a link into that source.
+                shutil.copy2(file, self._saved_lists)
+                continue
+            try:
+                os.link(file, self._saved_lists / file.name)
+            except OSError:
+                shutil.copy2(file, self._saved_lists)
 
     def fetch(self, packages: Sequence[Package]) -> None:
         if packages:
@@ -231,11 +277,11 @@ class Apt:
             output += self._programs.run_checked(
                 _INSTALL_FAILURE_TEXT, self._install_argv(packages), no_timeout=True
             ).output
+        shutil.rmtree(self._saved_lists, ignore_errors=True)
         changed_files = dict.fromkeys(_CHANGED_FILE.findall(output))
         return tuple(f"{path} is kept as it was; the package's is {path}.dpkg-dist" for path in changed_files)
 
-    @staticmethod
-    def _install_argv(packages: Sequence[Package], *extra_args: str) -> list[str]:
+    def _install_argv(self, packages: Sequence[Package], *extra_args: str) -> list[str]:
         """Return the command that installs packages. Only upgrades are named. New packages are pulled in as
         dependencies, so that they stay marked as automatically installed.
         """
@@ -244,6 +290,8 @@ class Apt:
             "Dpkg::Use-Pty=0",
             *(f"Dpkg::Options::={flag}" for flag in _KEEP_CONFFILES),
         ]
+        if self._saved_lists.is_dir():  # The binary caches belong to the system's lists, so they are not used.
+            options += [f"Dir::State::Lists={self._saved_lists}", "Dir::Cache::pkgcache=", "Dir::Cache::srcpkgcache="]
         specs = [f"{package.name}={package.version}" for package in packages if package.installed_version]
         option_args = [argument for option in options for argument in ("-o", option)]
         return [
@@ -263,52 +311,156 @@ class Apt:
         return False  # Debian packages request a reboot by writing a file.
 
 
-_DNF_LINE = lazy_pattern(r"(?m)^new (\S+) (\S+)$")
+_RPM_FORMAT = "installed %{installtid} %{dbinstance} %{name}.%{arch} %{epochnum}:%{version}-%{release}\n"
+_RPM_LINE = lazy_pattern(r"(?m)^installed (\d+) (\d+) (?!gpg-pubkey\.)(\S+) (\S+)$")
+_NAMED_DUPLICATES_MAX = 5  # A message has a limited length. The next attempt names the next ones.
+
+
+class RpmDatabase:
+    """Reads rpm's database, and detects an interrupted installation.
+
+    rpm has no record of an unfinished transaction. A package counts as installed before its scripts have run, and an
+    interruption in %posttrans, where a kernel gets its initramfs, leaves no trace at all. So the installed packages are
+    written to a file before each transaction. If that file still exists later, all packages that have been added since
+    must be installed again. They are listed in `unfinished_file`, which the administrator deletes after doing so.
+    """
+
+    def __init__(self, programs: UpdateProgramRunner) -> None:
+        self._programs = programs
+        self._before_file = programs.log.parent / "rpm-before"
+        self.unfinished_file = programs.log.parent / "rpm-unfinished"
+
+    def installed(self) -> list[Package]:
+        """Return the installed packages in the order of their installation."""
+        output = self._programs.run_checked(
+            _DATABASE_FAILURE_TEXT, ["rpm", "--query", "--all", "--queryformat", _RPM_FORMAT]
+        ).output
+        rows = sorted(_RPM_LINE.findall(output), key=lambda row: (int(row[0]), int(row[1])))
+        return [Package(name, version) for _, _, name, version in rows]
+
+    @contextlib.contextmanager
+    def transaction(self) -> Iterator[None]:
+        """Record on disk that a transaction is running, until the package manager has exited by itself."""
+        self._write(self._before_file, _rpm_specs(self.installed()))
+        try:
+            yield
+        except ProgramKilled:
+            raise
+        except TaskFailed:
+            self._before_file.unlink()
+            raise
+        self._before_file.unlink()
+
+    def is_interrupted(self) -> bool:
+        """Return whether an interrupted transaction has left packages, and list those in `unfinished_file`."""
+        if not self._before_file.exists() and not self.unfinished_file.exists():
+            return False
+        installed = set(_rpm_specs(self.installed()))
+        if self._before_file.exists():
+            unfinished = installed - set(self._before_file.read_text().split())
+        else:
+            unfinished = installed & set(self.unfinished_file.read_text().split())
+        if unfinished:
+            self._write(self.unfinished_file, sorted(unfinished))
+        else:
+            self.unfinished_file.unlink(missing_ok=True)
+        self._before_file.unlink(missing_ok=True)
+        return bool(unfinished)
+
+    def interruption_failure(self, reinstall_command: str) -> TaskFailed:
+        """Return the failure that tells the administrator how to complete an interrupted transaction."""
+        file = shlex.quote(str(self.unfinished_file))
+        return TaskFailed(
+            in_words(say("update.rpm-interrupted", command=f"{reinstall_command} $(cat {file}) && rm {file}"))
+        )
+
+    @staticmethod
+    def _write(file: Path, specs: Sequence[str]) -> None:
+        atomic_file.write(file, "".join(f"{spec}\n" for spec in specs).encode(), 0o600)
+
+
+def _rpm_specs(packages: Sequence[Package]) -> list[str]:
+    """Return NAME-EPOCH:VERSION-RELEASE.ARCH for each package. Both dnf and zypper accept this form."""
+    return [
+        f"{name}-{package.version}.{architecture}"
+        for package in packages
+        for name, _, architecture in (package.name.rpartition("."),)
+    ]
+
+
+_DNF_SECTION = lazy_pattern(r"(?m)^(Installing|Upgrading|Skipping)\b.*:\n(?:\(.*\n)?((?: .*\n)+)")
+# A row has the name, architecture, version, source and size. dnf 4 wraps it after a long field.
+_DNF_ROW = lazy_pattern(r"(?m)^ (\S+)\s+(\S+)\s+(\S+)\s+\S+\s+[\d.]+ .*\n(?: +replacing +(\S+))?")
+# Without these, dnf may refresh its lists in the middle of a run, or fail because another dnf is running.
+_DNF_UPGRADE = ("dnf", "--setopt=*.metadata_expire=-1", "--setopt=exit_on_lock=false", "upgrade")
 
 
 class Dnf:
+    """Updates with dnf."""
+
     def __init__(self, programs: UpdateProgramRunner) -> None:
         self._programs = programs
+        self._database = RpmDatabase(programs)
 
     def list_updates(self) -> PackageSurvey:
-        run_checked = self._programs.run_checked
-        run_checked(_DATABASE_FAILURE_TEXT, ["rpm", "--query", "--all", "--quiet"])
-        run_checked(
+        """Return the transaction that `dnf upgrade` proposes. Only the solver obeys all of the priorities, version
+        locks, exclusions and dependencies; `repoquery` and `check-update` do not.
+        """
+        installed_versions = {package.name: package.version for package in self._database.installed()}
+        self._require_no_interruption()
+        self._require_no_duplicates()
+        self._programs.run_checked(
             _SOURCE_FAILURE_TEXT, ["dnf", "-y", "--refresh", "--setopt=*.skip_if_unavailable=false", "makecache"]
         )
-        query_format = "new %{name}.%{arch} %{epoch}:%{version}-%{release}\n"
-        output = run_checked(
-            _LIST_FAILURE_TEXT,
-            ["dnf", "-q", "-y", "repoquery", "--upgrades", "--latest-limit=1", "--queryformat", query_format],
-        ).output
-        return _make_survey(
-            "dnf", [Package(name, version) for name, version in _DNF_LINE.findall(output) if not name.endswith(".src")]
-        )
+        result = self._programs.run([*_DNF_UPGRADE, "--assumeno"])
+        packages, skipped = _parse_dnf_transaction(result.output, installed_versions)
+        if result.code and not (packages and "Operation aborted" in result.output):
+            raise TaskFailed(f"{_LIST_FAILURE_TEXT} ({result.error_summary}); see {self._programs.log}")
+        return _make_survey("dnf", packages, skipped)
 
     def fetch(self, packages: Sequence[Package]) -> None:
         if packages:
-            self._programs.run_checked(
-                _DOWNLOAD_FAILURE_TEXT, ["dnf", "-y", "upgrade", "--downloadonly", *self._package_specs(packages)]
-            )
+            self._programs.run_checked(_DOWNLOAD_FAILURE_TEXT, self._upgrade_argv(packages, "--downloadonly"))
 
     def install(self, packages: Sequence[Package]) -> tuple[str, ...]:
         """Install the packages. dnf exits with 0 even if a package's script fails after its files are in place."""
+        self._require_no_interruption()
         if not packages:
             return ()
-        output = self._programs.run_checked(
-            _INSTALL_FAILURE_TEXT, ["dnf", "-y", "upgrade", *self._package_specs(packages)], no_timeout=True
-        ).output
+        with self._database.transaction():
+            output = self._programs.run_checked(
+                _INSTALL_FAILURE_TEXT, self._upgrade_argv(packages), no_timeout=True
+            ).output
         if failure_line := next((line.strip() for line in output.splitlines() if "scriptlet failed" in line), ""):
             raise TaskFailed(f"{_INSTALL_FAILURE_TEXT} ({failure_line}); see {self._programs.log}")
-        return _rpmnew_notes(output)
+        self._require_no_duplicates()
+        return _rpm_configuration_notes(output)
 
     @staticmethod
-    def _package_specs(packages: Sequence[Package]) -> list[str]:
-        return [
-            f"{name}-{package.version}.{architecture}"
-            for package in packages
-            for name, _, architecture in (package.name.rpartition("."),)
-        ]
+    def _upgrade_argv(packages: Sequence[Package], *extra_args: str) -> list[str]:
+        """Return the command that installs packages. New dependencies are not named, because `upgrade` refuses them.
+        A plan that an earlier release has saved has no installed versions, and lists only upgrades.
+        """
+        upgrades = [package for package in packages if package.installed_version] or packages
+        return [*_DNF_UPGRADE, "-y", *extra_args, *_rpm_specs(upgrades)]
+
+    def _has_duplicates(self) -> bool:
+        """Return whether a package is installed in two versions, other than the kernel and its like."""
+        names = [package.name for package in self._database.installed()]
+        if len(set(names)) == len(names):
+            return False
+        result = self._programs.run(["dnf", "check", "--duplicates"])
+        return result.code != 0 and "duplicate" in result.output
+
+    def _require_no_duplicates(self) -> None:
+        if self._has_duplicates():
+            raise TaskFailed(in_words(say("update.rpm-duplicates", command="dnf remove --duplicates")))
+
+    def _require_no_interruption(self) -> None:
+        if self._database.is_interrupted():
+            # The commands have no -y, because the administrator should see what dnf would remove.
+            first = "dnf remove --duplicates && " if self._has_duplicates() else ""
+            raise self._database.interruption_failure(f"{first}dnf reinstall")
 
     def wants_reboot(self) -> bool:
         """Return whether dnf asks for a reboot. The output is checked too, because dnf also exits with 1 if the plug-in
@@ -318,16 +470,42 @@ class Dnf:
         return result.code == 1 and "Reboot is required" in result.output
 
 
-_RPM_NEW = lazy_pattern(r"warning: (\S+) created as (\S+\.rpmnew)")
+def _parse_dnf_transaction(output: str, installed_versions: dict[str, str]) -> tuple[list[Package], list[str]]:
+    """Return the packages that dnf's transaction table would install, and the names of those that it skips.
+
+    A package that obsoletes another one counts as its upgrade.
+    """
+    packages: list[Package] = []
+    skipped: list[str] = []
+    for heading, rows in _DNF_SECTION.findall(output):
+        for name, architecture, version, replaced in _DNF_ROW.findall(rows):
+            full_name = f"{name}.{architecture}"
+            if heading == "Skipping":
+                skipped.append(full_name)
+                continue
+            candidates = (full_name, replaced, f"{replaced}.{architecture}", f"{replaced}.noarch")
+            former = next((installed_versions[key] for key in candidates if key in installed_versions), "")
+            packages.append(Package(full_name, version if ":" in version else f"0:{version}", former))
+    return packages, list(dict.fromkeys(skipped))
 
 
-def _rpmnew_notes(output: str) -> tuple[str, ...]:
-    """Return a note for each changed configuration file that rpm kept."""
-    return tuple(
-        f"{path} is kept as it was; the package's is {new}" for path, new in dict.fromkeys(_RPM_NEW.findall(output))
-    )
+# dnf 4 and zypper print rpm's messages after "warning: ", and dnf5 after "[RPM] ".
+_RPM_NEW = lazy_pattern(r"(?:warning:|\[RPM\]) (/.*) created as (/.*\.rpmnew)")
+_RPM_SAVED = lazy_pattern(r"(?:warning:|\[RPM\]) (/.*) saved as (/.*\.rpm(?:save|orig))")
 
 
+def _rpm_configuration_notes(output: str) -> tuple[str, ...]:
+    """Return a note for each changed configuration file that rpm has replaced or kept. It keeps only those that the
+    package marks `%config(noreplace)`.
+    """
+    replaced = [
+        in_words(say("update.file-replaced", path=path, saved=saved)) for path, saved in _RPM_SAVED.findall(output)
+    ]
+    kept = [f"{path} is kept as it was; the package's is {new}" for path, new in _RPM_NEW.findall(output)]
+    return tuple(dict.fromkeys([*replaced, *kept]))
+
+
+_ZYPP_MULTIVERSION = lazy_pattern(r"(?m)^[ \t]*multiversion[ \t]*=(.*)$")
 _ZYPPER = ("zypper", "--non-interactive")
 _ZYPPER_UPDATE = lazy_pattern(r"<update ([^<>]*)>")
 _ZYPPER_VALUE = lazy_pattern(r'(?<![\w-])([\w-]++)="([^"]*)"')
@@ -339,13 +517,18 @@ _ZYPPER_REBOOT, _ZYPPER_RESTART = (
 
 
 class Zypper:
+    """Updates with zypper, which waits for the lock of another package manager only if ZYPP_LOCK_TIMEOUT is set."""
+
     def __init__(self, programs: UpdateProgramRunner) -> None:
-        self._programs = programs
+        self._programs = programs.with_variable("ZYPP_LOCK_TIMEOUT", str(LOCK_SECONDS))
+        self._survey_programs = programs.with_variable("ZYPP_LOCK_TIMEOUT", str(SURVEY_LOCK_SECONDS))
+        self._database = RpmDatabase(programs)
 
     def list_updates(self) -> PackageSurvey:
-        run_checked = self._programs.run_checked
-        run_checked(_DATABASE_FAILURE_TEXT, ["rpm", "--query", "--all", "--quiet"])
+        run_checked = self._survey_programs.run_checked
+        self._require_no_interruption()
         run_checked(f"{_SOURCE_FAILURE_TEXT}, or zypper is locked", [*_ZYPPER, "refresh"])
+        self._require_no_duplicates()  # This follows the wait for the lock, because a running upgrade has duplicates.
         output = run_checked(_LIST_FAILURE_TEXT, [*_ZYPPER, "--xmlout", "--no-refresh", "list-updates"]).output
         updates = [dict(_ZYPPER_VALUE.findall(attributes)) for attributes in _ZYPPER_UPDATE.findall(output)]
         packages = [
@@ -359,18 +542,52 @@ class Zypper:
             self._programs.run_checked(_DOWNLOAD_FAILURE_TEXT, self._install_argv(packages, "--download-only"))
 
     def install(self, packages: Sequence[Package]) -> tuple[str, ...]:
+        self._require_no_interruption()
         if not packages:
             return ()
         argv = self._install_argv(packages)
-        result = self._programs.run_checked(
-            _INSTALL_FAILURE_TEXT, argv, success_codes=(0, _ZYPPER_REBOOT, _ZYPPER_RESTART), no_timeout=True
-        )
-        output = result.output
-        if result.code == _ZYPPER_RESTART:  # zypper has updated itself and must run again.
-            output += self._programs.run_checked(
-                _INSTALL_FAILURE_TEXT, argv, success_codes=(0, _ZYPPER_REBOOT), no_timeout=True
-            ).output
-        return _rpmnew_notes(output)
+        with self._database.transaction():
+            result = self._programs.run_checked(
+                _INSTALL_FAILURE_TEXT, argv, success_codes=(0, _ZYPPER_REBOOT, _ZYPPER_RESTART), no_timeout=True
+            )
+            output = result.output
+            if result.code == _ZYPPER_RESTART:  # zypper has updated itself and must run again.
+                output += self._programs.run_checked(
+                    _INSTALL_FAILURE_TEXT, argv, success_codes=(0, _ZYPPER_REBOOT), no_timeout=True
+                ).output
+        self._require_no_duplicates()
+        return _rpm_configuration_notes(output)
+
+    def _require_no_interruption(self) -> None:
+        if self._database.is_interrupted():
+            raise self._database.interruption_failure("zypper install --force")
+
+    def _require_no_duplicates(self) -> None:
+        """Raise TaskFailed if a package is installed in two versions, and libzypp's settings do not allow that."""
+        installed = self._database.installed()
+        counts = Counter(package.name for package in installed)
+        latest = {package.name: package for package in installed if counts[package.name] > 1}
+        allowed = self._multiversion_names() if latest else set()
+        if duplicates := [package for name, package in latest.items() if name.rpartition(".")[0] not in allowed]:
+            specs = _rpm_specs(duplicates[:_NAMED_DUPLICATES_MAX])
+            raise TaskFailed(
+                in_words(say("update.rpm-duplicates", command=shlex.join(["zypper", "install", "--force", *specs])))
+            )
+
+    def _multiversion_names(self) -> set[str]:
+        """Return the packages that may be installed in several versions. Source: `multiversion` in zypp.conf."""
+        main_file = Path(os.environ.get("ZYPP_CONF", "/etc/zypp/zypp.conf"))
+        entries = ["provides:multiversion(kernel)"]  # This is SUSE's default.
+        for file in (main_file, *main_file.parent.glob("zypp.conf.d/*.conf")):
+            if file.is_file():
+                for value in _ZYPP_MULTIVERSION.findall(file.read_text(errors="replace")):
+                    entries += value.replace(",", " ").split()
+        for file in main_file.parent.glob("multiversion.d/*"):
+            if file.is_file():
+                entries += (line.strip() for line in file.read_text(errors="replace").splitlines())
+        capabilities = [entry.removeprefix("provides:") for entry in entries if entry.startswith("provides:")]
+        argv = ["rpm", "--query", "--queryformat", "%{name}\n", "--whatprovides", *capabilities]
+        return {*entries, *self._programs.run(argv).output.splitlines()}
 
     @staticmethod
     def _install_argv(packages: Sequence[Package], *extra_args: str) -> list[str]:

@@ -21,7 +21,7 @@ import signal
 import sys
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import assert_never
 
@@ -43,10 +43,11 @@ from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.sentences import say
 from quorate.model.untrusted import decode_json
-from quorate.model.update import PAUSED_STEPS, RESULT_ATTRIBUTE, PackageSurvey, UpdateStep
+from quorate.model.update import PAUSED_STEPS, RESULT_ATTRIBUTE, Package, PackageSurvey, UpdateStep
+from quorate.model.words import in_words
 
 from . import reboots
-from .packages import TaskFailed, UpdateProgramRunner, detect_package_manager, require_program
+from .packages import PackageManager, TaskFailed, UpdateProgramRunner, detect_package_manager, require_program
 from .reboots import RebootInhibitor
 
 # The tasks of `core/update/updater`, implemented for a real machine.
@@ -97,6 +98,8 @@ class TaskExecutor:
                 require_free_space(has_kernel=bool(reboots.expected_reboot_reason(packages)))
             # CLEAR checks that the cluster can do without this node, and CHECK that this node could start the services.
             case UpdaterTask.CLEAR | UpdaterTask.CHECK:
+                if task is UpdaterTask.CLEAR and packages:
+                    _require_downloaded(detect_package_manager(programs, options.install_command), packages)
                 result = programs.run(python.command_argv("update", "look", task.value, self._node))
                 if result.code:
                     raise TaskFailed(result.error_summary.removeprefix("quorate: "))
@@ -148,6 +151,16 @@ class TaskExecutor:
             reboot_reason=reboot_reason
             or ("the package manager asks for it" if package_manager.wants_reboot() else ""),
         )
+
+
+def _require_downloaded(package_manager: PackageManager, packages: Sequence[Package]) -> None:
+    """Repeat the download before the node is drained, because the cache or the source may have changed while the run
+    was waiting. Raises TaskFailed.
+    """
+    try:
+        package_manager.fetch(packages)
+    except TaskFailed as failure:
+        raise TaskFailed(in_words(say("update.plan-outdated", problem=str(failure)))) from None
 
 
 def require_free_space(*, has_kernel: bool) -> None:

@@ -21,6 +21,14 @@ Inst libc6:i386 [2.36-9] (2.36-9+deb12u4 Debian:12.5/stable [i386]) []
 Inst linux-image-6.1.0-18-amd64 (6.1.76-1 Debian:12.5/stable [amd64])
 Conf libc6:i386 (2.36-9+deb12u4 Debian:12.5/stable [i386])
 """
+DNF5_TABLE = """\
+Package           Arch   Version       Repository      Size
+Upgrading:
+ bash             x86_64 0:5.1.8-9.el9 updates      8.1 MiB
+   replacing bash x86_64 0:5.1.8-6.el9 base         8.1 MiB
+
+Operation aborted by the user.
+"""
 ZYPPER_LIST = '<update kind="package" name="vim" edition="9.1-2.1" arch="x86_64" edition-old="9.0-1.1"><summary>Vi</summary></update>'
 
 
@@ -123,11 +131,27 @@ def test_dnf_does_not_hide_a_failed_script(machine: Machine) -> None:
     machine.program("rpm")
     machine.program(
         "dnf",
-        "*repoquery*) echo 'new bash.x86_64 0:5.1.8-9.el9';;\n*upgrade*) echo 'warning: %post(bash) scriptlet failed';;",
+        f"*--assumeno) echo '{DNF5_TABLE}'; exit 1;;\n*upgrade*) echo 'warning: %post(bash) scriptlet failed';;",
     )
     survey = machine.do(UpdaterTask.SURVEY).survey
     assert "scriptlet failed" in machine.do(UpdaterTask.INSTALL, survey).problem
-    assert machine.call(" upgrade ") == "dnf -y upgrade bash-0:5.1.8-9.el9.x86_64"
+    assert machine.call(" upgrade ").endswith(" upgrade -y bash-0:5.1.8-9.el9.x86_64")
+
+
+def test_changed_files_are_found_in_the_output_of_dnf5(machine: Machine) -> None:
+    machine.program("rpm")
+    machine.program(
+        "dnf", "*upgrade*) echo '[RPM] /etc/a created as /etc/a.rpmnew\n[RPM] /etc/b saved as /etc/b.rpmsave';;"
+    )
+    survey = PackageSurvey(package_manager="dnf", count=1, packages=(Package("bash.x86_64", "0:5-1"),))
+    notes = machine.do(UpdaterTask.INSTALL, survey).notes
+    assert [note.split()[-1] for note in notes] == ["/etc/b.rpmsave", "/etc/a.rpmnew"]
+
+
+def test_a_node_is_not_drained_if_its_planned_packages_are_no_longer_available(machine: Machine) -> None:
+    machine.program("dnf", "*--downloadonly*) echo 'Error: No packages marked for upgrade.'; exit 1;;")
+    survey = PackageSurvey(package_manager="dnf", count=1, packages=(Package("bash.x86_64", "0:5-1"),))
+    assert "abandon the update and start again" in machine.do(UpdaterTask.CLEAR, survey).problem
 
 
 @pytest.mark.parametrize(("code", "is_good"), [(0, True), (102, True), (106, False), (107, False)])

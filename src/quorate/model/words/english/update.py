@@ -69,6 +69,13 @@ SENTENCES: Mapping[str, str] = {
     "late": "{node} is not back after {seconds} s, and its packages may be half installed",
     "interrupted": "the installation on {node} was interrupted, and its packages may be half installed",
     "down": "{services:several} {services:does|do} not run any more",
+    # What the updater of a node reports about its packages.
+    "rpm-interrupted": "an earlier installation was interrupted, and rpm cannot resume it; complete it with `{command}`",
+    "rpm-duplicates": (
+        "an earlier installation has left two versions of a package installed; complete it with `{command}`"
+    ),
+    "file-replaced": "{path} was replaced or removed by its package; your version is {saved}",
+    "plan-outdated": "{problem}; if the source no longer has the planned versions, abandon the update and start again",
     # Why a request to start or control an update is refused.
     "no-run": "There is no such update; `quorate update status` shows the last one",
     "not-stopped": "The update has not stopped; `quorate update status` shows what it does",
