@@ -158,8 +158,12 @@ def setup(dry_run: bool, remove: bool, quiet: bool, root: Path) -> int:
         if not dry_run and _is_read_only(root, symlinks, remove):
             return print_error_and_return(Exit.ERROR, READ_ONLY_MESSAGE.format(program=install_prefix / "bin/quorate"))
         result = installer.remove(symlinks, systemd_units) if remove else installer.install(symlinks, systemd_units)
-        if remove and not dry_run:
-            diversions.restore(root.absolute())
+        if remove and not dry_run and diversions.restore(root.absolute()):
+            click.echo(
+                "note: Pacemaker has its commands back. To start it again, run `systemctl unmask pacemaker corosync`, and "
+                "enable those units, and sbd if you used it",
+                err=True,
+            )
         if any(path.suffix == ".service" for path in result.changed_paths) and not dry_run:
             _reload_systemd(root)
         accounts_to_create = [] if remove else missing_accounts(root)

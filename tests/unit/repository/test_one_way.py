@@ -63,6 +63,7 @@ JOBS = {
                     "store/files.py",
                     "cli/leave.py",
                     "cli/join.py",
+                    "tools/installation/diversions.py",
                     "tools/migration/steps.py",
                     "cli/store.py",
                 ),

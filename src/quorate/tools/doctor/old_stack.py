@@ -24,13 +24,23 @@ IMPORTED_CIB_FILE = "imported.xml"  # Pacemaker's CIB as `quorate import` read i
 _REPAIR_COMMAND = "quorate import switch"
 
 
+def replaces_corosync(settings: Settings) -> bool:
+    """Return whether Corosync belongs to the old stack. A node that was never imported may have it for a change of the
+    engine.
+    """
+    return _is_imported(settings) and settings.engine != "corosync"
+
+
+def _is_imported(settings: Settings) -> bool:
+    return os.path.exists(Path(settings.state_dir) / IMPORTED_CIB_FILE)
+
+
 def old_stack_problems(settings: Settings, root: Path = Path("/")) -> Iterator[MachineProblem]:
     """Yield a problem for commands that do not reach quorate, and one for units that could start the old stack."""
-    is_imported = os.path.exists(Path(settings.state_dir) / IMPORTED_CIB_FILE)
+    is_imported = _is_imported(settings)
     if not is_imported and not (root / "run/systemd/system").is_dir():
         return  # a test cluster in namespaces sees the commands of its host
-    # On a node that was never imported, Corosync may be installed for a change of the engine.
-    with_corosync = is_imported and settings.engine != "corosync"
+    with_corosync = replaces_corosync(settings)
     directory = path_in_root(root, SBIN)
     commands = tuple(
         name

@@ -38,20 +38,29 @@ def divertible_links(prefix: Path, root: Path, *, with_corosync: bool) -> list[S
     ]
 
 
+def foreign_diversions(links: list[Symlink], root: Path) -> list[Path]:
+    """Return the paths of these links that the administrator or another package has diverted. Raises OSError."""
+    owners = _read_owners(root)
+    return [link.path for link in links if owners.get(link.path, _OWNER) != _OWNER]
+
+
 def divert(links: list[Symlink], root: Path) -> list[Path]:
     """Give each link its name, and return the paths that changed. Raises OSError.
 
     A name that no package has at present is diverted too, because installing Pacemaker again would overwrite the link.
     """
     path_in_root(root, Path(DIVERTED_DIR)).mkdir(parents=True, exist_ok=True)
-    diverted_paths, changed_paths = _diverted_paths(root), []
+    owners, changed_paths = _read_owners(root), []
     for link in links:
-        path = path_in_root(root, link.path)
-        if link.path in diverted_paths and path.is_symlink() and path.readlink() == link.target:
+        path, destination = path_in_root(root, link.path), path_in_root(root, _destination(link.path))
+        is_linked = path.is_symlink() and path.readlink() == link.target
+        if is_linked and owners.get(link.path) == _OWNER:
             continue
-        if path.is_symlink():  # a link of an installation of quorate; the packages have regular files
+        _run_dpkg_divert(root, "--add", link.path)
+        if path.is_symlink() and (is_linked or os.path.lexists(destination)):
             path.unlink()
-        _run_dpkg_divert(root, "--add", link.path)  # this also moves the file if an earlier call was interrupted
+        elif os.path.lexists(path):
+            os.replace(path, destination)
         path.parent.mkdir(parents=True, exist_ok=True)
         path.symlink_to(link.target)
         changed_paths.append(link.path)
@@ -59,26 +68,28 @@ def divert(links: list[Symlink], root: Path) -> list[Path]:
 
 
 def restore(root: Path) -> list[Path]:
-    """Give all diverted names back to their packages, and return them. Raises OSError."""
-    diverted_paths = sorted(_diverted_paths(root))
-    for diverted_path in diverted_paths:
-        path = path_in_root(root, diverted_path)
-        if path.is_symlink() and os.path.lexists(path_in_root(root, _destination(diverted_path))):
-            path.unlink()  # otherwise no package has this name, and quorate's link stays
-        _run_dpkg_divert(root, "--remove", diverted_path)
+    """Give all diverted names back to their packages, and return them. Raises OSError.
+
+    Where no package has the name, quorate's link stays.
+    """
+    diverted_paths = sorted(path for path, owner in _read_owners(root).items() if owner == _OWNER)
+    for path in diverted_paths:
+        if os.path.lexists(destination := path_in_root(root, _destination(path))):
+            os.replace(destination, path_in_root(root, path))
+        _run_dpkg_divert(root, "--remove", path)
     directory = path_in_root(root, Path(DIVERTED_DIR))
     if directory.is_dir() and not any(directory.iterdir()):
         directory.rmdir()
     return diverted_paths
 
 
-def _diverted_paths(root: Path) -> set[Path]:
-    """Return the paths that quorate has diverted. dpkg's file has three lines for each: path, destination and owner."""
+def _read_owners(root: Path) -> dict[Path, str]:
+    """Return the owner of each diversion, by path. dpkg's file has three lines for each: path, destination and owner."""
     try:
         lines = path_in_root(root, Path("/var/lib/dpkg/diversions")).read_text(errors="replace").splitlines()
     except FileNotFoundError:
-        return set()
-    return {Path(path) for path, owner in zip(lines[::3], lines[2::3], strict=False) if owner == _OWNER}
+        return {}
+    return {Path(path): owner for path, owner in zip(lines[::3], lines[2::3], strict=False)}
 
 
 def _destination(path: Path) -> Path:
@@ -86,7 +97,8 @@ def _destination(path: Path) -> Path:
 
 
 def _run_dpkg_divert(root: Path, action: str, path: Path) -> None:
-    options = [f"--root={root}", "--package", _OWNER, "--rename", "--divert", str(_destination(path))]
+    """Change only dpkg's database. dpkg-divert would not repeat a rename that was interrupted, so the callers rename."""
+    options = [f"--root={root}", "--package", _OWNER, "--no-rename", "--divert", str(_destination(path))]
     argv = ["dpkg-divert", *options, action, str(path)]
     result = subprocess.run(argv, check=False, capture_output=True, text=True, errors="replace")
     if result.returncode:

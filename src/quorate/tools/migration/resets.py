@@ -30,7 +30,7 @@ def check_no_reset(pacemaker_cib: Cib, root: Path) -> None:
     sbd_settings = _read_sbd_settings(root) if old_cluster.is_process_running("sbd") else None
     if sbd_settings is not None:
         _check_watchdog_can_be_disarmed(sbd_settings.get("SBD_WATCHDOG_DEV") or "/dev/watchdog", root)
-    if sbd_settings is not None and not sbd_settings.get("SBD_DEVICE", "").strip():
+    if sbd_settings is not None and not sbd_settings.get("SBD_DEVICE", "").strip().startswith("/"):
         cause = "diskless SBD"
     elif _SELF_FENCING_POLICIES.intersection(literal_option_values(pacemaker_cib, "no-quorum-policy")):
         cause = "its no-quorum-policy"
@@ -39,8 +39,9 @@ def check_no_reset(pacemaker_cib: Cib, root: Path) -> None:
     if _is_pacemaker_running_anywhere():
         raise CommandFailed(
             Exit.UNSAFE,
-            f"with {cause}, a node that still runs Pacemaker is reset when it loses quorum. First run `quorate import` "
-            "again on every node, then `systemctl stop pacemaker` on every node (the services keep running), then switch",
+            f"with {cause}, a node that still runs Pacemaker is reset when it loses quorum. In this order: "
+            "`quorate import hold` where Pacemaker runs, so that the services keep running; `quorate import` again on every "
+            "node; `systemctl stop pacemaker` on every node; then switch",
         )
 
 

@@ -22,10 +22,11 @@ from quorate.model.settings import Settings
 from quorate.model.words import in_words
 
 from ..backends import open_backend
+from ..doctor.old_stack import replaces_corosync
 from ..failure import CommandFailed, Exit
 from ..group_facts import REAL_COMMAND_DIRECTORIES, real_command_path
 from ..installation import diversions, installation_prefix
-from ..installation.layout import LOCAL_UNIT_DIR, has_packaged_unit, has_systemd, is_masked, path_in_root
+from ..installation.layout import LOCAL_UNIT_DIR, Symlink, has_packaged_unit, has_systemd, is_masked, path_in_root
 from ..node_files import is_manager_running, write_atomically
 from ..setup.check import PORT_IN_USE_CODE, examine_machine
 from . import old_cluster, resets, unit_ties
@@ -82,7 +83,7 @@ def _complete_switch(settings: Settings) -> list[str]:
             "which leaves the services running, and run this again",
         )
     if has_systemd():
-        _check_units_can_be_masked(settings)
+        _check_old_stack_can_be_retired(settings)
         if lines := list(_retire_old_stack(settings)):
             return lines
     raise CommandFailed(Exit.EXISTS, "quorate runs on this node already; there is nothing to switch")
@@ -98,8 +99,7 @@ def _retire_old_stack(settings: Settings) -> Iterator[str]:
         _systemctl("disable", *units)
         yield _systemctl("mask", *units)
     if diversions.can_divert(ROOT):
-        links = diversions.divertible_links(installation_prefix(), ROOT, with_corosync=settings.engine != "corosync")
-        if paths := diversions.divert(links, ROOT):
+        if paths := diversions.divert(_divertible_links(settings), ROOT):
             yield f"Done: {len(paths)} names of the old stack, such as {paths[0]}, lead to quorate"
     elif real_command_path("cibadmin", (str(path_in_root(ROOT, Path("/usr/sbin"))),)):
         yield _NO_DIVERSIONS_WARNING
@@ -123,12 +123,19 @@ def _switch_back(settings: Settings) -> list[str]:
     if sbd_marker.exists():
         lines.append(_systemctl("enable", "sbd"))
         sbd_marker.unlink()
-    return [*lines, _systemctl("enable", "--now", *units)]
+    lines.append(_systemctl("enable", "--now", *units))
+    if any(path_in_root(ROOT, LOCAL_UNIT_DIR).glob("*.wants/corosync-qdevice.service")):
+        lines.append(_systemctl("start", "corosync-qdevice"))  # it stopped with Corosync, but does not start with it
+    return lines
 
 
 def _old_units(settings: Settings) -> list[str]:
     """Return the units that quorate replaces, in the order in which they stop."""
-    return ["pacemaker"] if settings.engine == "corosync" else ["pacemaker", "corosync"]
+    return ["pacemaker", "corosync"] if replaces_corosync(settings) else ["pacemaker"]
+
+
+def _divertible_links(settings: Settings) -> list[Symlink]:
+    return diversions.divertible_links(installation_prefix(), ROOT, with_corosync=replaces_corosync(settings))
 
 
 def _systemctl(*arguments: str) -> str:
@@ -164,8 +171,12 @@ def _running_cib_in_maintenance() -> Cib | None:
     return cib
 
 
-def _check_units_can_be_masked(settings: Settings) -> None:
-    """Check that no unit file of the administrator is where the mask must go. Raises CommandFailed."""
+def _check_old_stack_can_be_retired(settings: Settings) -> None:
+    """Check that no unit file or diversion of the administrator is in the way. Raises CommandFailed."""
+    if diversions.can_divert(ROOT) and (paths := diversions.foreign_diversions(_divertible_links(settings), ROOT)):
+        raise CommandFailed(
+            Exit.CONFIG, f"{paths[0]} is diverted already (see `dpkg-divert --list`); remove that diversion first"
+        )
     for unit in _old_units(settings):
         path = LOCAL_UNIT_DIR / f"{unit}.service"
         if path_in_root(ROOT, path).is_file():
@@ -213,7 +224,7 @@ def _check_readiness(settings: Settings) -> None:
             message = in_words(say("flaws.at", place=problem.place, problem=problem.full_message))
             raise CommandFailed(Exit.CONFIG, f"quorate could not start here: {message}")
     if has_systemd():
-        _check_units_can_be_masked(settings)
+        _check_old_stack_can_be_retired(settings)
         try:
             old_cluster.run_command(["systemctl", "cat", "quorate"], WAIT_SECONDS)
         except CommandFailed:

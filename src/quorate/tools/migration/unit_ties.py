@@ -7,7 +7,6 @@ that describe Pacemaker's own process, such as `ExecStart` and `Restart`, are on
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from pathlib import Path
 
 import msgspec
@@ -27,8 +26,12 @@ _PACEMAKER_VARIABLE_PREFIXES = ("PCMK_", "VALGRIND_OPTS")
 _DEPENDENCY_KEYS = ("Requires", "Wants", "After", "Before")
 _REVERSE_ORDER = {"After": "Before", "Before": "After"}
 _HARD_DEPENDENCY_KEYS = ("Requires", "Requisite", "BindsTo", "PartOf")
-_OLD_STACK_UNITS = frozenset(f"{name}.service" for name in ("pacemaker", "corosync", "corosync-qdevice", "sbd"))
-_ASSIGNMENT = lazy_pattern(r"(\w+)\s*=\s*(.*)")
+_OLD_STACK_UNITS = frozenset(
+    f"{name}.service" for name in ("pacemaker", "corosync", "corosync-qdevice", "corosync-notifyd", "sbd", "dlm")
+)
+_ASSIGNMENT = lazy_pattern(r"(?m)^(\w+)[ \t]*=[ \t]*(.*)$")
+# in an environment file, a quoted value may have several lines
+_VARIABLE = lazy_pattern(r"""(?m)^[ \t]*(\w+)[ \t]*=[ \t]*((?:"(?:[^"\\]|\\[\s\S])*+"|'[^']*+')?(?:\\\n|.)*)""")
 
 
 class UnitTies(msgspec.Struct, kw_only=True):
@@ -66,7 +69,11 @@ def find_ties(root: Path) -> UnitTies:
     for path in (*_find(root, LOCAL_UNIT_DIR, "*.*"), *_find(root, LOCAL_UNIT_DIR, "*.d/*.conf")):
         _add_dependent_unit(ties, root, path)
     for path in _PACEMAKER_ENVIRONMENT_FILES:
-        variables = [pair for pair in _assignments(root, path) if not pair[0].startswith(_PACEMAKER_VARIABLE_PREFIXES)]
+        variables = [
+            pair
+            for pair in _VARIABLE.findall(_read_text(root, path))
+            if not pair[0].startswith(_PACEMAKER_VARIABLE_PREFIXES)
+        ]
         ties.variable_lines += [f"{name}={value}" for name, value in variables]
         ties.note(path, "migration.tie-copied", [name for name, _ in variables])
     return ties
@@ -97,12 +104,17 @@ def _add_dependent_unit(ties: UnitTies, root: Path, path: Path) -> None:
     unit = path.name if path.parent == LOCAL_UNIT_DIR else path.parent.name.removesuffix(".d")
     if unit in _OLD_STACK_UNITS or unit == UNIT_NAME or path_in_root(root, path).is_symlink():
         return
-    keys = [key for key, value in _assignments(root, path) if PACEMAKER_UNIT_ALIAS in value.split()]
+    assignments = _assignments(root, path)
+    corosync_keys = [
+        key for key, value in assignments if key in _HARD_DEPENDENCY_KEYS and "corosync.service" in value.split()
+    ]
+    ties.note(path, "migration.tie-to-corosync", corosync_keys)
+    keys = [key for key, value in assignments if PACEMAKER_UNIT_ALIAS in value.split()]
     # a template has no single name that quorate.service could refer to
     order_keys = [key for key in keys if key in _REVERSE_ORDER and "@." not in unit]
     ties.unit_lines += [f"{_REVERSE_ORDER[key]}={unit}" for key in order_keys]
     ties.note(path, "migration.tie-copied", [f"{key}={PACEMAKER_UNIT_ALIAS}" for key in order_keys])
-    other_keys = [key for key in keys if key in (*_HARD_DEPENDENCY_KEYS, *_REVERSE_ORDER) and key not in order_keys]
+    other_keys = [key for key in keys if key in (*_HARD_DEPENDENCY_KEYS, *_DEPENDENCY_KEYS) and key not in order_keys]
     ties.note(path, "migration.tie-of-other-unit", other_keys)
 
 
@@ -110,16 +122,17 @@ def _find(root: Path, directory: Path, pattern: str) -> list[Path]:
     return sorted(Path("/") / path.relative_to(root) for path in path_in_root(root, directory).glob(pattern))
 
 
-def _assignments(root: Path, path: Path) -> Iterator[tuple[str, str]]:
-    """Yield the keys and values of a unit file or an environment file. A missing file has none. Raises OSError."""
-    file = path_in_root(root, path)
-    if not file.is_file():
-        return
-    lines = (line.strip() for line in file.read_text("utf-8-sig", errors="replace").splitlines())
+def _assignments(root: Path, path: Path) -> list[tuple[str, str]]:
+    """Return the keys and values of a unit file. Raises OSError."""
+    lines = (line.strip() for line in _read_text(root, path).splitlines())
     text = "\n".join(line for line in lines if not line.startswith(("#", ";")))
-    for line in text.replace("\\\n", " ").splitlines():
-        if match := _ASSIGNMENT.fullmatch(line):
-            yield match[1], match[2]
+    return _ASSIGNMENT.findall(text.replace("\\\n", " "))
+
+
+def _read_text(root: Path, path: Path) -> str:
+    """Return a file's text, or "" if it does not exist. Raises OSError."""
+    file = path_in_root(root, path)
+    return file.read_text("utf-8-sig", errors="replace") if file.is_file() else ""
 
 
 def write_ties(ties: UnitTies, root: Path) -> list[Path]:
@@ -132,8 +145,9 @@ def write_ties(ties: UnitTies, root: Path) -> list[Path]:
     drop_in_lines = (
         ["[Unit]", *ties.unit_lines, "[Service]", *service_lines] if ties.unit_lines or service_lines else []
     )
+    drop_in_mode = 0o600 if any(line.startswith("Environment=") for line in service_lines) else 0o644
     written_paths = []
-    for path, lines, mode in ((ENVIRONMENT_FILE, ties.variable_lines, 0o600), (DROP_IN, drop_in_lines, 0o644)):
+    for path, lines, mode in ((ENVIRONMENT_FILE, ties.variable_lines, 0o600), (DROP_IN, drop_in_lines, drop_in_mode)):
         if lines and not path_in_root(root, path).exists():
             text = _HEADER + "\n".join(lines) + "\n"
             write_atomically(path_in_root(root, path), text, mode)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -175,6 +176,7 @@ def test_the_doctor_finds_an_earlier_releases_switch_and_the_command_completes_i
 @pytest.mark.parametrize(
     ("sbd_file", "groups", "code"),
     [
+        ("SBD_DEVICE= # none\n", "crmd\\x00\n", Exit.UNSAFE),
         ("SBD_DEVICE=\r\n", "crmd\\x00\n", Exit.UNSAFE),
         ("#SBD_DEVICE=/dev/sdb\n", "crmd\\x00\n", Exit.UNSAFE),
         ("#SBD_DEVICE=/dev/sdb\n", "sbd:cluster\\x00\n", 0),
@@ -246,3 +248,43 @@ def test_removing_quorate_gives_the_names_back(machine):
         CliRunner().invoke(setup.setup, [f"--root={machine.root}", "--remove"], standalone_mode=False).return_value == 0
     )
     assert machine.programs() == before
+
+
+def add_diversion(machine, *options):
+    argv = ["dpkg-divert", f"--root={machine.root}", "--no-rename", *options, "--add", "/usr/sbin/cibadmin"]
+    subprocess.run(argv, check=True, capture_output=True)
+
+
+def test_a_diversion_that_was_interrupted_before_the_rename_is_completed(machine):
+    add_diversion(machine, "--package", "quorate", "--divert", "/usr/lib/quorate-diverted/cibadmin")
+    assert machine.switch().return_value == 0 and machine.programs()["cibadmin"]
+    assert (machine.root / "usr/lib/quorate-diverted/cibadmin").read_text() == ELF
+
+
+def test_a_diversion_of_the_administrator_is_refused_first(machine):
+    add_diversion(machine, "--local")
+    assert machine.switch().return_value == Exit.CONFIG and not machine.has_changed_units()
+
+
+def test_a_link_of_the_administrator_and_the_quorum_device_come_back(machine):
+    (machine.root / "usr/sbin/crm_attribute").symlink_to("/opt/wrapper")
+    machine.write(f"{UNITS}/multi-user.target.wants/corosync-qdevice.service", "")
+    assert machine.switch().return_value == 0 and machine.switch("--undo").return_value == 0
+    assert machine.programs()["crm_attribute"] == "/opt/wrapper"
+    assert machine.commands[-1] == "systemctl start corosync-qdevice"
+
+
+def test_ties_to_corosync_are_named_or_dropped_and_long_values_stay_whole(machine):
+    machine.write(f"{UNITS}/pacemaker.service.d/site.conf", "[Unit]\nRequires=dlm.service\n")
+    machine.write(f"{UNITS}/report.service", "[Unit]\nRequires=corosync.service\n")
+    machine.write("etc/default/pacemaker", '# C="\nA="x\n# B=\\"y\\""\nD=1\\\n2\nE=3\n')
+    ties = unit_ties.find_ties(machine.root)
+    assert ties.variable_lines == ['A="x\n# B=\\"y\\""', "D=1\\\n2", "E=3"] and not ties.unit_lines
+    assert ties.differences[0].consequence.code == "migration.tie-to-corosync"
+
+
+def test_a_node_that_was_never_imported_keeps_its_corosync(machine):
+    (machine.place.directory / "n1/state/imported.xml").unlink()
+    machine.is_quorate_running = True
+    assert machine.switch().return_value == 0 and machine.problem_codes() == []
+    assert machine.programs()["corosync-quorumtool"] == "" and "systemctl mask pacemaker" in machine.commands

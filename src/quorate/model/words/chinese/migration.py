@@ -67,6 +67,7 @@ SENTENCES: Mapping[str, str] = {
     "address-of-two-links": "{node} 的两条链路的地址 {address} 相同；请在文件中更正",
     "tie-copied": "`switch` 会把 {names:several} 沿用到 quorate.service",
     "tie-dropped": "{names:several} 不会被沿用；如果 quorate 需要，请使用 `systemctl edit quorate`",
+    "tie-to-corosync": "在 {names:several} 中引用了 corosync.service，因此该单元会随 Corosync 停止；请先删除该引用",
     "tie-of-other-unit": "在 {names:several} 中引用了 pacemaker.service，而 `switch` 会屏蔽它；切换时请改为 quorate.service",
     "sbd-reset": (
         "使用无盘 SBD 时，仍运行 Pacemaker 的节点失去法定票数后会被重启；"

@@ -93,6 +93,7 @@ SENTENCES: Mapping[str, str] = {
     "address-of-two-links": "two links of {node} have the same address {address}; correct it there",
     "tie-copied": "`switch` carries {names:several} over to quorate.service",
     "tie-dropped": "{names:several} {names:is|are} not carried over; if quorate needs {names:it|them}, use `systemctl edit quorate`",
+    "tie-to-corosync": "has corosync.service in {names:several}, so this unit stops with Corosync; remove that first",
     "tie-of-other-unit": "has pacemaker.service in {names:several}, which `switch` masks; write quorate.service there when you switch",
     "sbd-reset": (
         "with diskless SBD, a node that still runs Pacemaker is reset when it loses quorum; "
