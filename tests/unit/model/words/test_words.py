@@ -70,7 +70,7 @@ PARTS = {
     "rules": ("model/rules",),
     "secrets": ("host/secrets.py", "model/secrets.py"),
     "settings": ("core/quorum", "model/settings"),
-    "update": ("core/update", "core/doctor/departure.py", "core/manager/updating.py", "core/replication/guard.py"),
+    "update": ("host/update", "core/update", "core/doctor/departure.py", "core/manager/updating.py", "core/replication/guard.py"),
     "values": ("model/options", "model/time.py"),
     "vrrp": ("core/detector", "model/files/keepalived.py"),
     "warnings": ("core/scheduler",),
