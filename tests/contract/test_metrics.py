@@ -17,8 +17,8 @@ import msgspec
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from quorate.console.metrics.drbd import DrbdState, parse_resources
 from quorate.console.metrics.page import format_durations, format_metrics
+from quorate.model.drbd import DrbdState, parse_resources
 from quorate.model.messages.protocol import PendingDecision, StatusReply
 from tests.build import monitored
 from tests.unit.console import clusters

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.console.metrics import drbd
+from quorate.base import drbd
 
 TOLD = """version: 8.4.11 (api:1/proto:86-101)
 srcversion: 0

@@ -23,6 +23,7 @@ from quorate.console.metrics.routes import routes
 from quorate.console.metrics.samples import MetricFamily, MetricSamples
 from quorate.host import clock
 from quorate.model.cib import parse_fragment
+from quorate.model.drbd import DrbdState, parse_resources
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.sentences import say
 from quorate.model.store.won import WonKeysReport
@@ -222,7 +223,7 @@ def test_a_quorum_disk_that_is_missing_or_silent_is_unhealthy(more: dict[str, ob
 
 
 def test_without_a_manager_the_node_exports_its_local_metrics() -> None:
-    known = drbd.DrbdState(resources=drbd.parse_resources(clusters.DRBD), split_brains=(("data", "0"),))
+    known = DrbdState(resources=parse_resources(clusters.DRBD), split_brains=(("data", "0"),))
     samples = rows(None, drbd=known)
     assert samples["quorate_up"] == {("shop", "db1"): 0}
     assert samples["ha_cluster_scrape_success"] == {("corosync",): 0, ("pacemaker",): 0, ("drbd",): 1}
@@ -242,9 +243,7 @@ def test_a_configuration_that_cannot_be_read_fails_alone(document: bytes | None)
 
 @pytest.mark.parametrize("output", [b"", b"no resources defined!", b'{"name": 1}'])
 def test_other_output_of_drbdsetup_is_a_failure(output: bytes) -> None:
-    assert (
-        rows(drbd=drbd.DrbdState(resources=drbd.parse_resources(output)))["ha_cluster_scrape_success"][("drbd",)] == 0
-    )
+    assert rows(drbd=DrbdState(resources=parse_resources(output)))["ha_cluster_scrape_success"][("drbd",)] == 0
 
 
 class FakeCluster:
@@ -361,10 +360,10 @@ def test_drbd_is_asked_where_it_is_installed(tmp_path: Path, monkeypatch: pytest
         and drbd_state.split_brains == (("my-data", "0"),)
     )
     program.write_text("#!/bin/sh\nexit 10\n")
-    assert asyncio.run(module.read_drbd()) == drbd.DrbdState(split_brains=(("my-data", "0"),))
+    assert asyncio.run(module.read_drbd()) == DrbdState(split_brains=(("my-data", "0"),))
     monkeypatch.setattr(module, "COMMAND_TIMEOUT_SECONDS", 0.05)
     program.write_text("#!/bin/sh\nexec sleep 60\n")
-    assert asyncio.run(module.read_drbd()) == drbd.DrbdState(split_brains=(("my-data", "0"),))
+    assert asyncio.run(module.read_drbd()) == DrbdState(split_brains=(("my-data", "0"),))
 
 
 def test_labels_and_numbers_round_trip() -> None:

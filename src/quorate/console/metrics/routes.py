@@ -19,13 +19,14 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import BaseRoute, Route
 
+from quorate.base.drbd import drbd8_resources
 from quorate.host import clock, places
+from quorate.model.drbd import DrbdState, parse_resources
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.zones import LocalTime
 
 from ..cluster import Cluster, RequestRefused
-from .drbd import DrbdState, drbd8_resources, parse_resources
 from .page import MetricInputs, format_durations, format_metrics
 from .samples import CONTENT_TYPE
 

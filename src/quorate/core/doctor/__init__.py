@@ -14,10 +14,23 @@ import msgspec
 
 from quorate.model.sentences import Sentence, say
 
-from . import dependencies, fencing, live, operation_timeouts, outages, promises, quorum, services, storage, timing
+from . import (
+    dependencies,
+    drbd,
+    fencing,
+    live,
+    operation_timeouts,
+    outages,
+    promises,
+    quorum,
+    services,
+    storage,
+    timing,
+)
 from .cluster_states import NodeState, pending_fencings, state_of_node, state_of_remote_node
 from .departure import impact_of_leaving, objection_to_reload, services_lost_by_standby
 from .dependencies import databases_with_local_data
+from .drbd import ClusterDrbdResource, drbd_resources
 from .facts import (
     DoctorFacts,
     MachineFacts,
@@ -37,6 +50,7 @@ from .summary import summarize_health
 __all__ = [
     "FINDING_CODES",
     "TRANSITIONAL_STATES",
+    "ClusterDrbdResource",
     "DoctorDiagnosis",
     "DoctorFacts",
     "Finding",
@@ -53,6 +67,7 @@ __all__ = [
     "OverallState",
     "databases_with_local_data",
     "disk_space_problem",
+    "drbd_resources",
     "examine_cluster",
     "explanation_of",
     "failed_resource_ids",
@@ -124,6 +139,7 @@ FINDING_CODES = (
     "needs-dlm",
     *dependencies.CODES,
     dependencies.LOCAL_DATA_CODE,
+    *drbd.CODES,
     "lock-guards-nothing",
     "lock-lease-short",
     "move-left",
@@ -184,6 +200,7 @@ def examine_cluster(facts: DoctorFacts) -> DoctorDiagnosis:
         *operation_timeouts.timeout_findings(facts),
         *dependencies.dependency_findings(facts),
         *dependencies.local_data_findings(facts),
+        *drbd.findings(facts),
         *services.placement_findings(facts),
         *outages.drill_findings(facts),
         *storage.findings(facts),

@@ -14,6 +14,7 @@ import msgspec
 from quorate.core.promises.choice import PromiseTiming, assumed_promise, desired_promise, no_promise_reason
 from quorate.model.arbiters import Nature
 from quorate.model.cib import Cib, options_at
+from quorate.model.drbd import DrbdReport
 from quorate.model.fencing.devices import FenceDevice, read_devices
 from quorate.model.messages import protocol
 from quorate.model.messages.peer_requests import MachineProblem as MachineProblem
@@ -44,6 +45,7 @@ class MachineFacts(msgspec.Struct, frozen=True, kw_only=True):
     utc_offsets: tuple[int, ...] = msgspec.field(default=(), name="offsets")
     is_virtual: bool = False
     watchdog_identity: str = ""  # the name that the watchdog's driver reports
+    drbd: tuple[DrbdReport, ...] | None = None  # None if DRBD was not inspected
 
 
 class PeerFacts(msgspec.Struct, frozen=True, kw_only=True):
@@ -61,6 +63,7 @@ class PeerFacts(msgspec.Struct, frozen=True, kw_only=True):
     # A node that runs services self-fences unless a majority of the votes keeps confirming it. This is the longest gap
     # between two such confirmations (renewals) since the node's watchdog-feeding process started.
     renewal_gap_ms: int = 0
+    drbd: tuple[DrbdReport, ...] | None = None  # None if unknown, and empty if the node does not have DRBD
 
 
 class RunningClusterFacts(msgspec.Struct, frozen=True, kw_only=True):

@@ -16,6 +16,7 @@ from typing import Final, Union
 import msgspec
 
 from quorate.model.decoding import decoded
+from quorate.model.drbd import DrbdReport
 from quorate.model.readiness import CouldStart
 from quorate.model.secrets import Secret
 from quorate.model.sentences import LocalizedText, Sentence, say, unpack_remedy, with_remedy
@@ -128,6 +129,8 @@ class NodeExamination(msgspec.Struct, frozen=True, kw_only=True):
     # The longest time for which no majority confirmed this node's membership while it ran services. If such a gap gets
     # too long, the node's watchdog resets it.
     renewal_gap_ms: int = 0
+    # None if unknown, as from an earlier release, and empty if the node does not have DRBD.
+    drbd: tuple[DrbdReport, ...] | None = None
 
 
 class CheckSettingsRequest(msgspec.Struct, frozen=True, kw_only=True, tag="fit"):

@@ -43,7 +43,7 @@ from ..failure import CommandFailed
 from ..node_files import is_manager_running, read_settings
 from ..peer_requests import ask_peers
 from ..setup.check import examine_machine, relax_for_startup
-from . import machine, storage_files, stored
+from . import drbd, machine, storage_files, stored
 from .machine import local_interfaces, local_zone_facts
 from .stored import read_stored_cib
 
@@ -108,6 +108,8 @@ def gather_facts(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> G
         facts, sources = _add_stored_facts(facts, uninspected)
     else:
         facts, sources = _add_cluster_facts(facts, environ, uninspected)
+    machine_facts = msgspec.structs.replace(facts.machine, drbd=drbd.read_reports(facts.cib))
+    facts = msgspec.structs.replace(facts, machine=machine_facts)
     return GatheredFacts(facts=facts, sources=sources, uninspected=tuple(uninspected), is_stopped=is_stopped)
 
 
@@ -292,6 +294,7 @@ def _query_peers(
             is_virtual=report.is_virtual,
             watchdog_identity=report.watchdog_identity,
             renewal_gap_ms=report.renewal_gap_ms,
+            drbd=report.drbd,
         )
         reports.append(report)
     return peers, reports
@@ -301,7 +304,7 @@ def examine_for_peer(config: Path) -> peer_requests.NodeExamination:
     """Examine this node, and return the report for a doctor that runs on another node."""
     start_time = time.time()
     digest, fencing_attempts, action_durations = "", None, {}
-    identity, gap_ms = "", 0
+    identity, gap_ms, drbd_reports = "", 0, None
     try:
         settings = read_settings(config)
         digest, fencing_attempts, action_durations = (
@@ -310,6 +313,7 @@ def examine_for_peer(config: Path) -> peer_requests.NodeExamination:
             stored.read_durations(Path(settings.state_dir)),
         )
         identity, gap_ms = machine.watchdog_identity(settings), _renewal_gap_ms(settings)
+        drbd_reports = drbd.read_reports_for_peer(Path(settings.state_dir))
         problems = relax_for_startup(settings, examine_machine(settings))
         problems += [*_disk_space_problems(settings), *machine.cgroup_problems(), *machine.store_problems(settings)]
         problems += [
@@ -341,6 +345,7 @@ def examine_for_peer(config: Path) -> peer_requests.NodeExamination:
         is_virtual=machine.is_virtual_machine(),
         watchdog_identity=identity,
         renewal_gap_ms=gap_ms,
+        drbd=drbd_reports,
         **local_zone_facts(os.environ.get("TZ")),
     )
 

@@ -16,6 +16,7 @@ from quorate.core.doctor import (
     Severity,
     dependencies,
     disk_space_problem,
+    drbd,
     examine_cluster,
     live,
     operation_timeouts,
@@ -359,7 +360,7 @@ def test_every_finding_has_a_case() -> None:
         *outages.DRILL_CODES,
         dependencies.LOCAL_DATA_CODE,
     }  # these have their own test files
-    elsewhere |= {"port-closed", "unconfined", "denied", *promises.CODES}
+    elsewhere |= {"port-closed", "unconfined", "denied", *promises.CODES, *drbd.CODES}
     elsewhere |= {"no-service-groups", *operation_timeouts.CODES, live.NODE_UNHEALTHY_CODE, storage.NFS_CLIENTS_CODE}
     assert {code for code, _, _ in BITES} == set(FINDING_CODES) - elsewhere
 

@@ -119,6 +119,13 @@ SENTENCES: Mapping[str, str] = {
     "bound-to-device": "a service runs only where or after a fence device runs, so it stops when the device fails",
     "starts-before-disk": "a service has its data on a file system of the cluster, and may start before that is mounted",
     "data-stays": "a database has different data on each node: it is not replicated, and no disk moves with it",
+    "drbd-no-fencing": "a DRBD resource lacks a fencing policy or a fence-peer handler, so outdated data can be promoted",
+    "drbd-split-brain": "both copies of a DRBD resource were changed, and DRBD refuses to connect them",
+    "drbd-disconnected": "a DRBD resource is not connected to a peer",
+    "drbd-not-in-sync": "a copy of a connected DRBD resource is not up to date",
+    "drbd-peer-banned": "DRBD's fence handler has banned a peer whose data may be outdated",
+    "drbd-ban-left": "a ban of DRBD's fence handler is still in effect although all copies are up to date",
+    "drbd-unknown": "the configuration or state of a DRBD resource could not be inspected",
     "lock-guards-nothing": "no resource is ordered after an ocf:quorate:lock resource, so the lock protects nothing",
     "lock-lease-short": "the lease of a lock is too short, or services may still be stopping when another node gets the lock",
     # a leftover constraint

@@ -1,0 +1,126 @@
+"""The state and configuration of DRBD on a node, as the metrics and `quorate doctor` use them.
+
+Source: the output of `drbdsetup status --json` (DRBD 9) and of `drbdadm dump-xml`. `quorate.base.drbd` reads the state
+of DRBD 8.4 into the same types.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from quorate.model.cib import CibError, parse_fragment
+from quorate.model.cib.document import Element
+from quorate.model.untrusted import decode_json
+
+NO_FENCING_POLICY = "dont-care"  # DRBD's default.
+
+
+class DrbdDevice(msgspec.Struct, frozen=True, rename="kebab"):
+    """A volume on this node."""
+
+    volume: int
+    minor: int = -1  # The number in /dev/drbdN, or -1 if it is unknown.
+    disk_state: str = "Unknown"
+    written: int = 0
+    read: int = 0
+    al_writes: int = 0
+    bm_writes: int = 0
+    upper_pending: int = 0
+    lower_pending: int = 0
+    client: bool = False  # This node is intentionally diskless.
+    quorum: bool = True  # DRBD 8 has no quorum.
+
+
+class PeerDevice(msgspec.Struct, frozen=True, rename="kebab"):
+    """A volume on a peer, as this node sees it."""
+
+    volume: int
+    peer_disk_state: str = "Unknown"
+    peer_client: bool = False  # The peer is intentionally diskless.
+    percent_in_sync: float = 0
+    received: int = 0
+    sent: int = 0
+    pending: int = 0
+    unacked: int = 0
+
+
+class DrbdConnection(msgspec.Struct, frozen=True):
+    """The connection of a resource to one peer."""
+
+    state: str = msgspec.field(name="connection-state", default="Unknown")
+    peer_node_id: int = msgspec.field(name="peer-node-id", default=0)
+    peer_role: str = msgspec.field(name="peer-role", default="Unknown")
+    peer_devices: tuple[PeerDevice, ...] = ()
+
+
+class DrbdResource(msgspec.Struct, frozen=True):
+    """The state of a resource that is up on this node."""
+
+    name: str
+    role: str = "Unknown"
+    devices: tuple[DrbdDevice, ...] = ()
+    connections: tuple[DrbdConnection, ...] = ()
+
+
+class DrbdState(msgspec.Struct, frozen=True, kw_only=True):
+    """The state of DRBD on this node."""
+
+    resources: tuple[DrbdResource, ...] | None = None  # None if the status could not be read.
+    # (resource, volume) pairs, as recorded by DRBD's split-brain handler.
+    split_brains: tuple[tuple[str, str], ...] = ()
+
+
+def parse_resources(output: bytes) -> tuple[DrbdResource, ...] | None:
+    """Parse the output of `drbdsetup status --json`. Return None if it is not the expected JSON."""
+    try:
+        return decode_json(output, tuple[DrbdResource, ...])
+    except msgspec.DecodeError:
+        return None
+
+
+class DrbdSettings(msgspec.Struct, frozen=True, kw_only=True):
+    """The settings of a resource that keep an outdated node from being promoted."""
+
+    fencing_policy: str = NO_FENCING_POLICY
+    has_fence_handler: bool = False
+    has_quorum: bool = False  # DRBD 9's own quorum is on, among three nodes or more.
+    minors: tuple[int, ...] = ()  # The device numbers of its volumes.
+
+
+class DrbdReport(msgspec.Struct, frozen=True, kw_only=True):
+    """What a node knows about one DRBD resource of the cluster."""
+
+    resource: str  # The name in DRBD's configuration.
+    settings: DrbdSettings | None = None  # None if the node does not have the resource, or `errors` says why not.
+    # Empty if the resource is down. DRBD 8.4 without udev's symlinks has one entry for each volume.
+    states: tuple[DrbdResource, ...] = ()
+    is_split_brain: bool = False
+    errors: tuple[str, ...] = ()  # Each command that failed, with its message.
+
+
+def parse_settings(dump: bytes) -> dict[str, DrbdSettings] | None:
+    """Parse the output of `drbdadm dump-xml` into settings by resource. Return None if it is not the expected XML."""
+    try:
+        root = parse_fragment(dump)
+    except CibError:
+        return None
+    if root.tag != "config":
+        return None
+    common = _options(root.find("common"))
+    settings = {}
+    for resource in root.iterfind("resource"):
+        options = common | _options(resource)
+        minors = (device.get("minor", "") for device in resource.iter("device"))
+        settings[resource.get("name", "")] = DrbdSettings(
+            fencing_policy=options.get("fencing", NO_FENCING_POLICY),
+            has_fence_handler=bool(options.get("fence-peer")),
+            has_quorum=options.get("quorum", "off") != "off" and len(resource.findall("host")) > 2,
+            minors=tuple(sorted({int(minor) for minor in minors if minor.isdecimal()})),
+        )
+    return settings
+
+
+def _options(parent: Element | None) -> dict[str, str]:
+    """Return the options of all sections below an element. `fencing` is in `disk` for DRBD 8, and in `net` for 9."""
+    options = parent.iter("option") if parent is not None else ()
+    return {option.get("name", ""): option.get("value", "") for option in options}

@@ -1,0 +1,30 @@
+"""The findings of `quorate doctor` about DRBD, each followed by its remedy."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+SENTENCES: Mapping[str, str] = {
+    "no-fencing": "DRBD 资源 {resource} 在 {nodes:listed} 上缺少隔离策略或 fence-peer 处理程序：复制链路故障后，数据过期的节点可能被提升",
+    "add-fencing": (
+        "请在所有节点上为该资源添加以下几行，并对它运行 `drbdadm adjust`。在 DRBD 9 中，`fencing` 位于 `net`，"
+        "脚本以 `.9.sh` 结尾，第二个处理程序是 `unfence-peer`"
+    ),
+    "split-brain": "DRBD 资源 {resource} 发生脑裂：两份副本都被修改过，DRBD 拒绝连接它们（{states:clauses}）",
+    "choose-victim": (
+        "请决定放弃哪个节点的修改，下面用 VICTIM 表示该节点。脑裂以来在 VICTIM 上写入的所有内容都会丢失，请先备份。"
+        "VICTIM 必须处于 Secondary 角色"
+    ),
+    "disconnected": "DRBD 资源 {resource} 未连接到对端，对端收不到新的写入（{states:clauses}）",
+    "reconnect": "请检查对端和复制链路。处于 StandAlone 的节点不会重试，需要在该节点上对此资源运行 `drbdadm connect`",
+    "not-in-sync": "DRBD 资源 {resource} 有一份副本不是最新的，无法接管（{states:clauses}）",
+    "await-sync": "请等待重新同步完成后再停止主节点。如果某个节点处于 Diskless，请检查它的磁盘",
+    "peer-banned": "DRBD 的隔离处理程序已用 {constraint} 禁止提升 {resource} 的对端，因为其数据可能已过期：该资源无法故障转移",
+    "keep-ban": "不要删除该约束，否则可能丢失写入。请重新连接节点；DRBD 会在重新同步后删除它",
+    "ban-left": "DRBD 资源 {resource} 的所有副本都是最新的，但隔离处理程序的禁令 {constraint} 仍然有效：该资源无法故障转移",
+    "delete-ban": "请检查所有节点上的 DRBD 是否配置了解除隔离的处理程序。如果一分钟后禁令仍在，请删除它",
+    "not-reported": "DRBD 资源 {resource} 在 {node} 上的状态未知：该节点可能运行较早的版本",
+    "unreadable": "无法在 {node} 上检查 DRBD 资源 {resource}：{errors:clauses}",
+    "down": "DRBD 资源 {resource} 未在 {nodes:listed} 上启动，因此无法得知其副本是否最新",
+    "inspect": "请在该节点上以 root 身份检查",
+}

@@ -1,0 +1,48 @@
+"""The findings of `quorate doctor` about DRBD, each followed by its remedy."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+SENTENCES: Mapping[str, str] = {
+    "no-fencing": (
+        "DRBD resource {resource} lacks a fencing policy or a fence-peer handler on {nodes:listed}: after the "
+        "replication link fails, a node with outdated data can be promoted"
+    ),
+    "add-fencing": (
+        "Add these lines to the resource on all nodes, and run `drbdadm adjust` for it. With DRBD 9, `fencing` belongs "
+        "in `net`, the scripts end in `.9.sh`, and the second handler is `unfence-peer`"
+    ),
+    "split-brain": (
+        "DRBD resource {resource} has a split brain: both copies were changed, and DRBD refuses to connect them "
+        "({states:clauses})"
+    ),
+    "choose-victim": (
+        "Decide which node's changes to give up; that node is VICTIM below. Everything written on VICTIM since the "
+        "split is lost, so back it up first. VICTIM must be Secondary"
+    ),
+    "disconnected": "DRBD resource {resource} is not connected to a peer, which gets no new writes ({states:clauses})",
+    "reconnect": (
+        "Check the peer and the replication link. A node that is StandAlone does not retry until you run "
+        "`drbdadm connect` for the resource there"
+    ),
+    "not-in-sync": "DRBD resource {resource} has a copy that is not up to date and cannot take over ({states:clauses})",
+    "await-sync": "Wait for the resynchronization before you stop the primary. If a node is Diskless, check its disk",
+    "peer-banned": (
+        "DRBD's fence handler has banned the peers of {resource} from promotion with {constraint}, because their data "
+        "may be outdated: the resource cannot fail over"
+    ),
+    "keep-ban": (
+        "Do not delete the constraint: that can lose writes. Reconnect the nodes; DRBD removes it after the "
+        "resynchronization"
+    ),
+    "ban-left": (
+        "All copies of DRBD resource {resource} are up to date, but the fence handler's ban {constraint} is still in "
+        "effect: the resource cannot fail over"
+    ),
+    "delete-ban": "Check that DRBD has an unfence handler on all nodes. If the ban is still there in a minute, delete it",
+    "not-reported": "The state of DRBD resource {resource} on {node} is unknown: the node may run an earlier release",
+    "unreadable": "DRBD resource {resource} could not be inspected on {node}: {errors:clauses}",
+    "down": "DRBD resource {resource} is not up on {nodes:listed}, so it is unknown whether its copies are up to date",
+    "inspect": "Check it there as root",
+}

@@ -1,0 +1,117 @@
+"""Reads DRBD's configuration and state on this node for `quorate doctor`.
+
+This changes nothing, and runs no program unless the cluster has a resource of the agent `ocf:linbit:drbd`.
+"""
+
+from __future__ import annotations
+
+import re
+import shutil
+from collections.abc import Sequence
+from pathlib import Path
+
+from quorate.base.drbd import drbd8_resources
+from quorate.checks.programs import DEFAULT_PATH, NotChecked, run
+from quorate.core.doctor import ClusterDrbdResource, drbd_resources
+from quorate.model.cib import Cib
+from quorate.model.drbd import DrbdReport, DrbdResource, DrbdSettings, parse_resources, parse_settings
+
+from .stored import read_stored_cib
+
+_TIMEOUT_SECONDS = 5
+_ERROR_LENGTH_MAX = 200
+_SPLIT_BRAIN_MESSAGE = "Split-Brain detected but unresolved"
+
+
+def is_installed() -> bool:
+    """Return whether this node has DRBD's tools."""
+    return shutil.which("drbdadm", path=DEFAULT_PATH) is not None
+
+
+def read_reports(cib: Cib | None, root: Path = Path("/")) -> tuple[DrbdReport, ...]:
+    """Return a report for each DRBD resource in the configuration."""
+    resources = drbd_resources(cib)
+    if not resources or not is_installed():
+        return tuple(DrbdReport(resource=resource.name) for resource in resources)
+    state_errors: list[str] = []
+    states = _read_states(root, state_errors)
+    reports = []
+    for config_file in sorted({resource.config_file for resource in resources}):
+        errors: list[str] = []
+        settings = _read_settings(config_file, errors)
+        reports += [
+            _report(resource, settings.get(resource.name), states, [*errors, *state_errors])
+            for resource in resources
+            if resource.config_file == config_file
+        ]
+    return tuple(reports)
+
+
+def read_reports_for_peer(state_dir: Path) -> tuple[DrbdReport, ...] | None:
+    """Return the reports for the stored configuration, or None if that is unreadable.
+
+    A node without DRBD's tools has no reports, and does not read the configuration.
+    """
+    if not is_installed():
+        return ()
+    try:
+        cib = read_stored_cib(state_dir / "cib")
+    except OSError:
+        return None
+    return read_reports(cib) or None
+
+
+def _report(
+    resource: ClusterDrbdResource, settings: DrbdSettings | None, all_states: Sequence[DrbdResource], errors: list[str]
+) -> DrbdReport:
+    minors = settings.minors if settings is not None else ()
+    # Without udev's symlinks, DRBD 8.4 shows a volume under the name of its device.
+    names = {resource.name, *(f"drbd{minor}" for minor in minors)}
+    states = tuple(state for state in all_states if state.name in names)
+    is_split_brain = False
+    if any(connection.state == "StandAlone" for state in states for connection in state.connections):
+        log = (_output(["dmesg"], errors) or b"").decode(errors="replace")
+        is_split_brain = any(_has_split_brain(log, device.minor) for state in states for device in state.devices)
+    return DrbdReport(
+        resource=resource.name, settings=settings, states=states, is_split_brain=is_split_brain, errors=tuple(errors)
+    )
+
+
+def _has_split_brain(kernel_log: str, minor: int) -> bool:
+    """Return whether the device's last handshake has found a split brain. DRBD's status shows only `StandAlone`."""
+    pattern = rf"\bdrbd{minor}\b[^:\n]*: .*?({_SPLIT_BRAIN_MESSAGE}|-> (?:Connected|Established|WFBitMap))"
+    return re.findall(pattern, kernel_log)[-1:] == [_SPLIT_BRAIN_MESSAGE]
+
+
+def _read_settings(config_file: str, errors: list[str]) -> dict[str, DrbdSettings]:
+    dump = _output(["drbdadm", *(("-c", config_file) if config_file else ()), "dump-xml"], errors)
+    settings = {} if dump is None else parse_settings(dump)
+    if settings is None:
+        errors.append("drbdadm dump-xml: unexpected output")
+    return settings or {}
+
+
+def _read_states(root: Path, errors: list[str]) -> tuple[DrbdResource, ...]:
+    if not (root / "proc/drbd").exists():  # The module is not loaded, and `drbdsetup` would load it.
+        return ()
+    if (states := drbd8_resources(root)) is not None:
+        return states
+    output = _output(["drbdsetup", "status", "--json"], errors)
+    states = () if output is None else parse_resources(output)
+    if states is None:
+        errors.append("drbdsetup status --json: unexpected output")
+    return states or ()
+
+
+def _output(argv: Sequence[str], errors: list[str]) -> bytes | None:
+    """Return a command's output. If it fails, append the reason to `errors` and return None."""
+    try:
+        result = run(argv, environ={"PATH": DEFAULT_PATH, "LC_ALL": "C"}, seconds=_TIMEOUT_SECONDS)
+    except NotChecked as refusal:
+        reason = str(refusal)
+    else:
+        if result.code == 0:
+            return result.data
+        reason = "timed out" if result.code is None else result.errors or f"exit code {result.code}"
+    errors.append(f"{' '.join(argv)}: {' '.join(reason.split())[:_ERROR_LENGTH_MAX]}")
+    return None

@@ -1,0 +1,139 @@
+"""Tests of the findings about DRBD, on output that `make demo-drbd` has recorded from DRBD 8.4.11."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from quorate.base.drbd import drbd8_resources
+from quorate.core.doctor import (
+    DoctorFacts,
+    Finding,
+    MachineFacts,
+    PeerFacts,
+    RunningClusterFacts,
+    Severity,
+    drbd,
+    examine_cluster,
+)
+from quorate.model.cib import Cib
+from quorate.model.drbd import DrbdReport, DrbdSettings, parse_resources, parse_settings
+from quorate.model.words import LANGUAGES, can_localize, in_words
+from tests import REPO_ROOT
+
+from .clusters import facts, status
+
+RECORDED = REPO_ROOT / "tests/golden/drbd"
+DUMP = (RECORDED / "dump.xml").read_bytes()
+FENCED = DrbdSettings(fencing_policy="resource-only", has_fence_handler=True, minors=(0,))
+
+
+def recorded(state: str, root: Path, **changes: object) -> DrbdReport:
+    (root / "proc").mkdir(exist_ok=True)
+    (root / "proc/drbd").write_bytes((RECORDED / f"{state}.proc").read_bytes())
+    report = DrbdReport(resource="data", settings=FENCED, states=drbd8_resources(root) or ())
+    return msgspec.structs.replace(report, **changes)
+
+
+def pair(own: DrbdReport, peer: DrbdReport | None, *, is_banned: bool = False) -> DoctorFacts:
+    return facts(
+        configuration=Cib.parse((RECORDED / ("banned.cib.xml" if is_banned else "in-sync.cib.xml")).read_bytes()),
+        machine=MachineFacts(drbd=(own,)),
+        running_cluster=RunningClusterFacts(status=status(), peers={"n2": PeerFacts(drbd=(peer,) if peer else None)}),
+    )
+
+
+def found(given: DoctorFacts) -> list[Finding]:
+    findings = list(drbd.findings(given))
+    for finding in findings:
+        assert finding.code in drbd.CODES
+        assert all(can_localize(text, name) for text in (finding.problem, finding.remedy) for name in LANGUAGES)
+    return findings
+
+
+def codes(given: DoctorFacts) -> list[str]:
+    return [finding.code for finding in found(given)]
+
+
+def test_a_pair_in_sync_and_a_cluster_without_drbd_have_no_finding(tmp_path: Path) -> None:
+    report = recorded("in-sync", tmp_path)
+    assert codes(pair(report, report)) == codes(facts()) == []
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [(b'"fencing"', b'"other"'), (b"resource-only", b"dont-care"), (b'"fence-peer"', b'"other"')],
+)
+def test_a_missing_policy_or_handler_on_one_node_is_unsafe(old: bytes, new: bytes, tmp_path: Path) -> None:
+    settings = (parse_settings(DUMP.replace(old, new)) or {})["data"]
+    given = pair(recorded("in-sync", tmp_path), recorded("in-sync", tmp_path, settings=settings))
+    (finding,) = found(given)
+    assert (finding.code, finding.severity) == ("drbd-no-fencing", Severity.UNSAFE)
+    assert "n2" in in_words(finding.problem) and finding in examine_cluster(given).findings
+
+
+def test_settings_come_from_the_resource_and_the_common_section() -> None:
+    assert parse_settings(DUMP) == {"data": FENCED}
+    common = b'<common><section name="net"><option name="fencing" value="resource-and-stonith"/></section>'
+    assert parse_settings(DUMP.replace(b"<common>", common)) == {"data": FENCED}
+    inherited = parse_settings(DUMP.replace(b'"fencing"', b'"other"').replace(b"<common>", common)) or {}
+    assert inherited["data"].fencing_policy == "resource-and-stonith"
+    assert parse_settings(b"") is None and parse_settings(b"<other/>") is None
+
+
+@pytest.mark.parametrize(("hosts", "expected"), [(b"", ["drbd-no-fencing"]), (b'<host name="c3"/>', [])])
+def test_quorum_replaces_fencing_only_among_three_nodes(hosts: bytes, expected: list[str], tmp_path: Path) -> None:
+    dump = DUMP.replace(b'"fencing" value="resource-only"', b'"quorum" value="majority"')
+    settings = (parse_settings(dump.replace(b"</resource>", hosts + b"</resource>")) or {})["data"]
+    report = recorded("in-sync", tmp_path, settings=settings)
+    assert codes(pair(report, report)) == expected
+
+
+def test_a_ban_during_a_cut_must_stay(tmp_path: Path) -> None:
+    findings = found(pair(recorded("cut-primary", tmp_path), recorded("cut-secondary", tmp_path), is_banned=True))
+    assert [finding.code for finding in findings] == ["drbd-disconnected", "drbd-peer-banned"]
+    assert not any("delete" in line for finding in findings for line in finding.remedy_lines)
+
+
+def test_a_ban_is_left_over_only_if_every_copy_is_known_to_be_current(tmp_path: Path) -> None:
+    report = recorded("in-sync", tmp_path)
+    (finding,) = found(pair(report, report, is_banned=True))
+    assert finding.code == "drbd-ban-left"
+    assert finding.remedy_lines == ("crm configure delete drbd-fence-by-handler-data-drbd-clone",)
+    down = DrbdReport(resource="data", settings=FENCED)
+    assert codes(pair(down, down, is_banned=True)) == ["drbd-unknown", "drbd-peer-banned"]
+    assert codes(pair(report, None, is_banned=True)) == ["drbd-unknown", "drbd-peer-banned"]
+
+
+@pytest.mark.parametrize(
+    ("disk", "is_client", "expected"),
+    [
+        ("Inconsistent", "false", ["drbd-not-in-sync"]),
+        ("Diskless", "false", ["drbd-not-in-sync"]),
+        ("Diskless", "true", []),
+    ],
+)
+def test_a_connected_peer_needs_current_data(disk: str, is_client: str, expected: list[str]) -> None:
+    output = f"""[{{"name": "data", "devices": [{{"volume": 0, "disk-state": "UpToDate"}}], "connections": [
+        {{"connection-state": "Connected",
+        "peer_devices": [{{"volume": 0, "peer-disk-state": "{disk}", "peer-client": {is_client}}}]}}]}}]"""
+    report = DrbdReport(resource="data", settings=FENCED, states=parse_resources(output.encode()) or ())
+    assert codes(pair(report, report)) == expected
+
+
+def test_split_brain_advice_says_whose_data_is_discarded(tmp_path: Path) -> None:
+    (finding,) = found(
+        pair(recorded("cut-primary", tmp_path, is_split_brain=True), recorded("cut-secondary", tmp_path))
+    )
+    assert (finding.code, finding.severity) == ("drbd-split-brain", Severity.UNSAFE)
+    (discard,) = (line for line in finding.remedy_lines if "--discard-my-data" in line)
+    assert discard.endswith("# on VICTIM") and "VICTIM" in in_words(finding.remedy)
+
+
+def test_unknown_is_not_fine_but_a_node_may_lack_drbd(tmp_path: Path) -> None:
+    report, absent = recorded("in-sync", tmp_path), DrbdReport(resource="data")
+    assert codes(pair(report, DrbdReport(resource="data", errors=("drbdadm: no",)))) == ["drbd-unknown"]
+    assert codes(pair(report, None)) == codes(pair(absent, absent)) == ["drbd-unknown"]
+    assert codes(pair(report, absent)) == []
