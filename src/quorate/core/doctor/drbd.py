@@ -152,7 +152,7 @@ def _replication_findings(resource: ClusterDrbdResource, reports: Mapping[str, D
             Severity.UNSAFE,
             say("drbd.split-brain", resource=resource.name, states=states),
             "drbd.choose-victim",
-            f"drbdadm disconnect {name}  # on VICTIM",
+            f"drbdadm disconnect {name}  # on VICTIM, unless it is StandAlone",
             f"drbdadm connect --discard-my-data {name}  # on VICTIM",
             f"drbdadm connect {name}  # on the other node, if it is StandAlone",
         )

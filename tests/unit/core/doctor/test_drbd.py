@@ -128,6 +128,7 @@ def test_split_brain_advice_says_whose_data_is_discarded(tmp_path: Path) -> None
         pair(recorded("cut-primary", tmp_path, is_split_brain=True), recorded("cut-secondary", tmp_path))
     )
     assert (finding.code, finding.severity) == ("drbd-split-brain", Severity.UNSAFE)
+    assert finding.remedy_lines[0].endswith("unless it is StandAlone")  # `drbdadm disconnect` fails in that state.
     (discard,) = (line for line in finding.remedy_lines if "--discard-my-data" in line)
     assert discard.endswith("# on VICTIM") and "VICTIM" in in_words(finding.remedy)
 
