@@ -66,6 +66,7 @@ help-all:
 	@echo "make demo-ansible  an Ansible play takes three empty nodes to a served address; needs root (ALL=1: also bad input, a new node and lost ones; ANSIBLE=newest)"
 	@echo "make soak-update  quorate update on three machines with systemd: a reboot, a broken package, power cuts in each step (ONLY=\"reboot broken\")"
 	@echo "make demo-storage  two storage controllers and a client as virtual machines: a port fails, then the power"
+	@echo "make demo-drbd   a DRBD pair as virtual machines: a cut replication link, a split brain and two power cuts"
 	@echo "make soak-storage  the same ROUNDS=20 times, also with NFS and lost disks, and an hour of changes among faults (CASES=aged: one case)"
 	@echo "make soak-watchdog  no fence device, virtual machines with softdog: ROUNDS=20 power cuts and cable cuts, then MINUTES=60 of load (ONLY=\"three lock disk\")"
 	@echo "make bundles-podman  test services inside bundles with real podman, in a locally built image"
@@ -123,6 +124,11 @@ demo-ansible: .venv/.ready packages
 
 soak-update: deb
 	@$(PYTHON) -m tests.machines.installation.update $(ONLY)
+
+.PHONY: demo-drbd
+demo-drbd: export KEEP := $(KEEP)
+demo-drbd: deb
+	@$(PYTHON) -m tests.machines.drbd
 
 demo-storage: .venv/.ready
 	@$(PYTHON) -m tests.machines.storage demo

@@ -1,0 +1,1 @@
+"""A DRBD pair on virtual machines, with DRBD's own resource agent and fence handlers. `make demo-drbd` runs it."""
