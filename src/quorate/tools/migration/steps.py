@@ -33,6 +33,7 @@ from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings import corosync as corosync_conf
 from quorate.model.settings.corosync import Section
 from quorate.model.state.files import GENERATION_NAME, JOURNAL_NAME, decode_generation, encode_generation
+from quorate.model.words import in_words
 from quorate.tools.pacemaker_commands import execute
 
 from ..backends import open_backend
@@ -187,6 +188,7 @@ def _is_empty_or_freshly_imported(directory: Path) -> bool:
 
 
 WAIT_SECONDS = 300
+_DRBD_OUT_OF_SYNC_CODES = ("drbd-split-brain", "drbd-disconnected", "drbd-not-in-sync", "drbd-unknown")
 _MAINTENANCE_OPTION_ARGS = ("--type", "crm_config", "--name", "maintenance-mode")
 
 
@@ -244,10 +246,28 @@ def start_managing_services(config: Path, undo: bool, force: bool) -> list[str]:
         pacemaker_cib = imported_cib(settings)
         if not force:
             facts = gather_facts(config, None, call.environ).facts
-            _check_nodes_switched_alike(facts)
-            _check_sbd_is_replaced(facts, pacemaker_cib)
+            check_safe_to_manage(facts, pacemaker_cib)
         _end_maintenance(call, pacemaker_cib)
         return ["quorate manages the services."]
+
+
+def check_safe_to_manage(facts: DoctorFacts, pacemaker_cib: Cib | None) -> None:
+    """Check that the migrated cluster could fail over safely. Raises CommandFailed."""
+    _check_nodes_switched_alike(facts)
+    _check_drbd_is_in_sync(facts)
+    _check_sbd_is_replaced(facts, pacemaker_cib)
+
+
+def _check_drbd_is_in_sync(facts: DoctorFacts) -> None:
+    """Check that all copies of each DRBD resource are known to be up to date. Raises CommandFailed.
+
+    While the nodes were in two clusters, only one of them saw a ban that DRBD's fence handler placed.
+    """
+    for finding in examine_cluster(facts).findings:
+        if finding.code in _DRBD_OUT_OF_SYNC_CODES:
+            raise CommandFailed(
+                Exit.UNSAFE, f"{in_words(finding.problem).rstrip('.')}; see `quorate doctor`, or use --force"
+            )
 
 
 def _check_nodes_switched_alike(facts: DoctorFacts) -> None:

@@ -21,6 +21,8 @@ from quorate.core.doctor import (
 from quorate.model.cib import Cib
 from quorate.model.drbd import DrbdReport, DrbdSettings, parse_resources, parse_settings
 from quorate.model.words import LANGUAGES, can_localize, in_words
+from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.migration.steps import check_safe_to_manage
 from tests import REPO_ROOT
 
 from .clusters import facts, status
@@ -138,3 +140,12 @@ def test_unknown_is_not_fine_but_a_node_may_lack_drbd(tmp_path: Path) -> None:
     assert codes(pair(report, DrbdReport(resource="data", errors=("drbdadm: no",)))) == ["drbd-unknown"]
     assert codes(pair(report, None)) == codes(pair(absent, absent)) == ["drbd-unknown"]
     assert codes(pair(report, absent)) == []
+
+
+def test_a_migration_ends_only_when_all_copies_are_known_to_be_current(tmp_path: Path) -> None:
+    current = recorded("in-sync", tmp_path)
+    check_safe_to_manage(pair(current, current), None)
+    for peer in (None, msgspec.structs.replace(current, is_split_brain=True)):
+        with pytest.raises(CommandFailed) as refusal:
+            check_safe_to_manage(pair(current, peer), None)
+        assert refusal.value.code == Exit.UNSAFE
