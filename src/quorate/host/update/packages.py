@@ -490,8 +490,13 @@ def _parse_dnf_transaction(output: str, installed_versions: dict[str, str]) -> t
 
 
 # dnf 4 and zypper print rpm's messages after "warning: ", and dnf5 after "[RPM] ".
-_RPM_NEW = lazy_pattern(r"(?:warning:|\[RPM\]) (/.*) created as (/.*\.rpmnew)")
-_RPM_SAVED = lazy_pattern(r"(?:warning:|\[RPM\]) (/.*) saved as (/.*\.rpm(?:save|orig))")
+_RPM_FILE_MESSAGE = lazy_pattern(r"(?:warning:|\[RPM\]) (/.*)")
+
+
+def _renamed_files(output: str, separator: str) -> list[tuple[str, str]]:
+    """Return the two paths of each of rpm's messages in which `separator` stands between them."""
+    parts = (message.rstrip().partition(separator) for message in _RPM_FILE_MESSAGE.findall(output))
+    return [(path, other) for path, _, other in parts if other.endswith((".rpmnew", ".rpmsave", ".rpmorig"))]
 
 
 def _rpm_configuration_notes(output: str) -> tuple[str, ...]:
@@ -499,9 +504,10 @@ def _rpm_configuration_notes(output: str) -> tuple[str, ...]:
     package marks `%config(noreplace)`.
     """
     replaced = [
-        in_words(say("update.file-replaced", path=path, saved=saved)) for path, saved in _RPM_SAVED.findall(output)
+        in_words(say("update.file-replaced", path=path, saved=saved))
+        for path, saved in _renamed_files(output, " saved as ")
     ]
-    kept = [f"{path} is kept as it was; the package's is {new}" for path, new in _RPM_NEW.findall(output)]
+    kept = [f"{path} is kept as it was; the package's is {new}" for path, new in _renamed_files(output, " created as ")]
     return tuple(dict.fromkeys([*replaced, *kept]))
 
 

@@ -38,7 +38,7 @@ def read_reports(cib: Cib | None, root: Path = Path("/")) -> tuple[DrbdReport, .
     reports = []
     for config_file in sorted({resource.config_file for resource in resources}):
         errors: list[str] = []
-        settings = _read_settings(config_file, errors)
+        settings = _query_settings(config_file, errors)
         reports += [
             _report(resource, settings.get(resource.name), states, [*errors, *state_errors])
             for resource in resources
@@ -83,7 +83,7 @@ def _has_split_brain(kernel_log: str, minor: int) -> bool:
     return re.findall(pattern, kernel_log)[-1:] == [_SPLIT_BRAIN_MESSAGE]
 
 
-def _read_settings(config_file: str, errors: list[str]) -> dict[str, DrbdSettings]:
+def _query_settings(config_file: str, errors: list[str]) -> dict[str, DrbdSettings]:
     dump = _output(["drbdadm", *(("-c", config_file) if config_file else ()), "dump-xml"], errors)
     settings = {} if dump is None else parse_settings(dump)
     if settings is None:

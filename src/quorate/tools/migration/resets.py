@@ -20,7 +20,7 @@ from ..installation.layout import path_in_root
 from . import old_cluster
 
 _SBD_FILES = (Path("/etc/default/sbd"), Path("/etc/sysconfig/sbd"))
-_SBD_VARIABLE = lazy_pattern(r"""(?m)^\s*(SBD_\w+)=["']?([^"'\r\n]*)""")
+_SBD_VARIABLE = lazy_pattern(r"""(?m)^[ \t]*(SBD_\w+)=["']?([^"'\r\n]*)""")
 _SELF_FENCING_POLICIES = frozenset({"suicide", "fence"})  # Pacemaker 3 calls the policy "fence"
 _PACEMAKER_GROUPS = ("pacemakerd", "crmd", "cib")  # the process groups that its daemons join in Corosync
 
