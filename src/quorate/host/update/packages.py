@@ -24,7 +24,7 @@ from typing import Protocol
 
 import msgspec
 
-from quorate.base import atomic_file
+from quorate.base import atomic_file, directories
 from quorate.checks.programs import NotChecked, require_trusted
 from quorate.checks.trusted_paths import command_paths
 from quorate.host.log import timestamp
@@ -248,7 +248,7 @@ class Apt:
         index = next((Path(line) for line in output.splitlines() if line.startswith("/")), None)
         if index is None:
             return
-        (self._saved_lists / "partial").mkdir(parents=True)
+        directories.make(self._saved_lists / "partial", 0o700)
         for file in index.parent.iterdir():
             if file.name == "lock" or not file.is_file():
                 continue

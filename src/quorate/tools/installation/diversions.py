@@ -12,6 +12,8 @@ import shutil
 import subprocess
 from pathlib import Path
 
+from quorate.base import directories
+
 from ..invocation import DIVERTED_DIR
 from .layout import DEBIAN_DAEMON_DIR, OCF_AGENTS_DIR, SBIN, Symlink, is_debian, path_in_root, required_symlinks
 
@@ -49,7 +51,7 @@ def divert(links: list[Symlink], root: Path) -> list[Path]:
 
     A name that no package has at present is diverted too, because installing Pacemaker again would overwrite the link.
     """
-    path_in_root(root, Path(DIVERTED_DIR)).mkdir(parents=True, exist_ok=True)
+    directories.make(path_in_root(root, Path(DIVERTED_DIR)), 0o755)
     owners, changed_paths = _read_owners(root), []
     for link in links:
         path, destination = path_in_root(root, link.path), path_in_root(root, _destination(link.path))
@@ -61,7 +63,7 @@ def divert(links: list[Symlink], root: Path) -> list[Path]:
             path.unlink()
         elif os.path.lexists(path):
             os.replace(path, destination)
-        path.parent.mkdir(parents=True, exist_ok=True)
+        directories.make(path.parent, 0o755)
         path.symlink_to(link.target)
         changed_paths.append(link.path)
     return changed_paths

@@ -19,17 +19,13 @@ from quorate.core.doctor import (
     examine_cluster,
 )
 from quorate.model.cib import Cib
-from quorate.model.drbd import DrbdReport, DrbdSettings, parse_resources, parse_settings
+from quorate.model.drbd import DrbdReport, parse_resources, parse_settings
 from quorate.model.words import LANGUAGES, can_localize, in_words
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.migration.steps import check_safe_to_manage
-from tests import REPO_ROOT
 
 from .clusters import facts, status
-
-RECORDED = REPO_ROOT / "tests/golden/drbd"
-DUMP = (RECORDED / "dump.xml").read_bytes()
-FENCED = DrbdSettings(fencing_policy="resource-only", has_fence_handler=True, minors=(0,))
+from .drbd_helpers import DUMP, FENCED, RECORDED
 
 
 def recorded(state: str, root: Path, **changes: object) -> DrbdReport:
