@@ -276,6 +276,10 @@ def _check_nodes_switched_alike(facts: DoctorFacts) -> None:
     Otherwise DRBD's fence handler would fail on the primary but work on its outdated peer, which could be promoted.
     """
     peers = facts.running_cluster.peers if facts.running_cluster is not None else {}
+    if silent_nodes := [node.name for node in facts.settings.nodes if node.name not in (facts.settings.node, *peers)]:
+        raise CommandFailed(
+            Exit.UNSAFE, f"the switch could not be checked on {' and '.join(silent_nodes)}; try again, or use --force"
+        )
     problems = {facts.settings.node: facts.machine.problems, **{name: peer.problems for name, peer in peers.items()}}
     incomplete_nodes = sorted(
         name for name in problems if any(problem.code == old_stack.CODE for problem in problems[name])

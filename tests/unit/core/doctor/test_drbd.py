@@ -145,3 +145,11 @@ def test_a_migration_ends_only_when_all_copies_are_known_to_be_current(tmp_path:
         with pytest.raises(CommandFailed) as refusal:
             check_safe_to_manage(pair(current, peer), None)
         assert refusal.value.code == Exit.UNSAFE
+
+
+def test_a_migration_does_not_end_while_a_node_cannot_be_checked(tmp_path: Path) -> None:
+    current = recorded("in-sync", tmp_path)
+    unanswered = msgspec.structs.replace(pair(current, current), running_cluster=RunningClusterFacts(status=status()))
+    with pytest.raises(CommandFailed) as refusal:
+        check_safe_to_manage(unanswered, None)
+    assert refusal.value.code == Exit.UNSAFE
