@@ -104,7 +104,7 @@ class RaidSet:
                 if self.monitor(is_probe=True) in (SUCCESS, DEGRADED):
                     return SUCCESS
             except Failure as failure:
-                log(f"{self.name} is assembled, but not as it should be, and is started anew: {failure}")
+                log(f"{self.name} is assembled incorrectly, and is restarted: {failure}")
         reservation_keys = ReservationKeys()
         self._check_name()
         blocks, is_complete, offline_keys = members.examine(

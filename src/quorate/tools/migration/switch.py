@@ -36,7 +36,8 @@ ROOT = Path("/")
 _SBD_MARKER = "imported-sbd"  # an empty file in the state directory: sbd was enabled before the switch
 _NO_DIVERSIONS_WARNING = (
     "warning: Pacemaker's commands keep their names on this system, so DRBD's handlers and monitoring checks do not "
-    "reach quorate. Remove the packages pacemaker and pacemaker-cli before `quorate import manage`."
+    "reach quorate. Remove the packages pacemaker and pacemaker-cli before `quorate import manage`, but first check "
+    "that no agent in use is removed with them (docs/migration.md)."
 )
 
 
