@@ -7,6 +7,7 @@ differ. The later steps are in the modules `steps` and `switch`. The *engine* is
 
 from __future__ import annotations
 
+import json
 import os
 import time
 from collections.abc import Iterator, Sequence
@@ -20,18 +21,29 @@ from quorate.base.locations import config_path, corosync_conf_path
 from quorate.core.doctor import DoctorFacts, Severity, examine_cluster
 from quorate.model.cib import Cib
 from quorate.model.migration import BehaviourDifference, MigrationError
-from quorate.model.migration.configuration import build_first_cib, configuration_differences
+from quorate.model.migration.configuration import build_first_cib, configuration_differences, with_watchdog_fencing
 from quorate.model.migration.corosync import ImportedSettings, convert_corosync_conf
 from quorate.model.migration.members import NodeLookup
+from quorate.model.migration.sbd import (
+    SbdSettings,
+    convert_sbd_configuration,
+    sbd_differences,
+    uses_sbd,
+)
 from quorate.model.sentences import say
+from quorate.model.settings import Settings
 from quorate.model.settings import corosync as corosync_conf
+from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.words import in_words
 from quorate.tools.commands import agents
 from quorate.tools.failure import CommandFailed, Exit, print_error_and_return
 from quorate.tools.invocation import invocation_from_process
 from quorate.tools.migration import old_cluster, steps, switch, unit_ties
+from quorate.tools.migration.sbd import SbdDisk, load_sbd_settings, save_disks
 from quorate.tools.node_files import is_local_address
 from quorate.tools.pacemaker_commands.crm_verify import verify_cib
+
+from .import_disks import SbdDiskHandover, inspect_sbd_disks, with_disk_arbiters
 
 STEPS = {  # the steps of a migration, in order, each with its help text
     "files": "read the old cluster, and write the files of this node",
@@ -50,6 +62,7 @@ class ImportPlan(msgspec.Struct, frozen=True, kw_only=True):
     key_text: str | None  # The text of the key file; None if none is written.
     conf_path: Path  # The path of corosync.conf.
     differences: tuple[BehaviourDifference, ...]  # What will be different under quorate.
+    sbd_disks: tuple[SbdDisk, ...] = ()
 
 
 @click.command(
@@ -120,17 +133,19 @@ def import_(
             else:
                 options = {"engine": engine, "key_file": key_file, "state_dir": state_dir, "run_dir": run_dir}
                 overrides = {name: value for name, value in options.items() if value and value != "heartbeat"}
-                plan = plan_import(
-                    Path(corosync_conf) if corosync_conf else corosync_conf_path(), cib, node, overrides, settings_path
-                )
+                conf_path = Path(corosync_conf) if corosync_conf else corosync_conf_path()
+                plan = plan_import(conf_path, cib, node, overrides, settings_path, force=force)
                 lines = list(format_summary(plan))
                 lines += format_dry_run(plan, settings_path) if dry_run else write_files(plan, settings_path, force)
         elif step == "hold":
             lines = steps.put_pacemaker_in_maintenance(undo)
-        elif step == "switch":
-            lines = switch.switch_cluster_stack(settings_path, undo)
         else:
-            lines = steps.start_managing_services(settings_path, undo, force)
+            settings = steps.read_local_settings(settings_path)
+            disks = SbdDiskHandover(settings_path, settings)
+            if step == "switch":
+                lines = switch.switch_cluster_stack(settings, undo, disks)
+            else:
+                lines = steps.start_managing_services(settings_path, undo, force, disks)
     except (CommandFailed, MigrationError) as error:
         code = error.code if isinstance(error, CommandFailed) else Exit.CONFIG
         return print_error_and_return(code, str(error))
@@ -139,7 +154,13 @@ def import_(
 
 
 def plan_import(
-    conf_path: Path, cib_path: str | None, node: str, overrides: dict[str, str], settings_path: Path
+    conf_path: Path,
+    cib_path: str | None,
+    node: str,
+    overrides: dict[str, str],
+    settings_path: Path,
+    *,
+    force: bool = False,
 ) -> ImportPlan:
     """Read the files of Corosync and Pacemaker, and derive quorate's from them.
 
@@ -161,12 +182,16 @@ def plan_import(
         "",
     )
     node_name = node or _local_node_name(corosync_config, known_members)
+    now = int(time.time())
+    has_sbd = uses_sbd(source.cib, now)
+    sbd, sbd_disks = _inspect_sbd(len(names_by_id), force) if has_sbd else (None, ())
     conversion = convert_corosync_conf(
         corosync_config,
         known_members,
         node=node_name,
         cluster=cluster_name,
         extra_keys=overrides,
+        sbd=sbd,
         target_file=str(settings_path),
     )
     engine = conversion.settings.engine
@@ -174,15 +199,17 @@ def plan_import(
         errors = [problem for problem in check_corosync_conf(conf_path, conversion) if problem.severity == "error"]
         if errors:
             raise MigrationError(say("migration.corosync-unfit", problem=errors[0].localized_message))
+    cib = convert_sbd_configuration(source.cib, conversion.settings, [disk.arbiter for disk in sbd_disks])
     initial_cib = build_first_cib(
-        source.cib, conversion.members, cluster=conversion.settings.cluster, version=__version__, engine=engine
+        cib, conversion.members, cluster=conversion.settings.cluster, version=__version__, engine=engine
     )
-    key = None if engine == "corosync" else steps.derive_key_file_text(corosync_config, conversion.settings.cluster)
-    now = int(time.time())
+    needs_key = _needs_key(conversion.settings, sbd_disks)
+    key = steps.derive_key_file_text(corosync_config, conversion.settings.cluster) if needs_key else None
     differences = [
         *conversion.differences,
-        *configuration_differences(source.cib, conversion.members, now),
-        *_missing_agents(source.cib),
+        *configuration_differences(cib, conversion.members, now),
+        *(sbd_differences(source.cib, sbd, conversion.settings) if has_sbd else ()),
+        *_missing_agents(cib),
         *_unit_ties(),
     ]
     return ImportPlan(
@@ -192,6 +219,30 @@ def plan_import(
         key_text=key,
         conf_path=conf_path,
         differences=tuple(differences),
+        sbd_disks=sbd_disks,
+    )
+
+
+def _inspect_sbd(node_count: int, force: bool) -> tuple[SbdSettings | None, tuple[SbdDisk, ...]]:
+    """Return sbd's settings on this machine, and the disks to convert. Raises CommandFailed."""
+    try:
+        sbd = load_sbd_settings(switch.ROOT)
+    except OSError as error:
+        raise _unreadable_file_error(error) from None
+    if sbd is None or not sbd.convertible_devices:
+        return sbd, ()
+    disks = inspect_sbd_disks(sbd.devices, node_count, force)
+    return msgspec.structs.replace(sbd, watchdog_seconds=max(disk.watchdog_seconds for disk in disks)), disks
+
+
+def _needs_key(settings: Settings, sbd_disks: Sequence[SbdDisk]) -> bool:
+    """Return whether the cluster needs a key of its own: for its heartbeats, or to sign the blocks of a quorum disk."""
+    return settings.engine == "heartbeat" or bool(sbd_disks)
+
+
+def _unreadable_file_error(error: OSError) -> CommandFailed:
+    return CommandFailed(
+        Exit.INSUFFICIENT_PRIV, f"{error.filename} cannot be read ({error.strerror}); run this as root"
     )
 
 
@@ -219,9 +270,7 @@ def _unit_ties() -> list[BehaviourDifference]:
     try:
         return unit_ties.find_ties(switch.ROOT).differences
     except OSError as error:
-        raise CommandFailed(
-            Exit.INSUFFICIENT_PRIV, f"{error.filename} cannot be read ({error.strerror}); run this as root"
-        ) from None
+        raise _unreadable_file_error(error) from None
 
 
 def _missing_agents(cib: Cib) -> Iterator[BehaviourDifference]:
@@ -261,11 +310,15 @@ def format_summary(plan: ImportPlan) -> Iterator[str]:
 
 
 def _configuration_problems(plan: ImportPlan) -> Iterator[str]:
-    errors, _, _ = verify_cib(plan.initial_cib.serialize(), time.time())
+    """Yield what would be wrong or unsafe after `manage`."""
+    settings, cib = plan.conversion.settings, plan.initial_cib
+    if settings.watchdog.device:  # only a converted SBD has given it one
+        cib = with_watchdog_fencing(cib)
+    if plan.sbd_disks:
+        settings = with_disk_arbiters(AgreedSettings.from_settings(settings), plan.sbd_disks).apply_to(settings)
+    errors, _, _ = verify_cib(cib.serialize(), time.time())
     yield from errors
-    facts = DoctorFacts(
-        settings=plan.conversion.settings, cib=plan.initial_cib, now=int(time.time()), fencing_attempts=None
-    )
+    facts = DoctorFacts(settings=settings, cib=cib, now=int(time.time()), fencing_attempts=None)
     for finding in examine_cluster(facts).findings:
         if finding.severity >= Severity.UNSAFE:
             yield f"{in_words(finding.problem)}; {in_words(finding.remedy)} ({finding.code})"
@@ -277,11 +330,20 @@ def format_dry_run(plan: ImportPlan, settings_path: Path) -> Sequence[str]:
     return [
         f"\n{settings_path} would be:",
         *(f"  {line}".rstrip() for line in plan.conversion.text.splitlines()),
+        *_format_disk_arbiters(plan.sbd_disks),
         f"\n{settings.key_file} would be {'derived from the Corosync key' if plan.key_text else 'missing: Corosync has none'}.",
         f"{settings.state_dir}/cib would have the configuration of {plan.source.name}, in maintenance mode.",
         *_format_steps(plan),
         "\nNothing was changed.",
     ]
+
+
+def _format_disk_arbiters(disks: Sequence[SbdDisk]) -> Iterator[str]:
+    if disks:
+        yield "\n`manage` would remove two_node, if it is there, and add:"
+    for disk in disks:
+        lines = ("[[arbiters]]", f'name = "{disk.arbiter}"', 'kind = "disk"', "[arbiters.options]")
+        yield from (f"  {line}" for line in (*lines, f"device = {json.dumps(disk.device)}"))
 
 
 def write_files(plan: ImportPlan, settings_path: Path, force: bool) -> Sequence[str]:
@@ -296,6 +358,7 @@ def write_files(plan: ImportPlan, settings_path: Path, force: bool) -> Sequence[
         raise CommandFailed(Exit.EXISTS, f"{'; '.join(conflicts)}: --force replaces that (and keeps it as *.old)")
     try:
         steps.write_state(settings, plan.source.cib, plan.initial_cib)
+        save_disks(settings, plan.sbd_disks)
         steps.write_settings(settings, settings_path, plan.conversion.text, plan.key_text)
     except OSError as error:
         raise CommandFailed(
@@ -311,7 +374,7 @@ def write_files(plan: ImportPlan, settings_path: Path, force: bool) -> Sequence[
 
 def _format_steps(plan: ImportPlan) -> Iterator[str]:
     rows = [("quorate import", "on every node: write its files")]
-    if plan.key_text is None and plan.conversion.settings.engine == "heartbeat":
+    if plan.key_text is None and _needs_key(plan.conversion.settings, plan.sbd_disks):
         rows.append(("quorate keygen", f"on one node; copy {plan.conversion.settings.key_file} to the others"))
     rows += [(f"quorate import {name}", text) for name, text in STEPS.items() if name != "files"]
     yield "\nThe steps, in this order; each step of the import is reverted by the same command with --undo:"

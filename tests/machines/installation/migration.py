@@ -92,11 +92,8 @@ class Migration:
     def _migrate(self) -> None:
         self._type_on_all("quorate import")
         self._shell.type("c1", "quorate import hold")
-        self._expect_refusal("c1", "quorate import switch", "diskless SBD")
-        self._type_on_all("quorate import")
-        self._shell.type("c1", "systemctl stop pacemaker")
-        self._expect_refusal("c1", "quorate import switch", "diskless SBD")  # it still runs on the others
-        self._type_on_all("systemctl stop pacemaker")
+        for node in NODES[1:]:
+            self._expect_refusal(node, "quorate import switch", "diskless SBD")  # Pacemaker still runs on another node
         for node in NODES:
             say(self._shell.type(node, "quorate import switch").strip())
             if node == NODES[1]:

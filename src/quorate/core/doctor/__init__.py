@@ -43,11 +43,13 @@ from .facts import (
 from .findings import Finding, Severity, VerdictPoint, VerdictRank, format_point, format_point_with_command
 from .live import disk_space_problem, run_directory_problem
 from .next_loss import MemoryShortage, memory_shortages, peak_memory_by_service
+from .promises import unarmed_nodes
 from .resource_state import TRANSITIONAL_STATES, OverallState, failed_resource_ids, is_serving, state_of
 from .services import unmonitored_ids
 from .summary import summarize_health
 
 __all__ = [
+    "unarmed_nodes",
     "FINDING_CODES",
     "TRANSITIONAL_STATES",
     "ClusterDrbdResource",

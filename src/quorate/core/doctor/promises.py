@@ -15,6 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from quorate.core.fencing.watchdog_fencing import may_be_armed
 from quorate.core.promises.choice import WATCHDOG_AGENT
 from quorate.core.promises.feeding import DEFAULT_PROMISE_WATCHDOG_MS
 from quorate.model.cib import Cib, effective_option_name
@@ -82,6 +83,13 @@ def findings(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[F
         location=CONFIGURATION_LOCATION,
         remedy=say("doctor.mind-resets"),
     )
+
+
+def unarmed_nodes(facts: DoctorFacts) -> list[str]:
+    """Return the nodes that have reported that they cannot arm their watchdog."""
+    return [
+        node.name for node in facts.settings.nodes if facts.cib is not None and not may_be_armed(facts.cib, node.name)
+    ]
 
 
 def _longest_ms(promises: Sequence[NodePromise]) -> int:

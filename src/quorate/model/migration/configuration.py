@@ -19,7 +19,6 @@ from quorate.model.cib.acl import unsupported_xpaths
 from quorate.model.cib.document import Element
 from quorate.model.cib.holdings import HOLDING_ATTRIBUTE, UNKNOWN_BOOT, possibly_active_resources
 from quorate.model.cib.nvpairs import cluster_options_location, set_pair
-from quorate.model.cib.options import options_at
 from quorate.model.cib.remotes import remote_and_guest_names
 from quorate.model.cib.status import find_node_state
 from quorate.model.cib.unsupported import dlm_resources, unsupported_resources
@@ -58,7 +57,7 @@ def build_first_cib(
         cib,
         {
             **PAUSE_OPTIONS,
-            "have-watchdog": "false",
+            "have-watchdog": "false",  # until all nodes have joined, because a node without quorum would be reset
             "dc-version": f"quorate-{version}",
             "cluster-infrastructure": "quorate" if engine == "heartbeat" else engine,
             "cluster-name": cluster,
@@ -69,6 +68,13 @@ def build_first_cib(
     _convert_status(cib, members)
     cib.invalidate_caches()
     return cib
+
+
+def with_watchdog_fencing(cib: Cib) -> Cib:
+    """Return a copy of a first CIB with `have-watchdog=true`, as it is once the migration is complete."""
+    copy = cib.copy()
+    _set_options(copy, {"have-watchdog": "true"})
+    return copy
 
 
 def _set_options(cib: Cib, values: dict[str, str]) -> None:
@@ -168,10 +174,6 @@ def configuration_differences(
             yield BehaviourDifference(place=primitive.get("id") or "", consequence=say("migration.calls-program"))
     for id, message in ambiguous_dates(pacemaker_cib.configuration):
         yield BehaviourDifference(place=id, consequence=message)
-    options = options_at(pacemaker_cib, now)
-    if options.have_watchdog:
-        yield BehaviourDifference(place="have-watchdog", consequence=say("migration.sbd"))
-        yield BehaviourDifference(place="have-watchdog", consequence=say("migration.sbd-reset"))
     for device, limitation in ineffective_devices(pacemaker_cib, read_devices(pacemaker_cib)):
         yield BehaviourDifference(place=device.id, consequence=format_agent_problem(device.agent, limitation))
 

@@ -21,6 +21,7 @@ from quorate.model.values import parse_digits
 
 from . import BehaviourDifference, MigrationError, import_error
 from .members import ImportedNode, NodeLookup, read_nodes
+from .sbd import SbdSettings, format_watchdog_table, node_vote_factor
 
 TOKEN_MS_DEFAULT, TOKEN_MS_MIN, TOKEN_MS_MAX = 1000, 200, 30_000
 PORT_DEFAULT = 5405
@@ -62,11 +63,13 @@ def convert_corosync_conf(
     cluster: str,
     target_file: str,
     extra_keys: Mapping[str, str] | None = None,
+    sbd: SbdSettings | None = None,
 ) -> ImportedSettings:
     """Convert a corosync.conf into a quorate.toml. Raises MigrationError.
 
     `root` is the parsed corosync.conf. `node` is the node that the file is for, and `target_file` is the file's name.
     `cluster` is the name to use if corosync.conf has none. `extra_keys` are further keys for the top of the file.
+    `sbd` holds the settings of SBD, if the cluster uses it.
     """
     members, differences = read_nodes(root, known_members)
     names = [member.name for member in members]
@@ -77,6 +80,10 @@ def convert_corosync_conf(
     links = list(_format_links(root, members, differences))
     token_ms = _token_ms(root, len(members), known_members.source, differences)
     quorum = _convert_quorum(root, members)
+    disk_count = len(sbd.convertible_devices) if sbd is not None else 0
+    vote_factor = node_vote_factor(sum(member.votes for member in members), disk_count)
+    if disk_count:
+        _make_room_for_disks(quorum, vote_factor)
     differences += [*quorum.differences, *_other_differences(root, members)]
     lines = [
         f"# Imported from {known_members.source}.",
@@ -88,8 +95,9 @@ def convert_corosync_conf(
     ]
     for member in members:
         lines += ["", "[[nodes]]", f"name = {_toml_string(member.name)}", f"id = {member.id}"]
-        lines += [f"votes = {member.votes}"] if member.votes != 1 else []
-    text = "\n".join([*lines, *links]) + "\n" + quorum.trailing_text
+        lines += [f"votes = {member.votes * vote_factor}"] if member.votes * vote_factor != 1 else []
+    watchdog_table = format_watchdog_table(sbd) if sbd is not None else ""
+    text = "\n".join([*lines, *links]) + "\n" + watchdog_table + quorum.trailing_text
     try:
         settings = Settings.parse(text, target_file)
     except SettingsError as error:
@@ -215,6 +223,18 @@ def _convert_quorum(root: Section, members: Sequence[ImportedNode]) -> _QuorumCo
         result.trailing_text = _QUORUM_DEVICE_TEMPLATE.format(host=f"[{host}]" if ":" in host else host, more=hint)
     _report_other_quorum_options(section, members, report)
     return result
+
+
+def _make_room_for_disks(quorum: _QuorumConversion, vote_factor: int) -> None:
+    """Drop the quorum options that exclude a voting disk, and report changed votes."""
+    for option in ("auto_tie_breaker", "last_man_standing"):
+        if option in quorum.lines:
+            quorum.lines = {key: value for key, value in quorum.lines.items() if not key.startswith(option)}
+            note = BehaviourDifference(place=f"quorum.{option}", consequence=say("migration.not-with-disk"))
+            quorum.differences.append(note)
+    if vote_factor > 1:
+        note = BehaviourDifference(place="quorum_votes", consequence=say("migration.sbd-votes", factor=vote_factor))
+        quorum.differences.append(note)
 
 
 def _tie_breaker_lines(configured_value: str, members: Sequence[ImportedNode]) -> dict[str, str]:

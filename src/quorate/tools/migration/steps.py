@@ -22,13 +22,15 @@ from collections.abc import Iterator, Sequence
 from contextlib import closing
 from pathlib import Path
 
+import msgspec
+
 from quorate.base import directories
-from quorate.core.doctor import DoctorFacts, examine_cluster
+from quorate.core.doctor import DoctorFacts, examine_cluster, unarmed_nodes
 from quorate.model.cib import Cib, options_at
 from quorate.model.cib.options import literal_option_values
 from quorate.model.entries import Position
 from quorate.model.files import authkey
-from quorate.model.migration.configuration import active_nodes_by_resource
+from quorate.model.migration.configuration import active_nodes_by_resource, with_watchdog_fencing
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings import corosync as corosync_conf
 from quorate.model.settings.corosync import Section
@@ -44,6 +46,7 @@ from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..node_files import is_manager_running, read_settings, write_atomically
 from . import old_cluster
+from .sbd import DiskHandover, load_saved_disks, save_disks
 
 # The files of a migrated node: quorate.toml, the key, and the configuration with which its manager starts. The key is
 # derived from Corosync's, which all nodes share, so it need not be copied between them. Existing files are kept as
@@ -138,6 +141,7 @@ def undo_import(settings: Settings, settings_path: Path) -> list[str]:
     if not (state_dir / IMPORTED_CIB_FILE).exists():
         raise CommandFailed(Exit.NOSUCH, f"{settings_path} was not imported, so there is nothing to undo")
     _archive_cluster_state(state_dir)
+    save_disks(settings, ())
     (state_dir / IMPORTED_CIB_FILE).unlink()
     lines = []
     for path in (settings_path, Path(settings.key_file)):
@@ -220,14 +224,20 @@ def put_pacemaker_in_maintenance(undo: bool) -> list[str]:
     return ["Pacemaker leaves the services alone (maintenance-mode=true). They keep running, unmonitored."]
 
 
-def start_managing_services(config: Path, undo: bool, force: bool) -> list[str]:
+def start_managing_services(config: Path, undo: bool, force: bool, disks: DiskHandover) -> list[str]:
     """Let quorate manage the services, or undo that. Run this once, on any node, after all nodes have switched."""
     settings = read_local_settings(config)
-    call = local_invocation(settings)
+    call, pacemaker_cib = local_invocation(settings), imported_cib(settings)
+    has_sbd_watchdog = _has_sbd_watchdog(settings, pacemaker_cib)
+    if undo:
+        _set_option(call, "maintenance-mode", "true")
+        if has_sbd_watchdog:
+            _set_option(call, "have-watchdog", "false")
+        return [
+            *disks.give_back(),
+            "quorate leaves the services alone (maintenance-mode=true). They keep running, unmonitored.",
+        ]
     with closing(open_backend(call)) as backend:
-        if undo:
-            _set_option(call, "maintenance-mode", "true")
-            return ["quorate leaves the services alone (maintenance-mode=true). They keep running, unmonitored."]
         status = backend.status(cib=False)
         # a node has switched once its manager is a cluster member and has finished joining
         unswitched_nodes = [node.name for node in status.nodes if not (node.has_manager and node.synced)]
@@ -243,12 +253,24 @@ def start_managing_services(config: Path, undo: bool, force: bool) -> list[str]:
                 Exit.UNSAFE,
                 f"{'; '.join(missing_services)}; wait a moment, look at `crm_mon -1`, or use --force to start the missing resources",
             )
-        pacemaker_cib = imported_cib(settings)
-        if not force:
-            facts = gather_facts(config, None, call.environ).facts
-            check_safe_to_manage(facts, pacemaker_cib)
-        _end_maintenance(call, pacemaker_cib)
-        return ["quorate manages the services."]
+    if not force:
+        check_safe_to_manage(gather_facts(config, None, call.environ).facts, pacemaker_cib)
+    lines = []
+    if not unswitched_nodes:
+        lines = disks.take()
+    elif load_saved_disks(settings):  # Even --force must not take a disk from a running sbd.
+        lines = ["warning: SBD's disks were left alone and cannot fence; run this again when all nodes have switched"]
+    if has_sbd_watchdog:
+        _set_option(call, "have-watchdog", "true")
+    _end_maintenance(call, pacemaker_cib)
+    return [*lines, "quorate manages the services."]
+
+
+def _has_sbd_watchdog(settings: Settings, pacemaker_cib: Cib | None) -> bool:
+    """Return whether quorate feeds a watchdog in place of sbd."""
+    if pacemaker_cib is None or not settings.watchdog.device:
+        return False
+    return options_at(pacemaker_cib, int(time.time())).have_watchdog
 
 
 def check_safe_to_manage(facts: DoctorFacts, pacemaker_cib: Cib | None) -> None:
@@ -295,6 +317,14 @@ def _check_sbd_is_replaced(facts: DoctorFacts, pacemaker_cib: Cib | None) -> Non
     """Check that a cluster that fenced with SBD can still fence. Raises CommandFailed."""
     if pacemaker_cib is None or not options_at(pacemaker_cib, facts.now).have_watchdog:
         return
+    if facts.cib is not None and facts.settings.watchdog.device:
+        if nodes := unarmed_nodes(facts):
+            raise CommandFailed(
+                Exit.UNSAFE,
+                f"the watchdog is not armed on {' and '.join(nodes)}; see `quorate check` there, and whether sbd still "
+                "runs, or use --force",
+            )
+        facts = msgspec.structs.replace(facts, cib=with_watchdog_fencing(facts.cib))
     if any(finding.code == "no-fencing" for finding in examine_cluster(facts).findings):
         raise CommandFailed(
             Exit.UNSAFE,
@@ -309,10 +339,12 @@ def _missing_services(settings: Settings, current_nodes: dict[str, set[str]], un
     pacemaker_cib = imported_cib(settings)
     if pacemaker_cib is None:
         return []
+    # A fence device is only a registration in the old stack, so it ends with the switch.
+    devices = {device.get("id") for device in pacemaker_cib.configuration.iterfind(".//primitive[@class='stonith']")}
     messages = []
     for resource, nodes in sorted(active_nodes_by_resource(pacemaker_cib).items()):
         missing_nodes = sorted(nodes - current_nodes.get(resource, set()) - set(unswitched))
-        if missing_nodes:
+        if missing_nodes and resource not in devices:
             messages.append(f"{resource} ran on {' and '.join(missing_nodes)} and is not found there")
     return messages
 

@@ -15,8 +15,11 @@ from pathlib import Path
 
 from quorate import __version__
 from quorate.model.cib import Cib, options_at
+from quorate.model.fencing.agents import agent_limitation
+from quorate.model.fencing.devices import read_devices
 from quorate.model.migration.configuration import build_first_cib
 from quorate.model.migration.members import ImportedNode
+from quorate.model.migration.sbd import convert_sbd_configuration
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.model.words import in_words
@@ -29,8 +32,9 @@ from ..installation import diversions, installation_prefix
 from ..installation.layout import LOCAL_UNIT_DIR, Symlink, has_packaged_unit, has_systemd, is_masked, path_in_root
 from ..node_files import is_manager_running, write_atomically
 from ..setup.check import PORT_IN_USE_CODE, examine_machine
-from . import old_cluster, resets, unit_ties
-from .steps import WAIT_SECONDS, imported_cib, local_invocation, read_local_settings, write_state
+from . import old_cluster, resets, sbd, unit_ties
+from .sbd import DiskHandover
+from .steps import WAIT_SECONDS, imported_cib, local_invocation, write_state
 
 ROOT = Path("/")
 _SBD_MARKER = "imported-sbd"  # an empty file in the state directory: sbd was enabled before the switch
@@ -41,12 +45,11 @@ _NO_DIVERSIONS_WARNING = (
 )
 
 
-def switch_cluster_stack(config: Path, undo: bool) -> list[str]:
+def switch_cluster_stack(settings: Settings, undo: bool, disks: DiskHandover) -> list[str]:
     """Switch this node to quorate, or back to Pacemaker, and return the lines to print. Raises CommandFailed."""
-    settings = read_local_settings(config)
     try:
         if undo:
-            return _switch_back(settings)
+            return _switch_back(settings, disks)
         return _complete_switch(settings) if is_manager_running(settings) else _switch(settings)
     except OSError as error:
         command = "quorate import switch --undo" if undo else "quorate import switch"
@@ -59,20 +62,63 @@ def _switch(settings: Settings) -> list[str]:
         raise CommandFailed(Exit.NOSUCH, "this node has no imported configuration; run `quorate import` first")
     cib = _running_cib_in_maintenance()
     _check_no_dlm()
-    if settings.engine != "corosync":
-        resets.check_no_reset(cib or earlier_cib, ROOT)
+    running_sbd = resets.running_sbd(ROOT)
+    if running_sbd is not None and running_sbd.watchdog_device:
+        resets.check_watchdog_can_be_disarmed(running_sbd.watchdog_device, ROOT)
+        _check_watchdog_can_fence(settings, cib or earlier_cib, has_disks=bool(running_sbd.devices))
     _check_readiness(settings)
     if cib is not None:
-        initial_cib = build_first_cib(
-            cib, _members(settings, cib), cluster=settings.cluster, version=__version__, engine=settings.engine
-        )
-        write_state(settings, cib, initial_cib)
+        _copy_configuration(settings, cib)
+    if settings.engine != "corosync" and (cause := resets.find_reset_cause(cib or earlier_cib, running_sbd)):
+        _stop_pacemaker_first(cause, is_running_here=cib is not None)
     if not has_systemd():
         return _manual_steps(_old_units(settings), ["quorate"])
     # An unpackaged pacemaker.service may be quorate's own alias.
     units = [unit for unit in _old_units(settings) if has_packaged_unit(ROOT, unit)]
     lines = [_systemctl("disable", "--now", *units)] if units else []
-    return [*lines, *_retire_old_stack(settings), _systemctl("enable", "--now", "quorate")]
+    lines += _retire_old_stack(settings)
+    if settings.engine == "corosync" and running_sbd is not None:
+        sbd.end_daemon()
+        lines.append("Done: sbd has ended")
+    return [*lines, _systemctl("enable", "--now", "quorate")]
+
+
+def _copy_configuration(settings: Settings, cib: Cib) -> None:
+    """Make quorate start with Pacemaker's newest configuration."""
+    initial_cib = build_first_cib(
+        convert_sbd_configuration(cib, settings, [disk.arbiter for disk in sbd.load_saved_disks(settings)]),
+        _members(settings, cib),
+        cluster=settings.cluster,
+        version=__version__,
+        engine=settings.engine,
+    )
+    write_state(settings, cib, initial_cib)
+
+
+def _stop_pacemaker_first(reset_cause: str, *, is_running_here: bool) -> None:
+    """Stop Pacemaker but not Corosync, so that the other nodes keep quorum.
+
+    Raises CommandFailed while Pacemaker still runs on any node.
+    """
+    if is_running_here and has_systemd():
+        _systemctl("stop", "pacemaker")
+    if resets.is_pacemaker_running_anywhere():
+        state = "Pacemaker is stopped here, and the services keep running" if has_systemd() else "stop Pacemaker here"
+        raise CommandFailed(
+            Exit.UNSAFE,
+            f"the switch is not complete: {state}. With {reset_cause}, a node that still runs Pacemaker would be reset "
+            "if Corosync stopped now; run `quorate import switch` on the other nodes, then here again",
+        )
+
+
+def _check_watchdog_can_fence(settings: Settings, cib: Cib, *, has_disks: bool) -> None:
+    """Check that two nodes that fence only by their watchdogs can still do so afterwards. Raises CommandFailed."""
+    has_device = any(
+        agent_limitation(device.agent) is None and device.agent != "fence_watchdog" for device in read_devices(cib)
+    )
+    is_fencing_enabled = options_at(cib, int(time.time())).stonith_enabled
+    if settings.quorum.two_node and is_fencing_enabled and not has_disks and not has_device:
+        raise CommandFailed(Exit.UNSAFE, in_words(say("migration.sbd-two-nodes")))
 
 
 def _complete_switch(settings: Settings) -> list[str]:
@@ -109,13 +155,13 @@ def _retire_old_stack(settings: Settings) -> Iterator[str]:
         yield f"Written: {', '.join(map(str, paths))}; in effect from quorate's next start"
 
 
-def _switch_back(settings: Settings) -> list[str]:
+def _switch_back(settings: Settings, disks: DiskHandover) -> list[str]:
     _check_maintenance_mode(settings)
     units = _old_units(settings)[::-1]
     if not has_systemd():
-        return _manual_steps(["quorate"], units)
+        return [*disks.restore(), *_manual_steps(["quorate"], units)]
     _check_old_stack_is_installed(units)
-    lines = [_systemctl("disable", "--now", "quorate")]
+    lines = [*disks.restore(), _systemctl("disable", "--now", "quorate")]
     if paths := diversions.restore(ROOT):
         lines.append(f"Done: {len(paths)} names, such as {paths[0]}, are the old stack's again")
     unit_ties.remove_ties(ROOT)

@@ -58,6 +58,8 @@ class Machine:
                 (self.root / UNITS / f"{unit}.service").symlink_to(os.devnull)
             elif command[1] == "unmask":
                 (self.root / UNITS / f"{unit}.service").unlink(missing_ok=True)
+            elif command[1] == "kill":
+                self.processes.discard(unit)
             elif (command[1], unit) == ("disable", "sbd"):
                 shutil.rmtree(self.root / UNITS / "corosync.service.requires")
         return ""
@@ -189,7 +191,36 @@ def test_diskless_sbd_needs_pacemaker_stopped_on_all_nodes(machine, sbd_file, gr
     assert machine.switch().return_value == code and machine.has_changed_units() is not bool(code)
 
 
-def test_so_does_the_suicide_policy(machine):
+def test_with_diskless_sbd_the_first_run_stops_only_pacemaker(machine, monkeypatch):
+    machine.processes, machine.corosync_groups = {"sbd", "corosync"}, "crmd\\x00\n"
+    with monkeypatch.context() as patch:
+        patch.setattr(old_cluster, "running_cib", lambda: running(("web", "n1"), count=2, maintenance_mode="true"))
+        first_run = machine.switch()
+    assert first_run.return_value == Exit.UNSAFE and "then here again" in first_run.output
+    assert machine.commands[1:] == ["systemctl stop pacemaker"]
+    machine.corosync_groups = ""
+    assert machine.switch().return_value == 0
+
+
+def test_two_nodes_that_fence_only_by_their_watchdogs_need_an_arbiter_first(machine):
+    cib = running(("web", "n1"), count=2, stonith_enabled="true", stonith_watchdog_timeout="10s")
+    (machine.place.directory / "cib.xml").write_bytes(cib.serialize())
+    assert machine.place.run().return_value == 0
+    machine.processes = {"sbd", "corosync"}
+    refusal = machine.switch()
+    assert refusal.return_value == Exit.UNSAFE and "lock service" in refusal.output and not machine.has_changed_units()
+
+
+def test_sbd_is_ended_although_corosync_stays(machine):
+    path = machine.place.directory / "n1/quorate.toml"
+    path.write_text('engine = "corosync"\n' + path.read_text())
+    machine.write("etc/default/sbd", "SBD_DEVICE=/dev/sdb\n")
+    machine.processes = {"sbd", "corosync"}
+    assert machine.switch().return_value == 0
+    assert machine.commands[-2:] == ["systemctl kill --kill-who=main sbd", "systemctl enable --now quorate"]
+
+
+def test_the_suicide_policy_needs_pacemaker_stopped_on_all_nodes(machine):
     (machine.place.directory / "cib.xml").write_bytes(
         running(("web", "n1"), count=2, no_quorum_policy="suicide").serialize()
     )

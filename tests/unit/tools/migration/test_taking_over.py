@@ -163,7 +163,6 @@ def test_what_cannot_be_imported_is_reported() -> None:
     for expected in (
         "r2: remote nodes are served by `quorate remote`",
         "r3: stonith:external/ipmi is not supported",
-        "have-watchdog: SBD is not used here",
         "node n4: is in the configuration only",
     ):
         assert expected in notes

@@ -15,8 +15,8 @@ SENTENCES: Mapping[str, str] = {
     "moved-default": "变为 {section} 中的 {name}",
     "calls-program": "让 crm_mon 调用程序，在此不支持：请为该程序配置告警（docs/alerts.md）",
     "sbd": (
-        "此处不使用 SBD：`switch` 会停用它的服务；请在 quorate.toml 的 [watchdog] 下写明看门狗；它使用的磁盘改为 disk 类型的仲裁器"
-        "（docs/quorum-disk.md）"
+        "此处不使用 SBD；由于 /etc/default/sbd 和 /etc/sysconfig/sbd 中没有找到看门狗，也无法转换它；"
+        "请配置隔离设备，或配置看门狗和仲裁盘（docs/quorum-disk.md）"
     ),
     "agent-missing": "没有安装在此节点上；安装之前 {resources:row} 不能在此运行",
     "other-name": "{given!r} 不能用作此处的名称；改为 {name}",
@@ -71,6 +71,18 @@ SENTENCES: Mapping[str, str] = {
     "tie-of-other-unit": "在 {names:several} 中引用了 pacemaker.service，而 `switch` 会屏蔽它；切换时请改为 quorate.service",
     "sbd-reset": (
         "使用无盘 SBD 时，仍运行 Pacemaker 的节点失去法定票数后会被重启；"
-        "因此在 `hold` 之后、第一次 `switch` 之前，请在所有节点上停止 Pacemaker（docs/migration.md）"
+        "因此 `switch` 先只停止 Pacemaker。在所有节点上都运行过之后，请在它提示的节点上再运行一次"
     ),
+    "sbd-watchdog": "`switch` 会结束 sbd，改由 quorate 给 {device} 喂狗",
+    "sbd-action": "为 {action}，但此处节点自我隔离时会重启；如需其他动作，请设置 self_fence_command",
+    "sbd-two-nodes": "使用 two_node 时看门狗不能用于隔离；请在 `switch` 之前配置 quorate.toml 末尾所列的锁服务，并删除 two_node",
+    "sbd-disk": "`manage` 会覆盖它，并把它添加为仲裁器 {arbiter}；`manage --undo` 会将其还原",
+    "sbd-disks": (
+        "sbd 只需要多数磁盘，而此处节点在失去多数节点的同时只要失去任何一块磁盘就会被重启；"
+        "如果某块磁盘可能与节点同时故障，请在 `manage` 之后删除它的仲裁器和隔离设备"
+    ),
+    "sbd-votes": "每个节点的票数变为原来的 {factor} 倍，使各有一票的磁盘只在平局时起作用",
+    "not-with-disk": "不再保留，因为它不能与参与投票的磁盘同时使用",
+    "sbd-device": "改为 stonith:fence_quorate_disk；其余每块磁盘各有一个隔离设备，它们不属于任何隔离级别",
+    "sbd-dropped": "{names:several} 不再保留，因为由仲裁器指定磁盘并决定谁可以执行隔离",
 }

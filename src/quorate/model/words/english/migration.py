@@ -26,8 +26,8 @@ SENTENCES: Mapping[str, str] = {
     "moved-default": "becomes {name} in {section}",
     "calls-program": "has crm_mon call a program, which it does not do here: configure an alert with this program (docs/alerts.md)",
     "sbd": (
-        "SBD is not used here: `switch` disables its service; name the watchdog under [watchdog] in quorate.toml; a disk "
-        "that it used becomes an arbiter of kind disk (docs/quorum-disk.md)"
+        "SBD is not used here, and is not converted, because no watchdog was found in /etc/default/sbd or "
+        "/etc/sysconfig/sbd; set up a fence device, or a watchdog and a quorum disk (docs/quorum-disk.md)"
     ),
     "agent-missing": "is not installed on this node; {resources:row} cannot run here until it is",
     "other-name": "{given!r} is not a valid name here; it becomes {name}",
@@ -97,6 +97,21 @@ SENTENCES: Mapping[str, str] = {
     "tie-of-other-unit": "has pacemaker.service in {names:several}, which `switch` masks; write quorate.service there when you switch",
     "sbd-reset": (
         "with diskless SBD, a node that still runs Pacemaker is reset when it loses quorum; "
-        "so after `hold`, stop Pacemaker on all nodes before the first `switch` (docs/migration.md)"
+        "so `switch` first stops only Pacemaker. When it has run on every node, run it again where it says so"
     ),
+    "sbd-watchdog": "`switch` ends sbd, and quorate feeds {device} in its place",
+    "sbd-action": "is {action}, but a node that self-fences reboots here; for another action, set self_fence_command",
+    "sbd-two-nodes": (
+        "with two_node, the watchdog cannot fence; before `switch`, set up the lock service that the end of "
+        "quorate.toml names, and remove two_node"
+    ),
+    "sbd-disk": "`manage` overwrites it, and adds it as the arbiter {arbiter}; `manage --undo` restores it",
+    "sbd-disks": (
+        "sbd needs most of its disks, but here a node is reset if it loses any one of them together with the majority "
+        "of the nodes; if a disk can fail together with a node, remove its arbiter and its fence device after `manage`"
+    ),
+    "sbd-votes": "each node gets {factor} times its votes, so that the disks, with one vote each, only break a tie",
+    "not-with-disk": "is left out, because it excludes a disk that votes",
+    "sbd-device": "becomes a stonith:fence_quorate_disk; each further disk gets a fence device of its own, in no level",
+    "sbd-dropped": "{names:several} {names:is|are} left out, because the arbiter names the disk and decides who may fence",
 }

@@ -1,0 +1,196 @@
+"""Convert SBD's settings, and report what differs.
+
+SBD's watchdog becomes `[watchdog]` in quorate.toml. Each of its disks becomes an arbiter of the kind "disk", and its
+fence device becomes a `fence_quorate_disk` with the same id, so that fencing levels and constraints stay valid. The
+disks stay SBD's until `quorate import manage`, so the imported quorate.toml does not name them yet.
+
+Source: sbd(8) for the variables and options, and sbd's `sbd.h` for the layout of its disk.
+"""
+
+from __future__ import annotations
+
+import itertools
+import json
+import struct
+from collections.abc import Iterator, Sequence
+
+import msgspec
+
+from quorate.model.cib import Cib, apply
+from quorate.model.cib.document import Element, detach
+from quorate.model.cib.nvpairs import literal_parameters, resource_location, set_pair
+from quorate.model.cib.options import options_at
+from quorate.model.patterns import lazy_pattern
+from quorate.model.sentences import say
+from quorate.model.settings import Settings
+
+from . import BehaviourDifference
+
+_MAGIC = b"SBD_SBD_"
+_HEADER = struct.Struct(">8sBB2xII")  # magic, version, number of slots, sector size, watchdog timeout in seconds
+_VARIABLE = lazy_pattern(r"""(?m)^[ \t]*(SBD_\w+)=["']?([^"'#\r\n]*)""")
+_SECONDS = lazy_pattern(r"([0-9]{1,6})(?:s|sec)?")
+_WATCHDOG_SECONDS_DEFAULT = 5
+_WATCHDOG_SECONDS_MIN, _WATCHDOG_SECONDS_MAX = 2, 600  # the bounds of `timeout_ms` in quorate.toml
+_SBD_AGENTS = ("fence_sbd", "external/sbd")
+_DISK_AGENT = "fence_quorate_disk"
+_KEPT_PARAMETERS = ("pcmk_host_list", "pcmk_reboot_action")
+# A poison pill is certain to have worked after the watchdog's timeout, the token timeout and at most this time.
+_FENCING_MARGIN_SECONDS = 30
+_WAIT_OPTIONS = ("stonith-watchdog-timeout", "fencing-watchdog-timeout")
+
+
+class SbdSettings(msgspec.Struct, frozen=True, kw_only=True):
+    """The settings of the sbd daemon."""
+
+    watchdog_device: str  # "" if sbd runs without a watchdog
+    watchdog_seconds: int
+    devices: tuple[str, ...]
+    timeout_action: str  # what sbd does to its own node: "reboot", "off" or "crashdump"
+
+    @property
+    def convertible_devices(self) -> tuple[str, ...]:
+        """The disks that become quorum disks. Without a watchdog, a poison pill would prove nothing."""
+        return self.devices if self.watchdog_device else ()
+
+
+class SbdHeader(msgspec.Struct, frozen=True, kw_only=True):
+    """What an SBD disk says about itself."""
+
+    watchdog_seconds: int  # overrides that of the settings
+    node_count: int  # the number of nodes that have a slot
+
+
+def parse_sbd_settings(text: str) -> SbdSettings:
+    """Read sbd's environment file. As in sbd, an option in `SBD_OPTS` overrides the variable for the same setting."""
+    variables = {name: value.strip() for name, value in _VARIABLE.findall(text)}
+    options = list(itertools.pairwise(variables.get("SBD_OPTS", "").split()))
+    last_options = dict(options)
+    devices = [value for name, value in options if name == "-d"] or variables.get("SBD_DEVICE", "").split(";")
+    watchdog_device = last_options.get("-w") or variables.get("SBD_WATCHDOG_DEV") or "/dev/watchdog"
+    timeout = _SECONDS.fullmatch(last_options.get("-1") or variables.get("SBD_WATCHDOG_TIMEOUT", ""))
+    actions = (last_options.get("-r") or variables.get("SBD_TIMEOUT_ACTION", "")).split(",")
+    return SbdSettings(
+        watchdog_device="" if watchdog_device == "/dev/null" else watchdog_device,
+        watchdog_seconds=int(timeout[1]) if timeout else _WATCHDOG_SECONDS_DEFAULT,
+        devices=tuple(dict.fromkeys(device.strip() for device in devices if device.strip())),
+        timeout_action=next((action for action in actions if action in ("off", "crashdump")), "reboot"),
+    )
+
+
+def parse_sbd_header(data: bytes) -> SbdHeader | None:
+    """Read the start of a disk. Return None if it is not an SBD disk."""
+    if len(data) < _HEADER.size or not data.startswith(_MAGIC):
+        return None
+    _, _, slot_count, sector_bytes, watchdog_seconds = _HEADER.unpack_from(data)
+    # Each slot has two sectors, and the first byte of the first one says whether a node uses it.
+    offsets = ((1 + 2 * slot) * sector_bytes for slot in range(slot_count))
+    return SbdHeader(
+        watchdog_seconds=watchdog_seconds, node_count=sum(any(data[offset : offset + 1]) for offset in offsets)
+    )
+
+
+def uses_sbd(cib: Cib, now: int) -> bool:
+    return options_at(cib, now).have_watchdog or bool(_sbd_devices(cib))
+
+
+def arbiter_names(disk_count: int) -> tuple[str, ...]:
+    return ("sbd",) if disk_count == 1 else tuple(f"sbd{number}" for number in range(1, disk_count + 1))
+
+
+def node_vote_factor(node_votes: int, disk_count: int) -> int:
+    """Return the smallest number by which to multiply the nodes' votes, so that the disks only break ties.
+
+    Each disk has one vote. A majority of the nodes then has quorum without any disk, as before, and exactly half of
+    them has it with most of the disks.
+    """
+    return disk_count + 1 if node_votes % 2 else disk_count // 2 + 1
+
+
+def format_watchdog_table(sbd: SbdSettings) -> str:
+    """Return the table `[watchdog]` for quorate.toml, or "" if sbd has no watchdog."""
+    if not sbd.watchdog_device:
+        return ""
+    seconds = min(max(sbd.watchdog_seconds, _WATCHDOG_SECONDS_MIN), _WATCHDOG_SECONDS_MAX)
+    return f"\n[watchdog]\ndevice = {json.dumps(sbd.watchdog_device)}\ntimeout_ms = {seconds * 1000}\n"
+
+
+def convert_sbd_configuration(pacemaker_cib: Cib, settings: Settings, arbiters: Sequence[str]) -> Cib:
+    """Return a copy of Pacemaker's CIB that fences with quorate's watchdog and with the disks of these arbiters."""
+    cib = pacemaker_cib.copy()
+    if not settings.watchdog.device:
+        return cib
+    for pair in cib.configuration.iterfind("crm_config/cluster_property_set/nvpair"):
+        # In Pacemaker, a negative time means twice the watchdog's timeout.
+        if pair.get("name") in _WAIT_OPTIONS and pair.get("value", "").strip().startswith("-"):
+            pair.set("value", f"{2 * settings.watchdog.timeout_ms // 1000}s")
+    timeout = f"{(settings.watchdog.timeout_ms + settings.token_ms) // 1000 + _FENCING_MARGIN_SECONDS}s"
+    for device in _sbd_devices(cib) if arbiters else ():
+        kept_parameters = {
+            name: value for name, value in literal_parameters(device).items() if name in _KEPT_PARAMETERS
+        }
+        _clear_device(cib, device)
+        for arbiter in arbiters:
+            device_id = device.get("id", "") if arbiter == arbiters[0] else _add_device(cib, device, arbiter)
+            parameters = {"arbiter": arbiter, "pcmk_reboot_timeout": timeout, "pcmk_off_timeout": timeout}
+            for name, value in (parameters | kept_parameters).items():
+                apply(cib, set_pair(cib, resource_location(cib, device_id, "instance_attributes"), name, value))
+    cib.invalidate_caches()
+    return cib
+
+
+def _sbd_devices(cib: Cib) -> list[Element]:
+    devices = cib.configuration.iterfind("resources//primitive[@class='stonith']")
+    return [device for device in devices if device.get("type") in _SBD_AGENTS]
+
+
+def _clear_device(cib: Cib, device: Element) -> None:
+    """Turn SBD's fence device into one for a quorum disk, without parameters and without a history."""
+    device.set("type", _DISK_AGENT)
+    histories = [entry for entry in cib.status.iter("lrm_resource") if entry.get("id") == device.get("id")]
+    for element in (*device.findall("instance_attributes"), *histories):
+        detach(element)
+    cib.invalidate_caches()
+
+
+def _add_device(cib: Cib, first_device: Element, arbiter: str) -> str:
+    """Add a fence device for a further disk, and return its id."""
+    stem = f"{first_device.get('id')}-{arbiter}"
+    candidates = itertools.chain([stem], (f"{stem}-{number}" for number in itertools.count(2)))
+    device_id = next(candidate for candidate in candidates if cib.find_id(candidate) is None)
+    resources = cib.section("resources")
+    assert resources is not None
+    resources.append(resources.makeelement("primitive", {"id": device_id, "class": "stonith", "type": _DISK_AGENT}))
+    cib.invalidate_caches()
+    return device_id
+
+
+def sbd_differences(pacemaker_cib: Cib, sbd: SbdSettings | None, settings: Settings) -> Iterator[BehaviourDifference]:
+    """Yield what becomes of SBD in a cluster that uses it. `sbd` is None if its settings were not found."""
+    if sbd is None or not sbd.watchdog_device:
+        yield BehaviourDifference(place="have-watchdog", consequence=say("migration.sbd"))
+    else:
+        yield BehaviourDifference(
+            place="SBD_WATCHDOG_DEV", consequence=say("migration.sbd-watchdog", device=sbd.watchdog_device)
+        )
+        if sbd.timeout_action != "reboot":
+            consequence = say("migration.sbd-action", action=sbd.timeout_action)
+            yield BehaviourDifference(place="SBD_TIMEOUT_ACTION", consequence=consequence)
+        if sbd.devices:
+            yield from _disk_differences(pacemaker_cib, sbd.devices)
+        elif settings.quorum.two_node:
+            yield BehaviourDifference(place="have-watchdog", consequence=say("migration.sbd-two-nodes"))
+    if sbd is None or not sbd.devices:
+        yield BehaviourDifference(place="have-watchdog", consequence=say("migration.sbd-reset"))
+
+
+def _disk_differences(pacemaker_cib: Cib, disks: Sequence[str]) -> Iterator[BehaviourDifference]:
+    for disk, arbiter in zip(disks, arbiter_names(len(disks)), strict=True):
+        yield BehaviourDifference(place=disk, consequence=say("migration.sbd-disk", arbiter=arbiter))
+    if len(disks) > 1:
+        yield BehaviourDifference(place="SBD_DEVICE", consequence=say("migration.sbd-disks"))
+    for device in _sbd_devices(pacemaker_cib):
+        device_id = device.get("id", "")
+        yield BehaviourDifference(place=device_id, consequence=say("migration.sbd-device"))
+        if dropped := tuple(name for name in literal_parameters(device) if name not in _KEPT_PARAMETERS):
+            yield BehaviourDifference(place=device_id, consequence=say("migration.sbd-dropped", names=dropped))
