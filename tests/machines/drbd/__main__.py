@@ -10,17 +10,16 @@ import os
 import re
 import sys
 import time
+from contextlib import closing
 from pathlib import Path
 
 from quorate.core.doctor import drbd
-from tests.machines.installation.packages import built
-from tests.machines.storage.machines import CONTROLLERS, Machines, Trouble, make_ready, other_than, say
+from tests.machines.storage.machines import CONTROLLERS, Trouble, other_than, say
 from tests.machines.storage.stack import until
+from tests.machines.vms.site import FENCE_DEVICES, WAIT_SECONDS, Site
 
-from .pair import IS_MOUNTED, REPLICATION_CABLE, WAIT_SECONDS, drbd_shows, set_up, wait
+from .pair import DRBD_CONFIGURATION, IN_SYNC, IS_MOUNTED, REPLICATION_CABLE, create_drbd, drbd_shows, has_ban
 
-BAN = "drbd-fence-by-handler-data-drbd-clone"
-IN_SYNC = drbd_shows("cs:Connected*ds:UpToDate/UpToDate")
 OBSERVATION_SECONDS = 20  # how long the outdated node is watched after it has fenced the primary
 WRITES_PER_STEP = 20
 _DIVERGE = """set -e
@@ -42,8 +41,8 @@ _RECORDED_COMMANDS = {
 class Demo:
     """The faults in their order, and the writes that have been acknowledged so far."""
 
-    def __init__(self, machines: Machines, record_directory: Path | None) -> None:
-        self._machines = machines
+    def __init__(self, site: Site, record_directory: Path | None) -> None:
+        self._site, self._machines = site, site.machines
         self._record_directory = record_directory
         self._write_count = 0
 
@@ -61,7 +60,7 @@ class Demo:
 
         until("the file system is mounted", lambda: bool(mounting_nodes()), WAIT_SECONDS)
         (primary,) = mounting_nodes()
-        wait(self._machines, primary, "DRBD is in sync", IN_SYNC)
+        self._site.wait(primary, "DRBD is in sync", IN_SYNC)
         self._write(primary)
         self._record("in-sync", primary)
         self._expect_findings(primary)
@@ -71,8 +70,8 @@ class Demo:
     def _cut_replication(self, primary: str) -> None:
         self._machines.order("cut", other_than(primary), REPLICATION_CABLE)
         self._write(primary)
-        wait(self._machines, primary, "the handler has outdated the peer", drbd_shows("ds:UpToDate/Outdated"))
-        if not self._has_ban(primary):
+        self._site.wait(primary, "the handler has outdated the peer", drbd_shows("ds:UpToDate/Outdated"))
+        if not has_ban(self._site, primary):
             raise Trouble("the fence handler has not banned the peer")
         self._write(primary)
         self._record("cut-primary", primary)
@@ -83,7 +82,7 @@ class Demo:
     def _lose_only_current_copy(self, primary: str) -> None:
         peer = other_than(primary)
         self._machines.order("off", primary)
-        wait(self._machines, peer, f"{primary} is fenced", f"[[ $(crm_mon -1) = *'OFFLINE: [ {primary} ]'* ]]")
+        self._site.wait(peer, f"{primary} is fenced", f"[[ $(crm_mon -1) = *'OFFLINE: [ {primary} ]'* ]]")
         time.sleep(OBSERVATION_SECONDS)
         was_promoted = "-> Primary" in self._machines.run(peer, "dmesg").rpartition("-> NetworkFailure")[2]
         if was_promoted or 'operation="promote"' in self._machines.run(peer, "cibadmin -Q -o status"):
@@ -94,8 +93,8 @@ class Demo:
     def _heal(self, primary: str) -> None:
         self._machines.order("join", other_than(primary), REPLICATION_CABLE)
         self._machines.order("up", primary)
-        wait(self._machines, primary, "the file system is mounted and in sync", f"{IS_MOUNTED} && {IN_SYNC}")
-        until("the ban is removed", lambda: not self._has_ban(primary), WAIT_SECONDS)
+        self._site.wait(primary, "the file system is mounted and in sync", f"{IS_MOUNTED} && {IN_SYNC}")
+        until("the ban is removed", lambda: not has_ban(self._site, primary), WAIT_SECONDS)
         self._verify(primary)
         say(f"{primary} is back with all {self._write_count} writes: its peer is in sync, and the ban is gone")
 
@@ -106,16 +105,16 @@ class Demo:
         self._write(primary)
         machines.run(victim, _DIVERGE)
         machines.run(primary, "drbdadm connect data")
-        wait(machines, primary, "DRBD finds the split brain", "[[ $(dmesg) = *'Split-Brain detected'* ]]")
+        self._site.wait(primary, "DRBD finds the split brain", "[[ $(dmesg) = *'Split-Brain detected'* ]]")
         self._record("split-brain", primary)
         advice = self._expect_findings(primary, "drbd-split-brain")
         for command, node, condition in re.findall(_ADVICE_PATTERN, advice):
             guard = {"": "true", "if": _IS_STANDALONE, "unless": f"! {_IS_STANDALONE}"}[condition]
             machines.run(victim if node == "VICTIM" else primary, f"if {guard}; then {command}; fi")
-        wait(machines, primary, "DRBD is in sync", IN_SYNC)
-        until("the ban is removed", lambda: not self._has_ban(primary), WAIT_SECONDS)
+        self._site.wait(primary, "DRBD is in sync", IN_SYNC)
+        until("the ban is removed", lambda: not has_ban(self._site, primary), WAIT_SECONDS)
         machines.run(primary, "crm configure property maintenance-mode=false")
-        wait(machines, primary, f"{victim} can be promoted", _HAS_SCORE.format(node=victim))
+        self._site.wait(primary, f"{victim} can be promoted", _HAS_SCORE.format(node=victim))
         self._expect_findings(primary)
         say(f"a forced split brain is reported, and the doctor's commands resolve it at the cost of {victim}'s changes")
 
@@ -123,7 +122,7 @@ class Demo:
         peer = other_than(primary)
         self._write(primary)
         self._machines.order("off", primary)
-        wait(self._machines, peer, "the file system has failed over", IS_MOUNTED)
+        self._site.wait(peer, "the file system has failed over", IS_MOUNTED)
         self._verify(peer)
         self._record("failed-over", peer)
         say(f"{primary} has lost power while in sync: {peer} serves all {self._write_count} writes")
@@ -134,9 +133,6 @@ class Demo:
         if {code for code in drbd.CODES if f'"{code}"' in output} != set(codes) or '"findings"' not in output:
             raise Trouble(f"expected the findings {list(codes)}, but the doctor on {node} says: {output}")
         return output
-
-    def _has_ban(self, node: str) -> bool:
-        return BAN in self._machines.run(node, "cibadmin -Q -o constraints")
 
     def _write(self, node: str) -> None:
         """Append numbered lines to a file. Each line is synced before the next one is written."""
@@ -160,21 +156,17 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.machines.drbd", description=__doc__)
     parser.add_argument("--record", type=Path, metavar="DIRECTORY", help="save the state after each fault here")
     arguments = parser.parse_args()
-    machines = Machines(os.environ.get("STORAGE_LAB_NAME") or "drbd")
     try:
-        if (package := built()) is None:
-            raise Trouble("there is no package in dist/: run `make deb`")
-        make_ready()
-        for node in CONTROLLERS:
-            machines.order("up", node)
-        set_up(machines, package)
-        Demo(machines, arguments.record).run()
+        with closing(Site(os.environ.get("STORAGE_LAB_NAME") or "drbd", "plain", CONTROLLERS)) as site:
+            site.boot(CONTROLLERS)
+            create_drbd(site, "resource-only")
+            site.start_quorate()
+            drbd_resources = DRBD_CONFIGURATION.format(group="group service files")
+            site.configure(f"{FENCE_DEVICES.format(delay='')}property stonith-action=off\n{drbd_resources}")
+            Demo(site, arguments.record).run()
     except Trouble as trouble:
         print(f"demo-drbd: {trouble}", file=sys.stderr)
         return 1
-    finally:
-        if not os.environ.get("KEEP"):
-            machines.order("down")
     return 0
 
 

@@ -19,6 +19,13 @@ def built() -> Path | None:
     return max(DIST.glob("quorate_*.deb"), key=lambda file: file.stat().st_mtime, default=None)
 
 
+def shared_packages() -> Path:
+    """Return the directory with the packages that `make deb` has built. Raise `Trouble` if there are none."""
+    if built() is None:
+        raise Trouble("there is no package in dist/: run `make deb`")
+    return DIST
+
+
 def prepare(directory: Path) -> None:
     """Create the subdirectories `first` and `next` with one package each. Raise `Trouble` if no package is built."""
     if (package := built()) is None:

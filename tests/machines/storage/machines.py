@@ -74,10 +74,19 @@ def build() -> None:
 
 
 class Machines:
-    """The virtual machines of one lab. `name` tells several labs on a host apart; the default is $STORAGE_LAB_NAME."""
+    """The virtual machines of one lab.
 
-    def __init__(self, name: str = "") -> None:
-        self._environment = {**os.environ, **({"STORAGE_LAB_NAME": name} if name else {})}
+    `name` tells several labs on a host apart; the default is $STORAGE_LAB_NAME. `cpu_offset` lets two labs that do the
+    same thing at the same time use different CPUs.
+    """
+
+    def __init__(self, name: str = "", image: Path | None = None, cpu_offset: int = 0) -> None:
+        self._cpu_offset = cpu_offset
+        self._environment = {
+            **os.environ,
+            **({"STORAGE_LAB_NAME": name} if name else {}),
+            **({"STORAGE_LAB": str(image)} if image else {}),
+        }
 
     def order(self, *words: str) -> None:
         """Run `lab.py` with these arguments. Raise `Trouble` on failure.
@@ -87,7 +96,7 @@ class Machines:
         """
         allowed_cpus = os.sched_getaffinity(0)
         cpus = (
-            {sorted(allowed_cpus)[ALL.index(words[1]) % len(allowed_cpus)]}
+            {sorted(allowed_cpus)[(ALL.index(words[1]) + self._cpu_offset) % len(allowed_cpus)]}
             if words[0] in ("up", "on") and len(words) > 1
             else allowed_cpus
         )
@@ -101,6 +110,11 @@ class Machines:
         )
         if result.returncode:
             raise Trouble(f"`lab {' '.join(words)}` failed: {result.stderr.strip() or result.stdout.strip()}")
+
+    def power_state(self, machine: str) -> str:
+        """Return "on" or "off"."""
+        argv = [*LAB, "status", machine]
+        return subprocess.run(argv, capture_output=True, text=True, check=True, env=self._environment).stdout.strip()
 
     def up(self) -> None:
         """Start all machines, with retries for a busy host. Raise `Trouble` on failure."""

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Build the disk image that all machines of lab.py share: Debian's User-Mode Linux kernel, systemd and the storage packages.
 # It needs root, and takes a few minutes the first time. The image goes into $STORAGE_LAB (default /var/tmp/storage-lab).
+# Arguments name further packages, for an image in another directory.
 # Later runs only repeat configure_image.sh and write the image again. To reinstall the packages, remove $STORAGE_LAB/root.
 set -euo pipefail
 dir=${STORAGE_LAB:-/var/tmp/storage-lab}
@@ -16,6 +17,7 @@ packages=(
   iproute2 iputils-ping iputils-arping nftables ethtool tcpdump procps psmisc less bash-completion nano jq curl socat
   mdadm lvm2 dmsetup drbd-utils targetcli-fb open-iscsi multipath-tools sg3-utils lsscsi nvme-cli nbd-client nbd-server
   thin-provisioning-tools nfs-kernel-server nfs-common fio e2fsprogs xfsprogs parted resource-agents sbd
+  "$@"
 )
 root=$dir/root
 if [ ! -e "$root/etc/debian_version" ]; then

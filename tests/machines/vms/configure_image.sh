@@ -72,6 +72,10 @@ echo 'SUBSYSTEM=="block", KERNEL=="sd*|md*|dm-*|drbd*", OPTIONS+="nowatch"' | pu
 echo 'SUBSYSTEM=="block", KERNEL=="dm-*", ENV{DM_NAME}=="front-*", ENV{DM_UDEV_DISABLE_DISK_RULES_FLAG}="1", ENV{DM_UDEV_DISABLE_OTHER_RULES_FLAG}="1", OPTIONS+="nowatch"' |
   put /etc/udev/rules.d/56-front.rules
 
+# At boot, udev looks only at disks and network interfaces. All other devices would double the time of a boot.
+printf '[Service]\nExecStart=\nExecStart=udevadm trigger --action=add --subsystem-match=net --subsystem-match=block --sysname-match=ubd* --sysname-match=vec* --sysname-match=lo\n' |
+  put /etc/systemd/system/systemd-udev-trigger.service.d/laboratory.conf
+
 # At boot, each machine runs the steps for its role.
 put /usr/local/sbin/laboratory-start <<'E'
 #!/bin/bash
@@ -154,7 +158,7 @@ E
 chroot "$root" systemctl -q enable systemd-networkd ssh laboratory laboratory-power iscsid.socket
 idle=()
 for unit in open-iscsi iscsid multipathd rtslib-fb-targetctl target nfs-server nfs-blkmap rpc-statd rpcbind drbd sbd mdmonitor lvm2-monitor \
-  nbd-server nvmefc-boot-connections nvmf-autoconnect; do
+  nbd-server nvmefc-boot-connections nvmf-autoconnect corosync pacemaker logd postgresql dlm lvmlockd lvmlocks; do
   [ ! -e "$root/lib/systemd/system/$unit.service" ] || idle+=($unit.service)
 done
 for timer in "$root"/lib/systemd/system/*.timer; do idle+=("${timer##*/}"); done

@@ -1,0 +1,1 @@
+"""Four clusters on virtual machines go from Pacemaker to quorate, and back. `make soak-migration` runs them."""
