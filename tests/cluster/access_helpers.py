@@ -57,6 +57,7 @@ def samples(key: str, agreed: AgreedSettings) -> list[Sample]:
         Sample(protocol.ResourceFail(**named, resource="none", node="n1")),
         Sample(protocol.FenceNodeRequest(**named, target="n9", action="off")),
         Sample(protocol.ConfirmFencingRequest(**named, target="n9")),
+        Sample(protocol.DlmFenceRequest(**common, node_id=99)),
         Sample(protocol.FenceDevices(**common)),
         Sample(protocol.FenceHistoryRequest(**common), protocol.FenceHistoryRequest(**other, clear=True)),
         Sample(protocol.NodeRemovalRequest(**named, node="n9")),

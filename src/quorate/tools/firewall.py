@@ -18,6 +18,7 @@ from typing import Any, Literal
 import msgspec
 
 from quorate.core.doctor import MachineProblem, NetworkInterface
+from quorate.model import dlm
 from quorate.model.sentences import LocalizedText, say, with_remedy
 from quorate.model.settings import SerialLink, Settings
 from quorate.model.untrusted import decode_json
@@ -343,11 +344,15 @@ def _program_output(program: str, *args: str) -> str:
 
 
 def firewall_problems(
-    settings: Settings, interfaces: Mapping[str, NetworkInterface], run: RunProgram = _program_output
+    settings: Settings,
+    interfaces: Mapping[str, NetworkInterface],
+    run: RunProgram = _program_output,
+    *,
+    has_dlm: bool = False,
 ) -> Iterator[MachineProblem]:
     """Yield one problem for each port that the firewall blocks. `run` runs a program and returns its output."""
     run, reported_ports = cache(run), set()
-    for purpose, packet in _expected_packets(settings, interfaces):
+    for purpose, packet in _expected_packets(settings, interfaces, has_dlm):
         if (packet.protocol, packet.port) in reported_ports:
             continue
         try:
@@ -369,7 +374,7 @@ def firewall_problems(
 
 
 def _expected_packets(
-    settings: Settings, interfaces: Mapping[str, NetworkInterface]
+    settings: Settings, interfaces: Mapping[str, NetworkInterface], has_dlm: bool
 ) -> Iterator[tuple[LocalizedText, Packet]]:
     """Yield the packets that other machines send to this one, each with its purpose."""
 
@@ -393,7 +398,9 @@ def _expected_packets(
 
     for link in settings.my_links:
         if not isinstance(link, SerialLink) and is_reachable(local_address := link.addresses[settings.node]):
-            peer_addresses = (address for node, address in link.addresses.items() if node != settings.node)
+            peer_addresses = [address for node, address in link.addresses.items() if node != settings.node]
+            for address in peer_addresses if has_dlm and link.number == 0 else ():
+                yield say("dlm.port-purpose"), make_packet("tcp", local_address, dlm.TCP_PORT, address)
             yield from (
                 (
                     say("confinement.for-link", name=link.name),

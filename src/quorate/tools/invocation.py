@@ -29,6 +29,8 @@ COMPAT_COMMANDS = (
     "crm_resource", "crm_rule", "crm_shadow", "crm_simulate", "crm_standby", "crm_ticket", "crm_verify", "crmadmin",
     "iso8601", "stonith_admin",
 )  # fmt: skip
+# The commands that are only on the agents' PATH. In /usr/sbin, the name belongs to a package that stays installed.
+AGENT_COMMANDS = ("dlm_stonith",)
 # The programs that pcs and crmsh call in the directory of Pacemaker's daemons. Users do not run them directly.
 PACEMAKER_DAEMONS = ("pacemaker-based", "pacemaker-controld", "pacemaker-fenced", "pacemaker-schedulerd")
 PACEMAKERD = "pacemakerd"  # Agents call this program to learn Pacemaker's version.

@@ -17,7 +17,7 @@ import pytest
 from quorate.model.messages import protocol
 from quorate.tools import pacemaker_commands
 from quorate.tools import server as module
-from quorate.tools.invocation import COMPAT_COMMANDS, Invocation
+from quorate.tools.invocation import AGENT_COMMANDS, COMPAT_COMMANDS, Invocation
 from quorate.tools.server import CallerDisconnected, ClientCall, ToolServer, parse_call
 from quorate.tools.workers import WorkerPool
 from tests import REPO_ROOT
@@ -332,7 +332,7 @@ def test_only_trusted_users_are_served(tmp_path: Path) -> None:
 
 def test_every_command_has_its_link() -> None:
     links = {entry.name for entry in CLIENT.parent.iterdir() if entry.is_symlink() and entry.resolve() == CLIENT}
-    assert links == set(COMPAT_COMMANDS)
+    assert links == {*COMPAT_COMMANDS, *AGENT_COMMANDS}
 
 
 @pytest.mark.parametrize(

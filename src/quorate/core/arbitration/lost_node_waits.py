@@ -31,6 +31,7 @@ call it `late_order` here, and `late_command` in `fencing/race`.
 | an operator runs `stonith_admin --confirm` | all; refused while the node shows signs of life, unless forced     |
 | an operator runs `quorate takeover now`    | the failover delay; refused in the same way                        |
 | the node's machine stops responding        | the engine restart                                                 |
+| the node has DLM lockspaces                | the engine restart, which does not begin                           |
 
 After `quorate takeover no`, the failover delay never times out.
 

@@ -16,6 +16,7 @@ from quorate.model.sentences import Sentence, say
 
 from . import (
     dependencies,
+    dlm,
     drbd,
     fencing,
     live,
@@ -139,7 +140,7 @@ FINDING_CODES = (
     "no-monitor",
     *operation_timeouts.CODES,
     "address-twice",
-    "needs-dlm",
+    *dlm.CODES,
     *dependencies.CODES,
     dependencies.LOCAL_DATA_CODE,
     *drbd.CODES,
@@ -203,6 +204,7 @@ def examine_cluster(facts: DoctorFacts) -> DoctorDiagnosis:
         *operation_timeouts.timeout_findings(facts),
         *dependencies.dependency_findings(facts),
         *dependencies.local_data_findings(facts),
+        *dlm.findings(facts, protection),
         *drbd.findings(facts),
         *services.placement_findings(facts),
         *outages.drill_findings(facts),

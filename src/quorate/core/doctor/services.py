@@ -13,7 +13,7 @@ import msgspec
 from quorate.core.doctor.primitives import agent_spec_of, all_primitives, parameters_of, start_successors
 from quorate.core.quorum.stop_timeouts import operations_of, stop_timeout_ms
 from quorate.model.arbiters.lease import LeasePlan, timing_problems
-from quorate.model.cib import Cib, unsupported
+from quorate.model.cib import Cib
 from quorate.model.cib.document import Element
 from quorate.model.cib.nvpairs import ordered_sets, pair_value
 from quorate.model.options import invalid_value_messages
@@ -39,7 +39,6 @@ def findings(facts: DoctorFacts) -> Iterator[Finding]:
     yield from _check_invalid_values(facts.cib)
     yield from _check_monitors(facts.cib, primitives)
     yield from _check_duplicate_addresses(facts.cib, primitives)
-    yield from _check_dlm(facts.cib)
     for primitive in primitives:
         if agent_spec_of(facts.cib, primitive) == ("ocf", "quorate", "lock"):
             yield from _check_lock(facts.cib, primitive)
@@ -55,22 +54,6 @@ def _check_invalid_values(cib: Cib) -> Iterator[Finding]:
             remedy=say("doctor.correct"),
             remedy_lines=("crm configure edit",),
         )
-
-
-def _check_dlm(cib: Cib) -> Iterator[Finding]:
-    for severity, find_problems in (
-        (Severity.UNSAFE, unsupported.dlm_daemons),
-        (Severity.WARNING, unsupported.dlm_users),
-    ):
-        for name, message in find_problems(cib.configuration):
-            yield Finding(
-                code="needs-dlm",
-                severity=severity,
-                problem=say("flaws.at", place=name, problem=message),
-                location=location_in_configuration(name),
-                remedy=say("doctor.correct"),
-                remedy_lines=("crm configure edit",),
-            )
 
 
 def _check_duplicate_addresses(cib: Cib, primitives: list[Element]) -> Iterator[Finding]:

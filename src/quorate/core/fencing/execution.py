@@ -58,6 +58,7 @@ from .plan import (
     steps_of,
     truncate_reason,
 )
+from .race import yields_to_earlier_request
 from .turns import FenceRaceTurns
 from .wall import WallTime
 from .watchdog_fencing import WATCHDOG_AGENT, SelfFenceWaits, self_fence_waits
@@ -186,6 +187,9 @@ class FenceExecution:
                 )
                 return self._drain_effects()
             self._fail_job(job, now, reason=say("reasons.own-fencing"))
+            return self._drain_effects()
+        if yields_to_earlier_request(request, state):
+            self._fail_job(job, now, reason=say("dlm.crossed"), is_obsolete=True)
             return self._drain_effects()
         self._report("notice", "fencing-begun", job, devices=" ".join(request.devices), cause=request.cause)
         agent_names = {device.agent for device in read_devices(state.cib) if device.id in request.devices}

@@ -30,7 +30,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration import lost_node_waits as waits
 from quorate.core.parts import ClusterEventContext, ManagerPart
-from quorate.core.quorum.conditions import Presence
+from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.apply import SELF_FENCING_DEVICE
 from quorate.core.replication.outbox import NO_ROOM_CAUSES
 from quorate.core.replication.refuted import distrusted_devices_for, refuted_devices, result_reason
@@ -39,6 +39,7 @@ from quorate.model import entries
 from quorate.model.agents import AgentError
 from quorate.model.cib import options_at
 from quorate.model.cib.remotes import remote_names
+from quorate.model.dlm import FENCE_PROGRAM as DLM_CLIENT
 from quorate.model.engine import group
 from quorate.model.fencing.devices import AgentCapabilities, configured_agents, parse_agent_capabilities, read_devices
 from quorate.model.ids import MILLISECOND, SECOND
@@ -313,6 +314,7 @@ class Fencer(ManagerPart):
             request.target == self.node
             and request.action != "on"
             and relies_on_self_fencing(state.cib, request.devices)
+            and not race.yields_to_earlier_request(request, state)
         ):
             # The other nodes rely on this node to self-fence.
             if request.boot_id == state.boot_ids.get(self.node, ""):
@@ -414,6 +416,8 @@ class Fencer(ManagerPart):
             self._operator_requests.pop(
                 entry.id, None
             )  # It is tracked again under the id of the request that replaces it.
+            if due_request is not None and due_request.client == DLM_CLIENT and not due_request.by_operator:
+                return  # The DLM asks again if it still needs the fencing.
             if due_request is not None and due_request.required_state not in self._due_requests:
                 self._schedule_retry(due_request, now + LOST_RETRY_NS)
         elif isinstance(entry, entries.FenceResult):
@@ -460,6 +464,7 @@ class Fencer(ManagerPart):
         timeout_ms: int,
         now: int,
         state: ReplicatedState,
+        client: str = CONTROLLER_CLIENT,
     ) -> list[fx.Effect]:
         """Request a fencing for the DC's transition graph.
 
@@ -475,7 +480,7 @@ class Fencer(ManagerPart):
             action=action,
             boot_id=boot_id,
             cause=cause,
-            client=CONTROLLER_CLIENT,
+            client=client,
             delay_ms=delay_ms,
             timeout_ms=timeout_ms,
             not_before=last_failed_at + (turns.backoff_ns(count, last_failed_at) if turns else backoff_ns(count))
@@ -485,6 +490,30 @@ class Fencer(ManagerPart):
         self._due_requests[due_request.required_state] = due_request
         self._submit_due(now, state)
         effects, self._effects = self._effects, []
+        return effects
+
+    def request_fencing_for_dlm(
+        self, target: str, cause: LocalizedText, now: int, state: ReplicatedState
+    ) -> list[fx.Effect]:
+        """Request a fencing as the DC would, on any node. Call this only while no fencing of the target is in progress.
+
+        A request that cannot be submitted now is dropped, because the DLM keeps asking for as long as it needs it.
+        """
+        options = self._options(state)
+        if state.presence(self.node) is not Presence.ONLINE or self.node in state.nodes_being_fenced:
+            return []
+        effects = self.request_fencing(
+            target,
+            "reboot" if options.stonith_action == "reboot" else "off",
+            cause=cause,
+            delay_ms=0,
+            timeout_ms=options.stonith_timeout_ms,
+            now=now,
+            state=state,
+            # Against an absent node there may be a fence race, whose rules apply to the controller's requests.
+            client=DLM_CLIENT if is_present(state.presence(target)) else CONTROLLER_CLIENT,
+        )
+        self._due_requests.pop(required_state_of(target, "reboot", False), None)
         return effects
 
     def retain_cluster_requests(self, targets_and_actions: Sequence[tuple[str, str]]) -> list[fx.Effect]:

@@ -31,6 +31,7 @@ from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.private import get_any_attribute
+from quorate.model.dlm import FENCE_PROGRAM as DLM_CLIENT
 from quorate.model.fencing.devices import FenceDevice, node_attributes, read_devices
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.options import ClusterOptions
@@ -361,6 +362,33 @@ def node_id(state: ReplicatedState, name: str) -> int:
     """Return the id of a node, or 0 if it is not a cluster member. This only reads the replicated state."""
     record = state.nodes.get(name)
     return 0 if record is None else record.id
+
+
+# Crossed requests. When a split heals before either partition has fenced, the DLM on each node still wants the other
+# node fenced. Both requests may then reach the same log before either node knows of the other's. The first one wins.
+
+
+def yields_to_earlier_request(request: entries.FenceRequest, state: ReplicatedState) -> bool:
+    """Return whether a request must not be executed, because it has crossed an earlier one and one of them is the DLM's.
+
+    That is so while the earlier request is open and fences the executor of this one. A request of the DLM also yields
+    to the fencing of the node that made it, and to another fencing of its target.
+    """
+    is_for_dlm = request.client == DLM_CLIENT
+    nodes = (request.executor, request.origin, request.target) if is_for_dlm else (request.executor,)
+    for fence in state.fences.values():
+        earlier = fence.request
+        if earlier.id == request.id:
+            break
+        if (
+            fence.is_open
+            and (is_for_dlm or earlier.client == DLM_CLIENT)
+            and earlier.action != "on"
+            and earlier.target in nodes
+            and earlier.boot_id == state.boot_ids.get(earlier.target)
+        ):
+            return True
+    return False
 
 
 # Late commands: fencing commands that hit a target which has rebooted since they were issued. A virtual machine reboots

@@ -30,7 +30,7 @@ from quorate.core.quorum.last_man import next_voters, voters_change_entry
 from quorate.core.quorum.rights import ArbiterAnswers, present_votes
 from quorate.core.quorum.stop_timeouts import sequential_stop_ms
 from quorate.core.replication.guard import INTERNAL_CLIENT_NAME
-from quorate.model import entries
+from quorate.model import dlm, entries
 from quorate.model.cib import effective_option_name
 from quorate.model.cib.handovers import RELOAD_ATTRIBUTE
 from quorate.model.engine import group
@@ -277,14 +277,22 @@ class ArbitrationInputs(ManagerPart):
     def _check_returning_nodes(self, now: int) -> list[ManagerOutput]:
         """Update which lost nodes are expected back, report the new ones, and set the timer for the next check."""
         cluster = self._cluster
-        lost_nodes = (name for name, presence in cluster.state.presences.items() if presence is Presence.LOST)
+        lost_nodes = [name for name, presence in cluster.state.presences.items() if presence is Presence.LOST]
         stops_ms = (
             0
             if cluster.options.stonith_enabled
             else max((sequential_stop_ms(cluster.state.cib, name) for name in lost_nodes), default=0)
         )
         grace_ms = waits.engine_grace_ms(cluster.configuration.grace_ms, stops_ms)
-        next_check_at = self.engine_restarts.update_spared_nodes(cluster.state.presences, grace_ms * MILLISECOND, now)
+        # dlm_controld exits with Corosync, and only a reboot removes the lockspaces that it leaves behind.
+        dlm_nodes = [
+            name
+            for name in lost_nodes
+            if cluster.options.stonith_enabled and dlm.has_lockspaces(cluster.state.cib, name)
+        ]
+        next_check_at = self.engine_restarts.update_spared_nodes(
+            cluster.state.presences, grace_ms * MILLISECOND, now, dlm_nodes
+        )
         self._awaited_nodes &= set(self.engine_restarts.spared_nodes)
         known_nodes = (
             self._awaited_nodes | cluster.state.nodes_being_fenced

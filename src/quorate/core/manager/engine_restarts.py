@@ -13,7 +13,7 @@ to quorate's own, a node is spared until the deadline of the switch, with or wit
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 import msgspec
 
@@ -85,9 +85,13 @@ class EngineRestarts:
             if engine.engine_change_until
         )
 
-    def update_spared_nodes(self, presences: Mapping[str, Presence], grace_ns: int, now: int) -> int | None:
+    def update_spared_nodes(
+        self, presences: Mapping[str, Presence], grace_ns: int, now: int, never_spared: Collection[str] = ()
+    ) -> int | None:
         """Update `spared_nodes` and `latest_deadlines`. Return the time of the next check, or None if no node is
         spared.
+
+        `never_spared` has the nodes that must be fenced even if their engine comes back.
         """
         for name, engine in list(self._history_by_node.items()):
             presence = presences.get(name, Presence.UNSEEN)
@@ -104,7 +108,9 @@ class EngineRestarts:
         deadlines = {
             name: self._current_deadline(engine, grace_ns)
             for name, engine in sorted(self._history_by_node.items())
-            if presences.get(name) is Presence.LOST and engine.loss_count <= waits.LOSSES_MAX
+            if presences.get(name) is Presence.LOST
+            and engine.loss_count <= waits.LOSSES_MAX
+            and name not in never_spared
         }
         spared_names = tuple(name for name, end in deadlines.items() if now < end)
         self.latest_deadlines = {

@@ -60,6 +60,7 @@ from quorate.core.manager import (
 )
 from quorate.core.manager import machine as manager_machine
 from quorate.core.manager.clients import (
+    dlm_requests,
     fence_requests,
     liveness_checks,
     open_requests,
@@ -213,6 +214,8 @@ CLASSES: dict[str, type] = {
     "diagnosis": group.Diagnosis,
     "disk-writes": saving.DiskWrites,
     "doubt": reading.InvalidOption,
+    "dlm-fence-asked": protocol.DlmFenceRequest,
+    "dlm-requests": dlm_requests.DlmFenceRequests,
     "doubts": liveness_checks.LivenessChecks,
     "drained": ev.QueueDrained,
     "due-request": due_requests.PendingFenceRequest,

@@ -86,6 +86,7 @@ from .own_attributes import (
     DiskFencingResetCheck,
     LeftoverProcessPublisher,
     LocalCheck,
+    LockspaceCheck,
     LostChangesCheck,
     UsageMonitor,
     WatchdogCheck,
@@ -201,6 +202,7 @@ class Daemon:
         self._icmp_refusals = IcmpRefusalListener(local_settings, self._receive_engine_event)
         # checks that this node resets when a fence device revokes its disk access
         self._disk_fencing_check = DiskFencingResetCheck(self.post)
+        self._lockspace_check = LockspaceCheck(self.post)
         # the client of the process that keeps the watchdog from resetting the node
         self._watchdog_feeder = FeederClient(paths, self.post)
         self._watchdog_check = WatchdogCheck(paths.run, self.post) if local_settings.watchdog.device else None
@@ -212,6 +214,7 @@ class Daemon:
             self._lost_changes,
             self._link_faults,
             self._disk_fencing_check,
+            self._lockspace_check,
             *((self._watchdog_check,) if self._watchdog_check is not None else ()),
         )
         self._busy_heartbeat = BusyHeartbeat(self._update_liveness, local_settings.manager_stall_ms * MILLISECOND)
@@ -605,6 +608,7 @@ class Daemon:
             self._watchdog_check.check(now)
         self._watchdog_feeder.poll()
         self._disk_fencing_check.check(now)
+        self._lockspace_check.check(now)
         self._lost_changes.check(now)
         self._run_directory_check.check(now)
         self._disabled_parts.check()

@@ -4,6 +4,7 @@ the manager (the node's main cluster daemon).
 The facts are:
 - The watchdog is not armed.
 - A disk fence agent such as fence_scsi is configured, but the script that resets a fenced node is missing.
+- The kernel has DLM lockspaces.
 - This node has lost configuration changes in a split.
 - A resource's stop has left processes running.
 - The memory and CPU time that the node's services use.
@@ -31,6 +32,7 @@ from quorate.host.services.left_running import LeftRunningProcesses
 from quorate.host.services.usage import ServiceLocation, Usage, machine_memory, measure_usage
 from quorate.host.stamp import ARMED, StampReader, watchdog_stamp_of
 from quorate.host.timers import Loop
+from quorate.model import dlm
 from quorate.model.fencing.agents import (
     GUARD_SCRIPT_PREFIXES,
     UNGUARDED_DISK_AGENTS_ATTRIBUTE,
@@ -163,6 +165,35 @@ class DiskFencingResetCheck:
             return False
         is_running = pid > 0 and Path(f"/proc/{pid}").exists()
         return is_running and any(path.name.startswith(script_prefix) and os.access(path, os.X_OK) for path in scripts)
+
+
+LOCKSPACES_INTERVAL_NS = SECOND // 2
+
+
+class LockspaceCheck:
+    """Publishes an attribute while the kernel has DLM lockspaces. Call `check` regularly."""
+
+    def __init__(self, post: Callable[[events.Event], None], directory: str = dlm.LOCKSPACES_DIRECTORY) -> None:
+        self._attribute = AttributePublisher(dlm.LOCKSPACES_ATTRIBUTE, post, private=True)
+        self._directory = directory
+        self._next_check_at = 0
+        self._has_seen_module = False
+
+    def forget(self) -> None:
+        self._attribute.forget()
+
+    def check(self, now: int) -> None:
+        if now < self._next_check_at:
+            return
+        self._next_check_at = now + LOCKSPACES_INTERVAL_NS
+        try:
+            has_lockspaces, self._has_seen_module = bool(os.listdir(self._directory)), True
+        except FileNotFoundError:  # The kernel module is not loaded.
+            has_lockspaces = False
+        except OSError:
+            return  # The state is unknown, so the last report stays.
+        if self._has_seen_module:
+            self._attribute.publish("1" if has_lockspaces else None)
 
 
 LOST_CHANGES_INTERVAL_NS = 2 * SECOND

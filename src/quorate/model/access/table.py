@@ -61,6 +61,7 @@ MANAGER = Listener(
         "ResourceFail": Rule("report that a resource has failed", _MEMBERS),
         "FenceNodeRequest": Rule("fence a node", _MEMBERS),
         "ConfirmFencingRequest": Rule("confirm that a node is off", _MEMBERS),
+        "DlmFenceRequest": Rule("have a node fenced for the DLM (`dlm_stonith`)", _MEMBERS),
         "FenceDevices": Rule("list the fence devices", _MEMBERS),
         "FenceHistoryRequest": Rule("read or clear the history of fencing", _MEMBERS),
         "NodeRemovalRequest": Rule("remove a node", _MEMBERS),

@@ -1,5 +1,5 @@
 """Detect valid Pacemaker configuration that quorate does not support: resources inside rkt bundles, and the DLM (the
-kernel's distributed lock manager).
+kernel's distributed lock manager) on an engine other than Corosync.
 
 Changes that add such resources are refused. If the CIB already has them, they stay in it. DLM resources are then run,
 but resources in rkt bundles are not (rkt is no longer developed).
@@ -21,7 +21,7 @@ _RAID_AGENTS = ("Raid1", "mdraid")
 _KEYWORDS = (b"rkt", *(name.encode() for name in DLM_DAEMON_AGENTS))
 
 
-def unsupported_reason(cib: Cib, xml: bytes | None) -> tuple[Sentence, bool] | None:
+def unsupported_reason(cib: Cib, xml: bytes | None, engine: str) -> tuple[Sentence, bool] | None:
     """Return why a change must not add this XML, and whether the resource would stay inactive if it were stored anyway.
 
     The message includes the remedy. Return None if the change is allowed. Resources that the configuration already has
@@ -36,7 +36,7 @@ def unsupported_reason(cib: Cib, xml: bytes | None) -> tuple[Sentence, bool] | N
     existing_ids = {id for id, _ in (*_rkt_resources(cib.configuration), *dlm_daemons(cib.configuration))}
     problems = [
         *((id, problem, True) for id, problem in _rkt_resources(top)),
-        *((id, problem, False) for id, problem in dlm_daemons(top)),
+        *((id, problem, False) for id, problem in dlm_daemons(top) if engine != "corosync"),
     ]
     return next(
         (
@@ -60,10 +60,7 @@ def _rkt_resources(top: Element) -> Iterator[tuple[str, Sentence]]:
             yield primitive.get("id") or "", say("configuration.in-bundle")
 
 
-# The functions below find resources that are the DLM or need it. The DLM does not work with quorate
-# (docs/compatibility.md): dlm_controld needs Corosync, and requests the fencing of a lost node through a socket of
-# Pacemaker's fencer. Without an answer there, its locks block for ever on all nodes, and so does every file system that
-# uses them.
+# The functions below find resources that are the DLM or need it. dlm_controld needs Corosync (docs/gfs2.md).
 
 
 def dlm_daemons(top: Element) -> Iterator[tuple[str, Sentence]]:

@@ -101,6 +101,16 @@ class ConfirmFencingRequest(_Request, frozen=True, kw_only=True, tag="confirm"):
     forced: bool = False
 
 
+class DlmFenceRequest(_Request, frozen=True, kw_only=True, tag="dlm-fence"):
+    """dlm_stonith: ask whether a node that failed in the DLM is off, and have the cluster fence it if not.
+
+    The reply comes at once. It has rc 0 if the node is off or has rebooted, and rc 124 if the client has to ask again.
+    """
+
+    node_id: int
+    failed_ago_ms: int = 0
+
+
 class FenceDevices(_Request, frozen=True, kw_only=True, tag="fence-devices"):
     """List the registered fence devices, or those that can fence `target`. `Reply.data` is a list of names."""
 
@@ -251,6 +261,7 @@ Request = Union[
     StatusQuery,
     FenceNodeRequest,
     ConfirmFencingRequest,
+    DlmFenceRequest,
     FenceDevices,
     FenceHistoryRequest,
     ClearHistory,

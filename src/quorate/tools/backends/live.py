@@ -14,6 +14,7 @@ from ..failure import CommandFailed, Exit
 _REQUEST_TYPES: dict[str, type[Any]] = {
     "fence": protocol.FenceNodeRequest,
     "confirm": protocol.ConfirmFencingRequest,
+    "dlm-fence": protocol.DlmFenceRequest,
     "fence-devices": protocol.FenceDevices,
     "fence-history": protocol.FenceHistoryRequest,
     "clear-history": protocol.ClearHistory,

@@ -43,7 +43,7 @@ from ..failure import CommandFailed
 from ..node_files import is_manager_running, read_settings
 from ..peer_requests import ask_peers
 from ..setup.check import examine_machine, relax_for_startup
-from . import drbd, machine, old_stack, storage_files, stored
+from . import dlm, drbd, machine, old_stack, storage_files, stored
 from .machine import local_interfaces, local_zone_facts
 from .stored import read_stored_cib
 
@@ -75,11 +75,11 @@ def gather_facts(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> G
         *storage_files.storage_problems(),
     )
     interfaces = local_interfaces()
-    problems = (*problems, *firewall.firewall_problems(settings, interfaces))
+    problems = (*problems, *firewall.firewall_problems(settings, interfaces, has_dlm=dlm.is_dlm_loaded(settings)))
     if cib is None and is_manager_running(settings):
         problems = (*problems, *machine.cgroup_problems(), *machine.store_problems(settings))
         problems = (*problems, *machine.patching_problems(), *confinement.confinement_problems())
-        problems = (*problems, *old_stack.old_stack_problems(settings))
+        problems = (*problems, *old_stack.old_stack_problems(settings), *dlm.dlm_problems(settings))
     elif cib is None:
         problems = (*_last_exit_problems(settings), *problems)
     uninspected = [
@@ -320,7 +320,8 @@ def examine_for_peer(config: Path) -> peer_requests.NodeExamination:
         problems += [
             *machine.patching_problems(),
             *old_stack.old_stack_problems(settings),
-            *firewall.firewall_problems(settings, local_interfaces()),
+            *dlm.dlm_problems(settings),
+            *firewall.firewall_problems(settings, local_interfaces(), has_dlm=dlm.is_dlm_loaded(settings)),
             *confinement.confinement_problems(),
         ]
         if storage_files.has_storage_sets(Path(settings.state_dir)):

@@ -130,7 +130,9 @@ def _add_summary(root: Element, status: ClusterStatus) -> None:
             "stonith-timeout-ms": str(ws.fencing_timeout_ms),
             "priority-fencing-delay-ms": str(ws.priority_fencing_delay_ms),
         }
-        if installed_schema_supports(FENCING_VERSION):
+        if installed_schema_supports(
+            FENCING_VERSION, by_default=True
+        ):  # ocf:pacemaker:controld reads `fencing-enabled`
             cluster_options |= {
                 "fencing-enabled": cluster_options["stonith-enabled"],
                 "fencing-timeout-ms": cluster_options["stonith-timeout-ms"],

@@ -20,7 +20,7 @@ from types import ModuleType
 from quorate.model.escaping import format_invisible_warning
 
 from ..failure import CommandFailed, Exit
-from ..invocation import COMPAT_COMMANDS, PACEMAKER_DAEMONS, PACEMAKERD, Invocation
+from ..invocation import AGENT_COMMANDS, COMPAT_COMMANDS, PACEMAKER_DAEMONS, PACEMAKERD, Invocation
 
 LONG_RUNNING_OPTIONS = (
     "wait",
@@ -62,7 +62,7 @@ def execute(call: Invocation) -> int:
 
 def _execute(call: Invocation) -> int:
     name = os.path.basename(call.name).removesuffix(".cgi")
-    if name not in (*COMPAT_COMMANDS, *PACEMAKER_DAEMONS, PACEMAKERD):
+    if name not in (*COMPAT_COMMANDS, *AGENT_COMMANDS, *PACEMAKER_DAEMONS, PACEMAKERD):
         call.print_error(f"{call.name}: unknown command; the commands are {', '.join(sorted(COMPAT_COMMANDS))}")
         return Exit.USAGE
     try:
@@ -90,6 +90,8 @@ def needs_caller_process(name: str, args: list[str], stdout_tty: bool) -> bool:
     starts an editor or shell.
     """
     if name in ("crm_shadow", "iso8601"):  # iso8601 uses the caller's time zone
+        return True
+    if name == "dlm_stonith":  # it must stop asking when the DLM kills it
         return True
     if name == "crm":
         # at a terminal, standby asks for confirmation if it would stop a service

@@ -17,6 +17,7 @@ import msgspec
 from quorate.model.agents.programs import is_unsafe_variable
 from quorate.model.cib import Cib, bundles, options_at, unsupported, validate
 from quorate.model.cib.remotes import remote_and_guest_names
+from quorate.model.dlm import DAEMON_AGENT as DLM_AGENT
 from quorate.model.fencing.advice import fencing_findings
 from quorate.model.migration.configuration import ambiguous_dates, is_clustermon_with_agent
 from quorate.model.migration.old_defaults import NEW_LOCATION_BY_OLD_DEFAULT
@@ -361,7 +362,9 @@ def _check_object(
             )
     if obj.keyword in ("primitive", "rsc_template"):
         yield from check_against_agent(obj, objects_by_id, registry, default_op_timeout)
-        yield from (warning_finding(f"{id}: {in_words(message)}") for id, message in unsupported.dlm_users(obj.element))
+        for id, message in unsupported.dlm_users(obj.element):
+            if not any(other.element.get("type") == DLM_AGENT for other in objects_by_id.values()):
+                yield warning_finding(f"{id}: {in_words(message)}")
         if is_clustermon_with_agent(obj.element):
             # ClusterMon is configured to call an external program on cluster events, which is not supported
             yield warning_finding(f"{obj.id}: {in_words(say('migration.calls-program'))}")

@@ -32,7 +32,7 @@ from quorate.model.settings import Settings
 from quorate.model.state import left_running
 from quorate.model.state.fencings import FencingAttempts
 from quorate.model.words import in_words
-from tests.build import device
+from tests.build import device, parameters, primitive
 from tests.messages import has_message
 
 from .clusters import (
@@ -73,6 +73,11 @@ def cards(one: str, other: str, carrier: str = "eth0") -> MachineFacts:
         "10.0.1.1": NetworkInterface(interface="b", network=other, underlying_nic=carrier),
     }
     return MachineFacts(interfaces=own)
+
+
+def with_dlm(devices: str, text: str = SETTINGS, args: str = "-s 0") -> DoctorFacts:
+    daemon = primitive("dlm", parameters("dlm", args=args), "ocf:quorate:controld")
+    return facts('engine = "corosync"' + text, pair_cib(devices, daemon, status=started("power")))
 
 
 def running(**changes: object) -> RunningClusterFacts:
@@ -176,6 +181,11 @@ BITES: list[tuple[str, Severity, DoctorFacts]] = [
     ("address-twice", U, facts(configuration=pair_cib(POWER, *ADDRESSES, status=started("power")))),
     ("needs-dlm", U, facts(configuration=pair_cib(POWER, WEB.replace("IPaddr2", "controld"), status=started("power")))),
     ("needs-dlm", W, facts(configuration=pair_cib(POWER, WEB.replace("IPaddr2", "lvmlockd"), status=started("power")))),
+    ("dlm-no-freeze", W, with_dlm(POWER)),
+    ("dlm-on-fail", W, with_dlm(POWER)),
+    ("dlm-fencing", U, with_dlm("")),
+    ("dlm-fencing", U, with_dlm(POWER, args="-s 0 -f 0")),
+    ("dlm-arbiter", W, with_dlm(POWER, three(ARBITRATED))),
     ("fencing-test-old", A, facts(fencing_attempts=tried(n1=FencingAttempts(succeeded_at=NOW - 200 * DAY)))),
     (
         "head-start-short",

@@ -4,6 +4,7 @@ The work is done by the other modules of this package:
 - `queries` answers read-only requests from this node's copy of the state.
 - `writes` turns changes into entries, which `open_requests` takes through the replicated log.
 - `fence_requests` tracks requested fencings.
+- `dlm_requests` answers `dlm_stonith`.
 - `waits` tracks the clients that wait for the cluster to become idle.
 - `liveness_checks` holds back requests that treat a node as dead while it shows signs of life.
 
@@ -62,6 +63,7 @@ from .answers import (
     RC_USAGE,
     reply_to_request,
 )
+from .dlm_requests import DlmFenceRequests
 from .fence_requests import ClientFenceRequests
 from .liveness_checks import LivenessChecks
 from .open_requests import TIMER, LoggedRequests, OpenRequests
@@ -139,6 +141,7 @@ class ClientRequestHandler(ManagerPart):
         ev.EntryCommitted,
         ev.EntryLost,
         ev.AnswersDue,
+        ev.SituationChanged,
     )
     TIMERS = ("request-",)
 
@@ -171,6 +174,7 @@ class ClientRequestHandler(ManagerPart):
         self._logged_requests = LoggedRequests(cluster, self._open_requests)
         self._writes = ClientWrites(cluster, attributes, self._queries, self._logged_requests, self._open_requests)
         self._fence_requests = ClientFenceRequests(cluster, fencer, self._open_requests)
+        self._dlm_requests = DlmFenceRequests(cluster, fencer)
         self._idle_waits = IdleWaits(cluster, controller)
         self._liveness_checks = LivenessChecks(cluster, signs, settings)
         self._unversioned_changes = UnversionedChangeDetector(cluster, arbitration, waiting_for, link_facts)
@@ -186,6 +190,8 @@ class ClientRequestHandler(ManagerPart):
                 return self._on_log_event(event, moment.now)
             case ev.Asked():
                 return self._on_request(event, moment.now)
+            case ev.SituationChanged():
+                self._dlm_requests.note_boots(moment.now)
             case ev.ClientGone():
                 self._on_client_gone(event.client)
             case ev.MetadataLoaded():
@@ -280,6 +286,8 @@ class ClientRequestHandler(ManagerPart):
                 return [self._queries.query_status(event, request, now)]
             case protocol.FenceNodeRequest() | protocol.ConfirmFencingRequest():
                 return self._fence_requests.on_request(event, request, now)
+            case protocol.DlmFenceRequest():
+                return self._dlm_requests.on_request(event, request, now)
             case protocol.FenceDevices():
                 names = self._fencer.device_ids(self._cluster.state, request.target)
                 return [

@@ -34,6 +34,7 @@ from quorate.model.patterns import lazy_pattern
 from quorate.model.posix import PatternError, compile_pattern
 from quorate.model.sentences import LocalizedText, Sentence, say
 
+from .. import lockspaces
 from ..cluster import ClusterKnowledge
 from ..node_elements import node_element, removal_refusal
 from . import restricted
@@ -156,7 +157,9 @@ class ClientWrites:
         if not request.forced and request.request not in state.request_outcomes:
             if time_refusal := failover_time_refusal(cluster, request.xml):
                 return [reply_to_request(event, rc=RC_CONFIGURATION, message=time_refusal)]
-            if (refusal := unsupported.unsupported_reason(state.cib, request.xml)) is not None:
+            if (
+                refusal := unsupported.unsupported_reason(state.cib, request.xml, cluster.configuration.engine)
+            ) is not None:
                 problem, would_be_inactive = refusal
                 message = say(
                     "refusals.rests-by-force" if would_be_inactive else "refusals.stored-by-force", problem=problem
@@ -377,6 +380,8 @@ class ClientWrites:
         return self._logged_requests.submit(event, request.request, entry, now)
 
     def shut_down(self, event: ev.Asked, request: protocol.ShutdownRequest, now: int) -> list[ManagerOutput]:
+        if refusal := lockspaces.stop_refusal(self._cluster, request.node or self._cluster.node):
+            return [reply_to_request(event, rc=RC_UNSAFE, message=refusal)]
         entry = entries.ShutdownAsked(
             node=request.node or self._cluster.node, at=self._cluster.wall_time, user=event.user
         )

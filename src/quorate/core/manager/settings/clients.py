@@ -32,6 +32,7 @@ from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.shared_settings import SHARED_KEYS, non_default_values
 from quorate.model.words import in_words
 
+from .. import lockspaces
 from ..cluster import ClusterKnowledge
 from .files import SettingsFiles
 from .steps import finish_obstacle, quorum_loss_refusal, removed_nodes_in_ring_refusal
@@ -157,6 +158,8 @@ class SettingsRequests:
                 return (RC_UNSAFE if problem else RC_OK), problem
         if request.new_settings.cluster != agreed.cluster:
             return RC_CONFIGURATION, say("refusals.name-for-life", name=agreed.cluster)
+        if problem := lockspaces.settings_refusal(self._cluster, agreed, request.new_settings):
+            return RC_UNSAFE, problem
         if request.new_settings.engine != agreed.engine:
             return self._engine_change_refusal(agreed, request.new_settings)
         if problem := self._compatibility_refusal(request.new_settings):

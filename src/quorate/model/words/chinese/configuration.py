@@ -94,9 +94,8 @@ SENTENCES: Mapping[str, str] = {
     "dangling": "引用了即将移除的 {id!r}",
     "keep-it": "请先删除此元素，或保留 {id!r}",
     "correct-element": "请更正该元素",
-    "dlm": "不支持 {agent}：DLM 在此无法隔离丢失的节点，它的锁会在所有节点上永远等待；"
-    "请每次只在一个节点上使用该存储（docs/compatibility.md）",
-    "needs-dlm": "{what} 通常需要 DLM，而 DLM 不受支持；请每次只在一个节点上使用该存储（docs/compatibility.md）",
+    "dlm": "{agent} 需要 DLM，而 DLM 只能在 Corosync 上工作；请用 `quorate engine corosync` 更换引擎（docs/gfs2.md）",
+    "needs-dlm": "{what} 通常需要 DLM，而 DLM 需要 Corosync 引擎和一个 controld 资源（docs/gfs2.md）",
     "in-bundle": "不支持 rkt 的 bundle 内的资源；请使用 podman 或 docker",
     "value": "{name}={value!r} 无效",
     "must-be": "{name} 必须是{kind}",

@@ -111,11 +111,8 @@ SENTENCES: Mapping[str, str] = {
     "dangling": "refers to {id!r}, which is about to be removed",
     "keep-it": "remove this element first, or keep {id!r}",
     "correct-element": "correct the element",
-    "dlm": (
-        "{agent} is not supported: the DLM cannot have a lost node fenced here, so its locks would wait forever on "
-        "all nodes; use the storage on one node at a time (docs/compatibility.md)"
-    ),
-    "needs-dlm": "{what} usually needs the DLM, which is not supported; use the storage on one node at a time (docs/compatibility.md)",
+    "dlm": "{agent} needs the DLM, which works only on Corosync; change the engine with `quorate engine corosync` (docs/gfs2.md)",
+    "needs-dlm": "{what} usually needs the DLM, which takes the Corosync engine and a controld resource (docs/gfs2.md)",
     "in-bundle": "a resource inside an rkt bundle is not supported; use podman or docker",
     "value": "{name}={value!r} is not valid",
     "must-be": "{name} must be {kind}",

@@ -32,6 +32,7 @@ from . import (
     backup_scenarios,
     bundle_scenarios,
     defences,
+    dlm_scenarios,
     drill_scenarios,
     external_writer_scenarios,
     fencing_scenarios,
@@ -53,6 +54,7 @@ ON_REQUEST_SCENARIOS = (
     update_scenarios.SCENARIOS
     | bundle_scenarios.SCENARIOS
     | fencing_scenarios.SCENARIOS
+    | dlm_scenarios.SCENARIOS
     | external_writer_scenarios.ON_REQUEST_SCENARIOS
 )
 SCENARIOS = (

@@ -32,8 +32,9 @@ from quorate.core.controller.backoff import ActionBackoff
 from quorate.core.controller.firing import ActionDispatcher
 from quorate.core.controller.transition import Transition
 from quorate.core.executor import activity, results
-from quorate.core.fencing import last_owners, plan, race
+from quorate.core.fencing import execution, last_owners, plan, race
 from quorate.core.fencing.turns import FenceRaceTurns
+from quorate.core.manager.clients.dlm_requests import DlmFenceRequests
 from quorate.core.manager.engine_restarts import EngineRestarts
 from quorate.core.manager.updating import RollingUpdateCoordinator
 from quorate.core.remotes import OfflineRemotePoller, RemoteConnections
@@ -46,12 +47,14 @@ from quorate.core.scheduler.placement import doubts
 from quorate.core.scheduler.working_set import WorkingSet
 from quorate.core.update import facts as sight
 from quorate.core.update import steps, updater
+from quorate.model import dlm
 from quorate.model.cib import private, status
 from quorate.model.cib.detour import build_detour_constraint
 from quorate.model.cib.remotes import remote_names
 from quorate.model.entries import ActionResult, HistoryCleared
 from quorate.model.fencing import devices
 from quorate.model.graph import ActionKind
+from quorate.model.messages import protocol
 from quorate.model.rules import evaluate_rule
 from quorate.model.update import UpdateRun, UpdateStep
 from quorate.simulation.campaigns.runner import ScenarioMutant, register_mutant
@@ -584,3 +587,43 @@ def container_not_stopped() -> list[Any]:
         )
 
     return [mock.patch.object(graph._GraphBuilder, "to_graph_action", to_graph_action)]
+
+
+@mutant("the DLM is told that a node is off because the node is a member again", "dlm-killed dlm-engine-killed")
+def dlm_trusts_member() -> list[Any]:
+    """Let the DLM give away the locks of a node that is in the cluster, although it has not rebooted."""
+    original = DlmFenceRequests._has_ended
+
+    def has_ended(self: Any, target: str, has_rebooted: bool) -> bool:
+        return target in self._cluster.situation.online or original(self, target, has_rebooted)
+
+    return [mock.patch.object(DlmFenceRequests, "_has_ended", has_ended)]
+
+
+@mutant("a late request of the DLM fences the node's next boot", "dlm-asks-late")
+def dlm_forgets_reboot() -> list[Any]:
+    """Do not notice that a node has rebooted since the DLM saw it fail."""
+    return [mock.patch.object(DlmFenceRequests, "note_boots", lambda self, now: None)]
+
+
+@mutant("the DLM's requests of two nodes against each other are both executed", "dlm-split")
+def dlm_requests_cross() -> list[Any]:
+    """Execute a request although an earlier one fences its executor."""
+    return [mock.patch.object(execution, "yields_to_earlier_request", lambda request, state: False)]
+
+
+@mutant("the DLM's request is an operator's, which has no fencing delay", "dlm-split")
+def dlm_asks_as_operator() -> list[Any]:
+    """Fence for the DLM as `stonith_admin --reboot` does."""
+
+    def fence(self: Any, target: str, now: int) -> Any:
+        request = protocol.FenceNodeRequest(serial=0, request="", target=target, action="reboot")
+        return self._fencer.on_operator_request(request, "root", now, self._cluster.state, self._cluster.wall_time)
+
+    return [mock.patch.object(DlmFenceRequests, "_fence_when_due", fence)]
+
+
+@mutant("the cluster waits for the engine of a node that has lockspaces", "dlm-engine-killed")
+def dlm_node_spared() -> list[Any]:
+    """Ignore a node's report that it has lockspaces."""
+    return [mock.patch.object(dlm, "has_lockspaces", lambda cib, node: False)]

@@ -1,0 +1,107 @@
+"""The findings of `quorate doctor` about the configuration of the DLM (docs/gfs2.md).
+
+`services` checks `interleave` for all ordered clones, and `tools/doctor/dlm` inspects the machine.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from quorate.core.quorum.stop_timeouts import operations_of
+from quorate.model import dlm
+from quorate.model.cib import Cib, unsupported
+from quorate.model.cib.document import Element
+from quorate.model.cib.nvpairs import ordered_sets, pair_value
+from quorate.model.patterns import lazy_pattern
+from quorate.model.sentences import Sentence, say
+
+from .facts import DoctorFacts, SplitBrainProtection
+from .findings import CONFIGURATION_LOCATION, Finding, Severity, location_in_configuration
+from .primitives import all_primitives, parameters_of
+
+FENCING_CODE = "dlm-fencing"
+CODES = ("needs-dlm", FENCING_CODE, "dlm-no-freeze", "dlm-on-fail", "dlm-arbiter")
+_BYPASSING_OPTION = lazy_pattern(r"(?<!\S)(?:-f ?0|--enable_fencing[ =]0|--fence_all[ =](?!dlm_stonith)\S{1,200})")
+
+
+def findings(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
+    cib = facts.cib
+    if cib is None:
+        return
+    is_corosync, daemons = facts.settings.engine == "corosync", dlm.daemon_resources(cib)
+    if not is_corosync:
+        yield from _needs_dlm(Severity.UNSAFE, unsupported.dlm_daemons(cib.configuration))
+    if not (is_corosync and daemons):
+        yield from _needs_dlm(Severity.WARNING, unsupported.dlm_users(cib.configuration))
+        return
+    for primitive in all_primitives(cib):
+        if primitive.get("id") in daemons:
+            yield from _check_daemon(cib, primitive, protection)
+    if protection.no_quorum_policy != "freeze":
+        yield Finding(
+            code="dlm-no-freeze",
+            severity=Severity.WARNING,
+            problem=say("dlm.no-freeze", policy=protection.no_quorum_policy),
+            location=CONFIGURATION_LOCATION,
+            remedy=say("dlm.freeze"),
+            remedy_lines=("crm configure property no-quorum-policy=freeze",),
+        )
+    if protection.has_voting_arbiter and len(facts.settings.nodes) > 2:
+        yield Finding(
+            code="dlm-arbiter",
+            severity=Severity.WARNING,
+            problem=say("dlm.arbiter-unseen"),
+            location=facts.settings.source,
+            remedy=say("dlm.odd-nodes"),
+        )
+
+
+def _needs_dlm(severity: Severity, problems: Iterator[tuple[str, Sentence]]) -> Iterator[Finding]:
+    for name, message in problems:
+        yield Finding(
+            code="needs-dlm",
+            severity=severity,
+            problem=say("flaws.at", place=name, problem=message),
+            location=location_in_configuration(name),
+            remedy=say("doctor.correct"),
+            remedy_lines=("crm configure edit",),
+        )
+
+
+def _check_daemon(cib: Cib, primitive: Element, protection: SplitBrainProtection) -> Iterator[Finding]:
+    name = primitive.get("id", "")
+    location = location_in_configuration(name)
+    if not protection.can_fence:
+        yield Finding(
+            code=FENCING_CODE,
+            severity=Severity.UNSAFE,
+            problem=say("dlm.no-fencing", name=name),
+            location=location,
+            remedy=say("dlm.add-fencing"),
+        )
+    if option := _BYPASSING_OPTION.search(" ".join(parameters_of(cib, primitive).get("args", "").split())):
+        yield Finding(
+            code=FENCING_CODE,
+            severity=Severity.UNSAFE,
+            problem=say("dlm.bypasses-cluster", setting=option[0]),
+            location=location,
+            remedy=say("dlm.remove-setting"),
+            remedy_lines=(f"crm configure edit {name}",),
+        )
+    monitors = (operation for operation in operations_of(cib, primitive) if operation.get("name") == "monitor")
+    if not any(_on_fail(cib, monitor) == "fence" for monitor in monitors):
+        yield Finding(
+            code="dlm-on-fail",
+            severity=Severity.WARNING,
+            problem=say("dlm.no-on-fail", name=name),
+            location=location,
+            remedy=say("dlm.add-on-fail"),
+            remedy_lines=(f"crm configure edit {name}",),
+        )
+
+
+def _on_fail(cib: Cib, operation: Element) -> str | None:
+    """Return an operation's `on-fail`: its own, that of its meta attributes, or the default."""
+    holders = (element for element in (operation, cib.section("op_defaults")) if element is not None)
+    sets = [attribute_set for element in holders for attribute_set in ordered_sets(element, "meta_attributes")]
+    return operation.get("on-fail") or pair_value(sets, "on-fail")

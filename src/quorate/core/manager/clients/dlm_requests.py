@@ -1,0 +1,118 @@
+"""Answers the DLM's question whether a failed node is off, and has the node fenced if it is not.
+
+`dlm_stonith` repeats its request until the answer is yes, so nothing is left open here when the DLM cancels it. After
+that answer the DLM gives the node's locks to others. The answer is therefore yes in only two cases:
+
+- A fence device, a watchdog or an operator has confirmed that the node's current boot is off.
+- The node has come back with another boot id since the failure, and has no lockspaces.
+
+It is not enough that the node has left cleanly, is presumed off, or has rejoined: its kernel may still hold locks.
+
+Both partitions of a two-node cluster ask at the same moment. So the fencing is of the cluster's own kind, with this
+partition's permission and fencing delay, and not of an operator's. The other nodes need not know this request.
+
+Source: docs/gfs2.md.
+"""
+
+from __future__ import annotations
+
+from quorate.core import events as ev
+from quorate.core.effects import ManagerOutput
+from quorate.core.fencing import Fencer, race
+from quorate.core.quorum.conditions import Presence, is_present
+from quorate.model import dlm
+from quorate.model.fencing.devices import read_devices
+from quorate.model.ids import MILLISECOND
+from quorate.model.messages import protocol
+from quorate.model.sentences import say
+
+from ..cluster import ClusterKnowledge
+from .answers import RC_NO_SUCH, RC_TIMEOUT, RC_USAGE, reply_to_request
+
+SCHEDULER_WAIT_MS = 5_000  # The time in which the DC normally requests the fencing of a lost node.
+
+
+class DlmFenceRequests:
+    """Tracks the reboots of the other nodes, and answers each `DlmFenceRequest` at once."""
+
+    def __init__(self, cluster: ClusterKnowledge, fencer: Fencer) -> None:
+        self._cluster = cluster
+        self._fencer = fencer
+        self._boot_ids: dict[str, str] = {}  # The boot of each node that this manager saw last.
+        self._rebooted_at: dict[str, int] = {}  # When that boot replaced another one, in ns.
+        # By target: its (boot id, number of losses, whether it is present), and since when the DLM has been asking
+        # about it in that state although no fencing was in progress, in ns.
+        self._waiting_since: dict[str, tuple[tuple[str, int, bool], int]] = {}
+
+    def note_boots(self, now: int) -> None:
+        """Record which nodes have come back with another boot id."""
+        if not self._cluster.situation.synced:
+            return
+        state = self._cluster.state
+        for name, boot_id in state.boot_ids.items():
+            # Only a member's boot id is known to be current. After a merge, that of an absent node may be an older one.
+            is_member = state.presence(name) in (Presence.JOINING, Presence.ONLINE)
+            if self._boot_ids.setdefault(name, boot_id) != boot_id and is_member:
+                self._boot_ids[name], self._rebooted_at[name] = boot_id, now
+
+    def on_request(self, event: ev.Asked, request: protocol.DlmFenceRequest, now: int) -> list[ManagerOutput]:
+        """Reply with success if the failed boot has ended. Otherwise reply with `RC_TIMEOUT` and what is awaited."""
+        cluster, state = self._cluster, self._cluster.state
+        target = next((name for name, id, _ in cluster.configuration.nodes if id == request.node_id), None)
+        if target is None:
+            return [reply_to_request(event, rc=RC_NO_SUCH, message=say("dlm.no-node", id=request.node_id))]
+        if target == cluster.node:
+            return [reply_to_request(event, rc=RC_USAGE, message=say("dlm.own-node", id=request.node_id))]
+        self.note_boots(now)
+        failed_at = now - max(0, request.failed_ago_ms) * MILLISECOND
+        has_rebooted = target in self._rebooted_at and self._rebooted_at[target] > failed_at
+        outputs: list[ManagerOutput] = []
+        if not cluster.situation.synced:
+            message = say("refusals.not-in-cluster")
+        elif self._has_ended(target, has_rebooted):
+            self._waiting_since.pop(target, None)
+            return [reply_to_request(event)]
+        elif has_rebooted and is_present(state.presence(target)):
+            # The node uses the DLM again. dlm_controld cancels the request if it has accepted the node.
+            message = say("dlm.rebooted-with-lockspaces", node=target)
+        elif not cluster.options.stonith_enabled:
+            message = say("dlm.fencing-disabled", node=target)
+        else:
+            outputs, message = self._fence_when_due(target, now), say("dlm.not-fenced", node=target)
+        return [*outputs, reply_to_request(event, rc=RC_TIMEOUT, message=message)]
+
+    def _has_ended(self, target: str, has_rebooted: bool) -> bool:
+        """Return whether the target's kernel can no longer hold the locks that it had when it failed."""
+        state = self._cluster.state
+        return state.presence(target) is Presence.DOWN or (has_rebooted and not dlm.has_lockspaces(state.cib, target))
+
+    def _fence_when_due(self, target: str, now: int) -> list[ManagerOutput]:
+        """Request the target's fencing, once the cluster has had time to do so itself."""
+        cluster, state, situation = self._cluster, self._cluster.state, self._cluster.situation
+        if (
+            not situation.rights.may_fence
+            or target in situation.postponed_nodes
+            or self._fencer.is_in_progress(target, "reboot", state)
+        ):
+            self._waiting_since.pop(target, None)
+            return []
+        record = state.record(target)
+        target_state = (record.boot_id, record.loss_count, is_present(record.presence))
+        if target not in self._waiting_since or self._waiting_since[target][0] != target_state:
+            self._waiting_since[target] = (target_state, now)
+        if now < self._waiting_since[target][1] + self._wait_ms(target) * MILLISECOND:
+            return []
+        return list(self._fencer.request_fencing_for_dlm(target, say("dlm.cause", node=cluster.node), now, state))
+
+    def _wait_ms(self, target: str) -> int:
+        """Return how long to wait before requesting the target's fencing.
+
+        The DLM may notice a loss before this manager does. An absent node is normally fenced by the DC. If it is not,
+        the other partition may be about to fence this node, so a whole fence race is waited for.
+        """
+        state, token_ms = self._cluster.state, self._fencer.token_ms
+        skew_ms = race.DETECTION_SKEW_TOKENS * token_ms
+        if is_present(state.presence(target)):
+            return skew_ms
+        delay_ms = race.fencing_delay_ms(state, self._cluster.options, read_devices(state.cib), token_ms)
+        return skew_ms + SCHEDULER_WAIT_MS + race.UNHEALTHY_DELAYS * delay_ms

@@ -1,0 +1,90 @@
+"""What counts as the end of a node for the DLM, and what is refused while it has lockspaces."""
+
+from __future__ import annotations
+
+import msgspec
+import pytest
+
+from quorate.core.manager import lockspaces
+from quorate.core.quorum.conditions import Presence
+from quorate.model import dlm
+from quorate.model.cib.private import set_private_attribute
+from quorate.model.messages import protocol
+from quorate.model.settings import Settings
+from quorate.model.settings.agreed import AgreedSettings
+from quorate.model.words import in_words
+from tests.build import primitive, settings_toml
+from tests.messages import has_message
+
+from .requests_helpers import change
+from .rig import ManagerRig
+
+DAEMON = f"<resources>{primitive('dlm', '', 'ocf:quorate:controld')}</resources>".encode()
+
+
+def formed(*names: str, with_lockspaces: bool = False) -> ManagerRig:
+    node = ManagerRig(*names, engine="corosync")
+    node.form()
+    set_private_attribute(node.manager.state.cib, "n1", dlm.LOCKSPACES_ATTRIBUTE, "1" if with_lockspaces else None)
+    return node
+
+
+@pytest.mark.parametrize("presence", list(Presence))
+def test_only_a_confirmed_power_off_counts(presence: Presence) -> None:
+    node = formed("n1", "n2")
+    node.manager.state.record("n2").presence = presence
+    assert node.ask(protocol.DlmFenceRequest(serial=1, node_id=2)).rc == (0 if presence is Presence.DOWN else 124)
+
+
+def test_a_new_boot_counts_only_after_the_failure_and_without_lockspaces() -> None:
+    node = formed("n1", "n2")
+    record = node.manager.state.record("n2")
+
+    def answer(failed_ago_ms: int) -> int:
+        return int(node.ask(protocol.DlmFenceRequest(serial=1, node_id=2, failed_ago_ms=failed_ago_ms)).rc)
+
+    record.presence, record.boot_id = Presence.JOINING, "first"
+    assert answer(60_000) == 124
+    record.boot_id = "second"
+    assert answer(60_000) == 0
+    node.pass_deadlines(10)
+    assert answer(1_000) == 124
+    set_private_attribute(node.manager.state.cib, "n2", dlm.LOCKSPACES_ATTRIBUTE, "1")
+    assert answer(60_000) == 124
+
+
+def test_this_node_and_an_unknown_one_are_refused() -> None:
+    node = formed("n1", "n2")
+    assert [node.ask(protocol.DlmFenceRequest(serial=1, node_id=id)).rc for id in (1, 9)] == [64, 105]
+
+
+def test_a_node_does_not_leave_its_lockspaces_behind() -> None:
+    node = formed(with_lockspaces=True)
+    stop = protocol.ShutdownRequest(serial=1, request="stop")
+    assert has_message(node.ask(stop).message, "dlm.stop-refused")  # No resource would stop them.
+    assert node.ask(change(1, DAEMON, section="resources")).rc == 0
+    assert lockspaces.stop_refusal(node.manager._cluster, "n1") == ""
+    pair = '<nvpair id="m" name="maintenance-mode" value="true"/>'
+    xml = f'<crm_config><cluster_property_set id="s">{pair}</cluster_property_set></crm_config>'.encode()
+    assert node.ask(change(2, xml, section="crm_config")).rc == 0
+    assert node.ask(stop).rc == 107
+    set_private_attribute(node.manager.state.cib, "n1", dlm.LOCKSPACES_ATTRIBUTE, None)
+    assert node.ask(stop).rc == 0
+
+
+def test_corosync_and_its_first_address_stay_under_lockspaces() -> None:
+    text = settings_toml('engine = "corosync"\n')
+    agreed, moved = (
+        AgreedSettings.from_settings(Settings.parse(toml, "quorate.toml"))
+        for toml in (text, text.replace("10.0.0.1", "10.0.0.7"))
+    )
+    changes = (msgspec.structs.replace(agreed, engine="heartbeat"), moved, msgspec.structs.replace(agreed, token_ms=9))
+
+    def refusals(node: ManagerRig) -> list[bool]:
+        return [bool(in_words(lockspaces.settings_refusal(node.manager._cluster, agreed, new))) for new in changes]
+
+    assert refusals(formed(with_lockspaces=True)) == [True, True, False]
+    node = formed()
+    assert refusals(node) == [False, False, False]
+    assert node.ask(change(1, DAEMON, section="resources")).rc == 0
+    assert refusals(node) == [True, False, False]
