@@ -34,7 +34,7 @@ from quorate.tools.installation.layout import (
     Symlink,
     required_symlinks,
 )
-from quorate.tools.invocation import COMPAT_COMMANDS
+from quorate.tools.invocation import AGENT_COMMANDS, COMPAT_COMMANDS
 
 TOP = Path(__file__).resolve().parents[1]
 PYTHONS = ("3.11", "3.12", "3.13", "3.14")  # Debian 12, Ubuntu 24.04, Debian 13, Ubuntu 26.04 and the next Debian
@@ -175,7 +175,7 @@ def create_environment(prefix: Path, reinstall_command: str) -> None:
         (prefix / "bin" / name).write_text(text)
         (prefix / "bin" / name).chmod(0o755)
     (prefix / "sbin").mkdir()  # the commands for agents' PATH, without the python3 that would shadow the system's
-    for name in COMPAT_COMMANDS:
+    for name in (*COMPAT_COMMANDS, *AGENT_COMMANDS):
         (prefix / "bin" / name).symlink_to("quorate-command")
         (prefix / "sbin" / name).symlink_to(f"../bin/{name}")
 
