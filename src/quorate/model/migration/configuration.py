@@ -137,13 +137,13 @@ def _convert_status(cib: Cib, members: Sequence[ImportedNode]) -> None:
 
 
 def configuration_differences(
-    pacemaker_cib: Cib, members: Sequence[ImportedNode], now: int
+    pacemaker_cib: Cib, members: Sequence[ImportedNode], now: int, engine: str = "heartbeat"
 ) -> Iterator[BehaviourDifference]:
     """Yield the parts of the configuration that have no effect in quorate, or are left out."""
     for name, problem in unsupported_resources(pacemaker_cib):
         # the resource is kept, but not run
         yield BehaviourDifference(place=name, consequence=say("migration.rests", problem=problem))
-    for name, problem in dlm_resources(pacemaker_cib.configuration):
+    for name, problem in dlm_resources(pacemaker_cib.configuration) if engine != "corosync" else ():
         yield BehaviourDifference(place=name, consequence=problem)
     bundle_nodes = bundles.all_guest_nodes(pacemaker_cib.configuration)
     for name in [name for name in remote_and_guest_names(pacemaker_cib.configuration) if name not in bundle_nodes]:

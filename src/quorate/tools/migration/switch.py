@@ -253,14 +253,14 @@ def _check_old_stack_is_installed(units: list[str]) -> None:
 def _check_no_dlm() -> None:
     """Check that the DLM is not running here.
 
-    The DLM exits without Corosync, and without Pacemaker's fencer its locks block forever after the loss of a node.
+    With either engine, a daemon that Pacemaker has started would go on calling the dlm_stonith that needs Pacemaker.
     Raises CommandFailed.
     """
     if old_cluster.is_process_running("dlm_controld"):
         raise CommandFailed(
             Exit.UNSAFE,
-            "the DLM runs here (dlm_controld), and it does not work with quorate; let Pacemaker stop it and all that needs it, and delete "
-            "these resources (docs/compatibility.md)",
+            "the DLM runs here (dlm_controld), and could not have a node fenced after the switch; let Pacemaker stop it and all that "
+            "needs it, import with `--engine corosync`, and start it again after `quorate import manage` (docs/gfs2.md)",
         )
 
 

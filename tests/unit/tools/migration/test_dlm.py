@@ -1,10 +1,11 @@
-"""The DLM and resources that need it are reported by `quorate import`, and refused by a running cluster."""
+"""The DLM and resources that need it are reported by `quorate import`, and refused by a running cluster, unless the engine is Corosync."""
 
 from __future__ import annotations
 
 import pytest
 
-from quorate.model.cib import parse_fragment, unsupported
+from quorate.model.cib import Cib, parse_fragment, unsupported
+from quorate.model.migration.configuration import configuration_differences
 from quorate.model.words import in_words
 from tests.build import parameters, primitive
 from tests.messages import has_message
@@ -19,8 +20,8 @@ def resource(agent: str, **values: str) -> bytes:
 @pytest.mark.parametrize(
     ("xml", "begins"),
     [
-        (resource("controld"), "controld is not supported"),
-        (resource("o2cb"), "o2cb is not supported"),
+        (resource("controld"), "controld needs the DLM, which works only on Corosync"),
+        (resource("o2cb"), "o2cb needs the DLM"),
         (resource("lvmlockd"), "lvmlockd usually needs the DLM"),
         (resource("Filesystem", fstype="gfs2"), "fstype=gfs2 usually"),
         (resource("Filesystem", fstype="ocfs2"), "fstype=ocfs2 usually"),
@@ -43,3 +44,12 @@ def test_its_daemon_is_refused_unless_it_is_forced_or_there_already() -> None:
     assert answer.rc == 78 and has_message(answer.message, "configuration.dlm") and "inactive" not in answer.message
     assert node.ask(change(2, resource("controld"), section="resources", forced=True)).rc == 0
     assert node.ask(change(3, resource("controld", args="-q0"), section="resources")).rc == 0
+
+
+def test_the_import_objects_to_it_only_on_the_built_in_engine() -> None:
+    cib = Cib.parse(
+        b"<cib><configuration><crm_config/><nodes/>%s<constraints/></configuration><status/></cib>"
+        % resource("controld")
+    )
+    for engine, is_named in (("heartbeat", True), ("corosync", False)):
+        assert any("DLM" in str(difference) for difference in configuration_differences(cib, (), 0, engine)) is is_named
