@@ -16,6 +16,7 @@ FENCE_PROGRAM = "dlm_stonith"  # The program that dlm_controld looks for on its 
 DAEMON_AGENT = "controld"  # The OCF agent that runs dlm_controld, with the provider `quorate` or `pacemaker`.
 LOCKSPACES_DIRECTORY = "/sys/kernel/dlm"  # It has one entry for each lockspace.
 LOCKSPACES_ATTRIBUTE = "#dlm-lockspaces"  # A private attribute of each node that has lockspaces.
+FENCING_FINDING = "dlm-fencing"  # The doctor's code for whatever keeps the DLM from the cluster's fencing.
 TCP_PORT = 21064
 
 

@@ -19,8 +19,7 @@ from .facts import DoctorFacts, SplitBrainProtection
 from .findings import CONFIGURATION_LOCATION, Finding, Severity, location_in_configuration
 from .primitives import all_primitives, parameters_of
 
-FENCING_CODE = "dlm-fencing"
-CODES = ("needs-dlm", FENCING_CODE, "dlm-no-freeze", "dlm-on-fail", "dlm-arbiter")
+CODES = ("needs-dlm", dlm.FENCING_FINDING, "dlm-no-freeze", "dlm-on-fail", "dlm-arbiter")
 _BYPASSING_OPTION = lazy_pattern(r"(?<!\S)(?:-f ?0|--enable_fencing[ =]0|--fence_all[ =](?!dlm_stonith)\S{1,200})")
 
 
@@ -73,7 +72,7 @@ def _check_daemon(cib: Cib, primitive: Element, protection: SplitBrainProtection
     location = location_in_configuration(name)
     if not protection.can_fence:
         yield Finding(
-            code=FENCING_CODE,
+            code=dlm.FENCING_FINDING,
             severity=Severity.UNSAFE,
             problem=say("dlm.no-fencing", name=name),
             location=location,
@@ -81,7 +80,7 @@ def _check_daemon(cib: Cib, primitive: Element, protection: SplitBrainProtection
         )
     if option := _BYPASSING_OPTION.search(" ".join(parameters_of(cib, primitive).get("args", "").split())):
         yield Finding(
-            code=FENCING_CODE,
+            code=dlm.FENCING_FINDING,
             severity=Severity.UNSAFE,
             problem=say("dlm.bypasses-cluster", setting=option[0]),
             location=location,

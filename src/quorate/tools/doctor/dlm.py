@@ -11,7 +11,6 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from quorate.base import kernel
-from quorate.core.doctor.dlm import FENCING_CODE
 from quorate.model import dlm
 from quorate.model.messages.peer_requests import MachineProblem
 from quorate.model.sentences import Sentence, say, with_remedy
@@ -73,4 +72,4 @@ def _runs_other_program(root: Path) -> bool:
 
 def _problem(place: str, problem: Sentence, remedy: Sentence, lines: tuple[str, ...] = ()) -> MachineProblem:
     message = with_remedy(problem, remedy)
-    return MachineProblem(code=FENCING_CODE, is_fatal=False, place=place, localized_message=message, lines=lines)
+    return MachineProblem(code=dlm.FENCING_FINDING, is_fatal=False, place=place, localized_message=message, lines=lines)

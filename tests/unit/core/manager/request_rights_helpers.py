@@ -19,6 +19,7 @@ GIVEN: dict[str, Any] = {
     "action": "reboot",
     "resource": "web",
     "node": "n1",
+    "node_id": 9,
     "decision": "no",
     "token": "t",
     "timeout_ms": 1,

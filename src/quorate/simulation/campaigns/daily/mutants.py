@@ -464,7 +464,11 @@ def no_pause() -> list[Any]:
 @mutant("the node of a killed engine is fenced at once", "restart-engine")
 def engine_not_awaited() -> list[Any]:
     """Fence a node at once instead of waiting for its engine to restart."""
-    return [mock.patch.object(EngineRestarts, "update_spared_nodes", lambda self, presences, patience_ns, now: None)]
+    return [
+        mock.patch.object(
+            EngineRestarts, "update_spared_nodes", lambda self, presences, patience_ns, now, never_spared=(): None
+        )
+    ]
 
 
 @mutant(
