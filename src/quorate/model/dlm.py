@@ -17,6 +17,7 @@ DAEMON_AGENT = "controld"  # The OCF agent that runs dlm_controld, with the prov
 LOCKSPACES_DIRECTORY = "/sys/kernel/dlm"  # It has one entry for each lockspace.
 LOCKSPACES_ATTRIBUTE = "#dlm-lockspaces"  # A private attribute of each node that has lockspaces.
 FENCING_FINDING = "dlm-fencing"  # The doctor's code for whatever keeps the DLM from the cluster's fencing.
+LINKS_FINDING = "dlm-links"
 TCP_PORT = 21064
 
 

@@ -19,7 +19,7 @@ from .facts import DoctorFacts, SplitBrainProtection
 from .findings import CONFIGURATION_LOCATION, Finding, Severity, location_in_configuration
 from .primitives import all_primitives, parameters_of
 
-CODES = ("needs-dlm", dlm.FENCING_FINDING, "dlm-no-freeze", "dlm-on-fail", "dlm-arbiter")
+CODES = ("needs-dlm", dlm.FENCING_FINDING, "dlm-no-freeze", "dlm-on-fail", dlm.LINKS_FINDING, "dlm-arbiter")
 _BYPASSING_OPTION = lazy_pattern(r"(?<!\S)(?:-f ?0|--enable_fencing[ =]0|--fence_all[ =](?!dlm_stonith)\S{1,200})")
 
 

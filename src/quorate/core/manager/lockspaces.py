@@ -1,4 +1,4 @@
-"""Refuses the requests that would stop Corosync, or take its address away, while the DLM depends on it (`model/dlm`)."""
+"""Refuses the requests that would stop Corosync, or change its addresses, while the DLM depends on it (`model/dlm`)."""
 
 from __future__ import annotations
 
@@ -38,11 +38,10 @@ def settings_refusal(cluster: ClusterKnowledge, agreed: AgreedSettings, proposed
             return say("dlm.engine-refused", nodes=nodes)
         daemons = dlm.daemon_resources(state.cib)
         return say("dlm.engine-needed", names=daemons) if daemons else ""
-    moved_nodes = tuple(name for name in nodes if _first_address(agreed, name) != _first_address(proposed, name))
+    moved_nodes = tuple(name for name in nodes if _addresses(agreed, name) != _addresses(proposed, name))
     return say("dlm.address-refused", nodes=moved_nodes) if moved_nodes else ""
 
 
-def _first_address(settings: AgreedSettings, node: str) -> str | None:
-    """Return the node's address on Corosync's link 0, over which the kernels exchange their locks."""
-    links = [link for link in settings.links if not isinstance(link, SerialLink)]
-    return min(links, key=lambda link: link.number).addresses.get(node) if links else None
+def _addresses(settings: AgreedSettings, node: str) -> dict[int, str | None]:
+    """Return the node's addresses by link number. The kernel keeps those that it was given for its first lockspace."""
+    return {link.number: link.addresses.get(node) for link in settings.links if not isinstance(link, SerialLink)}

@@ -1,4 +1,4 @@
-"""Finds what on this machine keeps the DLM from asking the cluster to fence a node (docs/gfs2.md).
+"""Finds what on this machine keeps the DLM from having a node fenced, or from using all links (docs/gfs2.md).
 
 Source: dlm.conf(5).
 """
@@ -21,6 +21,7 @@ from ..installation.layout import path_in_root
 
 _CONF_FILE = Path("/etc/dlm/dlm.conf")
 _PID_FILE = Path("/run/dlm_controld/dlm_controld.pid")
+_PROTOCOL_FILE = Path("/sys/kernel/config/dlm/cluster/protocol")  # 0 is TCP, and 1 is SCTP.
 _ENABLED_UNIT = Path("/etc/systemd/system/multi-user.target.wants/dlm.service")
 
 
@@ -29,7 +30,7 @@ def is_dlm_loaded(settings: Settings, root: Path = Path("/")) -> bool:
 
 
 def dlm_problems(settings: Settings, root: Path = Path("/")) -> Iterator[MachineProblem]:
-    """Yield a problem for each way in which dlm_controld would not run quorate's dlm_stonith."""
+    """Yield a problem for each way in which dlm_controld would not run quorate's dlm_stonith, and for an unfit protocol."""
     if settings.engine != "corosync":
         return
     disable = ("systemctl disable dlm",)
@@ -41,6 +42,16 @@ def dlm_problems(settings: Settings, root: Path = Path("/")) -> Iterator[Machine
         yield _problem(str(_CONF_FILE), say("dlm.bypasses-cluster", setting=setting), say("dlm.remove-setting"))
     if _runs_other_program(root):
         yield _problem("dlm_controld", say("dlm.other-program"), say("dlm.start-by-cluster"))
+    if len(settings.links) > 1 and _uses_tcp(root):
+        message = with_remedy(say("dlm.tcp-on-links"), say("dlm.use-sctp"))
+        yield MachineProblem(code=dlm.LINKS_FINDING, is_fatal=False, place=str(_CONF_FILE), localized_message=message)
+
+
+def _uses_tcp(root: Path) -> bool:
+    try:
+        return kernel.read_text(path_in_root(root, _PROTOCOL_FILE)).strip() == "0"
+    except OSError:
+        return False  # dlm_controld does not run.
 
 
 def _bypassing_settings(path: Path) -> Iterator[str]:

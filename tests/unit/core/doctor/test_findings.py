@@ -185,6 +185,7 @@ BITES: list[tuple[str, Severity, DoctorFacts]] = [
     ("dlm-on-fail", W, with_dlm(POWER)),
     ("dlm-fencing", U, with_dlm("")),
     ("dlm-fencing", U, with_dlm(POWER, args="-s 0 -f 0")),
+    ("dlm-links", W, facts(machine=machine("dlm-links"))),
     ("dlm-arbiter", W, with_dlm(POWER, three(ARBITRATED))),
     ("fencing-test-old", A, facts(fencing_attempts=tried(n1=FencingAttempts(succeeded_at=NOW - 200 * DAY)))),
     (

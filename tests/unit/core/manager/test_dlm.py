@@ -72,7 +72,7 @@ def test_a_node_does_not_leave_its_lockspaces_behind() -> None:
     assert node.ask(stop).rc == 0
 
 
-def test_corosync_and_its_first_address_stay_under_lockspaces() -> None:
+def test_corosync_and_its_addresses_stay_under_lockspaces() -> None:
     text = settings_toml('engine = "corosync"\n')
     agreed, moved = (
         AgreedSettings.from_settings(Settings.parse(toml, "quorate.toml"))

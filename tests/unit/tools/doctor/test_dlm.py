@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import msgspec
+
 from quorate.core import events
 from quorate.host.manager.own_attributes import LockspaceCheck
 from quorate.model.ids import SECOND
@@ -44,6 +46,14 @@ def test_a_daemon_that_would_run_another_program_is_found(tmp_path: Path) -> Non
         assert len(problems(tmp_path)) == count
     write(tmp_path, "etc/systemd/system/multi-user.target.wants/dlm.service", "")
     assert "systemd starts dlm_controld" in problems(tmp_path)[0]
+
+
+def test_several_links_need_sctp(tmp_path: Path) -> None:
+    (tmp_path / "sys/kernel/dlm").mkdir(parents=True)
+    for link_count, protocol, codes in ((1, "0", []), (2, "0", ["dlm-links"]), (2, "1", [])):
+        write(tmp_path, "sys/kernel/config/dlm/cluster/protocol", f"{protocol}\n")
+        settings = msgspec.structs.replace(SETTINGS, links=SETTINGS.links[:1] * link_count)
+        assert [problem.code for problem in dlm_problems(settings, tmp_path)] == codes
 
 
 def test_its_port_must_be_open() -> None:

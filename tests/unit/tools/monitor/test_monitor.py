@@ -95,7 +95,7 @@ def test_maintenance_is_in_the_xml_only_if_the_installed_schema_has_it(
 
 @pytest.mark.parametrize(
     ("newest", "has_removed", "has_fencing"),
-    [(None, False, False), (29, False, False), (41, True, False), (42, True, True)],
+    [(None, False, True), (29, False, False), (41, True, False), (42, True, True)],
 )
 def test_the_xml_matches_the_installed_schema_version(
     newest: int | None, has_removed: bool, has_fencing: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

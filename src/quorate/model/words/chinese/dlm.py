@@ -16,7 +16,7 @@ SENTENCES: Mapping[str, str] = {
     "或者先卸载其文件系统并停止其卷组（docs/gfs2.md）",
     "engine-refused": "DLM 在 {nodes:listed} 上有锁空间，并且需要 Corosync；请先停止并删除它的资源（docs/gfs2.md）",
     "engine-needed": "DLM（{names:listed}）需要 Corosync；请先删除它的资源（docs/gfs2.md）",
-    "address-refused": "DLM 在 {nodes:listed} 上有锁空间，并且使用链路 0 的地址；请先停止它的资源（docs/gfs2.md）",
+    "address-refused": "DLM 在 {nodes:listed} 上有锁空间，并且使用各链路的地址；请先停止它的资源（docs/gfs2.md）",
     "port-purpose": "DLM 的锁",
     "no-fencing": "{name} 运行 DLM，但丢失的节点无法被隔离，因此它的锁会阻塞所有节点",
     "add-fencing": "请配置隔离设备，并保持 stonith-enabled 为 true（docs/fencing.md）",
@@ -29,6 +29,8 @@ SENTENCES: Mapping[str, str] = {
     "bypasses-cluster": "使用 {setting} 时，DLM 不会等待集群的隔离",
     "remove-setting": "请删除它，然后重启 DLM 的资源",
     "other-program": "正在运行的 dlm_controld 找不到 quorate 的 dlm_stonith，因此丢失一个节点会阻塞所有的锁",
+    "tcp-on-links": "DLM 使用 TCP，此时内核会拒绝多条链路或只使用第一条",
+    "use-sctp": "请在所有节点的此文件中写入 protocol=sctp，然后在所有节点上停止 DLM 并重新启动",
     "unit-enabled": "systemd 在开机时启动 dlm_controld，而该守护进程找不到 quorate 的 dlm_stonith",
     "start-by-cluster": "请只让集群启动它（docs/gfs2.md）",
 }

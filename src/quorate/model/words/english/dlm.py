@@ -24,7 +24,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "engine-needed": "the DLM ({names:listed}) needs Corosync; delete its resources first (docs/gfs2.md)",
     "address-refused": (
-        "the DLM has lockspaces on {nodes:listed}, and uses the addresses of link 0; stop its resources first (docs/gfs2.md)"
+        "the DLM has lockspaces on {nodes:listed}, and uses the addresses of the links; stop its resources first (docs/gfs2.md)"
     ),
     "port-purpose": "the locks of the DLM",
     "no-fencing": "{name} runs the DLM, but no lost node can be fenced, so its locks would block all nodes",
@@ -38,6 +38,8 @@ SENTENCES: Mapping[str, str] = {
     "bypasses-cluster": "with {setting}, the DLM does not wait for the cluster's fencing",
     "remove-setting": "remove it, then restart the DLM's resource",
     "other-program": "the running dlm_controld does not find quorate's dlm_stonith, so the loss of a node would block all locks",
+    "tcp-on-links": "the DLM uses TCP, with which the kernel refuses several links or uses only the first",
+    "use-sctp": "write protocol=sctp into this file on all nodes, then stop the DLM on all of them and start it again",
     "unit-enabled": "systemd starts dlm_controld at boot, and that daemon does not find quorate's dlm_stonith",
     "start-by-cluster": "let only the cluster start it (docs/gfs2.md)",
 }

@@ -118,6 +118,7 @@ SENTENCES: Mapping[str, str] = {
     "dlm-fencing": "the DLM cannot have a lost node fenced by the cluster, or does not wait for that",
     "dlm-no-freeze": "the cluster runs the DLM, and no-quorum-policy is not freeze",
     "dlm-on-fail": "the monitor of the DLM lacks on-fail=fence",
+    "dlm-links": "the cluster has several links, and the DLM uses TCP instead of SCTP",
     "dlm-arbiter": "with more than two nodes, the DLM does not count an arbiter's vote",
     "address-twice": "two resources have the same virtual IP",
     "bound-to-device": "a service runs only where or after a fence device runs, so it stops when the device fails",
