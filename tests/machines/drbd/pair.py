@@ -33,14 +33,14 @@ mount /dev/drbd0 {mount_point}
 {fill}
 cd /; umount {mount_point}; drbdadm secondary data
 """
-# The group `service` must begin with the resource `files`.
+# The monitors are rare, because each takes seconds in these machines. The group `service` must begin with the resource `files`.
 DRBD_CONFIGURATION = f"""rsc_defaults resource-stickiness=100
 primitive drbd ocf:linbit:drbd params drbd_resource=data \\
-  op monitor interval=14s role=Promoted timeout=60s op monitor interval=16s role=Unpromoted timeout=60s \\
+  op monitor interval=121s role=Promoted timeout=60s op monitor interval=31s role=Unpromoted timeout=60s \\
   op start timeout=240s op promote timeout=120s op demote timeout=90s op notify timeout=90s op stop timeout=100s
 clone drbd-clone drbd meta promotable=true promoted-max=1 clone-max=2 notify=true
 primitive files ocf:heartbeat:Filesystem params device=/dev/drbd0 directory={MOUNT_POINT} fstype=ext4 \\
-  op monitor interval=60s timeout=60s op start timeout=90s op stop timeout=90s
+  op monitor interval=300s timeout=60s op start timeout=90s op stop timeout=90s
 {{group}}
 colocation service-with-drbd inf: service drbd-clone:Promoted
 order drbd-then-service Mandatory: drbd-clone:promote service:start

@@ -34,7 +34,9 @@ _BRIEF_CUT_SECONDS = 6  # a little longer than the token timeout
 _CODE_BLOCK = re.compile(r"(?ms)^```\n(.*?)^```$")
 _PLACEHOLDERS = {"/dev/disk/by-id/DISK": "/dev/shelf/d6", "-t shop:data": "-O -J 8 -K -t lab:data"}
 # The image's own LVM settings are for the storage tests, and hide the shared disks.
-_PREPARE_LVM = "echo 'global { use_lvmlockd = 1 }' >/etc/lvm/lvmlocal.conf\n"
+_PREPARE_NODE = """echo 'global { use_lvmlockd = 1 }' >/etc/lvm/lvmlocal.conf
+mkdir -p /etc/dlm; echo protocol=sctp >/etc/dlm/dlm.conf
+"""
 _LEDGER_CLONE = f"""{LEDGER_RESOURCE}
 clone ledger-clone ledger meta interleave=true
 order ledger-after-data Mandatory: data-clone ledger-clone
@@ -59,7 +61,7 @@ FAULTS: dict[str, Callable[[Site, str], object]] = {
 
 def set_up(site: Site) -> None:
     site.boot([*CONTROLLERS, "shelf"])
-    site.run_on_all(LEDGER_UNIT + _PREPARE_LVM)
+    site.run_on_all(LEDGER_UNIT + _PREPARE_NODE)
     site.start_quorate("--engine corosync")
     site.configure(FENCE_DEVICES.format(delay="") + "property stonith-action=off")
     section = (DOCS / "gfs2.md").read_text().partition("\n## Set it up\n")[2].partition("\n## ")[0]
@@ -67,11 +69,16 @@ def set_up(site: Site) -> None:
     for block in blocks:
         for placeholder, value in _PLACEHOLDERS.items():
             block = block.replace(placeholder, value)
-        # The doctor's exit code 1 means warnings or advice.
-        script = block.replace("quorate doctor", "crm_resource --wait; quorate doctor || [ $? = 1 ]")
-        site.say(site.run("c1", f"set -e\n{script}").strip())
+        if block.startswith(("property", "primitive")):
+            # The monitors are rarer here, because each takes seconds in these machines.
+            site.configure(re.sub(r"interval=[23]0s", "interval=300s", block).removesuffix("commit\n"))
+        else:
+            site.run("c1", f"set -e\n{block}")
         site.wait_until_online()
     site.configure(_LEDGER_CLONE)
+    code, findings = site.machines.ask("c1", "quorate doctor")
+    if code > 1:  # 1 means warnings or advice
+        raise Trouble(f"the doctor objects: {findings}")
 
 
 def wait_for_both_writers(site: Site, writer: Writer) -> None:

@@ -43,6 +43,7 @@ class RoundTrip:
 
     def __init__(self, cluster: Cluster, share: Path, scripts: Sequence[Path]) -> None:
         self._cluster, self._site, self._share, self._scripts = cluster, cluster.site, share, scripts
+        self._long_pauses: list[str] = []
 
     def run(self) -> None:
         cluster, site = self._cluster, self._site
@@ -69,6 +70,8 @@ class RoundTrip:
             site.run_on_all(f"pgrep -x pacemakerd && ! {_REACHES_QUORATE}")
             self._check_health("Pacemaker serves again")
             self._cut_power("Pacemaker")
+        if self._long_pauses:
+            raise Trouble("; ".join(self._long_pauses))
 
     def _type(self, steps: Sequence[page.Step]) -> None:
         """Type each command on its nodes, and repeat it where it says so."""
@@ -94,6 +97,7 @@ class RoundTrip:
     @contextmanager
     def _uninterrupted(self, title: str) -> Iterator[None]:
         """Check that the block resets no machine, moves no service, and does not make the client wait."""
+        self._cluster.prioritize_service()
         state_before, began = (self._site.boot_ids(), self._cluster.active_node()), now()
         yield
         self._site.wait_until_online()
@@ -101,7 +105,7 @@ class RoundTrip:
         if (self._site.boot_ids(), self._cluster.active_node()) != state_before:
             raise Trouble(f"{title}: a machine was reset, or the service has moved")
         if pause > _PAUSE_SECONDS_MAX:
-            raise Trouble(f"{title}: the client waited for {pause:.2f} s")
+            self._long_pauses.append(f"{title}: the client waited for {pause:.2f} s")
         self._site.say(f"{title}: no reset, longest pause {pause:.2f} s")
 
     def _check_health(self, title: str) -> None:

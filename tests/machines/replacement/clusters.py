@@ -11,7 +11,7 @@ from tests.machines.vms.site import FENCE_DEVICES, LEDGER_RESOURCE, LEDGER_UNIT,
 from tests.machines.vms.writer import Writer, open_postgres
 
 ADDRESS = "10.77.0.100"
-_TIMEOUTS = "op monitor interval=60s timeout=60s op start timeout=120s op stop timeout=120s"
+_TIMEOUTS = "op monitor interval=300s timeout=60s op start timeout=120s op stop timeout=120s"
 _ADDRESS_RESOURCE = f"primitive address ocf:heartbeat:IPaddr2 params ip={ADDRESS} cidr_netmask=24 {_TIMEOUTS}"
 _DEVICES = FENCE_DEVICES.format(delay=" pcmk_delay_base=5s")
 _POSTGRES_PROGRAMS = "/usr/lib/postgresql/15/bin"
@@ -46,6 +46,10 @@ class Cluster(ABC):
 
     def start_writer(self) -> Writer:
         return Writer(self.site.name, [ADDRESS])
+
+    def prioritize_service(self) -> None:
+        """Give the service real-time priority, as a stand-in for the further CPUs that a real machine has."""
+        self.site.run(self.active_node(), "for pid in $(pgrep -x 'postgres|nfsd'); do chrt -r -p 1 $pid; done")
 
     def stored_numbers(self) -> list[int]:
         return self.site.ledger_numbers(self.active_node())

@@ -177,3 +177,12 @@ for unit in systemd-random-seed systemd-update-utmp systemd-pstore systemd-binfm
   systemd-udev-settle e2scrub_reap nbd-server getty@tty1 serial-getty@ttyS0; do ln -sfn /dev/null "$root/etc/systemd/system/$unit.service"; done
 ln -sfn /dev/null "$root/etc/systemd/system/getty.target"
 touch "$root/etc/.updated" "$root/var/.updated"
+
+# `systemctl enable` must not also call update-rc.d, which reloads systemd several times.
+ln -sfn /bin/true "$root/lib/systemd/systemd-sysv-install"
+
+# systemd runs all generators at each reload, which takes seconds in these machines. Only fstab's and NFS's are needed.
+mkdir -p "$root/etc/systemd/system-generators"
+for generator in "$root"/lib/systemd/system-generators/*; do
+  case $generator in *fstab* | *nfs* | *rpc*) ;; *) ln -sfn /dev/null "$root/etc/systemd/system-generators/${generator##*/}" ;; esac
+done

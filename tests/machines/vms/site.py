@@ -27,11 +27,16 @@ IMAGES = {
     "pacemaker": ("pacemaker", "pacemaker-cli-utils", "corosync", "crmsh", "postgresql", "fence-agents"),
     "gfs2": ("corosync", "dlm-controld", "gfs2-utils", "lvm2-lockd"),
 }
+# The ledger has real-time priority, as a stand-in for the further CPUs that a real machine has.
 LEDGER_UNIT = f"""mkdir -p {MOUNT_POINT}
-printf '[Service]\\nExecStart=/usr/bin/python3 -IS /laboratory/ledger.py {MOUNT_POINT}\\n' >/etc/systemd/system/ledger.service
+cat >/etc/systemd/system/ledger.service <<UNIT
+[Service]
+CPUSchedulingPolicy=rr
+ExecStart=/usr/bin/python3 -IS /laboratory/ledger.py {MOUNT_POINT}
+UNIT
 """
 LEDGER_RESOURCE = (
-    "primitive ledger systemd:ledger op monitor interval=60s timeout=100s op start timeout=100s op stop timeout=100s"
+    "primitive ledger systemd:ledger op monitor interval=300s timeout=100s op start timeout=100s op stop timeout=100s"
 )
 FENCE_DEVICES = """primitive power-1 stonith:fence_laboratory params port=c1 pcmk_host_list=c1{delay}
 primitive power-2 stonith:fence_laboratory params port=c2 pcmk_host_list=c2
