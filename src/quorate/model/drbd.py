@@ -1,7 +1,7 @@
 """The state and configuration of DRBD on a node, as the metrics and `quorate doctor` use them.
 
-Source: the output of `drbdsetup status --json` (DRBD 9) and of `drbdadm dump-xml`. `quorate.base.drbd` reads the state
-of DRBD 8.4 into the same types.
+Source: the output of `drbdsetup status --json` (DRBD 9) and of `drbdadm dump-xml`, and the agent and the fence
+handlers of drbd-utils 9.22. `quorate.base.drbd` reads the state of DRBD 8.4 into the same types.
 """
 
 from __future__ import annotations
@@ -11,7 +11,10 @@ import msgspec
 from quorate.model.cib import CibError, parse_fragment
 from quorate.model.cib.document import Element
 from quorate.model.untrusted import decode_json
+from quorate.model.values import parse_digits
 
+AGENT = ("ocf", "linbit", "drbd")
+BAN_ID_PREFIX = "drbd-fence-by-handler"  # The default of the handlers' option --id-prefix.
 NO_FENCING_POLICY = "dont-care"  # DRBD's default.
 
 
@@ -98,8 +101,11 @@ class DrbdReport(msgspec.Struct, frozen=True, kw_only=True):
     errors: tuple[str, ...] = ()  # Each command that failed, with its message.
 
 
-def parse_settings(dump: bytes) -> dict[str, DrbdSettings] | None:
-    """Parse the output of `drbdadm dump-xml` into settings by resource. Return None if it is not the expected XML."""
+def parse_settings(dump: bytes, host_name: str = "") -> dict[str, DrbdSettings] | None:
+    """Parse the output of `drbdadm dump-xml` into settings by resource. Return None if it is not the expected XML.
+
+    The minors are those of the host `host_name`, or of all hosts if the resource has no such host.
+    """
     try:
         root = parse_fragment(dump)
     except CibError:
@@ -110,17 +116,43 @@ def parse_settings(dump: bytes) -> dict[str, DrbdSettings] | None:
     settings = {}
     for resource in root.iterfind("resource"):
         options = common | _options(resource)
-        minors = (device.get("minor", "") for device in resource.iter("device"))
+        hosts = resource.findall("host")
+        own_host = next((host for host in hosts if host.get("name") == host_name), resource)
+        minors = (device.get("minor", "") for device in own_host.iter("device"))
         settings[resource.get("name", "")] = DrbdSettings(
-            fencing_policy=options.get("fencing", NO_FENCING_POLICY),
+            fencing_policy=_fencing_policy(resource, options.get("fencing", NO_FENCING_POLICY)),
             has_fence_handler=bool(options.get("fence-peer")),
-            has_quorum=options.get("quorum", "off") != "off" and len(resource.findall("host")) > 2,
+            has_quorum=len(hosts) > 2 and _is_majority(options.get("quorum", "off"), len(hosts)),
             minors=tuple(sorted({int(minor) for minor in minors if minor.isdecimal()})),
         )
     return settings
 
 
 def _options(parent: Element | None) -> dict[str, str]:
-    """Return the options of all sections below an element. `fencing` is in `disk` for DRBD 8, and in `net` for 9."""
-    options = parent.iter("option") if parent is not None else ()
+    """Return the options in an element's own sections. `fencing` is in `disk` for DRBD 8, and in `net` for 9."""
+    options = parent.iterfind("section/option") if parent is not None else ()
     return {option.get("name", ""): option.get("value", "") for option in options}
+
+
+def _fencing_policy(resource: Element, inherited_policy: str) -> str:
+    """Return the weakest policy among a resource's connections (DRBD 9) or, without any, its volumes (DRBD 8.4)."""
+    parts = resource.findall("connection") or resource.findall("host/volume")
+    policies = [_options(part).get("fencing", inherited_policy) for part in parts] or [inherited_policy]
+    return NO_FENCING_POLICY if NO_FENCING_POLICY in policies else policies[0]
+
+
+def _is_majority(quorum: str, host_count: int) -> bool:
+    return quorum in ("majority", "all") or (quorum.isdecimal() and 2 * parse_digits(quorum) > host_count)
+
+
+def is_fence_ban(constraint: Element) -> bool:
+    """Return whether DRBD's fence handler has placed a constraint.
+
+    With another id prefix, the ban is recognized by the ids PREFIX-CLONE and PREFIX-rule-CLONE.
+    """
+    ban_id, clone_id = constraint.get("id", ""), constraint.get("rsc", "")
+    rule_id = f"{ban_id.removesuffix(clone_id)}rule-{clone_id}"
+    return constraint.tag == "rsc_location" and (
+        ban_id.startswith(BAN_ID_PREFIX)
+        or any((rule.get("id"), rule.get("score")) == (rule_id, "-INFINITY") for rule in constraint.iterfind("rule"))
+    )

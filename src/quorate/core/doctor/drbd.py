@@ -13,7 +13,7 @@ from collections.abc import Iterator, Mapping
 import msgspec
 
 from quorate.model.cib import Cib
-from quorate.model.drbd import NO_FENCING_POLICY, DrbdReport
+from quorate.model.drbd import AGENT, NO_FENCING_POLICY, DrbdReport, is_fence_ban
 from quorate.model.sentences import LocalizedText, say
 
 from .facts import DoctorFacts
@@ -29,7 +29,6 @@ CODES = (
     "drbd-ban-left",
     "drbd-unknown",
 )
-_BAN_ID_PREFIX = "drbd-fence-by-handler"
 _CURRENT = "UpToDate"
 # DRBD 8.4 shows the replication state in place of "Connected", so the other states are listed.
 _DISCONNECTED_STATES = frozenset({
@@ -57,7 +56,7 @@ def drbd_resources(cib: Cib | None) -> tuple[ClusterDrbdResource, ...]:
             config_file=parameters_of(cib, primitive).get("drbdconf", ""),
         )
         for primitive in all_primitives(cib)
-        if agent_spec_of(cib, primitive) == ("ocf", "linbit", "drbd")
+        if agent_spec_of(cib, primitive) == AGENT
     )
 
 
@@ -65,8 +64,7 @@ def findings(facts: DoctorFacts) -> Iterator[Finding]:
     """Yield the findings for all DRBD resources. There are none if the caller has not inspected DRBD."""
     if facts.cib is None or facts.machine.drbd is None:
         return
-    peers = facts.running_cluster.peers if facts.running_cluster is not None else {}
-    reports_by_node = {facts.settings.node: facts.machine.drbd} | {name: peers[name].drbd for name in sorted(peers)}
+    reports_by_node = _reports_by_node(facts)
     for resource in drbd_resources(facts.cib):
         reports = {
             node: report
@@ -79,6 +77,16 @@ def findings(facts: DoctorFacts) -> Iterator[Finding]:
         replication = list(_replication_findings(resource, reports))
         yield from (*gaps, *_fencing_findings(resource, reports), *replication)
         yield from _ban_findings(facts.cib, resource, is_in_sync=not gaps and not replication)
+
+
+def _reports_by_node(facts: DoctorFacts) -> dict[str, tuple[DrbdReport, ...] | None]:
+    """Return the reports of this node and of the other online nodes. They are None if a node has not answered."""
+    reports_by_node = {facts.settings.node: facts.machine.drbd}
+    if (cluster := facts.running_cluster) is not None:
+        online_nodes = {node.name for node in cluster.status.nodes if node.in_view}
+        for name in sorted({*online_nodes, *cluster.peers} - {facts.settings.node}):
+            reports_by_node[name] = cluster.peers[name].drbd if name in cluster.peers else None
+    return reports_by_node
 
 
 def _finding(
@@ -144,6 +152,7 @@ def _fencing_findings(resource: ClusterDrbdResource, reports: Mapping[str, DrbdR
 def _replication_findings(resource: ClusterDrbdResource, reports: Mapping[str, DrbdReport]) -> Iterator[Finding]:
     """Yield the most serious reason why the copies differ, if they do."""
     name = shlex.quote(resource.name)
+    drbdadm = f"drbdadm -c {shlex.quote(resource.config_file)}" if resource.config_file else "drbdadm"
     states = tuple(_format_state(node, report) for node, report in reports.items() if report.states)
     if any(report.is_split_brain for report in reports.values()):
         yield _finding(
@@ -152,9 +161,9 @@ def _replication_findings(resource: ClusterDrbdResource, reports: Mapping[str, D
             Severity.UNSAFE,
             say("drbd.split-brain", resource=resource.name, states=states),
             "drbd.choose-victim",
-            f"drbdadm disconnect {name}  # on VICTIM, unless it is StandAlone",
-            f"drbdadm connect --discard-my-data {name}  # on VICTIM",
-            f"drbdadm connect {name}  # on the other node, if it is StandAlone",
+            f"{drbdadm} disconnect {name}  # on VICTIM, unless it is StandAlone",
+            f"{drbdadm} connect --discard-my-data {name}  # on VICTIM",
+            f"{drbdadm} connect {name}  # on the other node, if it is StandAlone",
         )
     elif any(_is_disconnected(report) for report in reports.values()):
         problem = say("drbd.disconnected", resource=resource.name, states=states)
@@ -194,7 +203,9 @@ def _ban_findings(cib: Cib, resource: ClusterDrbdResource, *, is_in_sync: bool) 
     constraints = cib.section("constraints")
     for constraint in constraints.iterchildren("rsc_location") if constraints is not None else ():
         ban = constraint.get("id", "")
-        if not ban.startswith(f"{_BAN_ID_PREFIX}-{resource.name}-") or constraint.get("rsc") != resource.clone_id:
+        if constraint.get("rsc") != resource.clone_id or not is_fence_ban(constraint):
+            continue
+        if _banned_resource_name(cib, ban, resource.clone_id) != resource.name:
             continue
         if is_in_sync:
             problem = say("drbd.ban-left", resource=resource.name, constraint=ban)
@@ -203,3 +214,9 @@ def _ban_findings(cib: Cib, resource: ClusterDrbdResource, *, is_in_sync: bool) 
         else:
             problem = say("drbd.peer-banned", resource=resource.name, constraint=ban)
             yield _finding(resource, "drbd-peer-banned", Severity.WARNING, problem, "drbd.keep-ban")
+
+
+def _banned_resource_name(cib: Cib, ban: str, clone_id: str) -> str:
+    """Return which DRBD resource of a clone a ban is for, or "". One name can be a part of another."""
+    names = (resource.name for resource in drbd_resources(cib) if resource.clone_id == clone_id)
+    return max((name for name in names if f"-{ban}".endswith(f"-{name}-{clone_id}")), key=len, default="")

@@ -5,9 +5,9 @@ This changes nothing, and runs no program unless the cluster has a resource of t
 
 from __future__ import annotations
 
-import re
+import os
 import shutil
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from pathlib import Path
 
 from quorate.base.drbd import drbd8_resources
@@ -15,12 +15,18 @@ from quorate.checks.programs import DEFAULT_PATH, NotChecked, run
 from quorate.core.doctor import ClusterDrbdResource, drbd_resources
 from quorate.model.cib import Cib
 from quorate.model.drbd import DrbdReport, DrbdResource, DrbdSettings, parse_resources, parse_settings
+from quorate.model.patterns import lazy_pattern
 
 from .stored import read_stored_cib
 
 _TIMEOUT_SECONDS = 5
 _ERROR_LENGTH_MAX = 200
 _SPLIT_BRAIN_MESSAGE = "Split-Brain detected but unresolved"
+_CONNECTED_MESSAGES = ("-> Connected", "-> Established", "-> WFBitMap")
+# A line of the kernel's log begins with "block DEVICE" in DRBD 8.4, and "drbd RESOURCE[/VOLUME DEVICE] PEER" in DRBD 9.
+_LOG_PREFIX_PATTERN = lazy_pattern(
+    r"(?:block (drbd\d{1,7})|drbd ([^\s/]{1,128})(?:/\d{1,5} (drbd\d{1,7}))?(?: ([^\s:]{1,255}))?): "
+)
 
 
 def is_installed() -> bool:
@@ -71,21 +77,32 @@ def _report(
     is_split_brain = False
     if any(connection.state == "StandAlone" for state in states for connection in state.connections):
         log = (_output(["dmesg"], errors) or b"").decode(errors="replace")
-        is_split_brain = any(_has_split_brain(log, device.minor) for state in states for device in state.devices)
+        is_split_brain = _has_split_brain(
+            log, resource.name, {f"drbd{device.minor}" for state in states for device in state.devices}
+        )
     return DrbdReport(
         resource=resource.name, settings=settings, states=states, is_split_brain=is_split_brain, errors=tuple(errors)
     )
 
 
-def _has_split_brain(kernel_log: str, minor: int) -> bool:
-    """Return whether the device's last handshake has found a split brain. DRBD's status shows only `StandAlone`."""
-    pattern = rf"\bdrbd{minor}\b[^:\n]*: .*?({_SPLIT_BRAIN_MESSAGE}|-> (?:Connected|Established|WFBitMap))"
-    return re.findall(pattern, kernel_log)[-1:] == [_SPLIT_BRAIN_MESSAGE]
+def _has_split_brain(kernel_log: str, resource: str, devices: Collection[str]) -> bool:
+    """Return whether the last handshake with any peer has found a split brain. DRBD's status shows only `StandAlone`."""
+    unresolved: set[tuple[str | None, str | None]] = set()  # (device, peer); None if the line does not name it.
+    for line in kernel_log.splitlines():
+        prefix = _LOG_PREFIX_PATTERN.search(line)
+        if prefix is None or (prefix[1] not in devices and prefix[2] != resource):
+            continue
+        device, peer = prefix[1] or prefix[3], prefix[4]
+        if _SPLIT_BRAIN_MESSAGE in line:
+            unresolved.add((device, peer))
+        elif any(message in line for message in _CONNECTED_MESSAGES):
+            unresolved -= {(device, peer), (None, peer)}
+    return bool(unresolved)
 
 
 def _query_settings(config_file: str, errors: list[str]) -> dict[str, DrbdSettings]:
     dump = _output(["drbdadm", *(("-c", config_file) if config_file else ()), "dump-xml"], errors)
-    settings = {} if dump is None else parse_settings(dump)
+    settings = {} if dump is None else parse_settings(dump, os.uname().nodename)
     if settings is None:
         errors.append("drbdadm dump-xml: unexpected output")
     return settings or {}

@@ -153,3 +153,61 @@ def test_a_migration_does_not_end_while_a_node_cannot_be_checked(tmp_path: Path)
     with pytest.raises(CommandFailed) as refusal:
         check_safe_to_manage(unanswered, None)
     assert refusal.value.code == Exit.UNSAFE
+
+
+def test_a_ban_belongs_to_one_of_the_resources_in_a_clone(tmp_path: Path) -> None:
+    second = (
+        '<primitive id="second" class="ocf" provider="linbit" type="drbd"><instance_attributes id="s">'
+        '<nvpair id="s-r" name="drbd_resource" value="data-2"/></instance_attributes></primitive></group></clone>'
+    )
+    text = (RECORDED / "banned.cib.xml").read_text().replace("handler-data-", "handler-data-2-")
+    text = text.replace('<primitive id="drbd"', '<group id="both"><primitive id="drbd"').replace("</clone>", second)
+    reports = (recorded("in-sync", tmp_path), recorded("cut-primary", tmp_path, resource="data-2"))
+    given = facts(
+        configuration=Cib.parse(text.encode()),
+        machine=MachineFacts(drbd=reports),
+        running_cluster=RunningClusterFacts(status=status(), peers={"n2": PeerFacts(drbd=reports)}),
+    )
+    assert codes(given) == ["drbd-disconnected", "drbd-peer-banned"]
+
+
+def test_a_ban_with_its_own_id_prefix_is_recognized(tmp_path: Path) -> None:
+    report = recorded("cut-primary", tmp_path)
+    cib = Cib.parse((RECORDED / "banned.cib.xml").read_bytes().replace(b"drbd-fence-by-handler", b"site"))
+    assert codes(msgspec.structs.replace(pair(report, report), cib=cib)) == ["drbd-disconnected", "drbd-peer-banned"]
+
+
+def test_an_online_node_that_does_not_answer_is_unknown(tmp_path: Path) -> None:
+    report = recorded("in-sync", tmp_path)
+    given = pair(report, report, is_banned=True)
+    unanswered = msgspec.structs.replace(given, running_cluster=RunningClusterFacts(status=status()))
+    assert codes(unanswered) == ["drbd-unknown", "drbd-peer-banned"]
+
+
+@pytest.mark.parametrize(("quorum", "expected"), [(b"1", False), (b"2", True), (b"all", True), (b"off", False)])
+def test_only_a_majority_counts_as_quorum(quorum: bytes, expected: bool) -> None:
+    dump = DUMP.replace(b'"fencing" value="resource-only"', b'"quorum" value="%s"' % quorum)
+    settings = parse_settings(dump.replace(b"</resource>", b'<host name="c3"/></resource>')) or {}
+    assert settings["data"].has_quorum is expected
+
+
+def test_every_connection_needs_the_fencing_policy() -> None:
+    fenced = b'<connection><section name="net"><option name="fencing" value="resource-only"/></section></connection>'
+    dump = DUMP.replace(b'"fencing"', b'"other"')
+    for connections, expected in ((fenced * 2, "resource-only"), (b"<connection/>" + fenced, "dont-care")):
+        settings = parse_settings(dump.replace(b"</resource>", connections + b"</resource>")) or {}
+        assert settings["data"].fencing_policy == expected
+
+
+def test_minors_are_those_of_this_host() -> None:
+    dump = DUMP.replace(b'minor="0"', b'minor="7"', 1)
+    assert [(parse_settings(dump, host) or {})["data"].minors for host in ("c1", "c2", "")] == [(7,), (0,), (0, 7)]
+
+
+def test_the_commands_name_the_configuration_file_of_the_agent(tmp_path: Path) -> None:
+    report = recorded("cut-primary", tmp_path, is_split_brain=True)
+    anchor = b'<nvpair name="drbd_resource"'
+    text = (RECORDED / "in-sync.cib.xml").read_bytes()
+    cib = Cib.parse(text.replace(anchor, b'<nvpair id="f" name="drbdconf" value="/etc/b.conf"/>' + anchor))
+    (finding,) = found(msgspec.structs.replace(pair(report, report), cib=cib))
+    assert all(line.startswith("drbdadm -c /etc/b.conf ") for line in finding.remedy_lines)

@@ -66,3 +66,28 @@ def test_split_brain_is_read_from_the_kernel_log(
     text = (RECORDED / "cut-primary.proc").read_text().replace("WFConnection", "StandAlone")
     (report,) = drbd.read_reports(CIB, load(tmp_path, text))
     assert (report.is_split_brain, report.errors) == (expected, ())
+
+
+UNRESOLVED = "Split-Brain detected but unresolved, dropping connection!"
+
+
+@pytest.mark.parametrize(
+    ("lines", "expected"),
+    [
+        ([f"data/0 drbd0 b.example-1: {UNRESOLVED}"], True),
+        ([f"data b: {UNRESOLVED}"], True),
+        ([f"other/0 drbd5 drbd0: {UNRESOLVED}"], False),  # The peer's name is drbd0.
+        ([f"data-2/0 drbd5 b: {UNRESOLVED}"], False),
+        ([f"data/0 drbd0 b: {UNRESOLVED}", "data/0 drbd0 c: repl( Off -> Established )"], True),
+        ([f"data/0 drbd0 b: {UNRESOLVED}", "data/0 drbd0 b: repl( Off -> WFBitMapT )"], False),
+        ([f"data b: {UNRESOLVED}", "data b: conn( Connecting -> Connected )"], False),
+    ],
+)
+def test_split_brain_in_the_log_of_drbd_9(
+    lines: list[str], expected: bool, outputs: dict[str, bytes], tmp_path: Path
+) -> None:
+    outputs["dmesg"] = "".join(f"[ 9.1] drbd {line}\n" for line in lines).encode()
+    outputs["drbdsetup"] = b"""[{"name": "data", "devices": [{"volume": 0, "minor": 0}],
+        "connections": [{"connection-state": "StandAlone"}]}]"""
+    (report,) = drbd.read_reports(CIB, load(tmp_path, "version: 9.1.4\n"))
+    assert (report.is_split_brain, report.errors) == (expected, ())

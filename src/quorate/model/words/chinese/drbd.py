@@ -23,7 +23,7 @@ SENTENCES: Mapping[str, str] = {
     "keep-ban": "不要删除该约束，否则可能丢失写入。请重新连接节点；DRBD 会在重新同步后删除它",
     "ban-left": "DRBD 资源 {resource} 的所有副本都是最新的，但隔离处理程序的禁令 {constraint} 仍然有效：该资源无法故障转移",
     "delete-ban": "请检查所有节点上的 DRBD 是否配置了解除隔离的处理程序。如果一分钟后禁令仍在，请删除它",
-    "not-reported": "DRBD 资源 {resource} 在 {node} 上的状态未知：该节点可能运行较早的版本",
+    "not-reported": "DRBD 资源 {resource} 在 {node} 上的状态未知：该节点没有应答，或运行较早的版本",
     "unreadable": "无法在 {node} 上检查 DRBD 资源 {resource}：{errors:clauses}",
     "down": "DRBD 资源 {resource} 未在 {nodes:listed} 上启动，因此无法得知其副本是否最新",
     "inspect": "请在该节点上以 root 身份检查",

@@ -41,7 +41,7 @@ SENTENCES: Mapping[str, str] = {
         "effect: the resource cannot fail over"
     ),
     "delete-ban": "Check that DRBD has an unfence handler on all nodes. If the ban is still there in a minute, delete it",
-    "not-reported": "The state of DRBD resource {resource} on {node} is unknown: the node may run an earlier release",
+    "not-reported": "The state of DRBD resource {resource} on {node} is unknown: the node has not answered, or runs an earlier release",
     "unreadable": "DRBD resource {resource} could not be inspected on {node}: {errors:clauses}",
     "down": "DRBD resource {resource} is not up on {nodes:listed}, so it is unknown whether its copies are up to date",
     "inspect": "Check it there as root",
