@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import os
 import sys
+from functools import cache
+from typing import TYPE_CHECKING
 
 import click
 from lxml import etree
 
+from quorate.base.locations import config_path
 from quorate.model.entries import matches_resource
 from quorate.model.escaping import escape_one_line
 from quorate.model.sentences import say
@@ -19,8 +22,24 @@ from quorate.tools.explain.command import (
     query_status,
     read_cib_from_file_or_cluster,
 )
+from quorate.tools.explain.drbd import InspectDrbd
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import invocation_from_process
+
+if TYPE_CHECKING:
+    from quorate.core.doctor import Finding
+
+
+def _drbd_inspector() -> InspectDrbd:
+    """Return a function that gives the doctor's findings for a DRBD clone. It asks the nodes once, on its first call."""
+
+    @cache
+    def findings_by_clone() -> dict[str, list[Finding]]:
+        from quorate.tools.doctor.drbd_findings import inspect_drbd  # imported late, because it loads the doctor
+
+        return inspect_drbd(config_path(None), os.environ) or {}
+
+    return lambda clone_id: findings_by_clone().get(clone_id, [])
 
 
 def _resource_and_member_names(root: etree._Element, resource: str) -> list[str]:
@@ -64,11 +83,8 @@ def explain(resource: str | None, node: str | None, as_json: bool, file: str | N
 
             click.echo(format_overview(root, now, status, as_json))
         else:
-            click.echo(
-                format_explanation(
-                    root, now, resource, node, as_json, status.wait_reasons if status is not None else ()
-                )
-            )
+            wait_reasons, inspector = (status.wait_reasons, _drbd_inspector()) if status is not None else ((), None)
+            click.echo(format_explanation(root, now, resource, node, as_json, wait_reasons, inspector))
             for name, message in status.slow_actions if status is not None and not as_json else ():
                 if matches_resource(resource, name):
                     click.echo(in_words(message))

@@ -22,7 +22,14 @@ from quorate.analysis.proof.inputs import NothingToProve, ProofInputs, read_inpu
 from quorate.analysis.proof.proof import NO_FAULT_KEY, Proof, form_cluster, prove
 from quorate.analysis.proof.remedies import Remedy, find_remedies
 from quorate.analysis.proof.runs import CaseRun, decode_run, encode_run, simulate_case
-from quorate.analysis.proof.text import changed_verdicts, detail_message, format_comparison, format_proof, format_row
+from quorate.analysis.proof.text import (
+    changed_verdicts,
+    detail_message,
+    drbd_messages,
+    format_comparison,
+    format_proof,
+    format_row,
+)
 from quorate.analysis.proof.times import ActionDurations
 from quorate.analysis.proof.verdicts import FaultOutcome, FaultVerdict, store_effects
 from quorate.model.cib.remotes import remote_nodes
@@ -38,7 +45,7 @@ def exit_code(inputs: ProofInputs, proof: Proof) -> int:
 
     The result is unsafe in three cases:
 
-    - A service runs on two nodes at once.
+    - A service runs on two nodes at once, or DRBD is promoted with outdated data.
     - A single fault has a grave verdict.
     - After a single fault, fencing fails or hits the wrong node. Even if no service was affected in the simulation, one
       would be with another placement.
@@ -67,7 +74,7 @@ def exit_code(inputs: ProofInputs, proof: Proof) -> int:
 @click.command(
     context_settings={"help_option_names": ["-h", "--help"]},
     epilog="Exit codes, as for `quorate doctor`: 0 every fault is survived, perhaps after an outage; 1 two faults at once would stop "
-    "services for good; 2 one fault does, or a service would run twice; 3 nothing like that was found, but not "
+    "services for good; 2 one fault does, a service would run twice, or DRBD would lose writes; 3 nothing like that was found, but not "
     "everything could be simulated.",
 )
 @click.option(
@@ -239,6 +246,7 @@ def format_json(inputs: ProofInputs, proof: Proof, remedies: dict[str, Remedy], 
             # the time within which each node guarantees to self-fence
             "promises": msgspec.to_builtins(inputs.promises),
             "not_simulated": list(inputs.not_simulated),
+            "drbd": [in_words(message) for message in drbd_messages(inputs)],
             "too_full": [node.to_dict() for node in inputs.memory_shortages],  # too little memory after a failover
             "powerless_devices": [  # fence devices that cannot work
                 {"devices": list(device_problem.devices), "why": device_problem.reason}

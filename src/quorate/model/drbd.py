@@ -6,6 +6,8 @@ handlers of drbd-utils 9.22. `quorate.base.drbd` reads the state of DRBD 8.4 int
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 import msgspec
 
 from quorate.model.cib import CibError, parse_fragment
@@ -155,4 +157,22 @@ def is_fence_ban(constraint: Element) -> bool:
     return constraint.tag == "rsc_location" and (
         ban_id.startswith(BAN_ID_PREFIX)
         or any((rule.get("id"), rule.get("score")) == (rule_id, "-INFINITY") for rule in constraint.iterfind("rule"))
+    )
+
+
+class PromotionScores(msgspec.Struct, frozen=True):
+    """The promotion scores that the agent sets, from its parameter `adjust_master_score`. For 0, it sets none."""
+
+    only_consistent: int = 0  # The disk is consistent, but a peer may have newer data.
+    remote_data: int = 10  # Only a peer's disk is up to date.
+    peer_unknown: int = 1000  # The node is a secondary with an up-to-date disk, and has lost a peer.
+    best: int = 10000
+
+
+def promotion_scores_of(parameters: Mapping[str, str]) -> PromotionScores:
+    """Return the scores for the agent's parameters. Like the agent, use the defaults in place of invalid values."""
+    words = parameters.get("adjust_master_score", "").split()
+    scores = [parse_digits(word) for word in words if word.isascii() and word.isdecimal()]
+    return (
+        PromotionScores(*scores) if len(words) == len(scores) == 4 and scores == sorted(scores) else PromotionScores()
     )

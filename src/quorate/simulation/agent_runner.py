@@ -19,8 +19,6 @@ from .observers import Observer
 from .services import (
     OCF_OK,
     OCF_PROMOTED,
-    PROMOTED_SCORE,
-    REPLICA_SCORE,
     AgentFaults,
     SimulatedAgents,
     SimulatedResult,
@@ -168,7 +166,9 @@ class SimulatedAgentRunner:
             case "monitor" if kind.attribute_writes:
                 self._write_attribute(f"{effect.resource.partition(':')[0]}-seen", kind.attribute_writes)
         if kind.is_promotable:
-            self._node.set_promotion_score(effect, PROMOTED_SCORE if service.is_promoted else REPLICA_SCORE)
+            self._node.set_promotion_score(
+                effect, self._cluster.agents.promotion_score(self._node_name, effect, service)
+            )
 
     def _interrupt(self, action: RunningAction) -> None:
         """Kill an action midway. Whether it has done its work is decided at random."""

@@ -124,6 +124,10 @@ class SimulatedAgents:
         agent_type = agent.rpartition(":")[2]
         return FENCE_AGENT_METADATA if agent.startswith("stonith") else agent_kind_of(agent_type).metadata(agent_type)
 
+    def promotion_score(self, node: str, effect: fx.RunAgent, service: RunningService) -> str | None:
+        """Return the score that a promotable agent sets after a successful action, or None if it deletes the score."""
+        return PROMOTED_SCORE if service.is_promoted else REPLICA_SCORE
+
     def is_made_to_fail(self, node: str, effect: fx.RunAgent) -> bool:
         action = (node, effect.resource, effect.operation)
         return action in self.failing_actions or action in self.hanging_actions

@@ -47,12 +47,14 @@ def headlines_of(reply: protocol.StatusReply) -> tuple[str, ...]:
 
 
 def top_lines_of(reply: protocol.StatusReply) -> tuple[str, ...]:
-    """Return the warnings that `crm_mon` shows at the top of the status."""
+    """Return the warnings that `crm_mon` shows at the top of the status, and those about DRBD."""
     from lxml import etree
 
     from .monitor.headlines import top_lines
 
-    return reply.banners if reply.cib is None else top_lines(etree.fromstring(reply.cib), int(time.time()), reply)
+    if reply.cib is None:
+        return reply.banners
+    return top_lines(etree.fromstring(reply.cib), int(time.time()), reply, with_drbd=True)
 
 
 def format_promises(reply: protocol.StatusReply) -> list[str]:

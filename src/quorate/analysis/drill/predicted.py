@@ -32,7 +32,8 @@ def predicted_outage_ms(
 ) -> int:
     """Return the longest outage of any of the service's primitives.
 
-    Return -1 if the scenario cannot be simulated, or `OUTAGE_STAYS_DOWN` if a primitive stays down.
+    Return -1 if the scenario cannot be simulated, or `OUTAGE_STAYS_DOWN` if a primitive stays down or DRBD
+    would lose writes.
     """
     outages_ms = []
     for seed in SEEDS:
@@ -51,7 +52,7 @@ def predicted_outage_ms(
         )
         if run.problem:
             return -1
-        if set(run.down_services) & set(service.primitive_ids):
+        if run.lost_writes or set(run.down_services) & set(service.primitive_ids):
             return OUTAGE_STAYS_DOWN
         outages_ms.append(
             max((run.outage_ms.get(primitive_id, 0) for primitive_id in service.primitive_ids), default=0)

@@ -1,7 +1,7 @@
 """Simulated resource agents for `quorate prove`. They work with any configuration, and each action takes its known
 duration.
 
-The internals of an agent are not simulated. An action fails or hangs if a fault was injected for it, or if it needs an
+The internals of an agent are not simulated, except for DRBD. An action fails or hangs if a fault was injected for it, or if it needs an
 external host that does not answer.
 """
 
@@ -19,6 +19,7 @@ from quorate.simulation.services import (
     OCF_NOT_RUNNING,
     OCF_OK,
     OCF_PROMOTED,
+    OCF_UNCONFIGURED,
     AgentKind,
     SimulatedAgents,
     SimulatedResult,
@@ -26,6 +27,7 @@ from quorate.simulation.services import (
 )
 
 from .configured import ConfiguredService, ServingMode
+from .drbd import SimulatedDrbd, lacks_notifications
 from .times import ActionDurations
 
 ACTION_FAILS, ACTION_HANGS = "fails", "times out"
@@ -64,6 +66,12 @@ class ConfiguredAgents(SimulatedAgents):
         # The (node, primitive) of each service that died and still needs a stop to clean up. Used only for membership
         # tests.
         self.dead_services: set[tuple[str, str]] = set()
+        self.drbd: Mapping[str, SimulatedDrbd] = {}  # by primitive
+
+    def promotion_score(self, node: str, effect: fx.RunAgent, service: RunningService) -> str | None:
+        if (drbd := self.drbd.get(primitive_id(effect.resource))) is not None:
+            return drbd.promotion_score(node, effect.operation)
+        return super().promotion_score(node, effect, service)
 
     def kind(self, resource: str, agent: str) -> AgentKind:
         service = self._services.get(primitive_id(resource))
@@ -85,6 +93,8 @@ class ConfiguredAgents(SimulatedAgents):
         duration_ns = self._durations.duration_ns(resource, operation, effect.agent)
         if fault == ACTION_FAILS:
             return SimulatedResult(OCF_ERROR, duration_ns)
+        if resource in self.drbd and lacks_notifications(effect):
+            return SimulatedResult(OCF_UNCONFIGURED, NO_OP_NS)
         match operation:
             case "monitor":
                 running_rc = OCF_PROMOTED if service is not None and service.is_promoted else OCF_OK

@@ -24,6 +24,7 @@ from quorate.core.doctor.primitives import top_level_id_of
 from quorate.model.arbiters import Arbiter
 from quorate.model.cib import Cib, effective_option_name, options_at
 from quorate.model.cib.document import Element
+from quorate.model.drbd import is_fence_ban
 from quorate.model.fencing.advice import unfenceable_nodes
 from quorate.model.fencing.agents import agent_limitation
 from quorate.model.fencing.devices import DELAY_OPTIONS, FenceDevice, fencing_levels, read_devices
@@ -32,7 +33,7 @@ from quorate.model.settings import SerialLink, Settings, UdpLink
 from quorate.model.time import parse_interval_ms
 from quorate.model.values import parse_digits
 from quorate.tools.explain.causes import ExplainedCause
-from quorate.tools.explain.trials import DRBD_FENCING_PREFIXES, is_shell_safe
+from quorate.tools.explain.trials import is_shell_safe
 
 from .configured import machine_of, machines_by_device, meta_attribute
 from .inputs import ProofInputs
@@ -321,9 +322,7 @@ def _candidates_for_cause(
     """Yield the candidates for one of the scheduler's reasons why a service does not run."""
     subject, resource_id = cause.subject or "", cause.resource or ""
     match cause.kind:
-        case "location" if (element := cib.find_id(subject)) is not None and not subject.startswith(
-            DRBD_FENCING_PREFIXES
-        ):
+        case "location" if (element := cib.find_id(subject)) is not None and not is_fence_ban(element):
             resource = element.get("rsc") or ""
             is_move = subject.startswith(_MANUAL_MOVE_PREFIXES) and resource
             yield crm_candidate(

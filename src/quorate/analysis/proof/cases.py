@@ -84,6 +84,7 @@ def all_cases(cluster: SimulatedUserCluster) -> tuple[FaultCase, ...]:
         *_device_cases(cluster),
         *_arbiter_cases(cluster),
         *_service_cases(cluster),
+        *_replication_cases(cluster),
     ]
     return tuple(
         msgspec.structs.replace(case, id=f"c{number}", key=case.key or case.text)
@@ -478,6 +479,38 @@ def _power_cut_with_arbiter(arbiter: str, node_name: str) -> FaultInjector:
     def inject(cluster: SimulatedUserCluster) -> None:
         cluster.break_arbiter(arbiter)
         _power_cut(node_name).inject(cluster)
+
+    return _immediate_injector(inject)
+
+
+def _replication_cases(cluster: SimulatedUserCluster) -> Iterator[FaultCase]:
+    """Yield the loss of each DRBD resource's replication link, alone and followed by the loss of the primary."""
+    for service_id in cluster.drbd:
+        for primary in cluster.outage_tracker.serving_nodes(service_id)[:1]:
+            link_fails = say("drbd.link-fails", service=service_id)
+            yield FaultCase(
+                kind="replication",
+                description=link_fails,
+                inject=_replication_cut_injector(service_id, primary, loses_power=False),
+                seed_count=1,
+            )
+            yield FaultCase(
+                kind="replication",
+                description=say("proving.then", first=link_fails, second=say("proving.loses-power", node=primary)),
+                key=f"{in_words(link_fails)}, then the primary loses power",
+                downed_nodes=(primary,),
+                inject=_replication_cut_injector(service_id, primary, loses_power=True),
+                fault_count=2,
+                seed_count=1,
+            )
+
+
+def _replication_cut_injector(service_id: str, primary: str, *, loses_power: bool) -> FaultInjector:
+    def inject(cluster: SimulatedUserCluster) -> None:
+        cluster.drbd[service_id].cut_replication(primary)
+        if loses_power:
+            cluster.world.run_until(cluster.world.now + PAUSE_NS)
+            _power_cut(primary).inject(cluster)
 
     return _immediate_injector(inject)
 

@@ -26,6 +26,7 @@ from quorate.model.settings import Settings
 from quorate.model.settings.agreed import AgreedSettingsError, agreed_settings
 from quorate.tools.client import Connection
 from quorate.tools.commands.agents import find_agent_path
+from quorate.tools.doctor.drbd_findings import inspect_drbd
 from quorate.tools.doctor.stored import read_stored_cib
 from quorate.tools.failure import CommandFailed
 from quorate.tools.invocation import invocation_from_process
@@ -33,6 +34,7 @@ from quorate.tools.node_files import is_manager_running, read_settings
 
 from . import shifted_status
 from .configured import read_services, template_of
+from .drbd_inputs import clones_without_handler, drbd_clone_ids, mark_without_handler
 from .times import MeasuredDurations, read_recorded_durations
 
 # A fence device is *broken* if its configuration looks fine, but its agent does not exist or the device has failed to
@@ -166,6 +168,13 @@ class ProofInputs(msgspec.Struct, frozen=True, kw_only=True):
     is_local_cluster: bool = msgspec.field(default=False, name="is_own")  # this machine is a node of the cluster
     # nodes that would run out of memory, according to the running cluster's measurements
     memory_shortages: tuple[MemoryShortage, ...] = msgspec.field(default=(), name="crowded")
+    protected_drbd_clones: tuple[str, ...] = ()  # the DRBD clones that are known to have a fence handler
+
+    @property
+    def unchecked_drbd_clones(self) -> tuple[str, ...]:
+        """Return the DRBD clones for which a fence handler is only assumed."""
+        known_ids = {*self.protected_drbd_clones, *clones_without_handler(self.cib)}
+        return tuple(name for name in drbd_clone_ids(self.cib) if name not in known_ids)
 
     @property
     def promises(self) -> tuple[protocol.NodePromise, ...]:
@@ -184,9 +193,28 @@ def read_inputs(config: str | None, file: str | None) -> ProofInputs:
         return _build_inputs(settings, cib, source, is_local_cluster=False)
     inputs = inputs_for_node(settings, cib, source, is_local_cluster=True)
     return msgspec.structs.replace(
-        inputs,
+        _with_drbd_handlers(inputs, cib if file is None else None),
         recorded_durations=read_recorded_durations(settings.state_dir, settings.node),
         memory_shortages=_overcommitted_nodes(settings, cib),
+    )
+
+
+def _with_drbd_handlers(inputs: ProofInputs, running_cib: Cib | None) -> ProofInputs:
+    """Return the inputs with what the doctor finds out about DRBD's fence handlers in the running cluster.
+
+    `running_cib` is the cluster's CIB, if it has been read already.
+    """
+    if not drbd_clone_ids(inputs.cib) or (findings := inspect_drbd(config_path(None), os.environ)) is None:
+        return inputs
+    codes = {
+        name: {finding.code for finding in findings.get(name, ())}
+        for name in drbd_clone_ids(_local_cib(inputs.settings) if running_cib is None else running_cib)
+    }
+    unprotected_clones = [name for name in codes if "drbd-no-fencing" in codes[name]]
+    return msgspec.structs.replace(
+        inputs,
+        cib=mark_without_handler(inputs.cib, unprotected_clones),
+        protected_drbd_clones=tuple(name for name in codes if not codes[name] & {"drbd-no-fencing", "drbd-unknown"}),
     )
 
 
@@ -258,6 +286,7 @@ def with_cib_from_file(inputs: ProofInputs, file: str) -> ProofInputs:
     cib, broken_devices = mark_broken_devices(cib, _is_installed, is_local_cluster=inputs.is_local_cluster)
     is_in_maintenance = options_at(cib, 0).maintenance_mode
     cib = without_maintenance_mode(cib) if is_in_maintenance else cib
+    cib = mark_without_handler(cib, clones_without_handler(inputs.cib))
     return msgspec.structs.replace(
         inputs, cib=cib, not_simulated=not_simulated, broken_devices=broken_devices, is_in_maintenance=is_in_maintenance
     )

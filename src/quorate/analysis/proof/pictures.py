@@ -58,6 +58,8 @@ def _cell(verdict: FaultVerdict, name: str) -> tuple[FaultOutcome, str]:
         return FaultOutcome.AT_RISK, "not simulated"
     if name in run.duplicate_owners:
         return FaultOutcome.UNSAFE, "runs twice"
+    if name in run.lost_writes:
+        return FaultOutcome.UNSAFE, "loses writes"
     if name in run.down_services:
         return FaultOutcome.STAYS_DOWN, "stays down"
     if name in run.outage_ms:

@@ -43,10 +43,12 @@ from .configured import (
     guest_names_by_service,
     longest_failure_timeout_ms,
     machines_by_device,
+    operation_timeout_ms,
     read_services,
     services_by_container,
     shortest_monitor_interval_ms,
 )
+from .drbd import simulate_drbd
 from .networks import hosts_of, network_of, network_segments
 from .shifted_status import FAIL_COUNT_PREFIX
 from .times import ActionDurations, MeasuredDurations
@@ -108,6 +110,7 @@ class SimulatedUserCluster(SimulatedCluster):
         self.broken_devices: set[str] = set()  # fence devices
         self.broken_arbiters: set[str] = set()
         self.longest_stop_ms = longest_stop_ms(cib)
+        self.start_timeouts_ms = {name: operation_timeout_ms(cib, name, "start") for name in self.services}
         # each node's guarantee to self-fence within a known time after it loses contact
         promises = planned_promises(settings, cib, options_at(cib, 0))
         # the longest time from the loss of a node until its services may start elsewhere without a fence device
@@ -134,8 +137,10 @@ class SimulatedUserCluster(SimulatedCluster):
         self.guests = GuestMachines(self, self.outage_tracker, guests_by_service, services_by_container(cib))
         self.guest_names = frozenset(guests_by_service.values())
         self.machines_by_device = machines_by_device(self.fence_devices.values(), tuple(self.all_nodes))
+        self.drbd = self.configured_agents.drbd = simulate_drbd(self, self.outage_tracker, cib)
         self.observers += [
             self.outage_tracker,
+            *self.drbd.values(),
             _PingObserver(self),
             _SelfFenceObserver(self),
             *([self.guests] if guests_by_service else []),

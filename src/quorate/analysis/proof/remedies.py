@@ -173,6 +173,8 @@ def is_avoidable(verdict: FaultVerdict, proof: Proof) -> bool:
     loss of a node together with its fence device does not count as avoidable. Only a watchdog helps then, and
     `_watchdog_remedies` handles that case.
     """
+    if verdict.worst_run.lost_writes:  # the cause is in DRBD's configuration or state
+        return False
     if verdict.outcome is FaultOutcome.AT_RISK:
         return True
     if verdict.is_severe:  # services do not recover by themselves, or run twice

@@ -115,6 +115,8 @@ class CaseRun(msgspec.Struct, kw_only=True):
     disabled_services: tuple[str, ...] = msgspec.field(default=(), name="off")  # services that are stopped on purpose
     # service -> the nodes that ran it at the same time, although only one may
     duplicate_owners: dict[str, tuple[str, ...]] = msgspec.field(default={}, name="owners")
+    # DRBD service -> the node on which it was promoted with outdated data
+    lost_writes: dict[str, str] = {}
     # node -> the node that fenced it; without the nodes that the fault itself took down
     fenced_by: dict[str, str] = msgspec.field(default={}, name="fenced")
     self_fenced_nodes: tuple[str, ...] = msgspec.field(default=(), name="struck")
@@ -234,6 +236,7 @@ def _run_to_end(
         + cluster.failure_expiry_ns
     )
     quiet_timeout_ns += cluster.total_start_ns + cluster.failover_ms * MILLISECOND
+    quiet_timeout_ns += cluster.start_timeouts_ms.get(fault.service, 0) * MILLISECOND  # its restart may hang
     deadline = fault_started_at + OBSERVATION_NS + quiet_timeout_ns
     while world.now < min(deadline, watch.changed_at + quiet_timeout_ns):
         world.run_until(world.now + STEP_NS)
@@ -290,6 +293,7 @@ def _record_outcome(cluster: SimulatedUserCluster, fault: FaultCase, serving_bef
     run.outage_counts = {name: watch.outage_counts.get(name, 1) for name in run.outage_ms}
     run.down_services = tuple(name for name in serving_before if not watch.is_serving(name))
     run.duplicate_owners = dict(watch.duplicate_owners)
+    run.lost_writes = {name: drbd.stale_primary for name, drbd in cluster.drbd.items() if drbd.stale_primary}
     run.fenced_by = {name: fencer for name, fencer in watch.fenced_by.items() if name not in fault.downed_nodes}
     run.self_fenced_nodes = tuple(sorted(watch.self_fenced_nodes))
     run.wrongly_fenced, run.refused_starts = dict(watch.wrongly_fenced), dict(watch.refused_starts)
@@ -437,6 +441,7 @@ def _state_hash(cluster: SimulatedUserCluster) -> str:
         or cluster.silent_hosts
         or cluster.broken_devices
         or cluster.broken_arbiters
+        or any(drbd.cut_nodes for drbd in cluster.drbd.values())
     )
     nodes = cluster.nodes.values()
     manager = next(

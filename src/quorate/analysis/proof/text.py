@@ -21,6 +21,7 @@ from quorate.tools.explain.causes import ExplainedCause
 from quorate.tools.explain.text import cause_message
 
 from .configured import guest_names_by_service
+from .drbd_inputs import clones_without_handler, current_obstacles
 from .inputs import ProofInputs
 from .proof import NO_FAULT_KEY, Proof
 from .remedies import Remedy, is_unmonitored
@@ -41,7 +42,7 @@ NEVER_SIMULATED_TEXT = "what agents do inside"  # "Not simulated" always lists t
 # The next constants classify the scheduler's reasons (*causes*) why a service does not run. Primary causes are shown
 # first. "undefended" means that the service could run on two nodes at once, because there is neither fencing nor an
 # arbiter (a third party that decides between partitions).
-_PRIMARY_CAUSES = ("undefended", "fencing", "quorum", "ticket", "standby")
+_PRIMARY_CAUSES = ("undefended", "fencing", "quorum", "ticket", "standby", "drbd-banned", "drbd-no-score")
 # The service depends on another resource. Such a cause is hidden if that resource is down too.
 _DEPENDENCY_CAUSES = ("colocation", "needs")
 _MINOR_CAUSES = ("clone-limit",)  # causes that add little to others
@@ -69,6 +70,7 @@ def format_proof(inputs: ProofInputs, proof: Proof, remedies: dict[str, Remedy],
         *(f"{'FENCING':<{LABEL_WIDTH}}{broken_group.reason}" for broken_group in inputs.broken_devices),
     ]
     output += [f"{'MEMORY':<{LABEL_WIDTH}}{in_words(shortage.message)}" for shortage in inputs.memory_shortages]
+    output += [f"{'DRBD':<{LABEL_WIDTH}}{in_words(message)}" for message in drbd_messages(inputs)]
     # a promise is a node's guarantee to self-fence within a known time after it loses contact
     output += [f"{'PROMISE':<{LABEL_WIDTH}}{in_words(message)}" for message in summarize_promises(inputs.promises)]
     if inputs.is_in_maintenance:
@@ -164,6 +166,18 @@ def format_proof(inputs: ProofInputs, proof: Proof, remedies: dict[str, Remedy],
     return output
 
 
+def drbd_messages(inputs: ProofInputs) -> list[Sentence]:
+    """Return what the proof knows and assumes about DRBD."""
+    return [
+        *(say("drbd.handler-missing", name=name) for name in clones_without_handler(inputs.cib)),
+        *(say("drbd.handler-assumed", name=name) for name in inputs.unchecked_drbd_clones),
+        *(
+            say("cluster.next-drbd", name=obstacle.clone_id, node=obstacle.node, why=obstacle.message)
+            for obstacle in current_obstacles(inputs.cib)
+        ),
+    ]
+
+
 def _format_header(inputs: ProofInputs, proof: Proof, fault_count: int) -> str:
     nodes = " ".join(node.name for node in inputs.settings.nodes)
     if remotes := [*remote_nodes(inputs.cib), *guest_names_by_service(inputs.cib).values()]:
@@ -229,7 +243,7 @@ def cause_key(verdict: FaultVerdict, proof: Proof) -> object:
     """Return a key that is equal for faults that end badly for the same reason."""
     run = verdict.worst_run
     if verdict.outcome is FaultOutcome.UNSAFE:
-        return tuple(run.duplicate_owners)
+        return tuple(run.duplicate_owners), tuple(run.lost_writes)
     if run.wrongly_fenced or verdict.outcome is FaultOutcome.ALL_DOWN:
         return run.were_all_nodes_off, tuple(sorted(run.wrongly_fenced.items()))
     if verdict.outcome is FaultOutcome.AT_RISK:
@@ -277,7 +291,8 @@ def detail_message(verdict: FaultVerdict, proof: Proof, similar_verdicts: Sequen
                 *(
                     say("proving.twice", name=name, nodes=tuple(nodes))
                     for name, nodes in list(run.duplicate_owners.items())[:2]
-                )
+                ),
+                *(say("drbd.writes-lost", name=name, node=node) for name, node in list(run.lost_writes.items())[:2]),
             )
         case FaultOutcome.ALL_DOWN if run.were_all_nodes_off:
             mutual_fencers = tuple(

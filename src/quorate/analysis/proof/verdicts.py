@@ -31,7 +31,7 @@ class FaultOutcome(enum.IntEnum):
     AT_RISK = 2
     STAYS_DOWN = 3  # a service does not recover by itself
     ALL_DOWN = 4  # all nodes were off at the same time, or services are down and no node has quorum
-    UNSAFE = 5  # a service ran on more nodes at once than it may
+    UNSAFE = 5  # a service ran on more nodes at once than it may, or DRBD was promoted with outdated data
 
     @property
     def text(self) -> str:
@@ -84,7 +84,7 @@ def outcome_of(run: CaseRun, fault_count: int = 1) -> FaultOutcome:
     A node that cannot be fenced counts as a risk only after a single fault. In a double fault it is expected, because
     the node's fence device has failed too.
     """
-    if run.duplicate_owners:
+    if run.duplicate_owners or run.lost_writes:
         return FaultOutcome.UNSAFE
     if run.were_all_nodes_off or (run.down_services and not run.is_quorate):
         return FaultOutcome.ALL_DOWN
@@ -110,7 +110,7 @@ def build_verdict(
     )
     outcome = outcome_of(worst_run, fault_count)
     affected_services = {
-        FaultOutcome.UNSAFE: worst_run.duplicate_owners,
+        FaultOutcome.UNSAFE: (*worst_run.duplicate_owners, *worst_run.lost_writes),
         FaultOutcome.STAYS_DOWN: worst_run.down_services,
         FaultOutcome.AT_RISK: worst_run.refused_starts,
     }.get(outcome, worst_run.outage_ms)

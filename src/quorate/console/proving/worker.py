@@ -75,7 +75,10 @@ def run_task(task: Task) -> ProofResult:
 def _result(inputs: ProofInputs, faults: list[Fault]) -> ProofResult:
     return ProofResult(
         faults=tuple(sorted(faults, key=lambda fault: not fault.change)),
-        not_simulated=inputs.not_simulated,
+        not_simulated=(
+            *inputs.not_simulated,
+            *(f"{name} without a DRBD fence handler" for name in inputs.unchecked_drbd_clones),
+        ),
         fencing_problems=tuple(warning.reason for warning in inputs.broken_devices),
         is_maintained=inputs.is_in_maintenance,
     )

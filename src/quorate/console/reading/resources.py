@@ -19,7 +19,7 @@ from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.working_set import Resource as ScheduledResource
 from quorate.core.scheduler.working_set import ResourceVariant
 from quorate.model.sentences import Sentence
-from quorate.tools.explain import causes, text, trials
+from quorate.tools.explain import causes, drbd, text, trials
 from quorate.tools.explain.command import is_start_delayed_by_wait
 from quorate.tools.monitor.formatting import rc_text, result_message, status_text
 from quorate.tools.monitor.resources import bundle_parts, display_id, is_bundle_connection, shown_state
@@ -192,7 +192,14 @@ def explain_placement(snapshot: ClusterSnapshot, name: str) -> Why | None:
         resource=name,
         text=_placement_summary(name, explanations),
         nodes=tuple(_node_reasons(node.name, explanations, move_trials) for node in ws.ordered_nodes),
-        reasons=_reasons_from_causes(obstacles),
+        reasons=(
+            *_reasons_from_causes(obstacles),
+            *(
+                Reason(kind="drbd-advice", text=explanation_text(advice))
+                for advice in drbd.ways_out(ws, rsc)
+                if isinstance(advice, Sentence)
+            ),
+        ),
     )
 
 

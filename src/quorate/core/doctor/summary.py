@@ -17,6 +17,7 @@ from collections.abc import Collection, Iterator, Sequence
 
 from msgspec.structs import replace
 
+from quorate.core.scheduler.facts.drbd import find_obstacles
 from quorate.core.scheduler.working_set import Resource, ResourceVariant
 from quorate.model.arbiters import POWER_BY_KIND, Nature, Verdict
 from quorate.model.cib import Cib, options_at
@@ -357,6 +358,7 @@ def _risk_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
             make_point("warning", "next-quorum", nodes=missing_nodes),
             next_step=_bring_back_step(cluster, missing_nodes),
         )
+    yield from _drbd_points(cluster)
     running_services = [rsc for rsc, state in cluster.services if is_serving(rsc) and state != "unknown"]
     yield from _pinned_points(
         cluster,
@@ -377,6 +379,18 @@ def _risk_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
         )
     if _is_ignoring_quorum(reply):
         yield make_point("warning", "quorum-ignored")
+
+
+def _drbd_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
+    """Yield a point for each DRBD node that cannot safely be promoted."""
+    for rsc, _ in cluster.services:
+        for obstacle in {obstacle.node: obstacle for obstacle in find_obstacles(cluster.ws, rsc)}.values():
+            yield VerdictPoint(
+                level="warning",
+                message=say("cluster.next-drbd", name=rsc.id, node=obstacle.node, why=obstacle.message),
+                services=(rsc.id,),
+                commands=("quorate doctor",),
+            )
 
 
 def _update_points(reply: StatusReply) -> Iterator[VerdictPoint]:

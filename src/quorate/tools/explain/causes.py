@@ -19,7 +19,7 @@ from quorate.core.scheduler.working_set import Colocation, Node, Resource, Role,
 from quorate.core.scheduler.working_set.reasons import Cause, Reason
 from quorate.model.values import INFINITY
 
-from . import explanation, stopped
+from . import drbd, explanation, stopped
 from .explanation import FAILURE, ExplainedCause, Explanation, NodeRating, cause_kind, fencing_cause, newest_failures
 
 __all__ = ["ExplainedCause", "Explanation", "NodeRating", "explain_placement", "find_resource_or_clone", "main_cause"]
@@ -71,6 +71,7 @@ def explain_placement(plan: Schedule, rsc: Resource, visited_indexes: frozenset[
         placement.not_running = [dependency_cause, *(cause for cause in placement.not_running if cause.kind != NO_NODE)]
     if rsc.next_role is Role.UNPROMOTED and rsc.enclosing_clone is not None:
         placement.not_promoted = list(stopped.why_not_promoted(ws, rsc.enclosing_clone))
+    drbd.add_causes(ws, rsc, placement)
     placement.blocked = list(stopped.why_blocked(ws, rsc))
     reported_failures = {
         (cause.subject, cause.node)

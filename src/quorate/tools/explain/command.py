@@ -14,13 +14,14 @@ from quorate.model.escaping import escape_one_line
 from quorate.model.messages import protocol
 from quorate.model.time import clamp_to_calendar
 from quorate.model.values import parse_digits
+from quorate.model.words import in_words
 from quorate.model.zones import LocalTime
 
 from ..backends import is_offline, open_backend
 from ..cib_text import parse_cib_root
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from . import causes, text, trials
+from . import causes, drbd, text, trials
 
 
 def read_cib_from_file_or_cluster(call: Invocation, file: str | None) -> etree._Element:
@@ -75,6 +76,7 @@ def format_explanation(
     node: str | None,
     as_json: bool,
     wait_reasons: tuple[protocol.WaitReason, ...] = (),
+    inspect_drbd: drbd.InspectDrbd | None = None,
 ) -> str:
     """Return the complete output for one resource. Raises CommandFailed(NOSUCH) for an unknown resource or node.
 
@@ -108,6 +110,7 @@ def format_explanation(
     for explanation in explanations:
         if is_start_delayed_by_wait(explanation, wait_reasons):
             explanation.not_running.append(causes.ExplainedCause(kind="waiting", resource=explanation.resource))
+    advice = [in_words(message) for message in drbd.ways_out(ws, rsc, inspect_drbd)]
     if as_json:
         explanation_dicts = [msgspec.to_builtins(explanation) for explanation in explanations]
         if node is not None:
@@ -122,13 +125,19 @@ def format_explanation(
                 "moves": [msgspec.to_builtins(move) for move in moves],
                 "messages": [f"{message.level}: {message.text}" for message in plan.messages],
                 "waiting": _wait_reasons_as_json(wait_reasons),
-            },
+            }
+            | ({"advice": [line.strip() for line in advice]} if advice else {}),
             indent=2,
         )
+    advice_lines = ["", "What to do about DRBD:", *(f"  {line}" for line in advice)] if advice else []
     return "\n".join(
         map(
             escape_one_line,
-            [*text.format_lines(name, explanations, moves, node), *(f"! {wait.text}" for wait in wait_reasons)],
+            [
+                *text.format_lines(name, explanations, moves, node),
+                *advice_lines,
+                *(f"! {wait.text}" for wait in wait_reasons),
+            ],
         )
     )
 

@@ -31,7 +31,7 @@ from quorate.model.messages.protocol import StatusReply
 from quorate.model.state import left_running
 from quorate.model.words import in_words
 
-from . import causes, text
+from . import causes, drbd, text
 from .explanation import FAILURE
 
 _STATE_ORDER: tuple[OverallState, ...] = (
@@ -124,6 +124,10 @@ def _overview_line(plan: Schedule, rsc: Resource, state: OverallState) -> Overvi
 def _format_main_cause(plan: Schedule, parts: list[Resource]) -> str:
     """Return the cause, as text, for the first primitive that does not run or has a problem."""
     explanations = [causes.explain_placement(plan, part) for part in parts]
+    if all(part.next_role is not Role.PROMOTED for part in parts):
+        for obstacle in (candidate for explanation in explanations for candidate in explanation.not_promoted):
+            if obstacle.kind.startswith(drbd.CAUSE_KIND_PREFIX):
+                return text.format_cause(obstacle)
     for explanation in explanations:
         if (
             explanation.running_on

@@ -19,7 +19,7 @@ from quorate.core.scheduler.working_set.terms import OPTIONAL, RUNNABLE
 from quorate.model.values import INFINITY, is_true
 from quorate.model.words import in_words
 
-from . import explanation
+from . import drbd, explanation
 from .explanation import FAILURE, ExplainedCause, Explanation, cause_kind, fencing_cause
 
 # A failure can keep a resource stopped. This maps the subject of the scheduler's reason to the setting that is
@@ -95,6 +95,8 @@ def why_stopped(ws: WorkingSet, rsc: Resource, placement: Explanation) -> Iterat
         for ancestor in self_and_ancestors(rsc):
             for colocation in this_with_colocations(ancestor):
                 if colocation.primary_role is Role.PROMOTED and colocation.score >= INFINITY:
+                    if colocation.primary.clone is not None and not colocation.primary.clone.promoted_count:
+                        yield from drbd.causes_of(ws, colocation.primary)
                     yield from why_not_promoted(ws, colocation.primary)
 
 

@@ -15,6 +15,7 @@ from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.values import format_score
 from quorate.model.words import in_words
 
+from . import drbd
 from .explanation import ExplainedCause, Explanation, NodeRating
 from .trials import Trial
 
@@ -126,6 +127,8 @@ def cause_message(cause: ExplainedCause) -> Sentence:
         cause.localized_detail if isinstance(cause.localized_detail, Sentence) else cause.detail or ""
     )
     detail: LocalizedText = say("reasons.detail", text=detail_text) if detail_text else ""
+    if cause.kind.startswith(drbd.CAUSE_KIND_PREFIX) and isinstance(detail_text, Sentence):
+        return detail_text
     match cause.kind:
         case "location" if detail_text:
             return say("why.attribute", detail=detail_text, node=node, subject=subject, points=score_text)

@@ -19,11 +19,12 @@ from quorate.core.scheduler.outcome import primitives, will_run
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.core.scheduler.placement.colocations import is_node_available
 from quorate.core.scheduler.working_set import Resource, Role, WorkingSet
+from quorate.model.drbd import is_fence_ban
 from quorate.model.patterns import lazy_pattern
 from quorate.model.values import INFINITY
 from quorate.model.zones import LocalTime, zone_of
 
-from . import changes, explanation, stopped
+from . import changes, drbd, explanation, stopped
 from .causes import explain_placement, find_resource_or_clone
 from .explanation import ExplainedCause, Explanation, find_constraint
 
@@ -37,7 +38,6 @@ _PLACEMENT_CHANGE_KINDS = ("preference", "standby")
 FAILURE_KINDS = ("fail-count", "failure", "blocked", "on-fail")  # causes that a cleanup removes
 # constraints of `crm_resource --ban` and `--move`
 CLI_CONSTRAINT_PREFIXES = ("cli-ban-", "cli-prefer-", "cli-standby-")
-DRBD_FENCING_PREFIXES = ("drbd-fence-by-handler",)  # DRBD's ban of a node with outdated data, which DRBD lifts itself
 
 
 class Trial(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -107,7 +107,8 @@ def find_moves(
 ) -> list[Trial]:
     """Return the changes that lead to a different decision.
 
-    With `node`, return only those that move the resource to or from that node, or allow it there again.
+    With `node`, return only those that move the resource to or from that node, or allow it there again. A change that
+    would make it use a DRBD copy that may be outdated is left out.
     """
     ws = plan.working_set
     assert ws is not None
@@ -162,7 +163,8 @@ def find_moves(
             rsc,
             now,
         )
-    return trials
+    unsafe_targets = drbd.unsafe_targets(ws, rsc) - {*current_placement.target_nodes}
+    return [trial for trial in trials if unsafe_targets.isdisjoint(trial.target_nodes)]
 
 
 def _try_waiting(ws: WorkingSet, rsc: Resource, now: int, current_placement: _Placement) -> Trial | None:
@@ -319,7 +321,7 @@ def _changes_for_cause(
     elif kind in ("location", "colocation", "ordering") and subject is not None:
         is_due_to_failed_dependency = kind != "location" and stopped_resource is None and bool(dependencies)
         element = None if is_due_to_failed_dependency else find_constraint(ws, subject)
-        if element is not None and not subject.startswith(DRBD_FENCING_PREFIXES):
+        if element is not None and not is_fence_ban(element):
             yield _CandidateChange(
                 "constraint-removed",
                 subject,

@@ -95,6 +95,7 @@ SENTENCES: Mapping[str, str] = {
     "next-failed": "{names:several}{needed} 只能在 {nodes:several} 上运行，因为在 {others:several} 上已失败",
     "needed-by": "（{names:several} 依赖它）",
     "next-apart": "{names:several} 不能与 {others:several} 在同一节点上运行，而且没有其他空闲节点。失去一个节点时，它可能停止",
+    "next-drbd": "{name} 无法安全地故障转移到 {node}：{why}",
     "next-unready": "{names:several} 只能在 {nodes:several} 上提升：{others:several} 尚未就绪",
     "next-banned": "{names:several} 只能在 {nodes:several} 上运行：之前的 `crm resource move` 或 `ban` 使它远离 {others:several}",
     "next-unhealthy": "{names:several} 只能在 {nodes:several} 上运行：{others:several} 的健康状态不佳",

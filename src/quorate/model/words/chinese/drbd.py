@@ -1,4 +1,4 @@
-"""The findings of `quorate doctor` about DRBD, each followed by its remedy."""
+"""The messages about DRBD: the doctor's findings with their remedies, then those of the status, `explain` and `prove`."""
 
 from __future__ import annotations
 
@@ -27,4 +27,24 @@ SENTENCES: Mapping[str, str] = {
     "unreadable": "无法在 {node} 上检查 DRBD 资源 {resource}：{errors:clauses}",
     "down": "DRBD 资源 {resource} 未在 {nodes:listed} 上启动，因此无法得知其副本是否最新",
     "inspect": "请在该节点上以 root 身份检查",
+    "node-banned": "DRBD 的隔离处理程序已用 {constraint} 禁止提升 {node}，因为其数据可能已过期",
+    "node-no-score": "DRBD 没有给 {node} 提升分数：它没有确知为最新的数据，或没有法定票数",
+    "node-behind": "DRBD 的提升分数表明 {node} 的磁盘不是最新的",
+    "node-disconnected": "DRBD 的提升分数表明 {node} 已断开连接，因此可能缺少最新的写入",
+    "after-banned": (
+        "请保留禁令，也不要强制提升，否则可能丢失写入。最新的数据在 {nodes:listed} 上。"
+        "请恢复从那里到 {node} 的复制；DRBD 会在重新同步后解除禁令"
+    ),
+    "ban-covers-all": (
+        "{constraint} 禁止了所有节点。处理程序按主机名豁免自己的节点，请检查 `uname -n` 是否与集群中的节点名一致。"
+        "在所有副本都是最新的之前，请保留禁令"
+    ),
+    "after-no-score": "不要强制提升 {node}，否则可能丢失写入。请恢复它的对端并重新连接；重新同步后分数会恢复",
+    "after-behind": "在重新同步结束前，请保持 {node} 的对端运行。如果没有在同步，请检查磁盘",
+    "after-disconnected": "请恢复到 {node} 的复制链路，在它追上之前不要移动主节点",
+    "see-doctor": "如果节点无法重新连接，DRBD 可能发生了脑裂。`quorate doctor` 会显示各节点的 DRBD 状态，以及解决脑裂或遗留禁令的方法",
+    "link-fails": "{service} 的复制链路故障",
+    "writes-lost": "{name} 在数据过期的 {node} 上被提升，写入会丢失",
+    "handler-missing": "{name} 缺少隔离策略或 fence-peer 处理程序，数据过期的节点可能被提升；`quorate doctor` 会显示需要添加的配置",
+    "handler-assumed": "无法检查 {name} 是否有隔离处理程序，假定它有。如果没有，复制链路中断后再失去主节点会丢失写入",
 }

@@ -203,7 +203,7 @@ SENTENCES: Mapping[str, str] = {
     "do-prove-again": "重新模拟每种故障",
     "faults": "故障",
     "more-faults": "另外 {count} 种故障",
-    "end-unsafe": "某个服务会同时在两个节点上运行",
+    "end-unsafe": "某个服务会同时在两个节点上运行，或丢失写入",
     "end-all-down": "所有服务都会停止",
     "end-stays-down": "服务会一直停止，直到有人处理",
     "end-at-risk": "只是侥幸才没有问题",

@@ -174,6 +174,7 @@ SENTENCES: Mapping[str, str] = {
     # anti-colocation
     "next-apart": "{names:several} must not run on the same node as {others:several}, and no other node is free. If a node is lost, "
     "{names:several} may stop",
+    "next-drbd": "{name} cannot safely fail over to {node}: {why}",
     "next-unready": (
         "{names:several} can be promoted only on {nodes:several}: {others:several} {others:is|are} not ready"
     ),

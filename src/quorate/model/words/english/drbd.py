@@ -1,4 +1,4 @@
-"""The findings of `quorate doctor` about DRBD, each followed by its remedy."""
+"""The messages about DRBD: the doctor's findings with their remedies, then those of the status, `explain` and `prove`."""
 
 from __future__ import annotations
 
@@ -45,4 +45,41 @@ SENTENCES: Mapping[str, str] = {
     "unreadable": "DRBD resource {resource} could not be inspected on {node}: {errors:clauses}",
     "down": "DRBD resource {resource} is not up on {nodes:listed}, so it is unknown whether its copies are up to date",
     "inspect": "Check it there as root",
+    # Why a node cannot safely be promoted, according to the CIB.
+    "node-banned": (
+        "DRBD's fence handler has banned {node} from promotion with {constraint}, because its data may be outdated"
+    ),
+    "node-no-score": "DRBD gives {node} no promotion score: it has no data that is known to be up to date, or no quorum",
+    "node-behind": "DRBD's promotion score shows that the disk of {node} is not up to date",
+    "node-disconnected": "DRBD's promotion score shows that {node} is disconnected, so it may lack the latest writes",
+    # The ways out.
+    "after-banned": (
+        "Keep the ban and do not force a promotion: either can lose writes. The latest data is on {nodes:listed}. "
+        "Restore the replication from there to {node}; DRBD lifts the ban after the resynchronization"
+    ),
+    "ban-covers-all": (
+        "{constraint} bans every node. The handler exempts its own node by host name, so check that `uname -n` prints "
+        "the node's name in the cluster. Keep the ban until all copies are up to date"
+    ),
+    "after-no-score": (
+        "Do not force a promotion of {node}: that can lose writes. Bring its peer back and reconnect them; the score "
+        "returns after the resynchronization"
+    ),
+    "after-behind": "Keep the peer of {node} running until the resynchronization ends. If none runs, check the disk",
+    "after-disconnected": "Restore the replication link to {node}, and do not move the primary until it has caught up",
+    "see-doctor": (
+        "If the nodes do not reconnect, DRBD may have a split brain. `quorate doctor` shows DRBD's state on each node, "
+        "and the way out of a split brain or a leftover ban"
+    ),
+    # `quorate prove`.
+    "link-fails": "the replication link of {service} fails",
+    "writes-lost": "{name} is promoted on {node} with outdated data, so writes are lost",
+    "handler-missing": (
+        "{name} lacks a fencing policy or a fence-peer handler, so a node with outdated data can be promoted; "
+        "`quorate doctor` shows the lines to add"
+    ),
+    "handler-assumed": (
+        "{name} is assumed to have a fence handler, which could not be checked. Without one, a cut replication link "
+        "followed by the loss of the primary loses writes"
+    ),
 }

@@ -232,7 +232,7 @@ SENTENCES: Mapping[str, str] = {
     "faults": "Faults",
     "more-faults": "{count} more {count:fault|faults}",
     # Outcomes of a simulated fault.
-    "end-unsafe": "A service would run on two nodes at once",
+    "end-unsafe": "A service would run on two nodes at once, or lose writes",
     "end-all-down": "All services would be down",
     "end-stays-down": "Services would stay down until an operator intervenes",
     "end-at-risk": "It ends well only by luck",

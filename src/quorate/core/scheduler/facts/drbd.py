@@ -1,0 +1,116 @@
+"""Reads from the CIB which DRBD nodes cannot safely be promoted, for the status, `quorate explain` and `quorate prove`.
+
+The CIB has the bans of DRBD's fence handler, and the promotion scores from the agent's last monitor. It does not show
+whether a handler is configured, or why a peer is disconnected; `quorate doctor` asks DRBD for that. No decision of the
+scheduler depends on this module. Source: the agent `ocf:linbit:drbd` of drbd-utils 9.22.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Literal
+
+import msgspec
+
+from quorate.model.drbd import AGENT, is_fence_ban, promotion_scores_of
+from quorate.model.sentences import Sentence, say
+from quorate.model.values import INFINITY, is_true, parse_score
+
+from ..working_set import Node, Resource, Role, WorkingSet
+from ..working_set.parts import primitives_below
+from .resource_options import parameters
+
+
+class DrbdObstacle(msgspec.Struct, frozen=True, kw_only=True):
+    """Why a node on which DRBD runs cannot be promoted, or only at the risk of losing writes."""
+
+    kind: Literal["banned", "no-score", "behind", "disconnected"]
+    clone_id: str
+    primitive_id: str
+    node: str
+    ban_id: str = ""
+    exempt_nodes: tuple[str, ...] = ()  # The nodes to which the ban does not apply.
+
+    @property
+    def message(self) -> Sentence:
+        """The obstacle in words."""
+        return say(f"drbd.node-{self.kind}", node=self.node, constraint=self.ban_id)
+
+
+def is_drbd(rsc: Resource) -> bool:
+    return (rsc.agent_class, rsc.agent_provider, rsc.agent_type) == AGENT
+
+
+def find_obstacles(ws: WorkingSet, clone: Resource) -> list[DrbdObstacle]:
+    """Return the obstacles of a clone's DRBD instances, by node name. The constraints of `ws` must be unpacked."""
+    instances = [
+        (part, node)
+        for part in (primitives_below(clone) if clone.promotable else ())
+        if is_drbd(part)
+        for node in part.running_on
+        if node.online and not node.unclean
+    ]
+    if not instances:
+        return []
+    has_primary = any(part.role is Role.PROMOTED for part, _ in instances)
+    # The agent lowers the score if any peer is away. With a third node away, the primary may well be connected.
+    node_count = len({node.index for _, node in instances})
+    has_absent_peer = clone.clone is not None and node_count < min(clone.clone.clone_max, _allowed_node_count(clone))
+    obstacles = []
+    for part, node in sorted(instances, key=lambda instance: instance[1].name):
+        obstacle = next(_bans(ws, clone, part, node), None)
+        if obstacle is None and part.role is not Role.PROMOTED:
+            obstacle = _low_score(ws, clone, part, node, has_primary=has_primary)
+        if obstacle is not None and not (obstacle.kind == "disconnected" and has_absent_peer):
+            obstacles.append(obstacle)
+    return obstacles
+
+
+def _allowed_node_count(clone: Resource) -> int:
+    """Return on how many nodes the location constraints allow an instance, whether they are online or not."""
+    banned_indexes = {
+        index
+        for location in clone.locations
+        if location.role is not Role.PROMOTED
+        for index, score in location.scores.items()
+        if score <= -INFINITY
+    }
+    return len(clone.allowed_node_scores.keys() - banned_indexes)
+
+
+def _bans(ws: WorkingSet, clone: Resource, part: Resource, node: Node) -> Iterator[DrbdObstacle]:
+    for constraint in filter(is_fence_ban, ws.cib.iterfind("configuration/constraints/rsc_location")):
+        ids = {element.get("id") for element in constraint.iter("rsc_location", "rule")}
+        for location in clone.locations:
+            if location.id in ids and location.scores.get(node.index, 0) <= -INFINITY:
+                yield DrbdObstacle(
+                    kind="banned",
+                    clone_id=clone.id,
+                    primitive_id=part.xml.get("id", ""),
+                    node=node.name,
+                    ban_id=constraint.get("id", ""),
+                    exempt_nodes=tuple(other.name for other in ws.ordered_nodes if other.index not in location.scores),
+                )
+
+
+def _low_score(
+    ws: WorkingSet, clone: Resource, part: Resource, node: Node, *, has_primary: bool
+) -> DrbdObstacle | None:
+    """Return what the promotion score of a secondary reveals."""
+    values = parameters(ws, part, node)
+    scores = promotion_scores_of(values)
+    score = parse_score(node.attributes.get(f"master-{part.history_id}"), 0) or 0
+    kind: Literal["no-score", "behind", "disconnected"]
+    if score <= 0:
+        if has_primary and is_true(values.get("remove_master_score_if_peer_primary"), False):
+            return None  # Then a healthy secondary has no score either.
+        kind = "no-score"
+    elif score >= scores.best or score > scores.peer_unknown:  # A diskless node gets one point less than others.
+        return None
+    elif score <= scores.remote_data < scores.peer_unknown:
+        kind = "behind"
+    elif has_primary:
+        kind = "disconnected"
+    else:
+        return None  # This is the normal state of the survivor in a failover.
+    return DrbdObstacle(kind=kind, clone_id=clone.id, primitive_id=part.xml.get("id", ""), node=node.name)
