@@ -19,7 +19,7 @@ def inspect_drbd(config: Path, environ: Mapping[str, str]) -> dict[str, list[Fin
     """
     try:
         facts = gather_facts(config, None, environ).facts
-    except SettingsError:
+    except (SettingsError, OSError):
         return None
     if facts.running_cluster is None:
         return None
