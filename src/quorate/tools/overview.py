@@ -54,7 +54,7 @@ def top_lines_of(reply: protocol.StatusReply) -> tuple[str, ...]:
 
     if reply.cib is None:
         return reply.banners
-    return top_lines(etree.fromstring(reply.cib), int(time.time()), reply, with_drbd=True)
+    return top_lines(etree.fromstring(reply.cib), int(time.time()), reply)
 
 
 def format_promises(reply: protocol.StatusReply) -> list[str]:

@@ -77,6 +77,9 @@ class Demo:
         self._record("cut-primary", primary)
         self._record("cut-secondary", other_than(primary))
         self._expect_findings(primary, "drbd-disconnected", "drbd-peer-banned")
+        for command, text in (("quorate status", "cannot safely fail over"), ("quorate explain files", "Keep the ban")):
+            if text not in (output := self._machines.ask(primary, command)[1]):
+                raise Trouble(f"`{command}` does not say {text!r}: {output}")
         say("the replication link is cut: the primary writes on, and its peer is banned")
 
     def _lose_only_current_copy(self, primary: str) -> None:

@@ -52,17 +52,15 @@ def headlines(cib: etree._Element, now: int, reply: StatusReply, *, outages_only
     return format_points(summarize_health(Cib(cib), now, reply), now, outages_only=outages_only)
 
 
-def top_lines(
-    cib: etree._Element, now: int, reply: StatusReply, extra_lines: Iterable[str] = (), *, with_drbd: bool = False
-) -> tuple[str, ...]:
+def top_lines(cib: etree._Element, now: int, reply: StatusReply, extra_lines: Iterable[str] = ()) -> tuple[str, ...]:
     """Return all lines at the top of a status.
 
     They say what is down, what the manager waits for, and what the next loss would take down. The manager's other
-    warnings follow, and then `extra_lines`. `crm_mon` leaves out the lines about DRBD.
+    warnings follow, and then `extra_lines`.
     """
     from quorate.core.doctor import VerdictRank, summarize_health
 
-    points = [point for point in summarize_health(Cib(cib), now, reply) if with_drbd or point.code != "next-drbd"]
+    points = summarize_health(Cib(cib), now, reply)
     outage_lines, main_lines = (
         format_points(points, now, outages_only=True),
         format_points([point for point in points if point.rank is not VerdictRank.OTHER], now),

@@ -82,9 +82,9 @@ def test_the_ban_of_drbd_9_exempts_several_nodes() -> None:
     assert obstacles(Cib.parse(text.replace(b"</rule>", exemption % b"C1"))) == []
 
 
-def test_status_shows_a_leftover_ban_and_crm_mon_does_not_change() -> None:
+def test_status_and_crm_mon_show_a_leftover_ban() -> None:
     cib = recorded_cib(is_banned=True)
     (headline,) = json.loads(format_json(reply_for(cib)))["headlines"]
     assert headline.startswith("drbd-clone cannot safely fail over to c1") and BAN in headline
     assert format_status(reply_for(cib)).startswith(f"!! {headline}\n")
-    assert top_lines(cib.root, NOW, reply_for(cib)) == ()
+    assert top_lines(cib.root, NOW, reply_for(cib)) == (headline,)
