@@ -30,4 +30,4 @@ def test_every_configuration_of_the_corpus_can_be_imported() -> None:
         assert active_nodes_by_resource(first_cib) == {
             resource: kept for resource, nodes in active_nodes_by_resource(cib).items() if (kept := nodes & set(names))
         }, path.name
-        list(configuration_differences(cib, members, 0))
+        list(configuration_differences(cib, members))

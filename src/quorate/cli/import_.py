@@ -207,7 +207,7 @@ def plan_import(
     key = steps.derive_key_file_text(corosync_config, conversion.settings.cluster) if needs_key else None
     differences = [
         *conversion.differences,
-        *configuration_differences(cib, conversion.members, now, engine),
+        *configuration_differences(cib, conversion.members, engine),
         *(sbd_differences(source.cib, sbd, conversion.settings) if has_sbd else ()),
         *_missing_agents(cib),
         *_unit_ties(),

@@ -137,7 +137,7 @@ def _convert_status(cib: Cib, members: Sequence[ImportedNode]) -> None:
 
 
 def configuration_differences(
-    pacemaker_cib: Cib, members: Sequence[ImportedNode], now: int, engine: str = "heartbeat"
+    pacemaker_cib: Cib, members: Sequence[ImportedNode], engine: str = "heartbeat"
 ) -> Iterator[BehaviourDifference]:
     """Yield the parts of the configuration that have no effect in quorate, or are left out."""
     for name, problem in unsupported_resources(pacemaker_cib):

@@ -58,7 +58,7 @@ def test_a_device_that_ends_nobody_is_not_run_and_its_node_stays_unclean(agent: 
     members = [
         ImportedNode(name=f"n{number}", id=number, former_id=str(number), votes=1, addresses={}) for number in (1, 2, 3)
     ]
-    assert any(agent in str(item) for item in configuration_differences(cib, members, 0))
+    assert any(agent in str(item) for item in configuration_differences(cib, members))
 
 
 def test_a_check_only_device_is_used_beside_one_that_stops_the_node() -> None:

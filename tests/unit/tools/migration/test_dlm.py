@@ -52,4 +52,4 @@ def test_the_import_objects_to_it_only_on_the_built_in_engine() -> None:
         % resource("controld")
     )
     for engine, is_named in (("heartbeat", True), ("corosync", False)):
-        assert any("DLM" in str(difference) for difference in configuration_differences(cib, (), 0, engine)) is is_named
+        assert any("DLM" in str(difference) for difference in configuration_differences(cib, (), engine)) is is_named

@@ -60,8 +60,7 @@ def test_an_import_moves_them_to_their_new_section():
     assert written(imported) == MEANT
     assert imported.configuration.find("crm_config//nvpair[@name='is_managed_default']") is None
     consequences = {
-        str(difference.place): difference.consequence
-        for difference in configuration_differences(document(), MEMBERS, 0)
+        str(difference.place): difference.consequence for difference in configuration_differences(document(), MEMBERS)
     }
     assert getattr(consequences["default-action-timeout"], "fields", None) == {
         "section": "op_defaults",

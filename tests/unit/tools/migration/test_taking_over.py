@@ -158,7 +158,7 @@ def test_what_cannot_be_imported_is_reported() -> None:
     role = '<acls><acl_role id="r"><acl_permission id="all-but" kind="deny" xpath="//nvpair/.."/></acl_role></acls>'
     cib.configuration.append(cib.configuration.makeelement("acls"))
     cib.configuration[-1].append(parse_fragment(role.encode())[0])
-    notes = "\n".join(str(difference) for difference in configuration_differences(cib, MEMBERS, 0))
+    notes = "\n".join(str(difference) for difference in configuration_differences(cib, MEMBERS))
     assert "all-but: '//nvpair/..' in an ACL may be slow" in notes
     for expected in (
         "r2: remote nodes are served by `quorate remote`",
