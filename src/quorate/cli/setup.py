@@ -224,7 +224,8 @@ def _print_conflicts(result: SetupResult, install_prefix: Path, root: Path) -> N
         names_by_owner.setdefault(owner, []).append(path.name)
     for owner, names in names_by_owner.items():
         click.echo(
-            f"note: {owner} has {' '.join(dict.fromkeys(names))}. They stay as they are; quorate's own are in {install_prefix}, and take these places "
+            f"note: {owner} has {' '.join(dict.fromkeys(names))}. They stay as they are; "
+            f"quorate's own are in {install_prefix}, and take these places "
             "at the next `quorate setup` after the others are gone",
             err=True,
         )

@@ -62,7 +62,7 @@ FAULTS: dict[str, Callable[[Site, str], object]] = {
 def set_up(site: Site) -> None:
     site.boot([*CONTROLLERS, "shelf"])
     site.run_on_all(LEDGER_UNIT + _PREPARE_NODE)
-    site.start_quorate("--engine corosync")
+    site.start_quorate("corosync")
     site.configure(FENCE_DEVICES.format(delay="") + "property stonith-action=off")
     section = (DOCS / "gfs2.md").read_text().partition("\n## Set it up\n")[2].partition("\n## ")[0]
     _, *blocks = _CODE_BLOCK.findall(section)  # the image has what the first block installs

@@ -146,13 +146,14 @@ class Site:
         """Return the numbers in the ledger. A power cut can leave zero bytes in place of an unacknowledged one."""
         return [int(digits) for digits in re.findall(r"[0-9]+", self.run(node, f"cat {directory}/ledger"))]
 
-    def start_quorate(self, init_options: str = "") -> None:
+    def start_quorate(self, engine: str = "heartbeat") -> None:
         """Form a new cluster of c1 and c2."""
         nodes = " ".join(f"--node {node}={address_of(node, 1)},{address_of(node, 2)}" for node in self.nodes)
         self.run(
             "c1",
             # The times are long, because a busy host may stall a machine for seconds.
-            f"set -e; quorate init --force --cluster lab {nodes} --token-ms 5000 {init_options}; quorate keygen --force\n"
+            f"set -e; quorate init --force --cluster lab {nodes} --token-ms 5000 --engine {engine}\n"
+            f"[ {engine} = corosync ] || quorate keygen --force\n"
             "sed -i '1i manager_grace_ms = 40000' /etc/quorate/quorate.toml",
         )
         self.machines.run(
