@@ -364,7 +364,7 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     "host.agents.plans:_parse_lsb_header": (
         "### BEGIN INIT INFO\n# Provides: a\n# Description: b\n#  c\n### END INIT INFO\n",
     ),
-    "host.update.packages:_parse_dnf_transaction": ("Upgrading:\n shop  noarch  2-1  local  6.1 k\n",),
+    "package_managers:_parse_dnf_transaction": ("Upgrading:\n shop  noarch  2-1  local  6.1 k\n",),
     "model.drbd:parse_settings": (b'<config><resource name="data"/></config>',),
     "host.alerts.answering:parse_fields": ("a=1&b=%C3%A4",),
     "host.detector.probes:parse_addresses": ("    inet 127.0.0.1/8 scope host lo\n::1\n",),

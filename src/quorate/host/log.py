@@ -13,9 +13,9 @@ from __future__ import annotations
 
 import os
 import select
-import time
 from collections.abc import Mapping
 
+from quorate.base.timestamps import timestamp
 from quorate.checks.links import open_file
 from quorate.model.masked_urls import mask_urls
 from quorate.model.sentences import LocalizedText
@@ -111,8 +111,3 @@ class Log:
                     continue
                 return True
         return False
-
-
-def timestamp() -> str:
-    now_ns = time.time_ns()
-    return time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(now_ns // 10**9)) + f".{now_ns // 10**6 % 1000:03d}Z"

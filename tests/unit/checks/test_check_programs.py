@@ -55,7 +55,7 @@ NO_CHECKS = {
         "tools/store/jobs.py",
     ),
     "administers the machine with the system's programs": (
-        "host/update/packages.py",
+        "package_managers.py",
         "host/volume_export/system.py",
         "tools/confinement/policy.py",
         "tools/confinement/problems.py",

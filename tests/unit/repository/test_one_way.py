@@ -58,7 +58,7 @@ JOBS = {
                     "host/engine/corosync_process.py",
                     "host/manager/storage.py",
                     "host/remote/container.py",
-                    "host/update/packages.py",
+                    "package_managers.py",
                     "arbiter_servers/witness/record.py",
                     "store/files.py",
                     "cli/leave.py",

@@ -18,9 +18,10 @@ from pathlib import Path
 
 from starlette.applications import Starlette
 
+from quorate.base.timestamps import timestamp
 from quorate.host import confinement
 from quorate.host.arbiters import tls
-from quorate.host.log import is_read_by_journal, timestamp
+from quorate.host.log import is_read_by_journal
 from quorate.host.web.server import SHUTDOWN_SECONDS, WebServer, make_server
 from quorate.host.web.server import bind as bind
 from quorate.model.confinement import Need

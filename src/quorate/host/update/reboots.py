@@ -17,8 +17,7 @@ from typing import TYPE_CHECKING, Any
 
 from quorate.model.patterns import lazy_pattern
 from quorate.model.update import Package
-
-from .packages import UpdateProgramRunner
+from quorate.package_managers import UpdateProgramRunner
 
 if TYPE_CHECKING:
     from dbus_fast.aio import MessageBus

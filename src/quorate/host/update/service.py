@@ -45,9 +45,15 @@ from quorate.model.sentences import say
 from quorate.model.untrusted import decode_json
 from quorate.model.update import PAUSED_STEPS, RESULT_ATTRIBUTE, Package, PackageSurvey, UpdateStep
 from quorate.model.words import in_words
+from quorate.package_managers import (
+    PackageManager,
+    TaskFailed,
+    UpdateProgramRunner,
+    detect_package_manager,
+    require_program,
+)
 
 from . import reboots
-from .packages import PackageManager, TaskFailed, UpdateProgramRunner, detect_package_manager, require_program
 from .reboots import RebootInhibitor
 
 # The tasks of `core/update/updater`, implemented for a real machine.

@@ -72,6 +72,7 @@ PARTS = {
     "settings": ("core/quorum", "model/settings"),
     "update": (
         "host/update",
+        "package_managers.py",
         "core/update",
         "core/doctor/departure.py",
         "core/manager/updating.py",
