@@ -2,6 +2,11 @@
 
 from __future__ import annotations
 
+import os
+import re
+import subprocess
+from pathlib import Path
+
 import pytest
 from lxml import etree
 
@@ -9,6 +14,8 @@ from quorate.model.options import CLUSTER_OPTIONS, FENCING_OPTIONS
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import PACEMAKER_DAEMONS, capturing_invocation
 
+SHELL_FUNCTIONS = Path("/usr/lib/ocf/lib/heartbeat/ocf-shellfuncs")
+PACEMAKERS_VERSION_TEXT = "Pacemaker 2.1.5\nWritten by Andrew Beekhof and the Pacemaker project contributors"
 TYPES = {"boolean", "string", "integer", "percentage", "time", "select"}  # from the schema that pcs validates against
 
 
@@ -56,6 +63,32 @@ def test_pacemakerd_names_pacemaker_in_both_lines_of_its_version() -> None:
     call, out, _ = capturing_invocation("/usr/sbin/pacemakerd", "-$")
     assert pacemaker_commands.execute(call) == 0
     assert [line.split()[1] for line in out.getvalue().splitlines() if "Pacemaker " in line] == ["2.1.5", "by"]
+
+
+@pytest.mark.skipif(not SHELL_FUNCTIONS.exists(), reason="resource-agents is not installed")
+@pytest.mark.parametrize("reads_only_first_line", [False, True])
+def test_agents_find_the_same_node_name_as_under_pacemaker(tmp_path: Path, reads_only_first_line: bool) -> None:
+    """resource-agents 4.12 takes the version from each line that has "Pacemaker ", and newer ones from the first."""
+    call, out, _ = capturing_invocation("/usr/sbin/pacemakerd", "-$")
+    assert pacemaker_commands.execute(call) == 0
+    version_filter = "/^Pacemaker /" if reads_only_first_line else "/Pacemaker /"
+    functions = re.sub(
+        r"\(pacemakerd -\$ \|.*", f"(pacemakerd -$ | awk '{version_filter}{{ print $2 }}')", SHELL_FUNCTIONS.read_text()
+    )
+    (tmp_path / "functions").write_text(functions)
+
+    def node_name(version_text: str) -> str:
+        for program, text in (("pacemakerd", version_text), ("crm_node", "name-in-cluster")):
+            (tmp_path / program).write_text(f"#!/bin/sh\ncat <<END\n{text.strip()}\nEND\n")
+            (tmp_path / program).chmod(0o755)
+        environment = {"PATH": f"{tmp_path}:/usr/bin:/bin", "OCF_ROOT": "/usr/lib/ocf"}
+        script = f". {tmp_path}/functions; ocf_local_nodename"
+        return subprocess.run(
+            ["sh", "-c", script], env=environment, capture_output=True, text=True, check=True
+        ).stdout.strip()
+
+    expected_name = "name-in-cluster" if reads_only_first_line else os.uname().nodename
+    assert node_name(out.getvalue()) == node_name(PACEMAKERS_VERSION_TEXT) == expected_name
 
 
 def test_pacemakerd_starts_nothing() -> None:
