@@ -1,8 +1,9 @@
-"""Build dist/quorate-VERSION.ARCH.rpm and dist/quorate-arbiter-VERSION.noarch.rpm for `make rpm`.
+"""Build the packages quorate, quorate-arbiter and quorate-pacemaker in dist/ for `make rpm`.
 
 The packages are for RHEL and its clones, Fedora and SUSE. They have the same content as the Debian packages, except for
 the needrestart files, and run the same maintainer scripts. The Python interpreter is chosen at installation, because on
-these systems a suitable one is often not `python3`.
+these systems a suitable one is often not `python3`. rpm has no diversions, so here quorate-pacemaker replaces Pacemaker's
+packages, and has their command names and agents.
 """
 
 from __future__ import annotations
@@ -17,6 +18,15 @@ from pathlib import Path
 
 from packages import content
 from packages.content import PREFIX, PYTHONS, TOP
+from quorate.cli.setup import Installer
+from quorate.tools.installation.layout import (
+    DEFAULT_DAEMON_DIR,
+    OCF_AGENTS_DIR,
+    SBIN,
+    Symlink,
+    path_in_root,
+    required_symlinks,
+)
 
 HERE = Path(__file__).resolve().parent
 SCRIPTS = TOP / "packages/debian"
@@ -26,8 +36,12 @@ REINSTALL_COMMAND = (
 )
 STATE = "/var/lib/rpm-state/quorate"
 PYTHON_LINK = PREFIX / "bin/python3"
+PACEMAKER_AGENTS_DIR = OCF_AGENTS_DIR / "pacemaker"
+# How the names of Pacemaker's commands begin. quorate's other commands are in the packages corosync, crmsh and dlm.
+PACEMAKER_NAMES = ("attrd_", "cib", "crm_", "crmadmin", "iso8601", "pacemakerd", "stonith_")
 OWNED_DIRS = (
     PREFIX,
+    PACEMAKER_AGENTS_DIR,
     Path("/usr/lib/ocf/resource.d/quorate"),
     Path("/usr/lib/firewalld"),
     Path("/etc/ufw"),
@@ -59,6 +73,23 @@ def quorate(root: Path, architecture: str, fields: dict[str, str]) -> str:
 def arbiter(root: Path) -> None:
     content.install_arbiter(root)
     install_documents(root, "quorate-arbiter")
+
+
+def pacemaker_provider(root: Path, quorate_root: Path) -> None:
+    """Install the files of the package `quorate-pacemaker`. `quorate_root` has those of the package `quorate`."""
+    agents = path_in_root(root, PACEMAKER_AGENTS_DIR)
+    shutil.copytree(TOP / "agents/pacemaker", agents)
+    links = {
+        link.path: link
+        for link in required_symlinks(PREFIX, quorate_root)
+        if link.path.parent in (PACEMAKER_AGENTS_DIR, DEFAULT_DAEMON_DIR)
+        or (link.path.parent == SBIN and link.command.startswith(PACEMAKER_NAMES))
+    }
+    controld = Symlink(PACEMAKER_AGENTS_DIR / "controld", PREFIX / "share/quorate/ocf/resource.d/quorate/controld")
+    if path_in_root(quorate_root, controld.target).exists():
+        links.setdefault(controld.path, controld)
+    Installer(root=root).install(links.values(), [])
+    install_documents(root, "quorate-pacemaker")
 
 
 def install_documents(root: Path, package: str) -> None:
@@ -106,7 +137,15 @@ def names() -> dict[str, str]:
     return {**fields, **{name: content.filled(HERE / file, fields).replace("%", "%%") for name, file in parts.items()}}
 
 
-def build(spec: Path, machine: str, work: Path) -> list[Path]:
+def build(roots: dict[str, Path], fields: dict[str, str], machine: str, work: Path) -> list[Path]:
+    """Build each package from its directory in `roots`, and return the package files, which are below `work`."""
+    (work / "lists").mkdir()
+    for package, root in roots.items():
+        content.normalize_metadata(root)
+        (work / "lists" / package).write_text("\n".join(files_section(root)) + "\n")
+    places = {"TREES": " ".join(f"{root}/." for root in roots.values()), "LISTS": str(work / "lists")}
+    spec = work / "quorate.spec"
+    spec.write_text(content.filled(HERE / "quorate.spec", fields | places))
     defined = {
         "_topdir": work,
         "_rpmdir": work / "made",
@@ -121,10 +160,7 @@ def build(spec: Path, machine: str, work: Path) -> list[Path]:
     )
     if done.returncode:
         raise SystemExit(f"rpmbuild: {done.stderr.strip()}")
-    (TOP / "dist").mkdir(exist_ok=True)
-    for former in (TOP / "dist").glob("quorate-*.rpm"):
-        former.unlink()
-    return [Path(shutil.copy(package, TOP / "dist")) for package in sorted((work / "made").glob("*.rpm"))]
+    return sorted((work / "made").glob("*.rpm"))
 
 
 def main() -> None:
@@ -135,20 +171,18 @@ def main() -> None:
     fields = {**names(), **scripts(), "VERSION": version, "RELEASE": release}
     with tempfile.TemporaryDirectory() as temporary:
         work = Path(temporary)
-        roots = {package: work / "trees" / package for package in ("quorate", "quorate-arbiter")}
+        roots = {package: work / "trees" / package for package in ("quorate", "quorate-arbiter", "quorate-pacemaker")}
         for root in roots.values():
             root.mkdir(parents=True)
         fields["BUNDLED"] = quorate(roots["quorate"], architecture, fields)
         arbiter(roots["quorate-arbiter"])
-        (work / "lists").mkdir()
-        for package, root in roots.items():
-            content.normalize_metadata(root)
-            (work / "lists" / package).write_text("\n".join(files_section(root)) + "\n")
-        fields |= {"TREES": " ".join(f"{root}/." for root in roots.values()), "LISTS": str(work / "lists")}
-        spec = work / "quorate.spec"
-        spec.write_text(content.filled(HERE / "quorate.spec", fields))
-        for package_file in build(spec, machine, work):
-            print(package_file.relative_to(TOP))
+        pacemaker_provider(roots["quorate-pacemaker"], roots["quorate"])
+        package_files = build(roots, fields, machine, work)
+        (TOP / "dist").mkdir(exist_ok=True)
+        for former in (TOP / "dist").glob("quorate-*.rpm"):
+            former.unlink()
+        for package_file in package_files:
+            print(Path(shutil.copy(package_file, TOP / "dist")).relative_to(TOP))
 
 
 if __name__ == "__main__":

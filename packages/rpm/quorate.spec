@@ -46,6 +46,24 @@ For a machine that is no node of the clusters: it decides which side of a
 divided cluster continues. The lock service lends a lock to one side; the
 witness also holds the nodes' power switches.
 
+%package pacemaker
+Summary: Lets quorate stand in for the packages of Pacemaker
+BuildArch: noarch
+AutoReqProv: no
+# pcs reads the schemas. The agents need the shell functions of resource-agents, and ps and top.
+Requires: quorate, pacemaker-schemas, resource-agents, (procps-ng or procps)
+# The newest pcs requires version 3.0.0. Release 0 satisfies no package that requires one exact build of Pacemaker.
+Provides: pacemaker = 3.0.0-0, pacemaker-cli = 3.0.0-0, pcmk-cluster-manager = 3.0.0-0, pacemaker-ticket-support = 2.0
+# With Obsoletes, an ordinary update would replace a running Pacemaker.
+Conflicts: pacemaker, pacemaker-cli
+
+%description pacemaker
+Pacemaker's command names and the agents ocf:pacemaker:*, so that pcs, crmsh
+and other packages that require Pacemaker stay installed without it.
+
+Do not install it by hand where Pacemaker runs: removing Pacemaker stops the
+node's services. "quorate import switch" swaps the packages safely.
+
 %install
 cp -a @TREES@ %{buildroot}
 
@@ -53,6 +71,9 @@ cp -a @TREES@ %{buildroot}
 %defattr(-,root,root)
 
 %files arbiter -f @LISTS@/quorate-arbiter
+%defattr(-,root,root)
+
+%files pacemaker -f @LISTS@/quorate-pacemaker
 %defattr(-,root,root)
 
 # The scripts are those of the Debian packages, and are called with dpkg's arguments.
@@ -83,12 +104,12 @@ set -- remove
 
 # These triggers run when a package with the same file names, or a Python, is installed or removed. They go by package
 # name, because a file trigger for several files does not always run.
-%triggerin -- pacemaker, pacemaker-cli, pacemaker-remote, corosync, crmsh, resource-agents, python3, python3.11, python3.12, python3.13, python3.14, python311-base, python312-base, python313-base, python314-base
+%triggerin -- quorate-pacemaker, pacemaker, pacemaker-cli, pacemaker-remote, corosync, crmsh, resource-agents, python3, python3.11, python3.12, python3.13, python3.14, python311-base, python312-base, python313-base, python314-base
 @CHOOSE@
 set -- triggered
 @postinst@
 
-%triggerpostun -- pacemaker, pacemaker-cli, pacemaker-remote, corosync, crmsh, resource-agents, python3, python3.11, python3.12, python3.13, python3.14, python311-base, python312-base, python313-base, python314-base
+%triggerpostun -- quorate-pacemaker, pacemaker, pacemaker-cli, pacemaker-remote, corosync, crmsh, resource-agents, python3, python3.11, python3.12, python3.13, python3.14, python311-base, python312-base, python313-base, python314-base
 @CHOOSE@
 set -- triggered
 @postinst@

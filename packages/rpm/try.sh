@@ -25,7 +25,7 @@ rm -rf "$top/root/etc/debian_version" "$top/root/var/lib/dpkg" "$top/root/var/li
 rpm --root "$top/root" --initdb
 known= # Debian's rpm warns that Debian has another package manager
 [ ! -e /etc/debian_version ] || known=--force-debian
-rpm --root "$top/root" $known --install --nodeps dist/quorate-*.rpm
+rpm --root "$top/root" $known --install --nodeps dist/quorate-[0-9]*.rpm dist/quorate-arbiter-*.rpm
 echo "Installed with rpm --root: $(rpm --root "$top/root" --query --all | tr '\n' ' ')"
 [ $# -gt 0 ] || set -- quorate demo
 # Use pivot_root and not chroot, because the demo creates namespaces. /usr is read-only, as on image-based systems.
