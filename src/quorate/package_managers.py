@@ -3,6 +3,7 @@ a program that the user supplies.
 
 Each one lists the available updates as a `PackageSurvey`, downloads exactly those versions, and installs them. A
 configuration file that was changed locally is kept where the package allows it, and is named in a note in either case.
+dnf and zypper also swap conflicting packages for `quorate import switch`.
 Every method raises `TaskFailed`. What must survive from one task to the next is kept in the directory of the log.
 """
 
@@ -162,6 +163,7 @@ _SOURCE_FAILURE_TEXT = "a package source does not answer"
 _DOWNLOAD_FAILURE_TEXT = "the packages cannot be downloaded"
 _INSTALL_FAILURE_TEXT = "a package cannot be installed"
 _LIST_FAILURE_TEXT = "the new packages cannot be listed"
+_SWAP_FAILURE_TEXT = "the packages cannot be swapped"
 _DATABASE_FAILURE_TEXT = "the package database is locked or broken"
 
 
@@ -177,6 +179,16 @@ class PackageManager(Protocol):
         """
 
     def wants_reboot(self) -> bool: ...
+
+
+class SwapPlan(msgspec.Struct, frozen=True, kw_only=True):
+    """The names of the packages that a swap would install and remove.
+
+    A swap installs packages, given by name or by file, and removes those that conflict with them in one transaction.
+    """
+
+    installed: frozenset[str]
+    removed: frozenset[str]
 
 
 def detect_package_manager(programs: UpdateProgramRunner, custom_argv: Sequence[str] = ()) -> PackageManager:
@@ -338,6 +350,11 @@ class RpmDatabase:
         rows = sorted(_RPM_LINE.findall(output), key=lambda row: (int(row[0]), int(row[1])))
         return [Package(name, version) for _, _, name, version in rows]
 
+    def forget(self, names: Sequence[str]) -> None:
+        """Delete packages from the database only, so that they can be installed again. Their files stay."""
+        options = ("--justdb", "--nodeps", "--noscripts", "--notriggers", "--allmatches")
+        self._programs.run_checked(_DATABASE_FAILURE_TEXT, ["rpm", "--erase", *options, *names], no_timeout=True)
+
     @contextlib.contextmanager
     def transaction(self) -> Iterator[None]:
         """Record on disk that a transaction is running, until the package manager has exited by itself."""
@@ -393,6 +410,11 @@ _DNF_SECTION = lazy_pattern(r"(?m)^(Installing|Upgrading|Skipping)\b.*:\n(?:\(.*
 _DNF_ROW = lazy_pattern(r"(?m)^ (\S+)\s+(\S+)\s+(\S+)\s+\S+\s+[\d.]+ .*\n(?: +replacing +(\S+))?")
 # Without these, dnf may refresh its lists in the middle of a run, or fail because another dnf is running.
 _DNF_UPGRADE = ("dnf", "--setopt=*.metadata_expire=-1", "--setopt=exit_on_lock=false", "upgrade")
+_DNF_REMOVALS = lazy_pattern(r"(?m)^Removing\b.*:\n((?: .*\n)+)")
+_DNF_SWAP = (
+    *("dnf", "--setopt=exit_on_lock=false", "--setopt=*.skip_if_unavailable=true", "--setopt=install_weak_deps=false"),
+    "--setopt=clean_requirements_on_remove=false",  # Otherwise dnf also removes what only the old packages required.
+)
 
 
 class Dnf:
@@ -443,6 +465,29 @@ class Dnf:
         """
         upgrades = [package for package in packages if package.installed_version] or packages
         return [*_DNF_UPGRADE, "-y", *extra_args, *_rpm_specs(upgrades)]
+
+    def plan_swap(self, specs: Sequence[str]) -> SwapPlan:
+        result = self._programs.run([*_DNF_SWAP, "--assumeno", "install", "--allowerasing", *specs])
+        if result.code and "Operation aborted" not in result.output:
+            raise TaskFailed(f"{_SWAP_FAILURE_TEXT} ({result.error_summary}); see {self._programs.log}")
+        packages, _ = _parse_dnf_transaction(result.output, {})
+        removed_rows = _DNF_ROW.findall("".join(_DNF_REMOVALS.findall(result.output)))
+        return SwapPlan(
+            installed=frozenset(package.name.rpartition(".")[0] for package in packages),
+            removed=frozenset(row[0] for row in removed_rows),
+        )
+
+    def rehearse_swap(self, specs: Sequence[str]) -> None:
+        """Download the packages, and check their signatures, file conflicts and the disk space."""
+        argv = self._swap_argv(specs, "--setopt=tsflags=test", "--setopt=keepcache=true")
+        self._programs.run_checked(_SWAP_FAILURE_TEXT, argv)
+
+    def swap(self, specs: Sequence[str]) -> None:
+        self._programs.run_checked(_SWAP_FAILURE_TEXT, self._swap_argv(specs), no_timeout=True)
+
+    @staticmethod
+    def _swap_argv(specs: Sequence[str], *options: str) -> list[str]:
+        return [*_DNF_SWAP, "--setopt=*.metadata_expire=-1", *options, "-y", "install", "--allowerasing", *specs]
 
     def _has_duplicates(self) -> bool:
         """Return whether a package is installed in two versions, other than the kernel and its like."""
@@ -515,6 +560,9 @@ _ZYPP_MULTIVERSION = lazy_pattern(r"(?m)^[ \t]*multiversion[ \t]*=(.*)$")
 _ZYPPER = ("zypper", "--non-interactive")
 _ZYPPER_UPDATE = lazy_pattern(r"<update ([^<>]*)>")
 _ZYPPER_VALUE = lazy_pattern(r'(?<![\w-])([\w-]++)="([^"]*)"')
+_ZYPPER_SWAP = ("install", "--force-resolution", "--no-recommends", "--allow-unsigned-rpm", "--name")
+_ZYPPER_SOLVABLE = lazy_pattern(r"<solvable ([^<>]*)>")
+_ZYPPER_SOURCE_SKIPPED = 106
 _ZYPPER_REBOOT, _ZYPPER_RESTART = (
     102,  # zypper's exit code for a successful installation that needs a reboot
     103,  # its exit code after it has updated itself and must run again
@@ -563,6 +611,33 @@ class Zypper:
                 ).output
         self._require_no_duplicates()
         return _rpm_configuration_notes(output)
+
+    def plan_swap(self, specs: Sequence[str]) -> SwapPlan:
+        arguments = [*_ZYPPER_SWAP, "--dry-run", "--", *specs]
+        result = self._survey_programs.run([*_ZYPPER, "--xmlout", *arguments])
+        if result.code not in (0, _ZYPPER_SOURCE_SKIPPED):  # Without XML, zypper gives the reason in plain text.
+            self._survey_programs.run_checked(_SWAP_FAILURE_TEXT, [*_ZYPPER, *arguments])
+
+        def names(section: str) -> frozenset[str]:
+            text = result.output.partition(f"<{section}>")[2].partition(f"</{section}>")[0]
+            return frozenset(dict(_ZYPPER_VALUE.findall(row))["name"] for row in _ZYPPER_SOLVABLE.findall(text))
+
+        return SwapPlan(installed=names("to-install"), removed=names("to-remove"))
+
+    def rehearse_swap(self, specs: Sequence[str]) -> None:
+        """Download the packages, and check their signatures and file conflicts."""
+        self._run_swap(specs, "--dry-run", "--download-only")
+
+    def swap(self, specs: Sequence[str]) -> None:
+        self._run_swap(specs)
+
+    def _run_swap(self, specs: Sequence[str], *rehearsal_options: str) -> None:
+        self._programs.run_checked(
+            _SWAP_FAILURE_TEXT,
+            [*_ZYPPER, "--no-refresh", *_ZYPPER_SWAP, *rehearsal_options, "--", *specs],
+            success_codes=(0, _ZYPPER_REBOOT, _ZYPPER_SOURCE_SKIPPED),
+            no_timeout=not rehearsal_options,
+        )
 
     def _require_no_interruption(self) -> None:
         if self._database.is_interrupted():

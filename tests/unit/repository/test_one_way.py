@@ -65,6 +65,7 @@ JOBS = {
                     "cli/join.py",
                     "tools/installation/diversions.py",
                     "tools/migration/steps.py",
+                    "tools/migration/rpm_swap.py",
                     "cli/store.py",
                 ),
                 "gives another name to what was there before",

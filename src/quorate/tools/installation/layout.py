@@ -119,6 +119,11 @@ def is_debian(root: Path) -> bool:
     return path_in_root(root, Path("/etc/debian_version")).exists()
 
 
+def is_installed_by_rpm(root: Path) -> bool:
+    """Return whether quorate's RPM package is installed. No other installation has its stand-in for Python."""
+    return not is_debian(root) and path_in_root(root, Path("/usr/lib/quorate/bin/no-python")).exists()
+
+
 def _shared_file_links(prefix: Path, root: Path) -> Iterator[Symlink]:
     zsh_dir = DEBIAN_ZSH_COMPLETION_DIR if is_debian(root) else ZSH_COMPLETION_DIR
     for source, destination in (*((directory, directory) for directory in SHARED_DIRS), (ZSH_COMPLETION_DIR, zsh_dir)):
