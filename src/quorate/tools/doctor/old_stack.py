@@ -16,7 +16,7 @@ from quorate.model.settings import Settings
 
 from ..group_facts import real_command_path
 from ..installation.diversions import can_divert
-from ..installation.layout import SBIN, has_packaged_unit, is_masked, path_in_root
+from ..installation.layout import SBIN, has_packaged_unit, is_installed_by_rpm, is_masked, path_in_root
 from ..invocation import COMPAT_COMMANDS
 
 CODE = "old-stack"
@@ -49,11 +49,13 @@ def old_stack_problems(settings: Settings, root: Path = Path("/")) -> Iterator[M
     )
     if commands:
         problem = say("machine.old-commands", names=commands)
-        yield (
-            _problem(str(SBIN), problem, say("machine.complete-switch"), _REPAIR_COMMAND)
-            if can_divert(root)
-            else _problem(str(SBIN), problem, say("machine.remove-old-packages"), "quorate setup")
-        )
+        is_only_corosync = all(name.startswith("corosync-") for name in commands)
+        if can_divert(root) or (is_installed_by_rpm(root) and not is_only_corosync):
+            yield _problem(str(SBIN), problem, say("machine.complete-switch"), _REPAIR_COMMAND)
+        elif is_only_corosync:
+            yield _problem(str(SBIN), problem, say("machine.remove-corosync"), "quorate setup")
+        else:
+            yield _problem(str(SBIN), problem, say("machine.remove-old-packages"), "quorate setup")
     elif is_imported and not os.path.lexists(directory / "cibadmin"):
         yield _problem(str(SBIN), say("machine.no-commands"), say("machine.link-commands"), "quorate setup")
     units = tuple(

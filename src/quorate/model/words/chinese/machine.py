@@ -89,6 +89,7 @@ SENTENCES: Mapping[str, str] = {
     "no-commands": "缺少 cibadmin，因此 DRBD 的隔离脚本和监控检查访问不到 quorate",
     "old-units": "{names:several} 未被屏蔽，可能在 quorate 之外再启动一套集群软件",
     "complete-switch": "请在该节点上完成切换，这不会停止任何服务",
+    "remove-corosync": "请卸载软件包 corosync，然后链接 quorate 的命令",
     "remove-old-packages": "请卸载 Pacemaker 的软件包，然后链接 quorate 的命令",
     "link-commands": "请链接 quorate 的命令",
 }

@@ -122,6 +122,7 @@ SENTENCES: Mapping[str, str] = {
     "no-commands": "cibadmin is missing, so DRBD's fence handler and monitoring checks do not reach quorate",
     "old-units": "{names:several} {names:is|are} not masked, and could start a second cluster stack beside quorate",
     "complete-switch": "complete the switch on that node, which stops nothing",
+    "remove-corosync": "remove the package corosync, then link quorate's commands",
     "remove-old-packages": "remove Pacemaker's packages, then link quorate's commands",
     "link-commands": "link quorate's commands",
 }
