@@ -27,6 +27,7 @@ LONG = {
     "unit/lab/test_nemesis_schedule.py": "settings_of_the_recipe",
     "unit/model/cib/test_cib_growth.py": "work_grows_with_the_change",
     "unit/model/cib/test_cib_operations_unit.py": "many_elements_may_name",
+    "unit/tools/migration/test_rpm_swap.py": ALL,
     "unit/tools/shell/test_growth.py": "grows_linearly",
     "unit/tools/storage/test_storage_create.py": "time_that_its_agent_advises",
     "unit/tools/test_printed_commands.py": "every_printed_command_is_one",

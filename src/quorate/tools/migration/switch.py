@@ -26,10 +26,18 @@ from ..doctor.old_stack import replaces_corosync
 from ..failure import CommandFailed, Exit
 from ..group_facts import REAL_COMMAND_DIRECTORIES, real_command_path
 from ..installation import diversions, installation_prefix
-from ..installation.layout import LOCAL_UNIT_DIR, Symlink, has_packaged_unit, has_systemd, is_masked, path_in_root
+from ..installation.layout import (
+    LOCAL_UNIT_DIR,
+    Symlink,
+    has_packaged_unit,
+    has_systemd,
+    is_installed_by_rpm,
+    is_masked,
+    path_in_root,
+)
 from ..node_files import is_manager_running, write_atomically
 from ..setup.check import PORT_IN_USE_CODE, examine_machine
-from . import old_cluster, resets, unit_ties
+from . import old_cluster, resets, rpm_swap, unit_ties
 from .steps import WAIT_SECONDS, imported_cib, local_invocation, read_local_settings, write_state
 
 ROOT = Path("/")
@@ -85,6 +93,8 @@ def _complete_switch(settings: Settings) -> list[str]:
         )
     if has_systemd():
         _check_old_stack_can_be_retired(settings)
+        if rpm_swap.prepare(settings, ROOT):
+            _check_maintenance_mode(settings, "would miss agents while the packages are swapped")
         if lines := list(_retire_old_stack(settings)):
             return lines
     raise CommandFailed(Exit.EXISTS, "quorate runs on this node already; there is nothing to switch")
@@ -102,11 +112,12 @@ def _retire_old_stack(settings: Settings) -> Iterator[str]:
     if diversions.can_divert(ROOT):
         if paths := diversions.divert(_divertible_links(settings), ROOT):
             yield f"Done: {len(paths)} names of the old stack, such as {paths[0]}, lead to quorate"
-    elif real_command_path("cibadmin", (str(path_in_root(ROOT, Path("/usr/sbin"))),)):
+    elif not is_installed_by_rpm(ROOT) and real_command_path("cibadmin", (str(path_in_root(ROOT, Path("/usr/sbin"))),)):
         yield _NO_DIVERSIONS_WARNING
     if paths := unit_ties.write_ties(unit_ties.find_ties(ROOT), ROOT):
         _systemctl("daemon-reload")
         yield f"Written: {', '.join(map(str, paths))}; in effect from quorate's next start"
+    yield from rpm_swap.swap(settings, ROOT)  # last, because it removes files that the ties are read from
 
 
 def _switch_back(settings: Settings) -> list[str]:
@@ -114,8 +125,9 @@ def _switch_back(settings: Settings) -> list[str]:
     units = _old_units(settings)[::-1]
     if not has_systemd():
         return _manual_steps(["quorate"], units)
-    _check_old_stack_is_installed(units)
-    lines = [_systemctl("disable", "--now", "quorate")]
+    if not rpm_swap.prepare(settings, ROOT, undo=True):
+        _check_old_stack_is_installed(units)
+    lines = [_systemctl("disable", "--now", "quorate"), *rpm_swap.swap(settings, ROOT, undo=True)]
     if paths := diversions.restore(ROOT):
         lines.append(f"Done: {len(paths)} names, such as {paths[0]}, are the old stack's again")
     unit_ties.remove_ties(ROOT)
@@ -233,6 +245,7 @@ def _check_readiness(settings: Settings) -> None:
                 Exit.NOT_INSTALLED,
                 "systemd does not know quorate.service; copy systemd/quorate.service to /etc/systemd/system, and `systemctl daemon-reload`",
             ) from None
+        rpm_swap.prepare(settings, ROOT)
 
 
 def _members(settings: Settings, cib: Cib) -> tuple[ImportedNode, ...]:
@@ -249,7 +262,7 @@ def _members(settings: Settings, cib: Cib) -> tuple[ImportedNode, ...]:
     )
 
 
-def _check_maintenance_mode(settings: Settings) -> None:
+def _check_maintenance_mode(settings: Settings, harm: str = "would stop them when it stops") -> None:
     """Check that quorate is in maintenance mode or is not running. Raises CommandFailed."""
     if not is_manager_running(settings):
         return
@@ -257,5 +270,5 @@ def _check_maintenance_mode(settings: Settings) -> None:
         if not options_at(backend.cib(), int(time.time())).maintenance_mode:
             raise CommandFailed(
                 Exit.UNSAFE,
-                "quorate manages the services and would stop them when it stops; run `quorate import manage --undo` first",
+                f"quorate manages the services and {harm}; run `quorate import manage --undo` first",
             )
