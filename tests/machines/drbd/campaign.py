@@ -135,6 +135,12 @@ class Campaign:
         if self.site.succeeds(outdated_node, shell_wait(drbd_shows("ro:Primary"), _WATCH_SECONDS)):
             raise Trouble(f"{outdated_node} was promoted, although its data is outdated")
 
+    def _kill_and_await_fencing(self, node: str) -> None:
+        """Cut a node's power, and wait for its fencing, which would otherwise hit its next boot."""
+        self.site.machines.order("off", node)
+        is_fenced = f"[[ $(crm_mon -1) = *'OFFLINE: [ {node} ]'* ]] || ! sleep 5"
+        self.site.wait(other_than(node), f"{node} is fenced", is_fenced)
+
     def _wait_for_fencing(self) -> None:
         until("a node is fenced", lambda: not all(map(self.site.is_on, CONTROLLERS)), WAIT_SECONDS)
         self.site.wait_for_writes(self._writer)
@@ -154,9 +160,7 @@ class Campaign:
 
     def kill_lone_primary(self, primary: str, _: float) -> None:
         self._write_alone(primary)
-        self.site.machines.order("off", primary)
-        is_fenced = f"[[ $(crm_mon -1) = *'OFFLINE: [ {primary} ]'* ]] || ! sleep 5"
-        self.site.wait(other_than(primary), "the primary is fenced", is_fenced)
+        self._kill_and_await_fencing(primary)
         self._expect_no_promotion(other_than(primary))
 
     def evacuate_lone_primary(self, primary: str, _: float) -> None:
@@ -170,8 +174,8 @@ class Campaign:
         """Kill the primary shortly after the cut. Its peer may take over only if it has all acknowledged writes."""
         self._cut_replication(primary)
         time.sleep(delay_seconds)
-        self.site.machines.order("off", primary)
-        self.site.succeeds(other_than(primary), shell_wait(drbd_shows("ro:Primary"), 2 * _WATCH_SECONDS))
+        self._kill_and_await_fencing(primary)
+        self.site.succeeds(other_than(primary), shell_wait(drbd_shows("ro:Primary"), _WATCH_SECONDS))
 
     def cut_heartbeats(self, primary: str, _: float) -> None:
         self.site.set_cables(primary, HEARTBEAT_CABLES, are_joined=False)
