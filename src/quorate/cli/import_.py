@@ -19,6 +19,7 @@ import msgspec
 from quorate import __version__
 from quorate.base.locations import config_path, corosync_conf_path
 from quorate.core.doctor import DoctorFacts, Severity, examine_cluster
+from quorate.host import clock
 from quorate.model.cib import Cib
 from quorate.model.migration import BehaviourDifference, MigrationError
 from quorate.model.migration.configuration import build_first_cib, configuration_differences, with_watchdog_fencing
@@ -143,7 +144,7 @@ def import_(
             settings = steps.read_local_settings(settings_path)
             disks = SbdDiskHandover(settings_path, settings)
             if step == "switch":
-                lines = switch.switch_cluster_stack(settings, undo, disks)
+                lines = switch.switch_cluster_stack(settings, undo, disks, clock.boot_id())
             else:
                 lines = steps.start_managing_services(settings_path, undo, force, disks)
     except (CommandFailed, MigrationError) as error:

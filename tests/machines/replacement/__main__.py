@@ -52,8 +52,10 @@ class RoundTrip:
         cluster.set_up()
         with closing(cluster.start_writer()) as self._writer:
             self._check_health("Pacemaker serves")
+            site.run_on_all("attrd_updater --name rack --update 7")
             with self._uninterrupted("migration"):
                 self._type(page.migration_steps())
+            site.run_on_all("attrd_updater --name rack --query | grep 'value=\"7\"'")
             self._check_health("quorate serves")
             self._check_doctor()
             for script in self._scripts:

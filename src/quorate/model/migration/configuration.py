@@ -20,7 +20,7 @@ from quorate.model.cib.document import Element
 from quorate.model.cib.holdings import HOLDING_ATTRIBUTE, UNKNOWN_BOOT, possibly_active_resources
 from quorate.model.cib.nvpairs import cluster_options_location, set_pair
 from quorate.model.cib.remotes import remote_and_guest_names
-from quorate.model.cib.status import find_node_state
+from quorate.model.cib.status import find_node_state, set_attribute, transient_attributes
 from quorate.model.cib.unsupported import dlm_resources, unsupported_resources
 from quorate.model.fencing.advice import ineffective_devices
 from quorate.model.fencing.agents import format_agent_problem
@@ -41,6 +41,8 @@ _GENERATED_OPTIONS = ("dc-version", "cluster-infrastructure", "have-watchdog")  
 PAUSE_OPTIONS = {"maintenance-mode": "true", "startup-fencing": "false"}  # In force until all nodes have joined.
 _EXTERNAL_AGENT_OPTION = lazy_pattern(r"(?:^|\s)(?:-[A-Za-z0-9]*E|--external-agent)")
 _OFFLINE_STATE = (("in_ccm", "false"), ("crmd", "offline"), ("join", "down"), ("expected", "down"))
+# Transient attributes that belong to Pacemaker's own bookkeeping, or to the history that the probes replace.
+_OLD_STACK_ATTRIBUTE = lazy_pattern(r"(?:shutdown|terminate|probe_complete)$|fail-count-|last-failure-|#(?!health)")
 
 
 def build_first_cib(
@@ -68,6 +70,20 @@ def build_first_cib(
     _convert_status(cib, members)
     cib.invalidate_caches()
     return cib
+
+
+def carry_over_attributes(first_cib: Cib, pacemaker_cib: Cib, node: ImportedNode, boot_id: str) -> None:
+    """Give this node the transient attributes that it has under Pacemaker, unless it reboots before it joins.
+
+    Agents and rules rely on them, and a node may be in standby until its next reboot. A node restores its own state
+    from the disk if it left the cluster in the same boot, so it is marked in that way.
+    """
+    attributes = transient_attributes(pacemaker_cib, node.name)
+    for name in [name for name in attributes if not _OLD_STACK_ATTRIBUTE.match(name)]:
+        set_attribute(first_cib, node.name, name, attributes[name])
+        state = find_node_state(first_cib, node.name)
+        assert state is not None
+        _mark_as_left(state, node, boot_id)
 
 
 def with_watchdog_fencing(cib: Cib) -> Cib:
@@ -131,9 +147,13 @@ def _convert_status(cib: Cib, members: Sequence[ImportedNode]) -> None:
             child.remove(part)
         for lrm in child:
             lrm.set("id", str(member.id))
-        # `HOLDING_ATTRIBUTE` marks a node that has left the cluster with services running.
-        for name, value in (*_OFFLINE_STATE, ("id", str(member.id)), (HOLDING_ATTRIBUTE, UNKNOWN_BOOT)):
-            child.set(name, value)
+        _mark_as_left(child, member, UNKNOWN_BOOT)
+
+
+def _mark_as_left(state: Element, member: ImportedNode, boot_id: str) -> None:
+    """Mark a node as one that has left the cluster during this boot, while its services kept running."""
+    for name, value in (*_OFFLINE_STATE, ("id", str(member.id)), (HOLDING_ATTRIBUTE, boot_id)):
+        state.set(name, value)
 
 
 def configuration_differences(

@@ -17,7 +17,7 @@ from quorate import __version__
 from quorate.model.cib import Cib, options_at
 from quorate.model.fencing.agents import agent_limitation
 from quorate.model.fencing.devices import read_devices
-from quorate.model.migration.configuration import build_first_cib
+from quorate.model.migration.configuration import build_first_cib, carry_over_attributes
 from quorate.model.migration.members import ImportedNode
 from quorate.model.migration.sbd import convert_sbd_configuration
 from quorate.model.sentences import say
@@ -53,18 +53,18 @@ _NO_DIVERSIONS_WARNING = (
 )
 
 
-def switch_cluster_stack(settings: Settings, undo: bool, disks: DiskHandover) -> list[str]:
+def switch_cluster_stack(settings: Settings, undo: bool, disks: DiskHandover, boot_id: str) -> list[str]:
     """Switch this node to quorate, or back to Pacemaker, and return the lines to print. Raises CommandFailed."""
     try:
         if undo:
             return _switch_back(settings, disks)
-        return _complete_switch(settings) if is_manager_running(settings) else _switch(settings)
+        return _complete_switch(settings) if is_manager_running(settings) else _switch(settings, boot_id)
     except OSError as error:
         command = "quorate import switch --undo" if undo else "quorate import switch"
         raise CommandFailed(Exit.ERROR, f"{error}; correct that, then run `{command}` again") from None
 
 
-def _switch(settings: Settings) -> list[str]:
+def _switch(settings: Settings, boot_id: str) -> list[str]:
     earlier_cib = imported_cib(settings)
     if earlier_cib is None:
         raise CommandFailed(Exit.NOSUCH, "this node has no imported configuration; run `quorate import` first")
@@ -76,7 +76,7 @@ def _switch(settings: Settings) -> list[str]:
         _check_watchdog_can_fence(settings, cib or earlier_cib, has_disks=bool(running_sbd.devices))
     _check_readiness(settings)
     if cib is not None:
-        _copy_configuration(settings, cib)
+        _copy_configuration(settings, cib, boot_id)
     if settings.engine != "corosync" and (cause := resets.find_reset_cause(cib or earlier_cib, running_sbd)):
         _stop_pacemaker_first(cause, is_running_here=cib is not None)
     if not has_systemd():
@@ -91,15 +91,17 @@ def _switch(settings: Settings) -> list[str]:
     return [*lines, _systemctl("enable", "--now", "quorate")]
 
 
-def _copy_configuration(settings: Settings, cib: Cib) -> None:
-    """Make quorate start with Pacemaker's newest configuration."""
+def _copy_configuration(settings: Settings, cib: Cib, boot_id: str) -> None:
+    """Make quorate start with Pacemaker's newest configuration, and with this node's transient attributes."""
+    members = _members(settings, cib)
     initial_cib = build_first_cib(
         convert_sbd_configuration(cib, settings, [disk.arbiter for disk in sbd.load_saved_disks(settings)]),
-        _members(settings, cib),
+        members,
         cluster=settings.cluster,
         version=__version__,
         engine=settings.engine,
     )
+    carry_over_attributes(initial_cib, cib, next(node for node in members if node.name == settings.node), boot_id)
     write_state(settings, cib, initial_cib)
 
 

@@ -12,6 +12,10 @@ from click.testing import CliRunner
 
 from quorate.cli import setup
 from quorate.core.doctor import DoctorFacts, MachineFacts, Severity, examine_cluster
+from quorate.host import clock
+from quorate.model.cib import Cib, status
+from quorate.model.cib.holdings import holder_boot_ids
+from quorate.model.state.files import decode_generation
 from quorate.tools.doctor.old_stack import old_stack_problems
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.migration import old_cluster, switch, unit_ties
@@ -200,6 +204,21 @@ def test_with_diskless_sbd_the_first_run_stops_only_pacemaker(machine, monkeypat
     assert machine.commands[1:] == ["systemctl stop pacemaker"]
     machine.corosync_groups = ""
     assert machine.switch().return_value == 0
+
+
+@pytest.mark.parametrize("active_node", ["n1", "n2"])
+def test_the_node_keeps_its_transient_attributes_for_this_boot(machine, monkeypatch, active_node):
+    cib = running(("web", active_node), count=2, maintenance_mode="true")
+    kept_attributes = {"standby": "on", "master-db": "10000", "#health-disk": "red"}
+    for name, value in (
+        kept_attributes | {"shutdown": "0", "fail-count-web#start_0": "1", "#feature-set": "3"}
+    ).items():
+        status.set_attribute(cib, "n1", name, value)
+    monkeypatch.setattr(old_cluster, "running_cib", lambda: cib)
+    assert machine.switch().return_value == 0
+    first_cib = Cib.parse(decode_generation(1, (machine.place.directory / "n1/state/cib/cib-1.xml").read_bytes()).xml)
+    assert status.transient_attributes(first_cib, "n1") == kept_attributes
+    assert holder_boot_ids(first_cib)["n1"] == clock.boot_id()
 
 
 def test_two_nodes_that_fence_only_by_their_watchdogs_need_an_arbiter_first(machine):
