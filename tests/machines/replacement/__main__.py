@@ -125,9 +125,9 @@ class RoundTrip:
 
     def _reboot(self, node: str) -> None:
         site, began, boot_ids = self._site, now(), self._site.boot_ids()
-        has_new_boot = f"! grep -q {boot_ids[site.nodes.index(node)].strip()} /proc/sys/kernel/random/boot_id"
-        site.run(node, "systemctl --no-block reboot")
-        until(f"{node} has rebooted", lambda: site.succeeds(node, has_new_boot), WAIT_SECONDS)
+        site.run(node, "systemctl --no-block poweroff")  # a machine that restarts by itself comes back without network
+        until(f"{node} has shut down", lambda: not site.is_on(node), WAIT_SECONDS)
+        site.machines.order("on", node)
         site.wait_for_boot(node)
         self._check_health(f"reboot of {node}")
         if len(set(site.boot_ids()) - set(boot_ids)) != 1:
