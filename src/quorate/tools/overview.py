@@ -47,14 +47,12 @@ def headlines_of(reply: protocol.StatusReply) -> tuple[str, ...]:
 
 
 def top_lines_of(reply: protocol.StatusReply) -> tuple[str, ...]:
-    """Return the warnings that `crm_mon` shows at the top of the status, and those about DRBD."""
+    """Return the warnings that `crm_mon` shows at the top of the status."""
     from lxml import etree
 
     from .monitor.headlines import top_lines
 
-    if reply.cib is None:
-        return reply.banners
-    return top_lines(etree.fromstring(reply.cib), int(time.time()), reply)
+    return reply.banners if reply.cib is None else top_lines(etree.fromstring(reply.cib), int(time.time()), reply)
 
 
 def format_promises(reply: protocol.StatusReply) -> list[str]:

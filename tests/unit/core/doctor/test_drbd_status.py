@@ -68,6 +68,7 @@ def test_adjusted_scores(scores: str, score: str, expected: list[str]) -> None:
 
 def test_a_score_that_is_removed_on_purpose_shows_nothing() -> None:
     assert obstacles(recorded_cib(score=None, remove_master_score_if_peer_primary="true")) == []
+    assert obstacles(recorded_cib(score=None, adjust_master_score="0 0 0 0")) == []
 
 
 def test_the_survivor_of_a_failover_is_reported_only_if_it_is_banned() -> None:

@@ -79,10 +79,13 @@ def _allowed_node_count(clone: Resource) -> int:
 
 
 def _bans(ws: WorkingSet, clone: Resource, part: Resource, node: Node) -> Iterator[DrbdObstacle]:
+    locations = [location for location in clone.locations if location.scores.get(node.index, 0) <= -INFINITY]
+    if not locations:
+        return  # This spares every status of a healthy cluster the search through all constraints.
     for constraint in filter(is_fence_ban, ws.cib.iterfind("configuration/constraints/rsc_location")):
         ids = {element.get("id") for element in constraint.iter("rsc_location", "rule")}
-        for location in clone.locations:
-            if location.id in ids and location.scores.get(node.index, 0) <= -INFINITY:
+        for location in locations:
+            if location.id in ids:
                 yield DrbdObstacle(
                     kind="banned",
                     clone_id=clone.id,
@@ -102,7 +105,7 @@ def _low_score(
     score = parse_score(node.attributes.get(f"master-{part.history_id}"), 0) or 0
     kind: Literal["no-score", "behind", "disconnected"]
     if score <= 0:
-        if has_primary and is_true(values.get("remove_master_score_if_peer_primary"), False):
+        if not scores.best or (has_primary and is_true(values.get("remove_master_score_if_peer_primary"), False)):
             return None  # Then a healthy secondary has no score either.
         kind = "no-score"
     elif score >= scores.best or score > scores.peer_unknown:  # A diskless node gets one point less than others.
