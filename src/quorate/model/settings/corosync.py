@@ -255,7 +255,7 @@ def needs_two_node(settings: Settings, root: Section | None = None) -> bool:
     """
     has_device = root is not None and bool(root.merged_section("quorum").subsections("device"))
     has_tie_breaker = settings.quorum.auto_tie_breaker or any(arbiter.quorum_votes for arbiter in settings.arbiters)
-    has_two_equal_nodes = len(settings.nodes) == 2 and all(node.votes == 1 for node in settings.nodes)
+    has_two_equal_nodes = len(settings.nodes) == 2 and settings.nodes[0].votes == settings.nodes[1].votes > 0
     return settings.quorum.two_node or (has_two_equal_nodes and has_tie_breaker and not has_device)
 
 
