@@ -9,6 +9,7 @@ Source: sbd(8) for the variables and options, and sbd's `sbd.h` for the layout o
 
 from __future__ import annotations
 
+import getopt
 import itertools
 import json
 import struct
@@ -20,16 +21,19 @@ from quorate.model.cib import Cib, apply
 from quorate.model.cib.document import Element, detach
 from quorate.model.cib.nvpairs import literal_parameters, resource_location, set_pair
 from quorate.model.cib.options import options_at
+from quorate.model.cib.remotes import remote_nodes
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
+from quorate.model.time import parse_interval_ms
+from quorate.model.values import is_true
 
 from . import BehaviourDifference
 
 _MAGIC = b"SBD_SBD_"
 _HEADER = struct.Struct(">8sBB2xII")  # magic, version, number of slots, sector size, watchdog timeout in seconds
-_VARIABLE = lazy_pattern(r"""(?m)^[ \t]*(SBD_\w+)=["']?([^"'#\r\n]*)""")
-_SECONDS = lazy_pattern(r"([0-9]{1,6})(?:s|sec)?")
+_VARIABLE = lazy_pattern(r"""(?m)^[ \t]*(SBD_\w+)[ \t]*=[ \t]*(?:"([^"]*)|'([^']*)|([^#\r\n]*))""")
+_OPTION_LETTERS = "czC:DPRTWZhvw:d:n:p:1:2:3:4:5:t:I:F:S:s:r:"
 _WATCHDOG_SECONDS_DEFAULT = 5
 _WATCHDOG_SECONDS_MIN, _WATCHDOG_SECONDS_MAX = 2, 600  # the bounds of `timeout_ms` in quorate.toml
 _SBD_AGENTS = ("fence_sbd", "external/sbd")
@@ -47,6 +51,7 @@ class SbdSettings(msgspec.Struct, frozen=True, kw_only=True):
     watchdog_seconds: int
     devices: tuple[str, ...]
     timeout_action: str  # what sbd does to its own node: "reboot", "off" or "crashdump"
+    prefers_cluster: bool  # the option -z: the disks do not keep a node alive that has lost quorum
 
     @property
     def convertible_devices(self) -> tuple[str, ...]:
@@ -63,18 +68,25 @@ class SbdHeader(msgspec.Struct, frozen=True, kw_only=True):
 
 def parse_sbd_settings(text: str) -> SbdSettings:
     """Read sbd's environment file. As in sbd, an option in `SBD_OPTS` overrides the variable for the same setting."""
-    variables = {name: value.strip() for name, value in _VARIABLE.findall(text)}
-    options = list(itertools.pairwise(variables.get("SBD_OPTS", "").split()))
+    joined_text = text.replace("\r\n", "\n").replace("\\\n", "")
+    variables = {name: "".join(parts).strip() for name, *parts in _VARIABLE.findall(joined_text)}
+    try:
+        options, _ = getopt.gnu_getopt(variables.get("SBD_OPTS", "").split(), _OPTION_LETTERS)
+    except getopt.GetoptError:
+        options = []  # sbd does not start with these, so a running one was started without them
     last_options = dict(options)
     devices = [value for name, value in options if name == "-d"] or variables.get("SBD_DEVICE", "").split(";")
     watchdog_device = last_options.get("-w") or variables.get("SBD_WATCHDOG_DEV") or "/dev/watchdog"
-    timeout = _SECONDS.fullmatch(last_options.get("-1") or variables.get("SBD_WATCHDOG_TIMEOUT", ""))
+    toggle_count = options.count(("-W", ""))  # an odd number enables the watchdog, and an even one disables it
+    uses_watchdog = toggle_count % 2 == 1 if toggle_count else is_true(variables.get("SBD_WATCHDOG") or None, True)
+    timeout_ms = parse_interval_ms(last_options.get("-1") or variables.get("SBD_WATCHDOG_TIMEOUT"))
     actions = (last_options.get("-r") or variables.get("SBD_TIMEOUT_ACTION", "")).split(",")
     return SbdSettings(
-        watchdog_device="" if watchdog_device == "/dev/null" else watchdog_device,
-        watchdog_seconds=int(timeout[1]) if timeout else _WATCHDOG_SECONDS_DEFAULT,
+        watchdog_device=watchdog_device if uses_watchdog and watchdog_device != "/dev/null" else "",
+        watchdog_seconds=_WATCHDOG_SECONDS_DEFAULT if timeout_ms is None else timeout_ms // 1000,
         devices=tuple(dict.fromkeys(device.strip() for device in devices if device.strip())),
         timeout_action=next((action for action in actions if action in ("off", "crashdump")), "reboot"),
+        prefers_cluster="-z" in last_options,
     )
 
 
@@ -126,9 +138,8 @@ def convert_sbd_configuration(pacemaker_cib: Cib, settings: Settings, arbiters: 
             pair.set("value", f"{2 * settings.watchdog.timeout_ms // 1000}s")
     timeout = f"{(settings.watchdog.timeout_ms + settings.token_ms) // 1000 + _FENCING_MARGIN_SECONDS}s"
     for device in _sbd_devices(cib) if arbiters else ():
-        kept_parameters = {
-            name: value for name, value in literal_parameters(device).items() if name in _KEPT_PARAMETERS
-        }
+        old_parameters = literal_parameters(device, _template_of(cib, device))
+        kept_parameters = {name: value for name, value in old_parameters.items() if name in _KEPT_PARAMETERS}
         _clear_device(cib, device)
         for arbiter in arbiters:
             device_id = device.get("id", "") if arbiter == arbiters[0] else _add_device(cib, device, arbiter)
@@ -140,12 +151,24 @@ def convert_sbd_configuration(pacemaker_cib: Cib, settings: Settings, arbiters: 
 
 
 def _sbd_devices(cib: Cib) -> list[Element]:
-    devices = cib.configuration.iterfind("resources//primitive[@class='stonith']")
-    return [device for device in devices if device.get("type") in _SBD_AGENTS]
+    return [
+        primitive
+        for primitive in cib.configuration.iterfind("resources//primitive")
+        for source in (primitive, _template_of(cib, primitive))
+        if source is not None and source.get("class") == "stonith" and source.get("type") in _SBD_AGENTS
+    ]
+
+
+def _template_of(cib: Cib, primitive: Element) -> Element | None:
+    template_id = primitive.get("template")
+    return cib.find_id(template_id) if template_id else None
 
 
 def _clear_device(cib: Cib, device: Element) -> None:
-    """Turn SBD's fence device into one for a quorum disk, without parameters and without a history."""
+    """Turn SBD's fence device into one for a quorum disk, without parameters, a template or a history."""
+    if device.get("template") is not None:
+        del device.attrib["template"]
+    device.set("class", "stonith")
     device.set("type", _DISK_AGENT)
     histories = [entry for entry in cib.status.iter("lrm_resource") if entry.get("id") == device.get("id")]
     for element in (*device.findall("instance_attributes"), *histories):
@@ -182,6 +205,8 @@ def sbd_differences(pacemaker_cib: Cib, sbd: SbdSettings | None, settings: Setti
             yield BehaviourDifference(place="have-watchdog", consequence=say("migration.sbd-two-nodes"))
     if sbd is None or not sbd.devices:
         yield BehaviourDifference(place="have-watchdog", consequence=say("migration.sbd-reset"))
+    for name in remote_nodes(pacemaker_cib):
+        yield BehaviourDifference(place=name, consequence=say("migration.sbd-remote"))
 
 
 def _disk_differences(pacemaker_cib: Cib, disks: Sequence[str]) -> Iterator[BehaviourDifference]:
@@ -192,5 +217,6 @@ def _disk_differences(pacemaker_cib: Cib, disks: Sequence[str]) -> Iterator[Beha
     for device in _sbd_devices(pacemaker_cib):
         device_id = device.get("id", "")
         yield BehaviourDifference(place=device_id, consequence=say("migration.sbd-device"))
-        if dropped := tuple(name for name in literal_parameters(device) if name not in _KEPT_PARAMETERS):
+        parameters = literal_parameters(device, _template_of(pacemaker_cib, device))
+        if dropped := tuple(name for name in parameters if name not in _KEPT_PARAMETERS):
             yield BehaviourDifference(place=device_id, consequence=say("migration.sbd-dropped", names=dropped))

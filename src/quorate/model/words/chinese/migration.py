@@ -81,6 +81,10 @@ SENTENCES: Mapping[str, str] = {
         "sbd 只需要多数磁盘，而此处节点在失去多数节点的同时只要失去任何一块磁盘就会被重启；"
         "如果某块磁盘可能与节点同时故障，请在 `manage` 之后删除它的仲裁器和隔离设备"
     ),
+    "sbd-remote": (
+        "如果那里运行着 sbd，迁移可能使它重启这个远程节点；请在 `hold` 之前迁走其服务、停止其连接资源，"
+        "再在那里停止 pacemaker_remote，sbd 会随之结束"
+    ),
     "sbd-votes": "每个节点的票数变为原来的 {factor} 倍，使各有一票的磁盘只在平局时起作用",
     "not-with-disk": "不再保留，因为它不能与参与投票的磁盘同时使用",
     "sbd-device": "改为 stonith:fence_quorate_disk；其余每块磁盘各有一个隔离设备，它们不属于任何隔离级别",

@@ -110,6 +110,10 @@ SENTENCES: Mapping[str, str] = {
         "sbd needs most of its disks, but here a node is reset if it loses any one of them together with the majority "
         "of the nodes; if a disk can fail together with a node, remove its arbiter and its fence device after `manage`"
     ),
+    "sbd-remote": (
+        "if sbd runs there, the migration can make it reset this remote node; before `hold`, move its services away, "
+        "stop its connection resource, and then stop pacemaker_remote there, which ends sbd"
+    ),
     "sbd-votes": "each node gets {factor} times its votes, so that the disks, with one vote each, only break a tie",
     "not-with-disk": "is left out, because it excludes a disk that votes",
     "sbd-device": "becomes a stonith:fence_quorate_disk; each further disk gets a fence device of its own, in no level",
