@@ -20,6 +20,7 @@ from quorate import __version__
 from quorate.base.locations import config_path, corosync_conf_path
 from quorate.core.doctor import DoctorFacts, Severity, examine_cluster
 from quorate.model.cib import Cib
+from quorate.model.cib.remotes import remote_and_guest_names
 from quorate.model.migration import BehaviourDifference, MigrationError
 from quorate.model.migration.configuration import build_first_cib, configuration_differences, with_watchdog_fencing
 from quorate.model.migration.corosync import ImportedSettings, convert_corosync_conf
@@ -43,7 +44,7 @@ from quorate.tools.migration.sbd import SbdDisk, load_sbd_settings, save_disks
 from quorate.tools.node_files import is_local_address
 from quorate.tools.pacemaker_commands.crm_verify import verify_cib
 
-from .import_disks import SbdDiskHandover, inspect_sbd_disks, with_disk_arbiters
+from .import_disks import SbdDiskHandover, inspect_sbd_disks, uninspected_disks, with_disk_arbiters
 
 STEPS = {  # the steps of a migration, in order, each with its help text
     "files": "read the old cluster, and write the files of this node",
@@ -63,6 +64,7 @@ class ImportPlan(msgspec.Struct, frozen=True, kw_only=True):
     conf_path: Path  # The path of corosync.conf.
     differences: tuple[BehaviourDifference, ...]  # What will be different under quorate.
     sbd_disks: tuple[SbdDisk, ...] = ()
+    sbd_refusal: str = ""  # In a dry run, why the import would refuse SBD's disks on this machine.
 
 
 @click.command(
@@ -129,12 +131,14 @@ def import_(
     try:
         if step == "files" or dry_run:
             if undo and not dry_run:
-                lines = steps.undo_import(steps.read_local_settings(settings_path), settings_path)
+                settings = steps.read_local_settings(settings_path)
+                SbdDiskHandover(settings_path, settings).check_given_back()
+                lines = steps.undo_import(settings, settings_path)
             else:
                 options = {"engine": engine, "key_file": key_file, "state_dir": state_dir, "run_dir": run_dir}
                 overrides = {name: value for name, value in options.items() if value and value != "heartbeat"}
                 conf_path = Path(corosync_conf) if corosync_conf else corosync_conf_path()
-                plan = plan_import(conf_path, cib, node, overrides, settings_path, force=force)
+                plan = plan_import(conf_path, cib, node, overrides, settings_path, force=force, is_dry_run=dry_run)
                 lines = list(format_summary(plan))
                 lines += format_dry_run(plan, settings_path) if dry_run else write_files(plan, settings_path, force)
         elif step == "hold":
@@ -161,6 +165,7 @@ def plan_import(
     settings_path: Path,
     *,
     force: bool = False,
+    is_dry_run: bool = False,
 ) -> ImportPlan:
     """Read the files of Corosync and Pacemaker, and derive quorate's from them.
 
@@ -184,7 +189,8 @@ def plan_import(
     node_name = node or _local_node_name(corosync_config, known_members)
     now = int(time.time())
     has_sbd = uses_sbd(source.cib, now)
-    sbd, sbd_disks = _inspect_sbd(len(names_by_id), force) if has_sbd else (None, ())
+    member_count = len(set(names_by_id.values()).difference(remote_and_guest_names(source.cib.configuration)))
+    sbd, sbd_disks, sbd_refusal = _inspect_sbd(member_count, force, is_dry_run) if has_sbd else (None, (), "")
     conversion = convert_corosync_conf(
         corosync_config,
         known_members,
@@ -220,19 +226,33 @@ def plan_import(
         conf_path=conf_path,
         differences=tuple(differences),
         sbd_disks=sbd_disks,
+        sbd_refusal=sbd_refusal,
     )
 
 
-def _inspect_sbd(node_count: int, force: bool) -> tuple[SbdSettings | None, tuple[SbdDisk, ...]]:
-    """Return sbd's settings on this machine, and the disks to convert. Raises CommandFailed."""
+def _inspect_sbd(node_count: int, force: bool, is_dry_run: bool) -> tuple[SbdSettings | None, tuple[SbdDisk, ...], str]:
+    """Return sbd's settings on this machine, the disks to convert, and "". Raises CommandFailed.
+
+    A dry run may be made on any machine and by any user, so it returns the reason for a refusal in place of "".
+    """
+    sbd = None
     try:
-        sbd = load_sbd_settings(switch.ROOT)
+        sbd = _read_sbd_settings()
+        if sbd is None or not sbd.convertible_devices:
+            return sbd, (), ""
+        disks = inspect_sbd_disks(sbd.devices, node_count, force)
+    except CommandFailed as failure:
+        if not is_dry_run:
+            raise
+        return sbd, uninspected_disks(sbd) if sbd is not None else (), failure.message
+    return msgspec.structs.replace(sbd, watchdog_seconds=max(disk.watchdog_seconds for disk in disks)), disks, ""
+
+
+def _read_sbd_settings() -> SbdSettings | None:
+    try:
+        return load_sbd_settings(switch.ROOT)
     except OSError as error:
         raise _unreadable_file_error(error) from None
-    if sbd is None or not sbd.convertible_devices:
-        return sbd, ()
-    disks = inspect_sbd_disks(sbd.devices, node_count, force)
-    return msgspec.structs.replace(sbd, watchdog_seconds=max(disk.watchdog_seconds for disk in disks)), disks
 
 
 def _needs_key(settings: Settings, sbd_disks: Sequence[SbdDisk]) -> bool:
@@ -312,6 +332,8 @@ def format_summary(plan: ImportPlan) -> Iterator[str]:
 def _configuration_problems(plan: ImportPlan) -> Iterator[str]:
     """Yield what would be wrong or unsafe after `manage`."""
     settings, cib = plan.conversion.settings, plan.initial_cib
+    if plan.sbd_refusal:
+        yield f"SBD could not be fully inspected, and the import would be refused here: {plan.sbd_refusal}"
     if settings.watchdog.device:  # only a converted SBD has given it one
         cib = with_watchdog_fencing(cib)
     if plan.sbd_disks:

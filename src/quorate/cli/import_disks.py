@@ -4,7 +4,7 @@ A node whose quorum disk is unusable is reset when it loses the other nodes, and
 disk. A disk is therefore an arbiter only between these two commands, while all nodes run quorate.
 
 Each step can be repeated after an interruption, because the first sector always tells whose the disk is: it holds SBD's
-header, the mark of an unfinished handover, or the header of this cluster's quorum disk. Any other disk is refused.
+header, the mark of an unfinished handover, or the header of this cluster's quorum disk. No other disk is written.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from quorate.host.disk import setup as disk_setup
 from quorate.host.disk.access import BUFFER_BYTES, DiskError, DiskFile, open_disk
 from quorate.host.disk.service import disk_keys
 from quorate.model.files.authkey import AuthKeyError
-from quorate.model.migration.sbd import arbiter_names, parse_sbd_header
+from quorate.model.migration.sbd import SbdSettings, arbiter_names, parse_sbd_header
 from quorate.model.settings import Settings, SettingsError, changes
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.raw import SettingsChangeError
@@ -39,6 +39,12 @@ class _Owner(enum.Enum):
     SBD = enum.auto()
     UNFINISHED_HANDOVER = enum.auto()
     QUORATE = enum.auto()
+    OTHER_SBD = enum.auto()  # an SBD disk, but not the one that was imported
+    UNKNOWN = enum.auto()
+
+
+_TAKEN_OWNERS = (_Owner.UNFINISHED_HANDOVER, _Owner.QUORATE)
+_WAY_BACK = "`quorate import manage --undo` or, if quorate runs nowhere, `quorate import switch --undo`"
 
 
 def inspect_sbd_disks(devices: Sequence[str], node_count: int, force: bool) -> tuple[SbdDisk, ...]:
@@ -48,15 +54,27 @@ def inspect_sbd_disks(devices: Sequence[str], node_count: int, force: bool) -> t
         with _reporting_errors(device), closing(DiskFile(Path(device), writable=False)) as file:
             content = file.read(0, BUFFER_BYTES)
         if (header := parse_sbd_header(content)) is None:
-            raise CommandFailed(Exit.DATAERR, f"{device} is not an SBD disk; correct SBD_DEVICE in sbd's settings")
+            raise CommandFailed(
+                Exit.DATAERR,
+                f"{device} is not an SBD disk; correct SBD_DEVICE in sbd's settings. If an earlier migration has "
+                f"taken it, run {_WAY_BACK}",
+            )
         if header.node_count > node_count and not force:
             raise CommandFailed(
                 Exit.UNSAFE,
-                f"{device} has slots for {header.node_count} nodes, and this cluster has {node_count}; another cluster "
-                f"that uses it would be reset. If `sbd -d {device} list` shows only nodes that are gone, use --force",
+                f"{device} has slots for {header.node_count} nodes, and this cluster has {node_count}; a remote node "
+                f"or another cluster that uses it would be reset. If `sbd -d {device} list` shows no such node, use --force",
             )
         disks.append(SbdDisk(arbiter=arbiter, device=device, watchdog_seconds=header.watchdog_seconds, content=content))
     return tuple(disks)
+
+
+def uninspected_disks(sbd: SbdSettings) -> tuple[SbdDisk, ...]:
+    """Return SBD's disks as its settings describe them, for a dry run that cannot use the disks themselves."""
+    return tuple(
+        SbdDisk(arbiter=arbiter, device=device, watchdog_seconds=sbd.watchdog_seconds, content=b"")
+        for arbiter, device in zip(arbiter_names(len(sbd.devices)), sbd.devices, strict=True)
+    )
 
 
 def with_disk_arbiters(agreed: AgreedSettings, disks: Sequence[SbdDisk]) -> AgreedSettings:
@@ -80,7 +98,7 @@ class SbdDiskHandover:
         """Make each disk a quorum disk and an arbiter, and wait until all nodes write to it. No sbd may be running."""
         if not self._disks:
             return []
-        owners = [self._owner_of(disk) for disk in self._disks]
+        owners = [self._owner_of(disk, refused=(_Owner.OTHER_SBD, _Owner.UNKNOWN)) for disk in self._disks]
         for disk, owner in zip(self._disks, owners, strict=True):
             if owner is not _Owner.QUORATE:
                 self._initialize(disk)
@@ -108,7 +126,7 @@ class SbdDiskHandover:
 
     def restore(self) -> list[str]:
         """Write SBD's content back to each disk that lacks it. A disk to which a node still writes is refused."""
-        owners = {disk: owner for disk in self._disks if (owner := self._owner_of(disk)) is not _Owner.SBD}
+        owners = {disk: owner for disk in self._disks if (owner := self._owner_of(disk)) in _TAKEN_OWNERS}
         for disk, owner in owners.items():
             if owner is _Owner.QUORATE and (writers := self._writers(disk)):
                 raise CommandFailed(
@@ -123,28 +141,44 @@ class SbdDiskHandover:
                 file.write(0, disk.content[:_SECTOR_BYTES])
         return [f"Done: {disk.device} is an SBD disk again" for disk in owners]
 
-    def _owner_of(self, disk: SbdDisk) -> _Owner:
+    def check_given_back(self) -> None:
+        """Check that no disk is known to need its saved copy, before that is deleted."""
+        for disk in self._disks:
+            if Path(disk.device).exists() and self._find_owner(disk) in _TAKEN_OWNERS:
+                raise CommandFailed(
+                    Exit.UNSAFE,
+                    f"{disk.device} is not an SBD disk again, so sbd could not start; first run {_WAY_BACK}",
+                )
+
+    def _owner_of(self, disk: SbdDisk, refused: Sequence[_Owner] = (_Owner.UNKNOWN,)) -> _Owner:
+        if (owner := self._find_owner(disk)) in refused:
+            raise CommandFailed(
+                Exit.UNSAFE,
+                f"{disk.device} is neither the SBD disk that was imported nor this cluster's quorum disk, so it was "
+                "not written; check that this path still leads to that disk. To go back to Pacemaker with another "
+                "disk, prepare that one with `sbd create`",
+            )
+        return owner
+
+    def _find_owner(self, disk: SbdDisk) -> _Owner:
         with _reporting_errors(disk.device), closing(DiskFile(Path(disk.device), writable=False)) as file:
             start = file.read(0, 2 * _SECTOR_BYTES)
             if start[:_SBD_HEADER_BYTES] == disk.content[:_SBD_HEADER_BYTES]:
                 return _Owner.SBD
             if start.startswith(_HANDOVER_MARK):
                 return _Owner.UNFINISHED_HANDOVER
+            if parse_sbd_header(start) is not None:
+                return _Owner.OTHER_SBD
             header = disk_format.read_header(start, self._settings.cluster, self._keys(), file.size)
-        if isinstance(header, disk_format.Header):
-            return _Owner.QUORATE
-        raise CommandFailed(
-            Exit.UNSAFE,
-            f"{disk.device} is neither the SBD disk that was imported nor this cluster's quorum disk, so it was not "
-            "written; check that this path still leads to that disk",
-        )
+        return _Owner.QUORATE if isinstance(header, disk_format.Header) else _Owner.UNKNOWN
 
     def _initialize(self, disk: SbdDisk) -> None:
         node_ids = tuple(node.id for node in self._settings.nodes)
         with _reporting_errors(disk.device):
+            keys = self._keys()
             with closing(DiskFile(Path(disk.device))) as file:
                 _mark_handover(file)
-            disk_setup.create_disk(Path(disk.device), self._settings.cluster, node_ids, self._keys(), force=True)
+            disk_setup.create_disk(Path(disk.device), self._settings.cluster, node_ids, keys, force=True)
 
     def _wait_for_writers(self, disk: SbdDisk, expected_writers: set[str]) -> None:
         deadline = time.clock_gettime(time.CLOCK_BOOTTIME) + _WRITERS_WAIT_SECONDS
@@ -173,11 +207,7 @@ def _mark_handover(file: DiskFile) -> None:
 
 
 def _arbiters_on(agreed: AgreedSettings, disk: SbdDisk) -> list[str]:
-    return [
-        arbiter.name
-        for arbiter in agreed.arbiters
-        if arbiter.kind == "disk" and arbiter.option("device") == disk.device
-    ]
+    return [arbiter.name for arbiter in agreed.arbiters if disk.is_used_by(arbiter)]
 
 
 def _change_settings(cluster: SettingsClient, agreed: AgreedSettings) -> None:

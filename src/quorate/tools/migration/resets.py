@@ -14,11 +14,12 @@ from quorate.base import kernel
 from quorate.model.cib import Cib
 from quorate.model.cib.options import literal_option_values
 from quorate.model.migration.sbd import SbdSettings, parse_sbd_settings
+from quorate.model.settings import Settings
 
 from ..failure import CommandFailed, Exit
 from ..installation.layout import path_in_root
 from . import old_cluster
-from .sbd import load_sbd_settings
+from .sbd import load_saved_disks, load_sbd_settings
 
 _SELF_FENCING_POLICIES = frozenset({"suicide", "fence"})  # Pacemaker 3 calls the policy "fence"
 _PACEMAKER_GROUPS = ("pacemakerd", "crmd", "cib")  # the process groups that its daemons join in Corosync
@@ -35,6 +36,8 @@ def find_reset_cause(pacemaker_cib: Cib, sbd: SbdSettings | None) -> str:
     """Return what resets a node of Pacemaker that loses quorum, or "" if nothing does."""
     if sbd is not None and not sbd.devices:
         return "diskless SBD"
+    if sbd is not None and sbd.prefers_cluster:
+        return "sbd's option -z"
     policies = _SELF_FENCING_POLICIES.intersection(literal_option_values(pacemaker_cib, "no-quorum-policy"))
     return f"no-quorum-policy={min(policies)}" if policies else ""
 
@@ -50,6 +53,17 @@ def check_watchdog_can_be_disarmed(device: str, root: Path) -> None:
             f"sbd feeds {device}, which cannot be disarmed (nowayout), so this node would be reset when sbd stops; "
             "give its driver the option nowayout=0, and reboot the nodes one by one under Pacemaker first",
         )
+
+
+def check_no_arbiter_on_sbd_disk(settings: Settings) -> None:
+    """Check that quorate.toml has no arbiter left from an earlier migration. Raises CommandFailed."""
+    for disk in load_saved_disks(settings):
+        if any(disk.is_used_by(arbiter) for arbiter in settings.arbiters):
+            raise CommandFailed(
+                Exit.UNSAFE,
+                f"{settings.source} names SBD's disk {disk.device} as an arbiter, so quorate could reset this node; "
+                "run `quorate import --force` on every node first",
+            )
 
 
 def is_pacemaker_running_anywhere() -> bool:

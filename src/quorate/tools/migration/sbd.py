@@ -13,7 +13,7 @@ from typing import Protocol
 import msgspec
 
 from quorate.model.migration.sbd import SbdSettings, parse_sbd_settings
-from quorate.model.settings import Settings
+from quorate.model.settings import Arbiter, Settings
 from quorate.model.untrusted import decode_msgpack
 
 from ..failure import CommandFailed, Exit
@@ -34,6 +34,10 @@ class SbdDisk(msgspec.Struct, frozen=True, kw_only=True):
     device: str
     watchdog_seconds: int
     content: bytes  # its first MiB, which covers everything that quorate overwrites
+
+    def is_used_by(self, arbiter: Arbiter) -> bool:
+        """Return whether an arbiter is on this disk. The node that has added it may know the disk by another path."""
+        return arbiter.kind == "disk" and (arbiter.name == self.arbiter or arbiter.option("device") == self.device)
 
 
 class DiskHandover(Protocol):
@@ -77,6 +81,10 @@ def load_saved_disks(settings: Settings) -> tuple[SbdDisk, ...]:
         return decode_msgpack(path.read_bytes(), _SavedDisks).disks
     except FileNotFoundError:
         return ()
+    except PermissionError as error:
+        raise CommandFailed(
+            Exit.INSUFFICIENT_PRIV, f"{path} cannot be read ({error.strerror}); run this as root"
+        ) from None
     except (OSError, msgspec.MsgspecError) as error:
         raise CommandFailed(Exit.DATAERR, f"{path} cannot be read ({error}); copy it from another node") from None
 

@@ -25,10 +25,12 @@ from pathlib import Path
 import msgspec
 
 from quorate.base import directories
-from quorate.core.doctor import DoctorFacts, examine_cluster, unarmed_nodes
+from quorate.core.doctor import DoctorFacts, Severity, examine_cluster, unarmed_nodes
+from quorate.core.fencing.watchdog_fencing import DISK_AGENT, may_be_armed
 from quorate.model.cib import Cib, options_at
 from quorate.model.cib.options import literal_option_values
 from quorate.model.entries import Position
+from quorate.model.fencing.devices import read_devices
 from quorate.model.files import authkey
 from quorate.model.migration.configuration import active_nodes_by_resource, with_watchdog_fencing
 from quorate.model.settings import Settings, SettingsError
@@ -193,6 +195,7 @@ def _is_empty_or_freshly_imported(directory: Path) -> bool:
 
 WAIT_SECONDS = 300
 _DRBD_OUT_OF_SYNC_CODES = ("drbd-split-brain", "drbd-disconnected", "drbd-not-in-sync", "drbd-unknown")
+_CANNOT_FENCE_CODES = ("no-fencing", "node-without-device")
 _MAINTENANCE_OPTION_ARGS = ("--type", "crm_config", "--name", "maintenance-mode")
 
 
@@ -228,10 +231,10 @@ def start_managing_services(config: Path, undo: bool, force: bool, disks: DiskHa
     """Let quorate manage the services, or undo that. Run this once, on any node, after all nodes have switched."""
     settings = read_local_settings(config)
     call, pacemaker_cib = local_invocation(settings), imported_cib(settings)
-    has_sbd_watchdog = _has_sbd_watchdog(settings, pacemaker_cib)
+    replaces_sbd = has_sbd_watchdog(settings, pacemaker_cib)
     if undo:
         _set_option(call, "maintenance-mode", "true")
-        if has_sbd_watchdog:
+        if replaces_sbd:
             _set_option(call, "have-watchdog", "false")
         return [
             *disks.give_back(),
@@ -241,9 +244,8 @@ def start_managing_services(config: Path, undo: bool, force: bool, disks: DiskHa
         status = backend.status(cib=False)
         # a node has switched once its manager is a cluster member and has finished joining
         unswitched_nodes = [node.name for node in status.nodes if not (node.has_manager and node.synced)]
-        missing_services = (
-            [] if force else _missing_services(settings, active_nodes_by_resource(backend.cib()), unswitched_nodes)
-        )
+        cib = backend.cib()
+        missing_services = [] if force else _missing_services(settings, active_nodes_by_resource(cib), unswitched_nodes)
         if unswitched_nodes and not force:
             raise CommandFailed(
                 Exit.UNSAFE, f"{' and '.join(unswitched_nodes)} has not switched yet; wait for it, or use --force"
@@ -256,17 +258,21 @@ def start_managing_services(config: Path, undo: bool, force: bool, disks: DiskHa
     if not force:
         check_safe_to_manage(gather_facts(config, None, call.environ).facts, pacemaker_cib)
     lines = []
-    if not unswitched_nodes:
+    # Even --force must not take a disk from a running sbd. Where sbd runs beside quorate, it holds the watchdog.
+    if not unswitched_nodes and all(may_be_armed(cib, node.name) for node in settings.nodes):
         lines = disks.take()
-    elif load_saved_disks(settings):  # Even --force must not take a disk from a running sbd.
-        lines = ["warning: SBD's disks were left alone and cannot fence; run this again when all nodes have switched"]
-    if has_sbd_watchdog:
+    elif load_saved_disks(settings):
+        lines = [
+            "warning: SBD's disks were left alone and cannot fence; run this again when all nodes have switched and "
+            "have armed their watchdogs"
+        ]
+    if replaces_sbd:
         _set_option(call, "have-watchdog", "true")
     _end_maintenance(call, pacemaker_cib)
     return [*lines, "quorate manages the services."]
 
 
-def _has_sbd_watchdog(settings: Settings, pacemaker_cib: Cib | None) -> bool:
+def has_sbd_watchdog(settings: Settings, pacemaker_cib: Cib | None) -> bool:
     """Return whether quorate feeds a watchdog in place of sbd."""
     if pacemaker_cib is None or not settings.watchdog.device:
         return False
@@ -325,11 +331,28 @@ def _check_sbd_is_replaced(facts: DoctorFacts, pacemaker_cib: Cib | None) -> Non
                 "runs, or use --force",
             )
         facts = msgspec.structs.replace(facts, cib=with_watchdog_fencing(facts.cib))
-    if any(finding.code == "no-fencing" for finding in examine_cluster(facts).findings):
+    _check_fence_devices_have_disks(facts)
+    if any(
+        finding.code in _CANNOT_FENCE_CODES and finding.severity >= Severity.UNSAFE
+        for finding in examine_cluster(facts).findings
+    ):
         raise CommandFailed(
             Exit.UNSAFE,
             "Pacemaker fenced with SBD, and quorate cannot fence yet; set up what `quorate doctor` names, or use --force",
         )
+
+
+def _check_fence_devices_have_disks(facts: DoctorFacts) -> None:
+    """Check that each converted fence device has its arbiter, or gets it from this node. Raises CommandFailed."""
+    arbiters = {arbiter.name for arbiter in facts.settings.arbiters}
+    arbiters |= {disk.arbiter for disk in load_saved_disks(facts.settings)}
+    for device in read_devices(facts.cib) if facts.cib is not None else ():
+        if device.agent == DISK_AGENT and (name := device.parameters.get("arbiter")) and name not in arbiters:
+            raise CommandFailed(
+                Exit.UNSAFE,
+                f"{device.id} cannot fence without the arbiter {name}, whose disk the import has not saved on this "
+                "node; run this on another node, or use --force",
+            )
 
 
 def _missing_services(settings: Settings, current_nodes: dict[str, set[str]], unswitched: Sequence[str]) -> list[str]:

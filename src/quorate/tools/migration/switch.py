@@ -34,7 +34,7 @@ from ..node_files import is_manager_running, write_atomically
 from ..setup.check import PORT_IN_USE_CODE, examine_machine
 from . import old_cluster, resets, sbd, unit_ties
 from .sbd import DiskHandover
-from .steps import WAIT_SECONDS, imported_cib, local_invocation, write_state
+from .steps import WAIT_SECONDS, has_sbd_watchdog, imported_cib, local_invocation, write_state
 
 ROOT = Path("/")
 _SBD_MARKER = "imported-sbd"  # an empty file in the state directory: sbd was enabled before the switch
@@ -68,6 +68,7 @@ def _switch(settings: Settings) -> list[str]:
         _check_watchdog_can_fence(settings, cib or earlier_cib, has_disks=bool(running_sbd.devices))
     _check_readiness(settings)
     if cib is not None:
+        resets.check_no_arbiter_on_sbd_disk(settings)
         _copy_configuration(settings, cib)
     if settings.engine != "corosync" and (cause := resets.find_reset_cause(cib or earlier_cib, running_sbd)):
         _stop_pacemaker_first(cause, is_running_here=cib is not None)
@@ -296,12 +297,19 @@ def _members(settings: Settings, cib: Cib) -> tuple[ImportedNode, ...]:
 
 
 def _check_maintenance_mode(settings: Settings) -> None:
-    """Check that quorate is in maintenance mode or is not running. Raises CommandFailed."""
+    """Check that quorate has let go of the services and of SBD's fencing, or is not running. Raises CommandFailed."""
     if not is_manager_running(settings):
         return
     with closing(open_backend(local_invocation(settings))) as backend:
-        if not options_at(backend.cib(), int(time.time())).maintenance_mode:
-            raise CommandFailed(
-                Exit.UNSAFE,
-                "quorate manages the services and would stop them when it stops; run `quorate import manage --undo` first",
-            )
+        options = options_at(backend.cib(), int(time.time()))
+    if not options.maintenance_mode:
+        raise CommandFailed(
+            Exit.UNSAFE,
+            "quorate manages the services and would stop them when it stops; run `quorate import manage --undo` first",
+        )
+    if options.watchdog_wait_ms and has_sbd_watchdog(settings, imported_cib(settings)):
+        raise CommandFailed(
+            Exit.UNSAFE,
+            "with have-watchdog=true, the remaining nodes would be reset when they lose quorum; run "
+            "`quorate import manage --undo` first",
+        )

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import itertools
 import struct
+from types import SimpleNamespace
 
 import pytest
 
 from quorate.cli import import_disks
 from quorate.core.arbitration import disk_timing
+from quorate.core.doctor import DoctorFacts
 from quorate.host.disk import setup as disk_setup
 from quorate.model.cib import Cib
 from quorate.model.cib.document import parse_fragment
@@ -16,14 +18,16 @@ from quorate.model.cib.options import options_at
 from quorate.model.fencing.devices import read_devices
 from quorate.model.migration.sbd import node_vote_factor, parse_sbd_settings
 from quorate.model.settings.agreed import AgreedSettings
+from quorate.model.settings.corosync import needs_two_node
 from quorate.model.state.files import decode_generation
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.migration import switch
-from tests.unit.core.doctor.departure_helpers import running
+from quorate.tools.migration import old_cluster, resets, steps, switch
+from tests.unit.core.doctor.departure_helpers import running, status
 
 from .import_helpers import Place
 
 MIB = 1 << 20
+DEVICES = ("/dev/a", "/dev/b", "/dev/c")
 DEVICE = """<primitive id="fence" class="stonith" type="{agent}"><instance_attributes id="a">
 <nvpair id="a1" name="devices" value="/dev/sdb"/><nvpair id="a2" name="pcmk_delay_max" value="30"/>
 <nvpair id="a3" name="pcmk_host_list" value="n1 n2"/></instance_attributes></primitive>"""
@@ -52,6 +56,11 @@ class SbdNode(Place):
             cib.section("resources").append(parse_fragment(DEVICE.format(agent=agent).encode()))
         (self.directory / "cib.xml").write_bytes(cib.serialize())
 
+    def add(self, section, *fragments):
+        cib = Cib.parse((self.directory / "cib.xml").read_bytes())
+        cib.section(section).extend(parse_fragment(fragment.encode()) for fragment in fragments)
+        (self.directory / "cib.xml").write_bytes(cib.serialize())
+
     def first_cib(self):
         return Cib.parse(decode_generation(1, (self.directory / "n1/state/cib/cib-1.xml").read_bytes()).xml)
 
@@ -76,6 +85,7 @@ class RunningCluster:
 @pytest.fixture
 def node(tmp_path, monkeypatch):
     monkeypatch.setattr(switch, "ROOT", tmp_path)
+    monkeypatch.setattr(old_cluster, "is_process_running", lambda program: False)
     return SbdNode(tmp_path)
 
 
@@ -98,6 +108,10 @@ def cluster(node, monkeypatch):
         ("SBD_WATCHDOG_DEV=/dev/null\r\nSBD_WATCHDOG_TIMEOUT='15'\r\n", ("", 15, ())),
         ('#SBD_DEVICE=/dev/x\nSBD_DEVICE="/dev/a; /dev/b;"  # two\n', ("/dev/watchdog", 5, ("/dev/a", "/dev/b"))),
         ('SBD_DEVICE=/dev/x\nSBD_OPTS="-n n1 -d /dev/a -w /dev/watchdog1 -1 9"', ("/dev/watchdog1", 9, ("/dev/a",))),
+        ('SBD_DEVICE = "/dev/a;\\\n/dev/b;\n /dev/c"\nSBD_WATCHDOG_TIMEOUT=1min', ("/dev/watchdog", 60, DEVICES)),
+        ('SBD_OPTS="-W -d/dev/a -vd /dev/b -d /dev/c"', ("/dev/watchdog", 5, DEVICES)),
+        ('SBD_OPTS="-W -W"', ("", 5, ())),
+        ("SBD_WATCHDOG=no", ("", 5, ())),
     ],
 )
 def test_sbds_settings_are_read(text, expected):
@@ -204,3 +218,138 @@ def test_another_disk_under_the_same_path_is_never_written(node, cluster, step):
     with pytest.raises(CommandFailed, match="neither the SBD disk"):
         getattr(node.handover(), step)()
     assert [disk.read_bytes() for disk in node.disks] == [sbd_disk(), file_system]
+
+
+def test_a_fence_device_from_a_template_is_converted(node):
+    node.set_up(disk_count=1, agent="fence_ipmilan")
+    template = DEVICE.format(agent="fence_sbd").replace("primitive", "template").replace('id="', 'id="t-')
+    node.add("resources", template, '<clone id="all"><primitive id="pill" template="t-fence"/></clone>')
+    assert node.run().return_value == 0
+    device = next(device for device in read_devices(node.first_cib()) if device.id == "pill")
+    assert (device.agent, device.parameters) == ("fence_quorate_disk", {"arbiter": "sbd"})
+    assert set(device.hosts) == {"n1", "n2"}
+
+
+def test_sbd_on_a_remote_node_is_not_overlooked(node):
+    node.set_up(disk_count=1)
+    node.add("resources", '<primitive id="far" class="ocf" provider="pacemaker" type="remote"/>')
+    node.add("nodes", '<node id="far" uname="far" type="remote"/>')
+    assert "far: if sbd runs there" in node.run("--dry-run").output
+    node.disks[0].write_bytes(sbd_disk(("n1", "n2", "far")))
+    assert node.run().return_value == Exit.UNSAFE
+
+
+def test_a_dry_run_does_not_need_the_disks(node):
+    node.set_up(disk_count=1)
+    node.disks[0].unlink()
+    result = node.run("--dry-run")
+    assert result.return_value == 0 and f'device = "{node.disks[0]}"' in result.output
+    assert f"{node.disks[0]}: there is no such device" in result.output.partition("To be fixed")[2]
+    assert node.run().return_value == Exit.CONFIG
+
+
+@pytest.mark.parametrize(("options", "expected"), [("", ""), ("-z", "sbd's option -z")])
+def test_sbd_with_disks_needs_quorum_only_on_request(options, expected):
+    sbd = parse_sbd_settings(f'SBD_DEVICE=/dev/a\nSBD_OPTS="{options}"')
+    assert resets.find_reset_cause(running(count=2), sbd) == expected
+
+
+def test_corosync_still_lets_either_of_two_nodes_continue_with_several_disks(node, cluster):
+    node.handover().take()
+    assert needs_two_node(cluster.shared_settings.apply_to(node.settings()))
+
+
+def test_a_disk_that_sbd_has_created_anew_does_not_block_the_way_back(node, cluster):
+    node.handover().take()
+    new_disk = sbd_disk(watchdog_seconds=30)
+    node.disks[1].write_bytes(new_disk)
+    with pytest.raises(CommandFailed, match="neither the SBD disk"):
+        node.handover().take()
+    node.handover().give_back()
+    assert [disk.read_bytes() for disk in node.disks] == [sbd_disk(), new_disk]
+
+
+def test_a_node_with_other_paths_to_the_disks_gives_them_back(node, cluster, monkeypatch):
+    monkeypatch.setattr(import_disks, "_WRITERS_WAIT_SECONDS", 0)
+    links = [disk.with_suffix(".link") for disk in node.disks]
+    for link, disk in zip(links, node.disks, strict=True):
+        link.symlink_to(disk)
+    (node.directory / "etc/default/sbd").write_text(f"SBD_DEVICE={links[0]};{links[1]}")
+    assert node.run(node="n2").return_value == 0
+    node.handover().take()
+    import_disks.SbdDiskHandover(node.directory / "n2/quorate.toml", node.settings("n2")).give_back()
+    assert not cluster.shared_settings.arbiters
+
+
+def test_no_disk_is_touched_without_the_key(node, cluster):
+    (node.directory / "n1/key").unlink()
+    with pytest.raises(CommandFailed):
+        node.handover().take()
+    assert all(disk.read_bytes() == sbd_disk() for disk in node.disks)
+
+
+def test_the_saved_disks_are_kept_while_sbd_needs_them(node, cluster):
+    node.handover().take()
+    files_before = node.files()
+    for option in ("--undo", "--force"):
+        refusal = node.run(option)
+        assert refusal.return_value != 0 and "switch --undo" in refusal.output and node.files() == files_before
+    node.handover().give_back()
+    node.disks[0].unlink()
+    assert node.run("--undo").return_value == 0
+
+
+def test_a_second_switch_does_not_start_with_sbds_disk_as_an_arbiter(node, monkeypatch):
+    node.set_up(disk_count=1)
+    assert node.run().return_value == 0
+    path = node.directory / "n1/quorate.toml"
+    arbiter = f'[[arbiters]]\nname = "sbd"\nkind = "disk"\noptions = {{ device = "{node.disks[0]}" }}\n'
+    path.write_text(path.read_text().replace("two_node = true", "") + arbiter)
+    monkeypatch.setattr(old_cluster, "running_cib", lambda: running(count=2, maintenance_mode="true"))
+    monkeypatch.setattr(switch, "has_systemd", lambda: False)
+    monkeypatch.setattr(switch, "examine_machine", lambda settings: iter(()))
+    refusal = node.run("switch")
+    assert refusal.return_value == Exit.UNSAFE and "quorate import --force" in refusal.output
+
+
+def serve(monkeypatch, module, cib):
+    """Make a module find a running cluster of two nodes with this CIB."""
+    backend = SimpleNamespace(cib=lambda: cib, status=lambda cib: status(2, ("n1", "n2")), close=lambda: None)
+    monkeypatch.setattr(module, "open_backend", lambda call: backend)
+
+
+def test_no_node_goes_back_while_the_loss_of_quorum_would_reset_the_others(node, monkeypatch):
+    options = {"stonith_watchdog_timeout": "10s", "maintenance_mode": "true"}
+    node.set_up(**options)
+    assert node.run().return_value == 0
+    monkeypatch.setattr(switch, "is_manager_running", lambda settings: True)
+    monkeypatch.setattr(switch, "has_systemd", lambda: False)
+    serve(monkeypatch, switch, running(count=2, have_watchdog="true", **options))
+    refusal = node.run("switch", "--undo")
+    assert refusal.return_value == Exit.UNSAFE and "manage --undo" in refusal.output
+    serve(monkeypatch, switch, running(count=2, have_watchdog="false", **options))
+    assert node.run("switch", "--undo").return_value == 0
+
+
+def test_force_takes_no_disk_while_sbd_may_hold_a_watchdog(node, cluster, monkeypatch):
+    cib = running(count=2)
+    attribute = '<instance_attributes id="u"><nvpair id="u1" name="#watchdog-unarmed" value="1"/></instance_attributes>'
+    state = cib.status.find("node_state[@uname='n2']")
+    state[:] = [parse_fragment(f'<transient_attributes id="2">{attribute}</transient_attributes>'.encode())]
+    serve(monkeypatch, steps, Cib(cib.root))
+    monkeypatch.setattr(steps, "_set_option", lambda *arguments: None)
+    assert "left alone" in node.run("manage", "--force").output
+    assert all(disk.read_bytes() == sbd_disk() for disk in node.disks)
+
+
+@pytest.mark.parametrize("variables", ["SBD_WATCHDOG_DEV=/dev/null\n", ""])
+def test_manage_refuses_if_the_fence_device_would_have_no_disk(node, monkeypatch, variables):
+    node.set_up(disk_count=1, variables=variables)
+    assert node.run().return_value == 0
+    monkeypatch.setattr(steps, "_check_nodes_switched_alike", lambda facts: None)
+    facts = DoctorFacts(settings=node.settings(), cib=node.first_cib(), now=0, fencing_attempts=None)
+    if not variables:
+        steps.check_safe_to_manage(facts, steps.imported_cib(node.settings()))
+        (node.directory / "n1/state/imported-sbd-disks").unlink()
+    with pytest.raises(CommandFailed, match="cannot fence"):
+        steps.check_safe_to_manage(facts, steps.imported_cib(node.settings()))
