@@ -37,7 +37,7 @@ _OPTION_LETTERS = "czC:DPRTWZhvw:d:n:p:1:2:3:4:5:t:I:F:S:s:r:"
 _WATCHDOG_SECONDS_DEFAULT = 5
 _WATCHDOG_SECONDS_MIN, _WATCHDOG_SECONDS_MAX = 2, 600  # the bounds of `timeout_ms` in quorate.toml
 _SBD_AGENTS = ("fence_sbd", "external/sbd")
-_DISK_AGENT = "fence_quorate_disk"
+DISK_AGENT = "fence_quorate_disk"
 _KEPT_PARAMETERS = ("pcmk_host_list", "pcmk_reboot_action")
 # A poison pill is certain to have worked after the watchdog's timeout, the token timeout and at most this time.
 _FENCING_MARGIN_SECONDS = 30
@@ -169,7 +169,7 @@ def _clear_device(cib: Cib, device: Element) -> None:
     if device.get("template") is not None:
         del device.attrib["template"]
     device.set("class", "stonith")
-    device.set("type", _DISK_AGENT)
+    device.set("type", DISK_AGENT)
     histories = [entry for entry in cib.status.iter("lrm_resource") if entry.get("id") == device.get("id")]
     for element in (*device.findall("instance_attributes"), *histories):
         detach(element)
@@ -183,7 +183,7 @@ def _add_device(cib: Cib, first_device: Element, arbiter: str) -> str:
     device_id = next(candidate for candidate in candidates if cib.find_id(candidate) is None)
     resources = cib.section("resources")
     assert resources is not None
-    resources.append(resources.makeelement("primitive", {"id": device_id, "class": "stonith", "type": _DISK_AGENT}))
+    resources.append(resources.makeelement("primitive", {"id": device_id, "class": "stonith", "type": DISK_AGENT}))
     cib.invalidate_caches()
     return device_id
 

@@ -26,13 +26,13 @@ import msgspec
 
 from quorate.base import directories
 from quorate.core.doctor import DoctorFacts, Severity, examine_cluster, unarmed_nodes
-from quorate.core.fencing.watchdog_fencing import DISK_AGENT, may_be_armed
 from quorate.model.cib import Cib, options_at
 from quorate.model.cib.options import literal_option_values
 from quorate.model.entries import Position
 from quorate.model.fencing.devices import read_devices
 from quorate.model.files import authkey
 from quorate.model.migration.configuration import active_nodes_by_resource, with_watchdog_fencing
+from quorate.model.migration.sbd import DISK_AGENT
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings import corosync as corosync_conf
 from quorate.model.settings.corosync import Section
@@ -259,7 +259,8 @@ def start_managing_services(config: Path, undo: bool, force: bool, disks: DiskHa
         check_safe_to_manage(gather_facts(config, None, call.environ).facts, pacemaker_cib)
     lines = []
     # Even --force must not take a disk from a running sbd. Where sbd runs beside quorate, it holds the watchdog.
-    if not unswitched_nodes and all(may_be_armed(cib, node.name) for node in settings.nodes):
+    facts = DoctorFacts(settings=settings, cib=cib, now=int(time.time()), fencing_attempts=None)
+    if not unswitched_nodes and not unarmed_nodes(facts):
         lines = disks.take()
     elif load_saved_disks(settings):
         lines = [
