@@ -143,7 +143,7 @@ def _fencing_findings(resource: ClusterDrbdResource, reports: Mapping[str, DrbdR
             Severity.UNSAFE,
             say("drbd.no-fencing", resource=resource.name, nodes=nodes),
             "drbd.add-fencing",
-            "disk { fencing resource-only; }",
+            "disk { fencing resource-and-stonith; }",
             'handlers { fence-peer "/usr/lib/drbd/crm-fence-peer.sh"; '
             'after-resync-target "/usr/lib/drbd/crm-unfence-peer.sh"; }',
         )
