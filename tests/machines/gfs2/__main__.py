@@ -70,8 +70,9 @@ def set_up(site: Site) -> None:
         for placeholder, value in _PLACEHOLDERS.items():
             block = block.replace(placeholder, value)
         if block.startswith(("property", "primitive")):
-            # The monitors are rarer here, because each takes seconds in these machines.
-            site.configure(re.sub(r"interval=[23]0s", "interval=300s", block).removesuffix("commit\n"))
+            # Monitors are rarer and timeouts longer here, because an agent takes many seconds in these machines.
+            statements = re.sub(r"interval=\d+s", "interval=300s", re.sub(r"timeout=\d+s", "timeout=240s", block))
+            site.configure(statements.removesuffix("commit\n"))
         else:
             site.run("c1", f"set -e\n{block}")
         site.wait_until_online()
