@@ -7,7 +7,9 @@ import pytest
 
 from quorate.core.manager import lockspaces
 from quorate.core.quorum.conditions import Presence
-from quorate.model import dlm
+from quorate.core.replication.refuted import STILL_RUNNING_REASON
+from quorate.core.replication.state import FenceState
+from quorate.model import dlm, entries
 from quorate.model.cib.private import set_private_attribute
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
@@ -15,6 +17,7 @@ from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.words import in_words
 from tests.build import primitive, settings_toml
 from tests.messages import has_message
+from tests.unit.core.fencing.fencer_helpers import request_for
 
 from .requests_helpers import change
 from .rig import ManagerRig
@@ -88,3 +91,19 @@ def test_corosync_and_its_addresses_stay_under_lockspaces() -> None:
     assert refusals(node) == [False, False, False]
     assert node.ask(change(1, DAEMON, section="resources")).rc == 0
     assert refusals(node) == [True, False, False]
+
+
+def test_a_device_is_not_believed_while_the_node_is_seen_to_run() -> None:
+    node = formed("n1", "n2")
+    node.form(2)
+    state, request = node.manager.state, request_for("n1", "n2")
+    state.record("n2").presence, state.record("n2").boot_id = Presence.DOWN, request.boot_id
+    fields = {name: getattr(request, name) for name in ("id", "target", "boot_id", "action", "executor")}
+    result = entries.FenceResult(**fields, device="f", confirmed=True)
+    fence = state.fences[request.id] = FenceState(request=request, result=result)
+    question = protocol.DlmFenceRequest(serial=1, node_id=2)
+    assert node.ask(question).rc == 0  # It has lost its disks, or has already booted again.
+    fence.result = msgspec.structs.replace(result, reason=STILL_RUNNING_REASON)
+    assert node.ask(question).rc == 124
+    node.form()  # It has read the result, and has reset itself.
+    assert node.ask(question).rc == 0

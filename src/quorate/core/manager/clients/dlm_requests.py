@@ -3,7 +3,8 @@
 `dlm_stonith` repeats its request until the answer is yes, so nothing is left open here when the DLM cancels it. After
 that answer the DLM gives the node's locks to others. The answer is therefore yes in only two cases:
 
-- A fence device, a watchdog or an operator has confirmed that the node's current boot is off.
+- A fence device, a watchdog or an operator has confirmed that the node's current boot is off, and the node is not seen
+  to run on.
 - The node has come back with another boot id since the failure, and has no lockspaces.
 
 It is not enough that the node has left cleanly, is presumed off, or has rejoined: its kernel may still hold locks.
@@ -20,6 +21,7 @@ from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
 from quorate.core.fencing import Fencer, race
 from quorate.core.quorum.conditions import Presence, is_present
+from quorate.core.replication.refuted import is_refuted
 from quorate.model import dlm
 from quorate.model.fencing.devices import read_devices
 from quorate.model.ids import MILLISECOND
@@ -84,7 +86,16 @@ class DlmFenceRequests:
     def _has_ended(self, target: str, has_rebooted: bool) -> bool:
         """Return whether the target's kernel can no longer hold the locks that it had when it failed."""
         state = self._cluster.state
-        return state.presence(target) is Presence.DOWN or (has_rebooted and not dlm.has_lockspaces(state.cib, target))
+        if state.presence(target) is Presence.DOWN:
+            return not self._has_survived_fencing(target)
+        return has_rebooted and not dlm.has_lockspaces(state.cib, target)
+
+    def _has_survived_fencing(self, target: str) -> bool:
+        """Return whether a device has falsely reported the target as off, and the target has not reset itself yet."""
+        state, view = self._cluster.state, self._cluster.situation.view
+        results = (fence.result for fence in reversed(state.fences.values()) if fence.request.target == target)
+        confirmation = next((result for result in results if result is not None and result.confirmed), None)
+        return is_refuted(confirmation) and view is not None and state.record(target).id in view.nodes
 
     def _fence_when_due(self, target: str, now: int) -> list[ManagerOutput]:
         """Request the target's fencing, once the cluster has had time to do so itself."""
