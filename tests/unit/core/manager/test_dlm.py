@@ -5,12 +5,14 @@ from __future__ import annotations
 import msgspec
 import pytest
 
+from quorate.core.fencing import Fencer
 from quorate.core.manager import lockspaces
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.refuted import STILL_RUNNING_REASON
 from quorate.core.replication.state import FenceState
 from quorate.model import dlm, entries
 from quorate.model.cib.private import set_private_attribute
+from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import AgreedSettings
@@ -107,3 +109,32 @@ def test_a_device_is_not_believed_while_the_node_is_seen_to_run() -> None:
     assert node.ask(question).rc == 124
     node.form()  # It has read the result, and has reset itself.
     assert node.ask(question).rc == 0
+
+
+class AskingDlm:
+    """The DLM on n1, which asks about the member n2. `is_fencing` says whether that has led to a fencing request."""
+
+    def __init__(self, monkeypatch: pytest.MonkeyPatch, *, target_has_lockspaces: bool) -> None:
+        self._node = ManagerRig("n1", "n2", engine="corosync", two_node=True)
+        self._node.form()
+        state = self._node.manager.state
+        state.record("n2").presence = Presence.JOINING
+        set_private_attribute(state.cib, "n2", dlm.LOCKSPACES_ATTRIBUTE, "1" if target_has_lockspaces else None)
+        self.is_fencing = False
+        monkeypatch.setattr(Fencer, "request_fencing_for_dlm", self._note_request)
+
+    def _note_request(self, *arguments: object) -> list[object]:
+        self.is_fencing = True
+        return []
+
+    def ask(self, *, after_s: int, failed_ago_s: int) -> bool:
+        self._node.now += after_s * SECOND
+        assert self._node.ask(protocol.DlmFenceRequest(serial=1, node_id=2, failed_ago_ms=failed_ago_s * 1000)).rc
+        return self.is_fencing
+
+
+def test_a_cancelled_request_does_not_shorten_the_wait_of_the_next(monkeypatch: pytest.MonkeyPatch) -> None:
+    daemon = AskingDlm(monkeypatch, target_has_lockspaces=True)
+    assert not daemon.ask(after_s=0, failed_ago_s=0)
+    assert not daemon.ask(after_s=3600, failed_ago_s=0)
+    assert daemon.ask(after_s=3, failed_ago_s=3)

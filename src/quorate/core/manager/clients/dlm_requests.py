@@ -80,7 +80,7 @@ class DlmFenceRequests:
         elif not cluster.options.stonith_enabled:
             message = say("dlm.fencing-disabled", node=target)
         else:
-            outputs, message = self._fence_when_due(target, now), say("dlm.not-fenced", node=target)
+            outputs, message = self._fence_when_due(target, failed_at, now), say("dlm.not-fenced", node=target)
         return [*outputs, reply_to_request(event, rc=RC_TIMEOUT, message=message)]
 
     def _has_ended(self, target: str, has_rebooted: bool) -> bool:
@@ -97,7 +97,7 @@ class DlmFenceRequests:
         confirmation = next((result for result in results if result is not None and result.confirmed), None)
         return is_refuted(confirmation) and view is not None and state.record(target).id in view.nodes
 
-    def _fence_when_due(self, target: str, now: int) -> list[ManagerOutput]:
+    def _fence_when_due(self, target: str, failed_at: int, now: int) -> list[ManagerOutput]:
         """Request the target's fencing, once the cluster has had time to do so itself."""
         cluster, state, situation = self._cluster, self._cluster.state, self._cluster.situation
         if (
@@ -111,7 +111,8 @@ class DlmFenceRequests:
         target_state = (record.boot_id, record.loss_count, is_present(record.presence))
         if target not in self._waiting_since or self._waiting_since[target][0] != target_state:
             self._waiting_since[target] = (target_state, now)
-        if now < self._waiting_since[target][1] + self._wait_ms(target) * MILLISECOND:
+        # The DLM cancels a request without a word, so the recorded time may belong to an earlier failure.
+        if now < max(self._waiting_since[target][1], failed_at) + self._wait_ms(target) * MILLISECOND:
             return []
         return list(self._fencer.request_fencing_for_dlm(target, say("dlm.cause", node=cluster.node), now, state))
 

@@ -620,7 +620,7 @@ def dlm_requests_cross() -> list[Any]:
 def dlm_asks_as_operator() -> list[Any]:
     """Fence for the DLM as `stonith_admin --reboot` does."""
 
-    def fence(self: Any, target: str, now: int) -> Any:
+    def fence(self: Any, target: str, failed_at: int, now: int) -> Any:
         request = protocol.FenceNodeRequest(serial=0, request="", target=target, action="reboot")
         return self._fencer.on_operator_request(request, "root", now, self._cluster.state, self._cluster.wall_time)
 
