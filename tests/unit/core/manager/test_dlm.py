@@ -138,3 +138,10 @@ def test_a_cancelled_request_does_not_shorten_the_wait_of_the_next(monkeypatch: 
     assert not daemon.ask(after_s=0, failed_ago_s=0)
     assert not daemon.ask(after_s=3600, failed_ago_s=0)
     assert daemon.ask(after_s=3, failed_ago_s=3)
+
+
+def test_a_member_without_lockspaces_gets_time_to_start_its_daemon(monkeypatch: pytest.MonkeyPatch) -> None:
+    daemon = AskingDlm(monkeypatch, target_has_lockspaces=False)
+    assert not daemon.ask(after_s=0, failed_ago_s=0)
+    assert not daemon.ask(after_s=20, failed_ago_s=20)
+    assert daemon.ask(after_s=20, failed_ago_s=40)

@@ -32,6 +32,7 @@ from ..cluster import ClusterKnowledge
 from .answers import RC_NO_SUCH, RC_TIMEOUT, RC_USAGE, reply_to_request
 
 SCHEDULER_WAIT_MS = 5_000  # The time in which the DC normally requests the fencing of a lost node.
+DAEMON_START_WAIT_MS = 30_000  # The default `post_join_delay` of dlm_controld, which serves the same purpose.
 
 
 class DlmFenceRequests:
@@ -120,11 +121,12 @@ class DlmFenceRequests:
         """Return how long to wait before requesting the target's fencing.
 
         The DLM may notice a loss before this manager does. An absent node is normally fenced by the DC. If it is not,
-        the other partition may be about to fence this node, so a whole fence race is waited for.
+        the other partition may be about to fence this node, so a whole fence race is waited for. A member without
+        lockspaces may have rebooted unnoticed, and the DLM cancels its request as soon as that node's daemon starts.
         """
         state, token_ms = self._cluster.state, self._fencer.token_ms
         skew_ms = race.DETECTION_SKEW_TOKENS * token_ms
         if is_present(state.presence(target)):
-            return skew_ms
+            return skew_ms + (0 if dlm.has_lockspaces(state.cib, target) else DAEMON_START_WAIT_MS)
         delay_ms = race.fencing_delay_ms(state, self._cluster.options, read_devices(state.cib), token_ms)
         return skew_ms + SCHEDULER_WAIT_MS + race.UNHEALTHY_DELAYS * delay_ms
