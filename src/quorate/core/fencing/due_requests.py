@@ -37,6 +37,7 @@ class PendingFenceRequest(msgspec.Struct, frozen=True, kw_only=True):
     not_before: int = 0
     by_operator: bool = False
     id: str = ""
+    is_for_dlm: bool = False
 
     @property
     def required_state(self) -> RequiredState:

@@ -416,7 +416,7 @@ class Fencer(ManagerPart):
             self._operator_requests.pop(
                 entry.id, None
             )  # It is tracked again under the id of the request that replaces it.
-            if due_request is not None and due_request.client == DLM_CLIENT and not due_request.by_operator:
+            if due_request is not None and due_request.is_for_dlm:
                 return  # The DLM asks again if it still needs the fencing.
             if due_request is not None and due_request.required_state not in self._due_requests:
                 self._schedule_retry(due_request, now + LOST_RETRY_NS)
@@ -464,7 +464,7 @@ class Fencer(ManagerPart):
         timeout_ms: int,
         now: int,
         state: ReplicatedState,
-        client: str = CONTROLLER_CLIENT,
+        is_for_dlm: bool = False,
     ) -> list[fx.Effect]:
         """Request a fencing for the DC's transition graph.
 
@@ -480,7 +480,9 @@ class Fencer(ManagerPart):
             action=action,
             boot_id=boot_id,
             cause=cause,
-            client=client,
+            # Against an absent node there may be a fence race, whose rules apply to the controller's requests.
+            client=DLM_CLIENT if is_for_dlm and is_present(state.presence(target)) else CONTROLLER_CLIENT,
+            is_for_dlm=is_for_dlm,
             delay_ms=delay_ms,
             timeout_ms=timeout_ms,
             not_before=last_failed_at + (turns.backoff_ns(count, last_failed_at) if turns else backoff_ns(count))
@@ -510,8 +512,7 @@ class Fencer(ManagerPart):
             timeout_ms=options.stonith_timeout_ms,
             now=now,
             state=state,
-            # Against an absent node there may be a fence race, whose rules apply to the controller's requests.
-            client=DLM_CLIENT if is_present(state.presence(target)) else CONTROLLER_CLIENT,
+            is_for_dlm=True,
         )
         self._due_requests.pop(required_state_of(target, "reboot", False), None)
         return effects

@@ -19,7 +19,7 @@ from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.words import in_words
 from tests.build import primitive, settings_toml
 from tests.messages import has_message
-from tests.unit.core.fencing.fencer_helpers import request_for
+from tests.unit.core.fencing.fencer_helpers import lost, request_for, requests, rig_with
 
 from .requests_helpers import change
 from .rig import ManagerRig
@@ -145,3 +145,14 @@ def test_a_member_without_lockspaces_gets_time_to_start_its_daemon(monkeypatch: 
     assert not daemon.ask(after_s=0, failed_ago_s=0)
     assert not daemon.ask(after_s=20, failed_ago_s=20)
     assert daemon.ask(after_s=20, failed_ago_s=40)
+
+
+def test_a_request_that_the_log_has_lost_is_not_repeated_behind_the_back_of_the_dlm() -> None:
+    rig = rig_with(node="n2")
+    lost(rig)
+    rig.hold = True
+    rig.carry(rig.fencer.request_fencing_for_dlm("n3", "the DLM waits", rig.now, rig.state))
+    rig.lose()
+    rig.all_online()
+    rig.wait(seconds=5)
+    assert len(requests(rig)) == 1
