@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 from quorate.core.quorum.conditions import is_present
 from quorate.core.scheduler.outcome import filter_unmanaged
 from quorate.model import dlm
+from quorate.model.cib import Cib, unsupported
+from quorate.model.cib.holdings import possibly_active_resources
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.settings import SerialLink
 from quorate.model.settings.agreed import AgreedSettings
@@ -15,10 +19,11 @@ from .cluster import ClusterKnowledge
 def stop_refusal(cluster: ClusterKnowledge, node: str) -> LocalizedText:
     """Return why the node must not leave the cluster, or "". A node that leaves does not stop what is unmanaged."""
     cib = cluster.state.cib
-    if not dlm.has_lockspaces(cib, node):
+    if not _runs_dlm(cib, node):
         return ""
     daemons = dlm.daemon_resources(cib)
-    if daemons and not filter_unmanaged(cib.root, cluster.local_time, node, daemons):
+    users = _filter_active(cib, node, [id for id, _ in unsupported.dlm_users(cib.configuration)])
+    if daemons and not filter_unmanaged(cib.root, cluster.local_time, node, (*daemons, *users)):
         return ""
     return say("dlm.stop-refused", node=node)
 
@@ -29,9 +34,7 @@ def settings_refusal(cluster: ClusterKnowledge, agreed: AgreedSettings, proposed
         return ""
     state = cluster.state
     nodes = tuple(
-        name
-        for name, presence in state.presences.items()
-        if is_present(presence) and dlm.has_lockspaces(state.cib, name)
+        name for name, presence in state.presences.items() if is_present(presence) and _runs_dlm(state.cib, name)
     )
     if proposed.engine != agreed.engine:
         if nodes:
@@ -40,6 +43,16 @@ def settings_refusal(cluster: ClusterKnowledge, agreed: AgreedSettings, proposed
         return say("dlm.engine-needed", names=daemons) if daemons else ""
     moved_nodes = tuple(name for name in nodes if _addresses(agreed, name) != _addresses(proposed, name))
     return say("dlm.address-refused", nodes=moved_nodes) if moved_nodes else ""
+
+
+def _runs_dlm(cib: Cib, node: str) -> bool:
+    """Return whether the node has lockspaces or may run dlm_controld, whose death alone gets a node fenced."""
+    return dlm.has_lockspaces(cib, node) or bool(_filter_active(cib, node, dlm.daemon_resources(cib)))
+
+
+def _filter_active(cib: Cib, node: str, primitives: Collection[str]) -> tuple[str, ...]:
+    """Return the history ids of the instances of these primitives that may be active on the node."""
+    return tuple(id for id in possibly_active_resources(cib, node) if id.partition(":")[0] in primitives)
 
 
 def _addresses(settings: AgreedSettings, node: str) -> dict[int, str | None]:

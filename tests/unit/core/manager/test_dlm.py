@@ -11,13 +11,14 @@ from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.refuted import STILL_RUNNING_REASON
 from quorate.core.replication.state import FenceState
 from quorate.model import dlm, entries
+from quorate.model.cib import status
 from quorate.model.cib.private import set_private_attribute
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.words import in_words
-from tests.build import primitive, settings_toml
+from tests.build import history, lrm, meta, node_state, parameters, primitive, settings_toml
 from tests.messages import has_message
 from tests.unit.core.fencing.fencer_helpers import lost, request_for, requests, rig_with
 
@@ -32,6 +33,11 @@ def formed(*names: str, with_lockspaces: bool = False) -> ManagerRig:
     node.form()
     set_private_attribute(node.manager.state.cib, "n1", dlm.LOCKSPACES_ATTRIBUTE, "1" if with_lockspaces else None)
     return node
+
+
+def record_running(node: ManagerRig, *resources: str) -> None:
+    histories = "".join(history(name, ("start", 0, 0)) for name in resources)
+    status.replace_node_state(node.manager.state.cib, node_state(1, lrm(1, histories)).encode())
 
 
 @pytest.mark.parametrize("presence", list(Presence))
@@ -93,6 +99,33 @@ def test_corosync_and_its_addresses_stay_under_lockspaces() -> None:
     assert refusals(node) == [False, False, False]
     assert node.ask(change(1, DAEMON, section="resources")).rc == 0
     assert refusals(node) == [True, False, False]
+    record_running(node, "dlm")
+    assert refusals(node) == [True, True, False]
+
+
+@pytest.mark.parametrize(
+    ("unmanaged", "running", "with_lockspaces", "is_refused"),
+    [
+        ("dlm", ("dlm",), False, True),  # The other nodes fence a node whose daemon dies, even without lockspaces.
+        ("dlm", (), False, False),
+        ("data", ("dlm", "data"), True, True),  # The stop of the daemon would fail.
+        ("data", ("dlm",), True, False),
+        ("other", ("dlm", "data", "other"), True, False),
+    ],
+)
+def test_a_node_does_not_leave_if_its_daemon_would_not_stop(
+    unmanaged: str, running: tuple[str, ...], with_lockspaces: bool, is_refused: bool
+) -> None:
+    node, marks = formed(), {unmanaged: meta(unmanaged, **{"is-managed": "false"})}
+    resources = (
+        primitive("dlm", marks.get("dlm", ""), "ocf:quorate:controld"),
+        primitive("data", parameters("data", fstype="gfs2") + marks.get("data", ""), "ocf:heartbeat:Filesystem"),
+        primitive("other", marks.get("other", "")),
+    )
+    assert node.ask(change(1, f"<resources>{''.join(resources)}</resources>".encode(), section="resources")).rc == 0
+    record_running(node, *running)
+    set_private_attribute(node.manager.state.cib, "n1", dlm.LOCKSPACES_ATTRIBUTE, "1" if with_lockspaces else None)
+    assert bool(lockspaces.stop_refusal(node.manager._cluster, "n1")) is is_refused
 
 
 def test_a_device_is_not_believed_while_the_node_is_seen_to_run() -> None:

@@ -12,11 +12,11 @@ SENTENCES: Mapping[str, str] = {
     "not-fenced": "正在等待 {node} 被隔离；`quorate status` 会显示隔离在等待什么",
     "fencing-disabled": "无法隔离 {node}，因为 stonith-enabled 为 false；请将其关机，然后运行 `stonith_admin --confirm {node}`",
     "rebooted-with-lockspaces": "{node} 已重启并再次拥有锁空间；正在等待 DLM 接受它",
-    "stop-refused": "{node} 上有集群不会停止的 DLM 锁空间，因此它会被隔离；请先结束维护或重新管理 DLM 的资源，"
-    "或者先卸载其文件系统并停止其卷组（docs/gfs2.md）",
-    "engine-refused": "DLM 在 {nodes:listed} 上有锁空间，并且需要 Corosync；请先停止并删除它的资源（docs/gfs2.md）",
+    "stop-refused": "集群不会停止 {node} 上的 DLM，因此该节点会被隔离；请先结束维护，"
+    "并让集群管理 DLM 及所有使用它的资源（docs/gfs2.md）",
+    "engine-refused": "DLM 在 {nodes:listed} 上运行，并且需要 Corosync；请先停止并删除它的资源（docs/gfs2.md）",
     "engine-needed": "DLM（{names:listed}）需要 Corosync；请先删除它的资源（docs/gfs2.md）",
-    "address-refused": "DLM 在 {nodes:listed} 上有锁空间，并且使用各链路的地址；请先停止它的资源（docs/gfs2.md）",
+    "address-refused": "DLM 在 {nodes:listed} 上运行，并且使用各链路的地址；请先停止它的资源（docs/gfs2.md）",
     "port-purpose": "DLM 的锁",
     "no-fencing": "{name} 运行 DLM，但丢失的节点无法被隔离，因此它的锁会阻塞所有节点",
     "add-fencing": "请配置隔离设备，并保持 stonith-enabled 为 true（docs/fencing.md）",

@@ -16,15 +16,15 @@ SENTENCES: Mapping[str, str] = {
     ),
     "rebooted-with-lockspaces": "{node} has rebooted and has lockspaces again; waiting until the DLM accepts it",
     "stop-refused": (
-        "{node} has DLM lockspaces that the cluster would not stop, so it would be fenced; end the maintenance or manage "
-        "the DLM's resources again, or unmount its file systems and stop its volume groups first (docs/gfs2.md)"
+        "the cluster would not stop the DLM on {node}, so the node would be fenced; first end the maintenance, and let "
+        "the cluster manage the DLM and all that uses it (docs/gfs2.md)"
     ),
     "engine-refused": (
-        "the DLM has lockspaces on {nodes:listed}, and needs Corosync; stop and delete its resources first (docs/gfs2.md)"
+        "the DLM runs on {nodes:listed}, and needs Corosync; stop and delete its resources first (docs/gfs2.md)"
     ),
     "engine-needed": "the DLM ({names:listed}) needs Corosync; delete its resources first (docs/gfs2.md)",
     "address-refused": (
-        "the DLM has lockspaces on {nodes:listed}, and uses the addresses of the links; stop its resources first (docs/gfs2.md)"
+        "the DLM runs on {nodes:listed}, and uses the addresses of the links; stop its resources first (docs/gfs2.md)"
     ),
     "port-purpose": "the locks of the DLM",
     "no-fencing": "{name} runs the DLM, but no lost node can be fenced, so its locks would block all nodes",
