@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import subprocess
+import threading
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -74,3 +75,13 @@ def test_it_does_not_start_without_fencing_unless_that_is_allowed(root: Path) ->
 def test_a_missing_daemon_and_a_unique_clone_are_refused(root: Path) -> None:
     assert run(root, "start", daemon="no-such-daemon").returncode == 5
     assert run(root, "validate-all", CRM_meta_globally_unique="true").returncode == 6
+
+
+def test_the_daemon_gets_no_signal_while_a_lockspace_is_closing(root: Path) -> None:
+    assert run(root, "start").returncode == 0
+    (root / "sys/kernel/dlm/data").mkdir()
+    closing = threading.Timer(0.7, (root / "sys/kernel/dlm/data").rmdir)
+    closing.start()
+    result = run(root, "stop")
+    closing.join()
+    assert result.returncode == 0
