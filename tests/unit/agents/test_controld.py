@@ -66,10 +66,11 @@ def test_a_merge_that_is_stuck_is_a_failure(root: Path) -> None:
     assert run(root, "monitor").returncode == 1
 
 
-def test_it_does_not_start_without_fencing_unless_that_is_allowed(root: Path) -> None:
+@pytest.mark.parametrize("name", ["allow_stonith_disabled", "allow_fencing_disabled"])
+def test_it_does_not_start_without_fencing_unless_that_is_allowed(root: Path, name: str) -> None:
     write_program(root, "crm_mon", "#!/bin/sh\necho '<cluster_options stonith-enabled=\"false\"/>'\n")
     assert run(root, "start").returncode == 6
-    assert run(root, "start", allow_stonith_disabled="true").returncode == 0
+    assert run(root, "start", **{name: "true"}).returncode == 0
 
 
 def test_a_missing_daemon_and_a_unique_clone_are_refused(root: Path) -> None:
