@@ -64,6 +64,15 @@ def test_a_new_boot_counts_only_after_the_failure_and_without_lockspaces() -> No
     assert answer(60_000) == 124
 
 
+def test_the_boot_id_of_an_absent_node_proves_no_reboot() -> None:
+    node = formed("n1", "n2")
+    record, question = node.manager.state.record("n2"), protocol.DlmFenceRequest(serial=1, node_id=2, failed_ago_ms=500)
+    record.presence, record.boot_id = Presence.LOST, "outdated"
+    assert node.ask(question).rc == 124
+    record.presence, record.boot_id = Presence.JOINING, "failed"  # It has not reported its lockspaces again yet.
+    assert node.ask(question).rc == 124
+
+
 def test_this_node_and_an_unknown_one_are_refused() -> None:
     node = formed("n1", "n2")
     assert [node.ask(protocol.DlmFenceRequest(serial=1, node_id=id)).rc for id in (1, 9)] == [64, 105]

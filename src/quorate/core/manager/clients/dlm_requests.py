@@ -41,7 +41,7 @@ class DlmFenceRequests:
     def __init__(self, cluster: ClusterKnowledge, fencer: Fencer) -> None:
         self._cluster = cluster
         self._fencer = fencer
-        self._boot_ids: dict[str, str] = {}  # The boot of each node that this manager saw last.
+        self._boot_ids: dict[str, str] = {}  # The boot of each node that this manager last saw as a member.
         self._rebooted_at: dict[str, int] = {}  # When that boot replaced another one, in ns.
         # By target: its (boot id, number of losses, whether it is present), and since when the DLM has been asking
         # about it in that state although no fencing was in progress, in ns.
@@ -55,7 +55,7 @@ class DlmFenceRequests:
         for name, boot_id in state.boot_ids.items():
             # Only a member's boot id is known to be current. After a merge, that of an absent node may be an older one.
             is_member = state.presence(name) in (Presence.JOINING, Presence.ONLINE)
-            if self._boot_ids.setdefault(name, boot_id) != boot_id and is_member:
+            if is_member and self._boot_ids.setdefault(name, boot_id) != boot_id:
                 self._boot_ids[name], self._rebooted_at[name] = boot_id, now
 
     def on_request(self, event: ev.Asked, request: protocol.DlmFenceRequest, now: int) -> list[ManagerOutput]:
