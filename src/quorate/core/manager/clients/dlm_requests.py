@@ -3,7 +3,8 @@
 `dlm_stonith` repeats its request until the answer is yes, so nothing is left open here when the DLM cancels it. After
 that answer the DLM gives the node's locks to others. The answer is therefore yes in only two cases:
 
-- A fence device, a watchdog or an operator has confirmed that the node's current boot is off.
+- A fence device, a watchdog or an operator has confirmed that the node's current boot is off, and the node is not seen
+  to run on.
 - The node has come back with another boot id since the failure, and has no lockspaces.
 
 It is not enough that the node has left cleanly, is presumed off, or has rejoined: its kernel may still hold locks.
@@ -20,6 +21,7 @@ from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
 from quorate.core.fencing import Fencer, race
 from quorate.core.quorum.conditions import Presence, is_present
+from quorate.core.replication.refuted import is_refuted
 from quorate.model import dlm
 from quorate.model.fencing.devices import read_devices
 from quorate.model.ids import MILLISECOND
@@ -30,6 +32,7 @@ from ..cluster import ClusterKnowledge
 from .answers import RC_NO_SUCH, RC_TIMEOUT, RC_USAGE, reply_to_request
 
 SCHEDULER_WAIT_MS = 5_000  # The time in which the DC normally requests the fencing of a lost node.
+DAEMON_START_WAIT_MS = 30_000  # The default `post_join_delay` of dlm_controld, which serves the same purpose.
 
 
 class DlmFenceRequests:
@@ -38,7 +41,7 @@ class DlmFenceRequests:
     def __init__(self, cluster: ClusterKnowledge, fencer: Fencer) -> None:
         self._cluster = cluster
         self._fencer = fencer
-        self._boot_ids: dict[str, str] = {}  # The boot of each node that this manager saw last.
+        self._boot_ids: dict[str, str] = {}  # The boot of each node that this manager last saw as a member.
         self._rebooted_at: dict[str, int] = {}  # When that boot replaced another one, in ns.
         # By target: its (boot id, number of losses, whether it is present), and since when the DLM has been asking
         # about it in that state although no fencing was in progress, in ns.
@@ -52,7 +55,7 @@ class DlmFenceRequests:
         for name, boot_id in state.boot_ids.items():
             # Only a member's boot id is known to be current. After a merge, that of an absent node may be an older one.
             is_member = state.presence(name) in (Presence.JOINING, Presence.ONLINE)
-            if self._boot_ids.setdefault(name, boot_id) != boot_id and is_member:
+            if is_member and self._boot_ids.setdefault(name, boot_id) != boot_id:
                 self._boot_ids[name], self._rebooted_at[name] = boot_id, now
 
     def on_request(self, event: ev.Asked, request: protocol.DlmFenceRequest, now: int) -> list[ManagerOutput]:
@@ -78,15 +81,24 @@ class DlmFenceRequests:
         elif not cluster.options.stonith_enabled:
             message = say("dlm.fencing-disabled", node=target)
         else:
-            outputs, message = self._fence_when_due(target, now), say("dlm.not-fenced", node=target)
+            outputs, message = self._fence_when_due(target, failed_at, now), say("dlm.not-fenced", node=target)
         return [*outputs, reply_to_request(event, rc=RC_TIMEOUT, message=message)]
 
     def _has_ended(self, target: str, has_rebooted: bool) -> bool:
         """Return whether the target's kernel can no longer hold the locks that it had when it failed."""
         state = self._cluster.state
-        return state.presence(target) is Presence.DOWN or (has_rebooted and not dlm.has_lockspaces(state.cib, target))
+        if state.presence(target) is Presence.DOWN:
+            return not self._has_survived_fencing(target)
+        return has_rebooted and not dlm.has_lockspaces(state.cib, target)
 
-    def _fence_when_due(self, target: str, now: int) -> list[ManagerOutput]:
+    def _has_survived_fencing(self, target: str) -> bool:
+        """Return whether a device has falsely reported the target as off, and the target has not reset itself yet."""
+        state, view = self._cluster.state, self._cluster.situation.view
+        results = (fence.result for fence in reversed(state.fences.values()) if fence.request.target == target)
+        confirmation = next((result for result in results if result is not None and result.confirmed), None)
+        return is_refuted(confirmation) and view is not None and state.record(target).id in view.nodes
+
+    def _fence_when_due(self, target: str, failed_at: int, now: int) -> list[ManagerOutput]:
         """Request the target's fencing, once the cluster has had time to do so itself."""
         cluster, state, situation = self._cluster, self._cluster.state, self._cluster.situation
         if (
@@ -100,7 +112,8 @@ class DlmFenceRequests:
         target_state = (record.boot_id, record.loss_count, is_present(record.presence))
         if target not in self._waiting_since or self._waiting_since[target][0] != target_state:
             self._waiting_since[target] = (target_state, now)
-        if now < self._waiting_since[target][1] + self._wait_ms(target) * MILLISECOND:
+        # The DLM cancels a request without a word, so the recorded time may belong to an earlier failure.
+        if now < max(self._waiting_since[target][1], failed_at) + self._wait_ms(target) * MILLISECOND:
             return []
         return list(self._fencer.request_fencing_for_dlm(target, say("dlm.cause", node=cluster.node), now, state))
 
@@ -108,11 +121,12 @@ class DlmFenceRequests:
         """Return how long to wait before requesting the target's fencing.
 
         The DLM may notice a loss before this manager does. An absent node is normally fenced by the DC. If it is not,
-        the other partition may be about to fence this node, so a whole fence race is waited for.
+        the other partition may be about to fence this node, so a whole fence race is waited for. A member without
+        lockspaces may have rebooted unnoticed, and the DLM cancels its request as soon as that node's daemon starts.
         """
         state, token_ms = self._cluster.state, self._fencer.token_ms
         skew_ms = race.DETECTION_SKEW_TOKENS * token_ms
         if is_present(state.presence(target)):
-            return skew_ms
+            return skew_ms + (0 if dlm.has_lockspaces(state.cib, target) else DAEMON_START_WAIT_MS)
         delay_ms = race.fencing_delay_ms(state, self._cluster.options, read_devices(state.cib), token_ms)
         return skew_ms + SCHEDULER_WAIT_MS + race.UNHEALTHY_DELAYS * delay_ms
