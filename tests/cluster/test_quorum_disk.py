@@ -14,8 +14,9 @@ import pytest
 
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP
+from quorate.lab.stacks.quorate import BIN
 
-from .disk_cluster import LEASE_MS, NODES, WATCHDOG_MS, DiskCluster, configuration, explained
+from .disk_cluster import DEVICE, LEASE_MS, NODES, WATCHDOG_MS, DiskCluster, configuration, explained
 from .rounds import cuts, note
 from .web_cluster import OUTAGE_NS_MAX, interruptions
 
@@ -116,6 +117,20 @@ def test_without_disk_and_heartbeats_nobody_serves(evicting: DiskCluster) -> Non
         evicting.mend_disk()
         evicting.settle()
         assert evicting.lab.overlapping_holdings(VIRTUAL_IP) == []
+
+
+def test_the_disk_is_removed_and_added_again_without_a_reset(evicting: DiskCluster) -> None:
+    """The next test relies on the watchdog to cover the disk that is added here."""
+    with explained(evicting):
+        serving, _ = evicting.settle()
+        removed_at, change = boottime_ns(), [f"{BIN}/quorate", "arbiter"]
+        evicting.lab.run("n1", [*change, "remove", "qd", "--yes"])
+        time.sleep(WATCHDOG_MS / 1000 + 3)
+        assert all(map(evicting.lives, NODES))
+        times = (f"lease_ms={LEASE_MS}", "timeout_ms=1000", "interval_ms=500")
+        evicting.lab.run("n1", [*change, "add", "qd", "disk", f"device={DEVICE}", *times, "--yes"])
+        evicting.settle()
+        assert interruptions(evicting.lab, serving, removed_at) == []
 
 
 def test_who_is_cut_off_while_its_disk_process_hangs_is_ended_by_its_watchdog(evicting: DiskCluster) -> None:

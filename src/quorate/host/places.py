@@ -65,6 +65,11 @@ class Places(msgspec.Struct, frozen=True, kw_only=True):
         return self.run / "feeder.terms"
 
     @property
+    def feeder_disks_file(self) -> Path:
+        """The shared-memory file that lists the disk processes that the watchdog feeder must watch."""
+        return self.run / "feeder.disks"
+
+    @property
     def feeder_state_file(self) -> Path:
         """The shared-memory file in which the watchdog feeder publishes its state."""
         return self.run / "feeder.state"

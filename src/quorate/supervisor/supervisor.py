@@ -43,6 +43,7 @@ from quorate.host.spare import START_SIGNAL, WAIT
 from quorate.host.stamp import StampReader
 from quorate.host.stop_signals import STOP_SIGNALS, StopSignals, forward_to_manager
 from quorate.host.watchdog.device import ORPHANED_SIGNAL
+from quorate.host.watchdog.disk_list import DiskListWriter
 from quorate.model import settings
 from quorate.model.entries import StopSignal
 from quorate.model.ids import MILLISECOND, SECOND
@@ -127,6 +128,9 @@ class Supervisor:
         self._are_services_stopped = False  # According to the manager's last exit code.
         self._wakeup_reader, self._wakeup_writer = socket.socketpair()
         self._children = {child.name: child for child in children}
+        self._disk_list = (
+            DiskListWriter(places.places(node_settings), self._children) if node_settings.watchdog.device else None
+        )
 
     def run(self) -> int:
         """Supervise until the node has left the cluster or cannot continue. Return the exit code."""
@@ -370,6 +374,8 @@ class Supervisor:
     def _update_children(self, children: list[ChildProcess]) -> None:
         """Start, restart or stop children so that they match the list for new settings."""
         new_children = {child.name: child for child in children}
+        if self._disk_list is not None:
+            self._disk_list.publish(new_children)
         for name, child in list(self._children.items()):
             is_same = name in new_children and child.settings_snapshot == new_children[name].settings_snapshot
             if name in new_children:

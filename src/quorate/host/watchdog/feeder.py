@@ -48,6 +48,7 @@ from quorate.model.words import LANGUAGES, table
 
 from .arming import ManagedWatchdog
 from .device import HANDOVER_SIGNAL, ORPHANED_SIGNAL, Watchdog, take_over_watchdog
+from .disk_list import DiskList
 
 EXIT_CONFIGURATION = 78
 # Stale timestamps are not logged for this long, because the machine may just have resumed from a pause.
@@ -64,13 +65,18 @@ class WatchedProcess(msgspec.Struct):
     liveness: StampReader
     max_age_ns: int  # The process counts as hung if its timestamp is older than this.
     updated_at: int = 0
+    is_starting: bool = False  # It was added to a running node, and has not created its timestamp file yet.
 
     def is_alive(self, now: int) -> bool:
-        """Return whether the timestamp is fresh. A process that has never written one is not alive."""
+        """Return whether the timestamp is fresh. A process that has never written one is not alive.
+
+        The exception is one that is still starting. It creates the file before it opens its disk, so until then no node
+        can rely on a poison pill for it.
+        """
         entry = self.liveness.read()
         if entry is not None:
-            self.updated_at = entry[1]
-        return bool(self.updated_at) and now - self.updated_at <= self.max_age_ns
+            self.updated_at, self.is_starting = entry[1], False
+        return self.is_starting or (bool(self.updated_at) and now - self.updated_at <= self.max_age_ns)
 
 
 class Feeder:
@@ -88,6 +94,8 @@ class Feeder:
         table(LANGUAGES[0], "watchdog")  # Load the messages now, because no file can be read when a disk hangs.
         self._watchdog = ManagedWatchdog(device, timeout_ms, StampWriter(watchdog_stamp_of(paths.run), 0), log)
         self._watched_processes = processes
+        self._run_dir = paths.run
+        self._disk_list_reader = RecordReader(paths.feeder_disks_file, DiskList)
         self._log = log
         self._terms_reader = RecordReader(paths.feeder_terms_file, FeederTerms)
         self._renewals_reader = RecordReader(paths.lease_renewals_file, Renewals)
@@ -191,7 +199,15 @@ class Feeder:
         is_pending = not self.is_armed and not self._watchdog.is_unavailable
         self._enforcer.enforce(promise, self._watchdog.reset_ms, self._watchdog.problem, is_pending=is_pending)
 
+    def _follow_disk_list(self) -> None:
+        """Watch the disk processes that the supervisor lists now."""
+        if (disk_list := self._disk_list_reader.read()) is not None:
+            known_processes = {process.name: process for process in self._watched_processes}
+            listed_processes = (_disk_process(self._run_dir, name, is_starting=True) for name in disk_list.arbiters)
+            self._watched_processes = [known_processes.get(process.name, process) for process in listed_processes]
+
     def _are_disk_processes_alive(self, now: int) -> bool:
+        self._follow_disk_list()
         silent_names = ", ".join(process.name for process in self._watched_processes if not process.is_alive(now))
         self._silent_since = (self._silent_since or now) if silent_names else 0
         if (
@@ -234,12 +250,13 @@ class Feeder:
 
 def watched_processes(node_config: settings.Settings, paths: places.Places) -> list[WatchedProcess]:
     """Return the disk processes to watch: one for each quorum disk, and none without a watchdog."""
-    stale_ns = disk_timing.LIVENESS_STALE_MS * MILLISECOND
     disks = [arbiter.name for arbiter in node_config.arbiters if arbiter.kind == "disk" and node_config.watchdog.device]
-    return [
-        WatchedProcess(f"the disk process of {name}", StampReader(stamp_of(paths.run, name)), stale_ns)
-        for name in disks
-    ]
+    return [_disk_process(paths.run, name, is_starting=False) for name in disks]
+
+
+def _disk_process(run_dir: Path, arbiter: str, *, is_starting: bool) -> WatchedProcess:
+    liveness, max_age_ns = StampReader(stamp_of(run_dir, arbiter)), disk_timing.LIVENESS_STALE_MS * MILLISECOND
+    return WatchedProcess(f"the disk process of {arbiter}", liveness, max_age_ns, is_starting=is_starting)
 
 
 def run(node_config: settings.Settings, wait_for_handover: bool = False) -> int:

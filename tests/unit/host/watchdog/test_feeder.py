@@ -7,12 +7,14 @@ import struct
 import msgspec
 import pytest
 
+from quorate.host.disk.service import stamp_of
 from quorate.host.log import Log
 from quorate.host.places import Places
 from quorate.host.shared_record import RecordReader, RecordWriter
 from quorate.host.stamp import ARMED, StampReader, StampWriter, watchdog_stamp_of
 from quorate.host.watchdog import arming, device
 from quorate.host.watchdog.device import KernelWatchdog, WatchdogError
+from quorate.host.watchdog.disk_list import DiskListWriter
 from quorate.host.watchdog.feeder import Feeder, WatchedProcess
 from quorate.model.ids import SECOND
 from quorate.model.promises import FeederState, FeederTerms, Promise, Renewals, VoteRule
@@ -166,6 +168,21 @@ def test_the_watchdog_waits_for_the_disk_process_and_starves_without_it(node):
     node.run(5)
     assert node.fed == [104, 105]
     assert "No sign of life from the disk process" in node.log
+
+
+def test_the_feeder_follows_disks_that_are_added_and_removed(node):
+    StampWriter(stamp_of(node.where.run, "qd"), SECOND)  # left by an earlier disk of this name
+    disk_list = DiskListWriter(node.where, ["manager"])
+    node.start_feeder()
+    disk_list.publish(["manager", "disk-qd", "disk-other (next)"])
+    node.run(3)
+    assert node.fed == [101, 102, 103]  # the disk process is still starting
+    StampWriter(stamp_of(node.where.run, "qd"), 104 * SECOND)
+    node.run(4)
+    assert node.fed[3:] == [104, 105]  # it hangs
+    disk_list.publish(["manager"])
+    node.run(2)
+    assert node.fed[5:] == [108, 109]
 
 
 def test_a_watchdog_that_cannot_be_disarmed_is_reported_at_the_start_and_at_the_end(node):
