@@ -100,6 +100,7 @@ class ManagerStatus(msgspec.Struct, frozen=True, kw_only=True):
     majority: bool = False  # Those nodes have a majority of the nodes' votes.
     at: int = 0  # The time of the report in BOOTTIME ns; 0 if there is no report.
     armed: bool = False  # This node's watchdog is armed.
+    reset_ms: int = 0  # How long after its last feeding that watchdog resets the node; 0 if that is not known.
     wall_ms: int = 0  # The wall clock, for display only.
 
     def is_majority(self, now: int) -> bool:
@@ -263,13 +264,16 @@ class DiskNode:
         self._heartbeat_base_time = now
         self._beat_at_once = False
         members_mask, reported_at = self._manager_status.view_bitmap, self._manager_status.at
+        is_armed = self._manager_status.armed and self._setup.watchdog_ms > 0
+        # The device may be slower than configured, and the feeder may have started with other settings.
+        late_ms = max(0, self._manager_status.reset_ms - self._setup.watchdog_ms)
         self._record = msgspec.structs.replace(
             self._record,
             sequence=self._record.sequence + 1,
             wall_ms=self._manager_status.wall_ms,
             interval_ms=self._setup.interval_ms,
-            watchdog_ms=self._setup.watchdog_ms if self._manager_status.armed else 0,
-            death_ms=self._setup.death_ms if self._manager_status.armed else 0,
+            watchdog_ms=self._setup.watchdog_ms + late_ms if is_armed else 0,
+            death_ms=self._setup.death_ms + late_ms if is_armed else 0,
             end_ms=self._setup.end_ms,
             view_bitmap=members_mask,
             complete=self._manager_status.is_majority(now),

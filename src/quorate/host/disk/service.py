@@ -47,6 +47,7 @@ from quorate.host import clock, keys, places, realtime, run_reserve, sockets
 from quorate.host.kept_settings import node_settings
 from quorate.host.log import Log
 from quorate.host.self_fencing import COMMAND_MS, call_with_short_wait, self_fence
+from quorate.host.shared_record import RecordReader
 from quorate.host.sockets.admission import is_allowed
 from quorate.host.sockets.half_sent import Deadlines
 from quorate.host.spare import WAIT, wait_for_go
@@ -58,6 +59,7 @@ from quorate.model.arbiters import COMING, Arbiter, ArbiterAnswer, Question, Ver
 from quorate.model.decoding import decoded
 from quorate.model.files import authkey
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.promises import FeederState
 from quorate.model.words import LANGUAGES, table
 
 from . import coming
@@ -124,6 +126,7 @@ class DiskService:
         self._timers = Timers()
         self._manager_liveness = StampReader(paths.liveness_file)
         self._watchdog_liveness = StampReader(watchdog_stamp_of(paths.run))
+        self._feeder_state_reader = RecordReader(paths.feeder_state_file, FeederState)
         self._liveness_writer = StampWriter(stamp_of(paths.run, arbiter.name), 0)
         self._next_tick_at = 0
         self._listener = sockets.listen(socket_of(paths.run, arbiter.name), backlog=CLIENTS_MAX)
@@ -335,13 +338,16 @@ class DiskService:
         members = [node for index, node in enumerate(nodes) if member_bitmap >> index & 1]
         slots = [] if self._disk is None else [self._disk.header.slot_of(node.id) for node in members]
         watchdog = self._watchdog_liveness.read_all()
-        is_armed = watchdog is not None and watchdog[2] == ARMED
+        # The feeder does not watch the process of a disk that is being added, so silence on it proves nothing.
+        is_armed = watchdog is not None and watchdog[2] == ARMED and not self._arbiter.name.endswith(COMING)
+        feeder_state = self._feeder_state_reader.read()
         return disk.ManagerStatus(
             # the current members, one bit per slot
             view_bitmap=sum(1 << slot for slot in slots if slot is not None),
             majority=2 * sum(node.votes for node in members) > sum(node.votes for node in nodes),
             at=updated_at,
             armed=is_armed,
+            reset_ms=0 if feeder_state is None else feeder_state.report.reset_ms,
             wall_ms=clock.wall() * 1000,
         )
 

@@ -30,10 +30,12 @@ from quorate.host.disk import setup as disk_setup
 from quorate.host.disk.access import DiskError, DiskFile, DiskThread, open_disk
 from quorate.host.disk.service import DiskService, disk_keys, socket_of, stamp_of
 from quorate.host.log import Log
+from quorate.host.shared_record import RecordWriter
 from quorate.host.stamp import ARMED, StampReader, StampWriter, watchdog_stamp_of
 from quorate.model import settings
 from quorate.model.arbiters import COMING, Arbiter, ArbiterAnswer, Operation, Question, Verdict
 from quorate.model.files import authkey
+from quorate.model.promises import FeederReport, FeederState
 from tests import REPO_ROOT
 from tests.messages import has_message
 from tests.waiting import PATIENCE_SECONDS, punctual, until
@@ -413,6 +415,40 @@ def test_a_request_for_an_incoming_disk_waits_for_its_process(house: House) -> N
         return await answer
 
     assert asyncio.run(asked()).verdict is Verdict.GRANTED
+
+
+def record_with_armed_watchdog(house: House, name: str, reset_ms: int) -> form.Record:
+    """Start n1's disk process under this name, and return what it writes into its slot."""
+    where = places.places(house.chosen("n1"))
+    places.make_places(where)
+    StampWriter(where.liveness_file, clock.now())
+    StampWriter(watchdog_stamp_of(where.run), 0).write_timestamp(clock.now(), ARMED)
+    RecordWriter(where.feeder_state_file).write(
+        FeederState(report=FeederReport(reset_ms=reset_ms), checked_at=1, renewed_at=1)
+    )
+    house.start("n1", arbiter=msgspec.structs.replace(house.chosen("n1").arbiters[0], name=name))
+    disk = open_disk(house.place / "disk", "c", house.keys)
+    house.until(lambda: getattr(disk.read_all(0)[0][0], "sequence", 0) > 1)
+    house.stop("n1")
+    record = disk.read_all(0)[0][0]
+    disk.file.close()
+    assert isinstance(record, form.Record)
+    return record
+
+
+@pytest.mark.parametrize(("reset_ms", "counted_ms"), [(5_000, 15_000), (30_000, 30_000)])
+def test_the_slot_counts_with_a_watchdog_that_is_slower_than_the_settings_say(
+    house: House, reset_ms: int, counted_ms: int
+) -> None:
+    """The device may have to expire twice, or quorate.toml was edited after the feeder's start."""
+    times = disk_timing.DiskTimeouts(token_ms=house.chosen("n1").token_ms, watchdog_ms=counted_ms)
+    record = record_with_armed_watchdog(house, "qd", reset_ms)
+    assert (record.watchdog_ms, record.death_ms) == (counted_ms, disk_timing.death_ms(times))
+
+
+def test_silence_on_a_disk_that_is_being_added_proves_nothing(house: House) -> None:
+    """The feeder does not watch this process."""
+    assert record_with_armed_watchdog(house, f"qd{COMING}", 15_000).death_ms == 0
 
 
 def evict(house: House, *more: str) -> Result:
