@@ -128,9 +128,8 @@ class Supervisor:
         self._are_services_stopped = False  # According to the manager's last exit code.
         self._wakeup_reader, self._wakeup_writer = socket.socketpair()
         self._children = {child.name: child for child in children}
-        self._disk_list = (
-            DiskListWriter(places.places(node_settings), self._children) if node_settings.watchdog.device else None
-        )
+        # The list is kept without a watchdog too, because a feeder that starts later may find one in quorate.toml.
+        self._disk_list = DiskListWriter(places.places(node_settings), self._children)
 
     def run(self) -> int:
         """Supervise until the node has left the cluster or cannot continue. Return the exit code."""
@@ -374,8 +373,7 @@ class Supervisor:
     def _update_children(self, children: list[ChildProcess]) -> None:
         """Start, restart or stop children so that they match the list for new settings."""
         new_children = {child.name: child for child in children}
-        if self._disk_list is not None:
-            self._disk_list.publish(new_children)
+        self._disk_list.publish(new_children)
         for name, child in list(self._children.items()):
             is_same = name in new_children and child.settings_snapshot == new_children[name].settings_snapshot
             if name in new_children:

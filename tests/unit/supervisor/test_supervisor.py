@@ -11,6 +11,8 @@ from pathlib import Path
 
 import pytest
 
+from quorate.host.shared_record import RecordReader
+from quorate.host.watchdog.disk_list import DiskList
 from quorate.supervisor import supervisor
 from tests import build
 from tests.waiting import PATIENCE_SECONDS, until
@@ -166,6 +168,12 @@ def alive(process: int) -> bool:
             return file.read().rpartition(")")[2].split()[0] != "Z"
     except FileNotFoundError:
         return False
+
+
+def test_the_disks_are_listed_for_a_feeder_that_finds_a_watchdog_in_the_file_later(house: House) -> None:
+    house.start()
+    house.all_started()
+    assert RecordReader(house.directory / "run/feeder.disks", DiskList).read() == DiskList(arbiters=())
 
 
 def test_a_killed_manager_is_back_at_once_and_nothing_else_is_touched(house: House) -> None:

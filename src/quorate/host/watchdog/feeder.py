@@ -95,7 +95,7 @@ class Feeder:
         self._watchdog = ManagedWatchdog(device, timeout_ms, StampWriter(watchdog_stamp_of(paths.run), 0), log)
         self._watched_processes = processes
         self._run_dir = paths.run
-        self._disk_list_reader = RecordReader(paths.feeder_disks_file, DiskList)
+        self._disk_list_reader = RecordReader(paths.feeder_disks_file, DiskList) if device else None
         self._log = log
         self._terms_reader = RecordReader(paths.feeder_terms_file, FeederTerms)
         self._renewals_reader = RecordReader(paths.lease_renewals_file, Renewals)
@@ -201,7 +201,7 @@ class Feeder:
 
     def _follow_disk_list(self) -> None:
         """Watch the disk processes that the supervisor lists now."""
-        if (disk_list := self._disk_list_reader.read()) is not None:
+        if self._disk_list_reader is not None and (disk_list := self._disk_list_reader.read()) is not None:
             known_processes = {process.name: process for process in self._watched_processes}
             listed_processes = (_disk_process(self._run_dir, name, is_starting=True) for name in disk_list.arbiters)
             self._watched_processes = [known_processes.get(process.name, process) for process in listed_processes]

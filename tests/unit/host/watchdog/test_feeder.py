@@ -7,6 +7,7 @@ import struct
 import msgspec
 import pytest
 
+from quorate.core.promises.feeding import URGENT_CHECK_INTERVAL_NS
 from quorate.host.disk.service import stamp_of
 from quorate.host.log import Log
 from quorate.host.places import Places
@@ -183,6 +184,14 @@ def test_the_feeder_follows_disks_that_are_added_and_removed(node):
     disk_list.publish(["manager"])
     node.run(2)
     assert node.fed[5:] == [108, 109]
+
+
+def test_a_feeder_without_a_watchdog_watches_no_disk(node):
+    DiskListWriter(node.where, ["disk-qd"])
+    StampWriter(stamp_of(node.where.run, "qd"), SECOND)
+    node.feeder = Feeder(None, 15_000, [], node.where, Log("n1", "watchdog", str(node.where.run / "log")), 100 * SECOND)
+    node.run(1)
+    assert node.feeder.tick_delay_ns(node.second * SECOND) > URGENT_CHECK_INTERVAL_NS
 
 
 def test_a_watchdog_that_cannot_be_disarmed_is_reported_at_the_start_and_at_the_end(node):
