@@ -96,6 +96,8 @@ class ProcessReplacement:
 
     def _replace_all(self) -> _Steps:
         for name in sorted(self._old_pids, key=_replacement_rank):
+            if name not in self._children:  # A settings change has removed it.
+                continue
             self.step = name
             if name == "engine":
                 yield from self._replace_engine()
@@ -192,9 +194,12 @@ class ProcessReplacement:
             self._discard(successor)
             self.problems.append(f"the old {name} process has not handed over, and keeps running")
             return
-        while old_child.pid:
+        while old_child.pid and self._children.get(name) is old_child:
             send_signal(old_child.pid, signal.SIGKILL)
             yield
+        if self._children.get(name) is not old_child:  # A settings change has removed it.
+            self._discard(successor)
+            return
         del self._children[_SUCCESSOR_PREFIX + name]
         self._children[name] = successor
         successor.program, successor.is_final, successor.standby_for = program, False, ""

@@ -18,6 +18,7 @@ from quorate.host import clock, places, state_format
 from quorate.host.manager.storage import StateStorage
 from quorate.host.stamp import StampReader, StampWriter
 from quorate.model.entries import Position
+from quorate.model.ids import SECOND
 from quorate.supervisor import handover, reloading, trial
 from quorate.supervisor.children import ChildProcess
 from quorate.supervisor.succession import ProcessReplacement
@@ -248,3 +249,22 @@ def test_an_engine_stops_only_when_the_next_one_is_ready(tmp_path: Path) -> None
         assert rig.processes[0].wait(PATIENCE_SECONDS) == -signal.SIGTERM
     finally:
         rig.close()
+
+
+@pytest.mark.parametrize("removed_at_step", [0, 1, 2])
+def test_a_disk_may_be_removed_during_a_reload(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, removed_at_step: int
+) -> None:
+    signalled_pids: list[int] = []
+    monkeypatch.setattr("quorate.supervisor.succession.send_signal", lambda pid, _: signalled_pids.append(pid))
+    monkeypatch.setattr("quorate.supervisor.succession.is_ready", lambda _: True)
+    children = {"disk-qd": ChildProcess("disk-qd", ["disk"], pid=100)}
+    replacement = ProcessReplacement(
+        children, lambda child: setattr(child, "pid", 101), StampReader(tmp_path / "stamp")
+    )
+    for step in range(5):
+        if step == removed_at_step:
+            del children["disk-qd"]  # The supervisor has stopped the process, and does not report its exit.
+            signalled_pids.clear()
+        replacement.advance(step * 10 * SECOND)
+    assert replacement.is_finished and not replacement.problems and not children and 100 not in signalled_pids
