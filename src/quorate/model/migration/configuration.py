@@ -20,7 +20,7 @@ from quorate.model.cib.document import Element
 from quorate.model.cib.holdings import HOLDING_ATTRIBUTE, UNKNOWN_BOOT, possibly_active_resources
 from quorate.model.cib.nvpairs import cluster_options_location, set_pair
 from quorate.model.cib.remotes import remote_and_guest_names
-from quorate.model.cib.status import find_node_state, set_attribute, transient_attributes
+from quorate.model.cib.status import ensure_node_state, find_node_state, set_attribute, transient_attributes
 from quorate.model.cib.unsupported import dlm_resources, unsupported_resources
 from quorate.model.fencing.advice import ineffective_devices
 from quorate.model.fencing.agents import format_agent_problem
@@ -76,14 +76,16 @@ def carry_over_attributes(first_cib: Cib, pacemaker_cib: Cib, node: ImportedNode
     """Give this node the transient attributes that it has under Pacemaker, unless it reboots before it joins.
 
     Agents and rules rely on them, and a node may be in standby until its next reboot. A node restores its own state
-    from the disk if it left the cluster in the same boot, so it is marked in that way.
+    from the disk if it left the cluster in the same boot, so it is marked in that way. The mark is also needed without
+    attributes: on a node that seems to have just booted, a resource whose probe fails counts as never started.
     """
+    state = ensure_node_state(first_cib, node.name)
+    for history in state.findall("lrm"):  # Probes must replace all of it, also the connections to remote nodes.
+        state.remove(history)
+    _mark_as_left(state, node, boot_id)
     attributes = transient_attributes(pacemaker_cib, node.name)
     for name in [name for name in attributes if not _OLD_STACK_ATTRIBUTE.match(name)]:
         set_attribute(first_cib, node.name, name, attributes[name])
-        state = find_node_state(first_cib, node.name)
-        assert state is not None
-        _mark_as_left(state, node, boot_id)
 
 
 def with_watchdog_fencing(cib: Cib) -> Cib:

@@ -206,6 +206,23 @@ def test_with_diskless_sbd_the_first_run_stops_only_pacemaker(machine, monkeypat
     assert machine.switch().return_value == 0
 
 
+def read_first_cib(machine):
+    return Cib.parse(decode_generation(1, (machine.place.directory / "n1/state/cib/cib-1.xml").read_bytes()).xml)
+
+
+@pytest.mark.parametrize("attributes", [{}, {"rack": "7"}])
+def test_the_node_is_probed_afresh_but_does_not_count_as_freshly_booted(machine, monkeypatch, attributes):
+    """On a freshly booted node, a resource whose probe fails is taken for stopped."""
+    cib = running(("web", "n1"), count=2, maintenance_mode="true")
+    for name, value in attributes.items():
+        status.set_attribute(cib, "n1", name, value)
+    monkeypatch.setattr(old_cluster, "running_cib", lambda: cib)
+    assert machine.switch().return_value == 0
+    first_cib = read_first_cib(machine)
+    assert holder_boot_ids(first_cib)["n1"] == clock.boot_id()
+    assert status.find_history(first_cib, "n1", "web") is None
+
+
 @pytest.mark.parametrize("active_node", ["n1", "n2"])
 def test_the_node_keeps_its_transient_attributes_for_this_boot(machine, monkeypatch, active_node):
     cib = running(("web", active_node), count=2, maintenance_mode="true")
@@ -216,7 +233,7 @@ def test_the_node_keeps_its_transient_attributes_for_this_boot(machine, monkeypa
         status.set_attribute(cib, "n1", name, value)
     monkeypatch.setattr(old_cluster, "running_cib", lambda: cib)
     assert machine.switch().return_value == 0
-    first_cib = Cib.parse(decode_generation(1, (machine.place.directory / "n1/state/cib/cib-1.xml").read_bytes()).xml)
+    first_cib = read_first_cib(machine)
     assert status.transient_attributes(first_cib, "n1") == kept_attributes
     assert holder_boot_ids(first_cib)["n1"] == clock.boot_id()
 
