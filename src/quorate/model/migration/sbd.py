@@ -39,7 +39,8 @@ _WATCHDOG_SECONDS_MIN, _WATCHDOG_SECONDS_MAX = 2, 600  # the bounds of `timeout_
 _SBD_AGENTS = ("fence_sbd", "external/sbd")
 DISK_AGENT = "fence_quorate_disk"
 _KEPT_PARAMETERS = ("pcmk_host_list", "pcmk_reboot_action")
-# A poison pill is certain to have worked after the watchdog's timeout, the token timeout and at most this time.
+# A poison pill is certain to have worked after two expiries of the watchdog (some need both), the token timeout and
+# at most this time.
 _FENCING_MARGIN_SECONDS = 30
 _WAIT_OPTIONS = ("stonith-watchdog-timeout", "fencing-watchdog-timeout")
 
@@ -136,7 +137,7 @@ def convert_sbd_configuration(pacemaker_cib: Cib, settings: Settings, arbiters: 
         # In Pacemaker, a negative time means twice the watchdog's timeout.
         if pair.get("name") in _WAIT_OPTIONS and pair.get("value", "").strip().startswith("-"):
             pair.set("value", f"{2 * settings.watchdog.timeout_ms // 1000}s")
-    timeout = f"{(settings.watchdog.timeout_ms + settings.token_ms) // 1000 + _FENCING_MARGIN_SECONDS}s"
+    timeout = f"{(2 * settings.watchdog.timeout_ms + settings.token_ms) // 1000 + _FENCING_MARGIN_SECONDS}s"
     for device in _sbd_devices(cib) if arbiters else ():
         old_parameters = literal_parameters(device, _template_of(cib, device))
         kept_parameters = {name: value for name, value in old_parameters.items() if name in _KEPT_PARAMETERS}
