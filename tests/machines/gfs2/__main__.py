@@ -32,7 +32,11 @@ from tests.machines.vms.writer import Writer
 _CABLES = (*HEARTBEAT_CABLES, "bus")
 _BRIEF_CUT_SECONDS = 6  # a little longer than the token timeout
 _CODE_BLOCK = re.compile(r"(?ms)^```\n(.*?)^```$")
-_PLACEHOLDERS = {"/dev/disk/by-id/DISK": "/dev/shelf/d6", "-t shop:data": "-O -J 8 -K -t lab:data"}
+_PLACEHOLDERS = {
+    "/dev/disk/by-id/SMALL-DISK": "/dev/shelf/d0",
+    "/dev/disk/by-id/DISK": "/dev/shelf/d6",
+    "-t shop:data": "-O -J 8 -K -t lab:data",
+}
 # The image's own LVM settings are for the storage tests, and hide the shared disks.
 _PREPARE_NODE = """echo 'global { use_lvmlockd = 1 }' >/etc/lvm/lvmlocal.conf
 mkdir -p /etc/dlm; echo protocol=sctp >/etc/dlm/dlm.conf

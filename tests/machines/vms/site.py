@@ -153,7 +153,7 @@ class Site:
             "c1",
             # The times are long, because a busy host may stall a machine for seconds.
             f"set -e; quorate init --force --cluster lab {nodes} --token-ms 5000 --engine {engine}\n"
-            f"[ {engine} = corosync ] || quorate keygen --force\n"
+            "quorate keygen --force /etc/quorate/authkey\n"
             "sed -i '1i manager_grace_ms = 40000' /etc/quorate/quorate.toml",
         )
         self.machines.run(
