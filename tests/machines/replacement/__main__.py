@@ -26,6 +26,9 @@ from . import page
 from .clusters import CLUSTERS, Cluster
 
 _PAUSE_SECONDS_MAX = 1.0
+# Corosync and sbd lock their memory at the highest real-time priority when they start. That stalls a machine with one
+# slow CPU for seconds, also without quorate.
+_RETURN_PAUSE_SECONDS_MAX = 10.0
 _LINGER_SECONDS = 20  # Nodes stay at different steps for longer than the watchdog's timeout.
 _USE_LOCAL_REPOSITORY = """set -e
 echo 'deb [trusted=yes] file:{share} ./' >/etc/apt/sources.list
@@ -67,7 +70,7 @@ class RoundTrip:
                 self._reboot(node)
             site.run_on_all(_REACHES_QUORATE)
             self._cut_power("quorate")
-            with self._uninterrupted("way back"):
+            with self._uninterrupted("way back", _RETURN_PAUSE_SECONDS_MAX):
                 self._type(page.return_steps())
             site.run_on_all(f"pgrep -x pacemakerd && ! {_REACHES_QUORATE}")
             self._check_health("Pacemaker serves again")
@@ -97,7 +100,7 @@ class RoundTrip:
                     time.sleep(_LINGER_SECONDS)
 
     @contextmanager
-    def _uninterrupted(self, title: str) -> Iterator[None]:
+    def _uninterrupted(self, title: str, pause_seconds_max: float = _PAUSE_SECONDS_MAX) -> Iterator[None]:
         """Check that the block resets no machine, moves no service, and does not make the client wait."""
         self._cluster.prioritize_service()
         state_before, began = (self._site.boot_ids(), self._cluster.active_node()), now()
@@ -106,7 +109,7 @@ class RoundTrip:
         pause = self._writer.longest_pause(began)
         if (self._site.boot_ids(), self._cluster.active_node()) != state_before:
             raise Trouble(f"{title}: a machine was reset, or the service has moved")
-        if pause > _PAUSE_SECONDS_MAX:
+        if pause > pause_seconds_max:
             self._long_pauses.append(f"{title}: the client waited for {pause:.2f} s")
         self._site.say(f"{title}: no reset, longest pause {pause:.2f} s")
 
