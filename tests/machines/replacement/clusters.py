@@ -101,6 +101,7 @@ class NfsOnDrbd(_DrbdCluster):
     def set_up(self) -> None:
         site = self.site
         site.run_on_all("printf '[nfsd]\\ngrace-time=10\\nlease-time=10\\n' >>/etc/nfs.conf")
+        site.run_on_all("systemctl enable --now -q rpcbind")  # as on Debian; the lab's image has it disabled
         create_drbd(site, "resource-and-stonith", fill=f"mkdir {MOUNT_POINT}/export")
         site.start_pacemaker()
         group = (
