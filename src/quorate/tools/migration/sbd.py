@@ -12,8 +12,9 @@ from typing import Protocol
 
 import msgspec
 
+from quorate.model.arbiters import Arbiter
 from quorate.model.migration.sbd import SbdSettings, parse_sbd_settings
-from quorate.model.settings import Arbiter, Settings
+from quorate.model.settings import Settings
 from quorate.model.untrusted import decode_msgpack
 
 from ..failure import CommandFailed, Exit
