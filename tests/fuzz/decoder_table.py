@@ -365,6 +365,8 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
         "### BEGIN INIT INFO\n# Provides: a\n# Description: b\n#  c\n### END INIT INFO\n",
     ),
     "package_managers:_parse_dnf_transaction": ("Upgrading:\n shop  noarch  2-1  local  6.1 k\n",),
+    "model.migration.sbd:parse_sbd_header": (b"SBD_SBD_\x02\xff\0\0\0\0\x02\0\0\0\0\x05",),
+    "model.migration.sbd:parse_sbd_settings": ('SBD_DEVICE="/dev/a;/dev/b"\nSBD_OPTS="-1 9"\n',),
     "model.drbd:parse_settings": (b'<config><resource name="data"/></config>',),
     "host.alerts.answering:parse_fields": ("a=1&b=%C3%A4",),
     "host.detector.probes:parse_addresses": ("    inet 127.0.0.1/8 scope host lo\n::1\n",),

@@ -136,10 +136,8 @@ class Campaign:
             raise Trouble(f"{outdated_node} was promoted, although its data is outdated")
 
     def _kill_and_await_fencing(self, node: str) -> None:
-        """Cut a node's power, and wait for its fencing, which would otherwise hit its next boot."""
         self.site.machines.order("off", node)
-        is_fenced = f"[[ $(crm_mon -1) = *'OFFLINE: [ {node} ]'* ]] || ! sleep 5"
-        self.site.wait(other_than(node), f"{node} is fenced", is_fenced)
+        self.site.wait_until_fenced(node, other_than(node))
 
     def _wait_for_fencing(self) -> None:
         until("a node is fenced", lambda: not all(map(self.site.is_on, CONTROLLERS)), WAIT_SECONDS)
@@ -150,8 +148,7 @@ class Campaign:
         self.site.wait_for_writes(self._writer)
 
     def kill_secondary(self, primary: str, _: float) -> None:
-        self.site.machines.order("off", other_than(primary))
-        time.sleep(1)
+        self._kill_and_await_fencing(other_than(primary))
         self.site.wait_for_writes(self._writer)
 
     def interrupt_replication(self, primary: str, delay_seconds: float) -> None:

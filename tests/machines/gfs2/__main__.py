@@ -100,7 +100,7 @@ def apply_fault(site: Site, writer: Writer, kind: str, victim: str) -> str:
     if survivor is None:
         raise Trouble(f"{kind}: both nodes are off")
     site.set_cables(victim, _CABLES, are_joined=True)
-    time.sleep(1)  # for the last acknowledgement from before the fault
+    site.wait_until_fenced(other_than(survivor), survivor)
     site.wait_for_writes(writer, lambda addresses: address_of(survivor) in addresses)
     pause = writer.longest_pause(began)
     site.machines.order("on", other_than(survivor))

@@ -124,6 +124,10 @@ class Site:
         self.wait(node, "all nodes are online", f"{is_online} || ! sleep 5")
         self.run(node, f"crm_resource --wait --timeout={WAIT_SECONDS}s")
 
+    def wait_until_fenced(self, node: str, survivor: str) -> None:
+        """Wait for the fencing of a node that is off already. Otherwise that fencing would hit its next boot."""
+        self.wait(survivor, f"{node} is fenced", f"[[ $(crm_mon -1) = *'OFFLINE: [ {node} ]'* ]] || ! sleep 3")
+
     def wait_for_writes(self, writer: Writer, is_enough: Callable[[set[str]], bool] = bool) -> None:
         """Wait until new writes are acknowledged by enough addresses; by default, by any."""
         since = now()
