@@ -81,7 +81,8 @@ children = [
 ]
 def renewed():
     # by another name, once it has started
-    if manager_does != "is renamed" or "manager started" not in (directory / "notes").read_text():
+    notes = directory / "notes"
+    if manager_does != "is renamed" or not notes.exists() or "manager started" not in notes.read_text():
         return None
     return [supervisor.ChildProcess("manager", child("renamed manager"), node_name="other")]
 
