@@ -37,7 +37,8 @@ asyncio.run(main())
 # The agent starts a service in its own process group, and then hangs with a child in the agent's group.
 AGENT = """#!/bin/sh
 if [ $1 = monitor ]; then exit 0; fi
-setsid sleep 600 >/dev/null 2>&1 & echo $! >service
+setsid sh -c 'echo $$ >service; exec sleep 600' >/dev/null 2>&1 &
+until [ -s service ]; do sleep 0.01; done
 sleep 600 & echo $! >child
 echo $$ >agent; touch ready; sleep 600
 """
