@@ -15,7 +15,7 @@ call it `late_order` here, and `late_command` in `fencing/race`.
 | engine restart  | the node is lost, but its machine still responds  | at most 5 s (*)                             |
 | engine change   | all nodes begin to switch to another engine       | 18 s plus one token timeout (*)             |
 | failover delay  | the node is lost, and such a delay is configured  | `takeover_ms`, or until an operator decides |
-| never seen      | the DC's manager starts, and the node is missing  | `dc-deadtime`                               |
+| never seen      | the DC's manager starts, and the node is missing  | `dc-deadtime`; 5 s for harmless services    |
 | quorum regained | this partition regains permission to fence        | two token timeouts                          |
 | rejoin          | a node that left with services is to be fenced    | `dc-deadtime`                               |
 | stale request   | a request to fence its earlier boot is still open | until it ends or counts as hung (>= 15 s)   |
@@ -146,6 +146,15 @@ def never_seen_until(started_at: int, dc_deadtime_ms: int) -> int:
     DC's manager started.
     """
     return started_at + dc_deadtime_ms * MILLISECOND
+
+
+# Nodes that boot together normally meet within this time. keepalived waits about as long for its peer.
+MEETING_NS = 5 * SECOND
+
+
+def meeting_until(started_at: int) -> int:
+    """Return when harmless services stop waiting for the nodes that have not appeared since the cluster started."""
+    return started_at + MEETING_NS
 
 
 # Links that recover together are all confirmed within this many token timeouts of each other.

@@ -31,6 +31,8 @@ from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.holdings import mark_return_awaited
+from quorate.model.cib.overlap import POSTPONED_ATTRIBUTE
+from quorate.model.cib.status import find_node_state
 from quorate.model.graph import Graph
 from quorate.model.options import ClusterOptions
 
@@ -84,10 +86,17 @@ class AbsentNodeWaits:
         has_unseen_node = any(state.presence(name) is Presence.UNSEEN for name in situation.absent)
         return has_unseen_node and now < self._deadtime_end(options)
 
-    def set_deadtime_timer(self, options: ClusterOptions) -> None:
-        """Set a timer for the end of `dc-deadtime`."""
-        if self._deadtime_timer_at != self._deadtime_end(options):
-            self._deadtime_timer_at = self._deadtime_end(options)
+    def is_meeting_time_over(self, now: int) -> bool:
+        """Return whether nodes that boot together have had the time to meet, so that harmless services may start."""
+        return now >= waits.meeting_until(self.started_at or 0)
+
+    def set_deadtime_timer(self, options: ClusterOptions, now: int, *, has_harmless_services: bool) -> None:
+        """Set a timer for the end of `dc-deadtime`, or for the earlier time at which harmless services may start."""
+        timer_at = self._deadtime_end(options)
+        if has_harmless_services and not self.is_meeting_time_over(now):
+            timer_at = min(timer_at, waits.meeting_until(self.started_at or 0))
+        if self._deadtime_timer_at != timer_at:
+            self._deadtime_timer_at = timer_at
             self._effects.set_timer(DEADTIME_TIMER, self._deadtime_timer_at)
 
     def _deadtime_end(self, options: ClusterOptions) -> int:
@@ -146,7 +155,7 @@ class AbsentNodeWaits:
         within_deadtime: bool,
     ) -> None:
         """Log a `PeerLeaseExpired` entry for each absent node that may now count as stopped without fencing."""
-        self.awaits_lapse = False
+        self.awaits_lapse = within_deadtime and not options.stonith_enabled
         if not situation.absent or not situation.rights.may_fence or options.stonith_enabled:
             return
         for name in situation.absent:
@@ -289,9 +298,11 @@ class RejoinWait:
     def next_deadline(self, now: int) -> int:
         return min(at for at in self._deadlines.values() if now < at)
 
-    def scheduler_input(self, cib: Cib, now: int, spared_nodes: Collection[str] = ()) -> Cib:
+    def scheduler_input(
+        self, cib: Cib, now: int, spared_nodes: Collection[str] = (), postponed_nodes: Collection[str] = ()
+    ) -> Cib:
         """Return the CIB for the scheduler, with the awaited nodes marked. `spared_nodes` has the lost nodes whose
-        fencing is held back.
+        fencing is held back. Harmless services wait only for those of them that are in `postponed_nodes`.
         """
         awaited_nodes = {node for node, at in self._deadlines.items() if now < at} | {*spared_nodes}
         if not awaited_nodes:
@@ -299,6 +310,8 @@ class RejoinWait:
         marked_cib = cib.copy()
         for node in sorted(awaited_nodes):
             mark_return_awaited(marked_cib, node)
+            if node in postponed_nodes and (node_state := find_node_state(marked_cib, node)) is not None:
+                node_state.set(POSTPONED_ATTRIBUTE, "true")
         return marked_cib
 
     def forget(self) -> None:

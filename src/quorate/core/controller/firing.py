@@ -231,6 +231,12 @@ class ActionDispatcher:
                 ):
                     return False
                 if (
+                    within_deadtime
+                    and requests.is_harmless_start(action)
+                    and not self._absence.is_meeting_time_over(now)
+                ):
+                    return False
+                if (
                     requests.is_remote_connect(action)
                     and not situation.rights.may_take_over
                     and transition.fencing_targets()
@@ -371,7 +377,7 @@ def _may_precede_lapse(action: Action) -> bool:
     """
     if action.kind is ActionKind.PSEUDO:
         return action.operation != "stonith"  # "stonith" would declare a guest of the lost node stopped
-    return action.operation == "monitor" or requests.has_relaxed_requires(action)
+    return action.operation == "monitor" or requests.has_relaxed_requires(action) or requests.is_harmless(action)
 
 
 def _has_operations_in_flight(node: str, state: ReplicatedState) -> bool:

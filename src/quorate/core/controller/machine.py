@@ -47,14 +47,14 @@ from quorate.model.cib.copies import (
     recording_updates,
 )
 from quorate.model.cib.private import is_private_on
-from quorate.model.cib.start_requirements import has_relaxed_start_requirement
+from quorate.model.cib.start_requirements import has_harmless_services, has_relaxed_start_requirement
 from quorate.model.cib.status_marks import RESOLVES_NEVER_SEEN_META
 from quorate.model.graph import Action, Graph
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.options import ClusterOptions
 from quorate.model.sentences import Sentence
 
-from . import firing, requests, tickets
+from . import firing, overlaps, requests, tickets
 from .absence import DEADTIME_TIMER, AbsentNodeWaits, ManagerGrace, RejoinWait
 from .backoff import ActionBackoff
 from .firing import PAUSE_TIMER, ActionDispatcher, executor_lookup, fence_key, lapse_key
@@ -292,14 +292,18 @@ class Controller(ManagerPart):
                     not self._confirm_action_by_key(entry.request_id)
                     and event.changed
                     and not is_private_on(state.cib, entry.node, entry.name)
+                    and not overlaps.is_advisory_attribute(entry.name)
                 ):
+                    self._append_report(overlaps.trouble_report(entry))
                     self._request_schedule(f"attribute {entry.name} of {entry.node}", ABORT_AFTER_WAIT)
             case entries.ActionRequest():
                 self._dispatcher.unapplied_request_keys.discard(entry.key)
+                self._append_report(overlaps.overlap_report(entry))
                 self._timeouts.watch(entry, now, self.options(state).cluster_delay_ms)
             case entries.ActionResult():
                 self._on_action_result(entry, now)
                 self._report_multiple_active(entry, state)
+                self._record_harmless_failover(entry, state)
                 if requests.is_orphaned_probe(entry, state):
                     self._effects.log(requests.internal_cleanup(entry))
             case entries.ActionCancel():
@@ -414,6 +418,16 @@ class Controller(ManagerPart):
         reason = f"{entry.resource} {entry.operation} on {entry.node}: {entry.rc} instead of {expected_rc}"
         self.transition.fail(in_flight_action.action, reason)
         self._schedule_reason = self._schedule_reason or reason
+
+    def _append_report(self, report: fx.Report | None) -> None:
+        if report is not None:
+            self._effects.append(report)
+
+    def _record_harmless_failover(self, entry: entries.ActionResult, state: ReplicatedState) -> None:
+        assert self.situation is not None
+        update = overlaps.failover_record(entry, self.situation, state.cib, self._wall.seconds(self._now))
+        if update is not None:
+            self._effects.log(update)
 
     def _report_multiple_active(self, entry: entries.ActionResult, state: ReplicatedState) -> None:
         """Record and report that a resource was found active on more than one node.
@@ -570,8 +584,9 @@ class Controller(ManagerPart):
         situation = self.situation
         assert situation is not None
         within_deadtime = self._absent_node_waits.is_within_deadtime(situation, self.options(state), now, state)
+        has_harmless = within_deadtime and has_harmless_services(state.cib)
         if within_deadtime:
-            self._absent_node_waits.set_deadtime_timer(self.options(state))
+            self._absent_node_waits.set_deadtime_timer(self.options(state), now, has_harmless_services=has_harmless)
         self._manager_grace.log_lapsed_managers(now, state)
         self._absent_node_waits.log_lapsed_nodes(situation, self.options(state), now, state, within_deadtime)
         may_act = self._may_act(situation, state)
@@ -611,7 +626,9 @@ class Controller(ManagerPart):
             return
         if self._dispatcher.unapplied_request_keys:
             return  # requested actions must be in the status section before the next run
-        if self._absent_node_waits.has_lapse_in_flight or (within_deadtime and not self.options(state).stonith_enabled):
+        if self._absent_node_waits.has_lapse_in_flight or (
+            within_deadtime and not has_harmless and not self.options(state).stonith_enabled
+        ):
             return  # it must first be known what the absent nodes are running
         if self._absent_node_waits.awaits_lapse and not has_relaxed_start_requirement(state.cib):
             return  # no action could start yet
@@ -628,9 +645,8 @@ class Controller(ManagerPart):
         self._effects.report("debug", "scheduling", reason=self._schedule_reason, run=str(self._run_key))
         self._schedule_reason = ""
         spared = self._absent_node_waits.update_spared(situation, now, state)
-        self._effects.append(
-            fx.RunScheduler(key=self._run_key, cib=self._rejoin_wait.scheduler_input(state.cib, now, spared))
-        )
+        cib = self._rejoin_wait.scheduler_input(state.cib, now, spared, situation.postponed_nodes)
+        self._effects.append(fx.RunScheduler(key=self._run_key, cib=cib))
 
     def _restore_tickets(self, situation: ev.ClusterSituation, now: int, state: ReplicatedState) -> bool:
         """Submit the entries that restore held tickets before the next scheduler run, and return whether there are any.

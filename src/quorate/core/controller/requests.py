@@ -16,6 +16,7 @@ from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.cib.failures import describe_failure, failed_resource
 from quorate.model.cib.holdings import possibly_active_resources
+from quorate.model.cib.overlap import HARMLESS_META
 from quorate.model.cib.remotes import CONNECTION_AGENT, remote_names
 from quorate.model.cib.start_requirements import START_REQUIRES_META
 from quorate.model.graph import Action
@@ -50,6 +51,15 @@ def needs_failover_permission(action: Action) -> bool:
 def has_relaxed_requires(action: Action) -> bool:
     """Return whether the resource's `requires` lets the action start before lost nodes are known to be stopped."""
     return f"{META_PREFIX}{START_REQUIRES_META}" in action.attributes
+
+
+def is_harmless(action: Action) -> bool:
+    """Return whether the action belongs to a harmless service that does not wait for fencing."""
+    return f"{META_PREFIX}{HARMLESS_META}" in action.attributes
+
+
+def is_harmless_start(action: Action) -> bool:
+    return action.operation == "start" and is_harmless(action)
 
 
 def is_remote_connect(action: Action) -> bool:

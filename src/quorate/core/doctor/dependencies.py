@@ -12,6 +12,13 @@ from posixpath import normpath
 
 import msgspec
 
+from quorate.model.agents.kinds import (
+    DATABASE_AGENTS,
+    DATABASE_UNITS,
+    STORAGE_AGENTS,
+    is_database_agent,
+    unit_base_name,
+)
 from quorate.model.cib import Cib
 from quorate.model.cib.document import Element
 from quorate.model.sentences import say
@@ -186,33 +193,11 @@ def _successors(successors_by_resource: Mapping[str, set[str]], first: str) -> s
 # failover.
 
 LOCAL_DATA_CODE = "data-stays"
-_DATABASE_AGENTS = frozenset({"pgsql", "mysql", "mariadb", "redis", "oracle", "db2", "sybaseASE"})
-_REPLICATING_AGENTS = frozenset({"galera", "pgsqlms", "SAPHana", "SAPHanaController", "SAPDatabase"})
-_DATABASE_UNITS = (
-    "postgresql",
-    "mysql",
-    "mysqld",
-    "mariadb",
-    "redis",
-    "redis-server",
-    "valkey",
-    "valkey-server",
-    "mongod",
-    "influxdb",
-)
-# Agents that move the data with the service: a mount, or a disk below it.
-_STORAGE_AGENTS = frozenset(
-    {"Filesystem", "drbd", "LVM", "LVM-activate", "ZFS", "Raid1", "mdraid", "ManageRAID", "makeRAID", "iscsi"}
-)
 
 
 def is_database(cib: Cib, primitive: Element) -> bool:
     """Return whether the resource is a database, by the name of its agent or unit."""
-    agent = agent_spec_of(cib, primitive)[2]
-    return (
-        agent in _DATABASE_AGENTS | _REPLICATING_AGENTS
-        or agent.removesuffix(".service").partition("@")[0] in _DATABASE_UNITS
-    )
+    return is_database_agent(agent_spec_of(cib, primitive)[2])
 
 
 def local_data_findings(facts: DoctorFacts) -> Iterator[Finding]:
@@ -248,7 +233,7 @@ def databases_with_local_data(cib: Cib, primitives: Iterable[Element]) -> tuple[
     disks = {
         primitive.get("id", "")
         for primitive in all_primitives(cib)
-        if agent_spec_of(cib, primitive)[2] in _STORAGE_AGENTS
+        if agent_spec_of(cib, primitive)[2] in STORAGE_AGENTS
     }
     return tuple(name for name in databases if disks.isdisjoint(_prerequisites(cib, name)))
 
@@ -256,10 +241,8 @@ def databases_with_local_data(cib: Cib, primitives: Iterable[Element]) -> tuple[
 def _is_non_replicating_database(cib: Cib, primitive: Element) -> bool:
     standard, _, kind = agent_spec_of(cib, primitive)
     if standard == "ocf":
-        return kind in _DATABASE_AGENTS
-    return (
-        standard in ("systemd", "service", "lsb") and kind.removesuffix(".service").partition("@")[0] in _DATABASE_UNITS
-    )
+        return kind in DATABASE_AGENTS
+    return standard in ("systemd", "service", "lsb") and unit_base_name(kind) in DATABASE_UNITS
 
 
 def _prerequisites(cib: Cib, name: str) -> set[str]:

@@ -47,8 +47,10 @@ from .constraints.structure import (
 from .constraints.tickets import unpack_ticket
 from .facts import configuration
 from .facts.fencing import fence_action
+from .facts.overlaps import resolve_overlaps
 from .graph import build_graph
 from .placement import utilization
+from .placement.addresses import apply_address_troubles
 from .placement.assignment import (
     assign_primitive,
     assign_resource,
@@ -101,6 +103,7 @@ class Schedule(msgspec.Struct, kw_only=True):
 
 def run_scheduler_stages(ws: WorkingSet) -> Schedule:
     """Apply the constraints, assign the resources, schedule and order the actions, and build the graph."""
+    resolve_overlaps(ws)
     _create_early_actions(ws)
     ws.can_create_actions = True
     apply_node_health(ws)
@@ -112,6 +115,7 @@ def run_scheduler_stages(ws: WorkingSet) -> Schedule:
     apply_holds_and_fence(ws)
     for rsc in ws.resources:
         add_internal_constraints(ws, rsc)
+    apply_address_troubles(ws)
     mark_refused_resources(ws)  # resources that must not start in a cluster without split-brain protection
     schedule_definition_changes(ws)
     assign_resources(ws)

@@ -1,9 +1,9 @@
 """Relaxed start conditions for resources whose `requires` meta attribute is `quorum` or `nothing`.
 
 Usually a node may start or promote a resource only when failover is safe: it has quorum, and every lost node has been
-fenced or has had the time to stop its services. Only an explicit `requires` in the configuration relaxes that.
+fenced or has had the time to stop its services. Only an explicit `requires` or `overlap=harmless` relaxes that.
 
-The default value does not count. With fencing disabled, `requires` defaults to `quorum`, but such a cluster must still
+Any other default does not count. With fencing disabled, `requires` defaults to `quorum`, but such a cluster must still
 wait for lost nodes to stop their services.
 
 The scheduler writes the relaxed requirement into the meta attributes of the action, where the controller and the
@@ -15,6 +15,7 @@ Source: Pacemaker Explained, the resource meta attribute `requires`.
 from __future__ import annotations
 
 from .document import Cib
+from .overlap import overlap_declarations
 
 START_REQUIRES_META = "start_requires"  # A meta attribute of a start, promote or migrate_from action.
 REQUIRES_QUORUM, REQUIRES_NOTHING = "quorum", "nothing"  # The values of that attribute.
@@ -23,11 +24,19 @@ REQUIRES_QUORUM, REQUIRES_NOTHING = "quorum", "nothing"  # The values of that at
 def has_relaxed_start_requirement(cib: Cib) -> bool:
     """Return whether the configuration lets any resource start before lost nodes are known to be stopped."""
     pairs = cib.configuration.iterfind(".//meta_attributes/nvpair[@name='requires']")
-    return any(pair.get("value", "").lower() in (REQUIRES_QUORUM, REQUIRES_NOTHING) for pair in pairs)
+    is_relaxed = any(pair.get("value", "").lower() in (REQUIRES_QUORUM, REQUIRES_NOTHING) for pair in pairs)
+    return is_relaxed or has_harmless_services(cib)
+
+
+def has_harmless_services(cib: Cib) -> bool:
+    return bool(overlap_declarations(cib.root).harmless_ids)
 
 
 def requires_nothing(cib: Cib, resource: str) -> bool:
-    """Return whether `requires=nothing` is set on the resource, or else on a parent, or else in the defaults."""
+    """Return whether `requires=nothing` is set on the resource, or else on a parent, or else in the defaults.
+
+    If it is set nowhere, return whether the resource is harmless.
+    """
     element = cib.find_id(resource.partition(":")[0])
     if element is None:
         return False
@@ -40,4 +49,4 @@ def requires_nothing(cib: Cib, resource: str) -> bool:
             pair.get("value", "").lower() for pair in owner.iterfind("meta_attributes/nvpair[@name='requires']")
         }:
             return REQUIRES_NOTHING in values
-    return False
+    return overlap_declarations(cib.root).is_harmless(resource)

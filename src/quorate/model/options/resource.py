@@ -113,6 +113,17 @@ PRIMITIVE_OPTIONS: tuple[Option, ...] = (
         summary="What to do when the resource is active on more than one node",
     ),
     Option(
+        name="overlap",
+        kind=_SELECT,
+        default="harmful",
+        values=("harmful", "harmless"),
+        summary="Whether two running copies of the service would do harm",
+        description="A harmless service starts without a fence device, and fails over without proof that its old node "
+        "is off. If it then runs twice, the copy that failed over last stays and the other is stopped. Its defaults are "
+        "requires=nothing and resource-stickiness=1. The value harmless is refused for promotable clones, for agents "
+        "that hold data, and in rsc_defaults.",
+    ),
+    Option(
         name="allow-migrate",
         kind=_BOOLEAN,
         default=None,

@@ -4,8 +4,8 @@
 tie-breaker). Until the operator accepts the risk of running a resource twice, resources that must run on only one node
 are "refused": `new_actions` makes their starts and promotions unrunnable.
 
-Resources behind a lock are exempt. `ocf:quorate:lock` runs on one node at a time, whether or not the nodes can see each
-other. The same is then true of:
+Harmless services are exempt, and so are resources behind a lock. `ocf:quorate:lock` runs on one node at a time, whether
+or not the nodes can see each other. The same is then true of:
 - a resource that is mandatorily ordered after the lock and colocated with it;
 - the later members of the lock's group;
 - anything that depends on one of those in the same way.
@@ -40,7 +40,7 @@ def mark_refused_resources(ws: WorkingSet) -> None:
 def _is_exclusive(rsc: Resource) -> bool:
     """Return whether a resource must not run twice. For a promotable clone, this applies to the promoted role."""
     clone = rsc.enclosing_clone
-    return not rsc.is_fencing_device and (clone is None or clone.unique or clone.promotable)
+    return not rsc.is_fencing_device and not rsc.is_harmless and (clone is None or clone.unique or clone.promotable)
 
 
 def _lock_protected_indexes(ws: WorkingSet) -> set[int]:

@@ -67,15 +67,15 @@ def action_requires(rsc: Resource, task: str) -> Requires:
 
 def relaxed_start_requirement(ws: WorkingSet, rsc: Resource, task: str) -> str:
     """Return "quorum" or "nothing" if the resource's `requires` meta attribute has that value and applies to this
-    action. Otherwise return "".
+    action. Otherwise return "". For a harmless resource, the default counts too.
 
     Normally a partition starts resources only when it has quorum and the lost nodes are known to be stopped. These two
     values waive part or all of that. They never apply to the connection to a remote node, because the node that held
     the connection before may still be starting services through it.
     """
-    configured_requirement = (
-        rsc.meta.get("requires", "").lower() if task in ("start", "promote", "migrate_from") else ""
-    )
+    if task not in ("start", "promote", "migrate_from"):
+        return ""
+    configured_requirement = rsc.requires.name.lower() if rsc.is_harmless else rsc.meta.get("requires", "").lower()
     return (
         configured_requirement
         if configured_requirement in (start_requirements.REQUIRES_QUORUM, start_requirements.REQUIRES_NOTHING)

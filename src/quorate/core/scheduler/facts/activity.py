@@ -227,8 +227,13 @@ def record_running_on(ws: WorkingSet, rsc: Resource, node: Node, failed: bool = 
 
 
 def _is_multiply_active(rsc: Resource) -> bool:
-    """Return whether the resource is active on several nodes. A lost node only counts if the resource requires fencing."""
+    """Return whether the resource is active on several nodes. A lost node only counts if the resource requires fencing.
+
+    The copies of a harmless resource do not count, because `overlaps` chooses one of them.
+    """
     nodes = rsc.running_on
+    if rsc.is_harmless and all(node.online and not node.unclean for node in nodes):
+        return False
     if rsc.requires < Requires.FENCING:
         nodes = [node for node in nodes if node.online and not node.unclean]
     return len(nodes) > 1

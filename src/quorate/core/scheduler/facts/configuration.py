@@ -6,6 +6,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from quorate.model.cib.overlap import overlap_declarations
 from quorate.model.migration.old_defaults import old_default_sets
 from quorate.model.options import check_resource_option
 from quorate.model.sentences import say
@@ -44,12 +45,25 @@ def unpack_configuration(ws: WorkingSet) -> None:
         if section is not None
         for pair in section.iterfind(".//meta_attributes/nvpair[@value='unfencing']")
     )
+    ws.overlaps = overlap_declarations(ws.cib)
+    for refusal in ws.overlaps.refusals:
+        ws.warn("overlap-refused", refusal.message, refusal.object_id, level="error")
     if resources is not None:
         _create_remote_nodes(ws, resources)
         _unpack_resources(ws, resources)
     _unpack_tags(ws, configuration.find("tags"))
     if ws.fencing_enabled and not ws.have_fencing_device and ws.resources:
+        _warn_about_missing_fence_device(ws)
+
+
+def _warn_about_missing_fence_device(ws: WorkingSet) -> None:
+    """Report that resources cannot start without a fence device. Harmless services need none."""
+    primitives = [rsc for rsc in ws.all_resources if rsc.kind is ResourceVariant.PRIMITIVE]
+    waiting_ids = dict.fromkeys(rsc.id.partition(":")[0] for rsc in primitives if not rsc.skips_fencing)
+    if not any(rsc.skips_fencing for rsc in primitives):
         ws.warn("no-fencing-device", say("warnings.no-fencing-device"), level="error")
+    elif waiting_ids:
+        ws.warn("no-fencing-device", say("overlap.needs-device", resources=tuple(waiting_ids)), level="error")
 
 
 def _is_connection(primitive: etree._Element) -> bool:

@@ -66,6 +66,7 @@ from .history_entries import (
 )
 from .history_migration import MigrationReader
 from .operations import DigestMatch, compare_digests, needs_container_host_address, operation_settings
+from .overlaps import is_history_void
 
 if TYPE_CHECKING:
     from lxml import etree
@@ -96,7 +97,7 @@ def unpack_node_history(ws: WorkingSet, node: Node, state: etree._Element) -> No
     parsed_histories: list[tuple[etree._Element, str, list[Operation]]] = []
     for element in resources.iterchildren("lrm_resource"):
         identifier = element.get("id")
-        if not identifier:
+        if not identifier or is_history_void(ws, node, identifier):
             continue
         operations = []
         for child in element.iterchildren("lrm_rsc_op"):

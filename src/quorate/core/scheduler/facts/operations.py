@@ -234,7 +234,8 @@ def _default_on_fail(ws: WorkingSet, rsc: Resource, task: str, loses_node: bool)
     if loses_node:
         return OnFail.RESET_REMOTE
     if task == "stop":
-        return OnFail.FENCE if ws.fencing_enabled else OnFail.BLOCK
+        is_fenceable = ws.fencing_enabled and (ws.have_fencing_device or not rsc.skips_fencing)
+        return OnFail.FENCE if is_fenceable else OnFail.BLOCK
     return OnFail.RESTART
 
 

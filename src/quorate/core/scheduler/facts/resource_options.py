@@ -98,7 +98,9 @@ def apply_meta(ws: WorkingSet, rsc: Resource) -> None:
     else:
         rsc.unique = True
     rsc.multiple_active = MultipleActive(resource_option_value("multiple-active", meta.get("multiple-active")))
-    rsc.stickiness = meta_score("resource-stickiness", 0)
+    rsc.is_harmless = rsc.kind is ResourceVariant.PRIMITIVE and ws.overlaps.is_harmless(rsc.id)
+    # Without any stickiness, a node that returns could take a harmless service back, only to balance the load.
+    rsc.stickiness = meta_score("resource-stickiness", int(rsc.is_harmless))
     threshold = meta_score("migration-threshold", INFINITY)
     if threshold < 0:
         ws.warn("meta-value", say("warnings.threshold", resource=resource_id), resource_id)
@@ -180,6 +182,8 @@ def _decode_requires(ws: WorkingSet, rsc: Resource) -> None:
 def _default_requires(ws: WorkingSet, rsc: Resource) -> Requires:
     if rsc.is_fencing_device or rsc.is_remote_connection:
         return Requires.QUORUM
+    if rsc.is_harmless:
+        return Requires.NOTHING
     if ws.enable_unfencing:
         return Requires.UNFENCING
     if ws.fencing_enabled:

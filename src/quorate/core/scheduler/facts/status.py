@@ -5,7 +5,7 @@ connection, so its history is unpacked after that of the connection's host.
 
 Some offline nodes are assumed to keep running their resources. Their indexes are collected in `ws.stage_cache`:
 "holding" has the nodes that left the cluster with resources running, and "awaited" has those of them that may be about
-to return.
+to return. "waited_for" has the nodes from which not even a harmless service fails over.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 
 from quorate.model.cib import update_marks
 from quorate.model.cib.holdings import HOLDING_ATTRIBUTE, RETURN_AWAITED_ATTRIBUTE
+from quorate.model.cib.overlap import POSTPONED_ATTRIBUTE
 from quorate.model.sentences import say
 from quorate.model.values import boolean, is_true, parse_digits, parse_integer
 
@@ -250,6 +251,8 @@ def _unpack_histories(ws: WorkingSet, states: list[tuple[Node | None, etree._Ele
                 continue
             if node.pending and is_quorate_cib(ws):
                 ws.stage_cache.setdefault("joining", set()).add(node.index)
+            if element.get(HOLDING_ATTRIBUTE) is not None or element.get(POSTPONED_ATTRIBUTE) is not None:
+                ws.stage_cache.setdefault("waited_for", set()).add(node.index)
             if node.is_remote_or_guest:
                 if not _is_connection_known(ws, node):
                     deferred_states.append((node, element))

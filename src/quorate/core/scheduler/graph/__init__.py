@@ -12,6 +12,7 @@ from quorate.core.scheduler.actions import remote
 from quorate.core.scheduler.actions.in_flight import is_unmanaged_action_in_flight
 from quorate.model import graph as model
 from quorate.model.cib import bundles
+from quorate.model.cib.overlap import HARMLESS_META
 from quorate.model.cib.start_requirements import START_REQUIRES_META
 from quorate.model.sentences import say
 
@@ -294,6 +295,8 @@ class _GraphBuilder:
                 add_host_meta(self.ws, rsc, meta, node, task)
                 if start_requires := relaxed_start_requirement(self.ws, rsc, task):
                     meta[START_REQUIRES_META] = start_requires
+                if rsc.skips_fencing:
+                    meta[HARMLESS_META] = "true"
         needs_node_attributes = (
             kind is model.ActionKind.CLUSTER or fields.is_primitive and kind is model.ActionKind.RESOURCE
         )

@@ -180,7 +180,7 @@ def assign_primitive(ws: WorkingSet, rsc: Resource, preferred_node: Node | None,
     elif rsc.next_role > rsc.role and not ws.has_quorum and ws.quorum_policy is QuorumPolicy.FREEZE:
         set_next_role(rsc, rsc.role, "no-quorum-policy=freeze")
     record_score_lines(ws, rsc, "pcmk__primitive_assign")
-    if ws.fencing_enabled and not ws.have_fencing_device:
+    if ws.fencing_enabled and not ws.have_fencing_device and not rsc.skips_fencing:
         rsc.managed = False
     if not rsc.managed:
         set_next_role(rsc, rsc.role, "unmanaged")

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import msgspec
 
+from quorate.model.cib.overlap import OverlapDeclarations
 from quorate.model.node_names import ByNodeName
 from quorate.model.options import DEFAULT_CLUSTER_OPTIONS, ClusterOptions
 from quorate.model.sentences import LocalizedText
@@ -285,6 +286,7 @@ class Resource(msgspec.Struct, eq=False):
     exclusive_discovery: bool = False
     # With `multiple-active=stop_unexpected`, only the instances on other nodes than the assigned one are stopped.
     stop_unexpected: bool = False
+    is_harmless: bool = False  # It is a primitive to which `overlap=harmless` applies.
     use_container_ip: bool = False  # Set for the container resource of a bundle's replica.
     is_reload_scheduled: bool = msgspec.field(default=False, name="reload")
 
@@ -309,6 +311,8 @@ class Resource(msgspec.Struct, eq=False):
     partial_migration_target: Node | None = msgspec.field(default=None, name="partial_target")
     # Nodes that still need a stop, because the resource migrated away or failed there.
     dangling_migration_nodes: list[Node] = msgspec.field(name="dangling", default_factory=list)
+    # Nodes with a second copy of a harmless primitive, which is only stopped. They are not in `running_on`.
+    surplus_nodes: list[Node] = msgspec.field(default_factory=list)
     # The resource that contains this one, as a VM contains its guest connection.
     container: Resource | None = None
     # The resources whose `container` is this one.
@@ -392,6 +396,11 @@ class Resource(msgspec.Struct, eq=False):
         parts = (self.agent_class, self.agent_provider, self.agent_type)
         return ":".join(part for part in parts if part)
 
+    @property
+    def skips_fencing(self) -> bool:
+        """Whether the resource is harmless, and no `requires` makes it wait for fencing nevertheless."""
+        return self.is_harmless and self.requires < Requires.FENCING
+
     def mark_failed(self) -> None:
         """Mark the resource as failed, so that it is stopped."""
         self.failed = self.stop_on_failure = True
@@ -455,6 +464,7 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
     concurrent_fencing: bool = True
     priority_fencing_delay_ms: int = 0
     have_fencing_device: bool = False
+    overlaps: OverlapDeclarations = OverlapDeclarations()
     enable_unfencing: bool = False
     have_remote_nodes: bool = False
     symmetric: bool = True

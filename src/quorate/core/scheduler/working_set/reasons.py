@@ -46,6 +46,7 @@ class Cause(enum.IntEnum):
     NO_NODE = 30
     ASYMMETRIC = 31
     UNDEFENDED = 32  # The resource could run twice, because this two-node cluster has no split-brain protection.
+    ADDRESS = 33  # The node cannot serve the address. `Reason.subject` is its `AddressTrouble`.
 
 
 class _ScoredResource(Protocol):

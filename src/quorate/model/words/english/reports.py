@@ -55,6 +55,22 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "This node cannot distinguish a killed engine on another node from a dead machine ({cause}): such a node "
         "is fenced at once",
     ),
+    "harmless-overlap": (
+        "{resource} ran on {node} and on {survivor} at once, which is harmless: it is stopped on {node} and keeps "
+        "running on {survivor}",
+    ),
+    "address-no-carrier": (
+        "{node} cannot serve {ip} ({resource}), because {nic} has no carrier; check its cable and its switch port",
+        "{node} cannot serve {ip} ({resource}), because none of its interfaces is on that network",
+    ),
+    "address-foreign": (
+        "{resource} is not started on {node}, because a machine that is not a node ({mac}) already answers for {ip}; "
+        "remove the address there or choose another one",
+    ),
+    "address-awaited": ("{resource} is not started on {node} while {holder} still answers for {ip}",),
+    "address-yielded": ("{node} has given up {ip} ({resource}), because {holder} has taken it over",),
+    "address-free": ("Nothing answers for {ip} any more, so {resource} may start here",),
+    "address-not-removed": ("Cannot remove {ip} ({resource}): {error}",),
     "found-twice": ("{resource} was found running on several nodes at once ({nodes}): its data may be damaged",),
     "engine-awaited": (
         "The engine of {node} has exited, but its machine answers: it is given up to {grace_ms} ms to restart "

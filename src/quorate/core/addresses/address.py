@@ -1,0 +1,485 @@
+"""The life of one `ocf:quorate:address` on this node.
+
+Start. If an absent node may still hold the address, or the cluster has never served it, the start first probes. An
+answer is an *obstacle*. The start is then refused, which is no failure. The node publishes the obstacle, so that the
+scheduler does not try again, and keeps probing until the obstacle is gone.
+
+Lifetime. A harmless, managed address has a short kernel lifetime, so it disappears if this process hangs. A renewal
+would create an address that is gone, so nothing is renewed after its deadline.
+
+Two holders. A harmless holder probes while a node is absent. If both hold the address, the one that took it from the
+other announces it, and a holder that hears an announcement yields. If both have announced within a token timeout, the
+higher node ID yields. Between nodes that are members of one cluster, the scheduler decides instead.
+"""
+
+from __future__ import annotations
+
+import enum
+
+import msgspec
+
+from quorate.core import effects as fx
+from quorate.core import events as ev
+from quorate.model.addresses.reports import MACS_MAX, AddressTrouble, Obstacle, ProbeReport
+from quorate.model.cib.status import RC_REFUSED
+from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.sentences import Sentence, say
+from quorate.model.state.addresses import AddressMemory
+from quorate.model.words import in_words
+
+from .carrier import CarrierWatch
+from .evidence import TEST_INTERVAL_NS, ProbeEvidence
+from .interface import (
+    AddAddress,
+    AddressEffect,
+    ClusterNodes,
+    ConfiguredAddress,
+    Observation,
+    PacketHeard,
+    RemoveAddress,
+    SendPacket,
+    SetLifetime,
+)
+from .probing import PROBES_PER_ROUND, Announcer, ProbeRound, Purpose
+
+LIFETIME_S = 3
+RENEWAL_INTERVAL_NS = 500 * MILLISECOND
+RENEWAL_DEADLINE_NS = LIFETIME_S * SECOND - 200 * MILLISECOND  # the kernel may remove the address slightly early
+FIRST_TEST_DELAY_NS = SECOND
+_PAUSES_NS = {Purpose.WAIT: 250 * MILLISECOND, Purpose.RIVAL: 500 * MILLISECOND}  # tests pause for TEST_INTERVAL_NS
+_RIVALRY_FORGOTTEN_NS = 2 * SECOND
+
+OCF_OK, OCF_ERROR, OCF_NOT_RUNNING = 0, 1, 7
+
+
+class State(enum.Enum):
+    """Where the address stands on this node. In the last four states, the cluster has it as running here."""
+
+    STOPPED = enum.auto()
+    STARTING = enum.auto()
+    HELD = enum.auto()
+    VANISHED = enum.auto()  # It is gone, and a round of probes asks whether another node has it.
+    YIELDED = enum.auto()  # It is gone because of an obstacle. The scheduler will stop it, and no failure is recorded.
+    LOST = enum.auto()  # It is gone, and the next monitor fails.
+
+
+class VirtualAddress:
+    """The state machine of one address. Its methods append their effects to `effects`."""
+
+    def __init__(
+        self, address: ConfiguredAddress, nodes: ClusterNodes, memory: AddressMemory, effects: list[AddressEffect]
+    ) -> None:
+        self.address, self._nodes, self._effects = address, nodes, effects
+        self.state = State.STOPPED
+        self.evidence = ProbeEvidence(memory, nodes.own_name)
+        self.evidence.learn(address, nodes)
+        self.action: fx.RunAgent | None = None  # the start or stop that is in progress
+        self._seen = Observation()
+        self._is_observed = False
+        self._carrier, self._announcer = CarrierWatch(), Announcer()
+        self._round: ProbeRound | None = None
+        self._next_round_at = 0
+        self._obstacle: Obstacle | None = None
+        self._renewed_at: int | None = None  # None while the address has no lifetime that this node has set
+        self._loss_reason: Sentence | None = None
+        self._took_over = False  # this node added the address while an absent node may have held it
+        self._rivalry: tuple[int, int] | None = None  # when a rival was first and last heard
+
+    def on_plan(self, address: ConfiguredAddress, nodes: ClusterNodes, now: int) -> None:
+        before, nodes_before = self.address, self._nodes
+        self.address, self._nodes = address, nodes
+        self.evidence.learn(address, nodes)
+        if (before.holders, nodes_before.online, nodes_before.unproven) != (
+            address.holders,
+            nodes.online,
+            nodes.unproven,
+        ):
+            self._restart_tests(now)
+        self._took_over &= bool(nodes.unproven)
+        if self.state is State.HELD and address.is_managed and address.releases - before.releases:
+            self._announce(now)
+
+    def on_tick(self, seen: Observation, now: int) -> None:
+        self._observe(seen, now)
+        self._advance(now)
+
+    def on_action(self, action: fx.RunAgent, seen: Observation, now: int) -> None:
+        self._observe(seen, now)
+        if action.operation == "start":
+            self._start(action, now)
+        elif action.operation == "stop":
+            self._stop(action)
+        else:
+            self._monitor(action, now)
+        self._advance(now)
+
+    def on_action_killed(self) -> None:
+        """Give up a start that is still probing."""
+        assert self.action is not None
+        self._effects.append(ev.AgentExited(key=self.action.key, rc=OCF_ERROR, killed=True))
+        self.state, self.action, self._round = State.STOPPED, None, None
+
+    def on_change_finished(self, error: str, now: int) -> None:
+        if self.action is None:
+            if error:  # The address was to be given up. Its lifetime will end it.
+                self._report("error", "address-not-removed", error=error)
+        elif error:
+            self.state = State.STOPPED
+            self._finish_action(OCF_ERROR, say("address.refused-by-kernel", error=error))
+        elif self.action.operation == "start":
+            self._seen = _with_presence(self._seen, is_present=True, lifetime_s=self._wanted_lifetime_s)
+            self._hold(now)
+            self._renewed_at = now if self._wanted_lifetime_s else None
+            self._took_over = bool(self._nodes.unproven)
+            self._announce(now)
+            self._advance(now)
+            self._finish_action(OCF_OK)
+        else:
+            if self._seen.is_present and self._can_probe and not self._nodes.unproven:
+                self._round = ProbeRound(purpose=Purpose.RELEASE_TEST, due_at=now)
+            self._seen = _with_presence(self._seen, is_present=False, lifetime_s=None)
+            self._finish_action(OCF_OK)
+
+    def on_packet(self, packet: PacketHeard, now: int) -> None:
+        if packet.kind == "reply" and self._round is not None:
+            self._round.record_reply(packet.mac)
+        if packet.mac in self._seen.macs:
+            return
+        node = self.evidence.node_of(packet.mac, self._nodes)
+        if packet.kind == "probe":
+            self.evidence.on_probe_heard(node, now)
+        elif self.state is State.HELD and self._may_yield and node and node not in self._nodes.online:
+            self._on_rival_heard(node, packet, now)
+        elif self._round is not None and self._round.purpose in (Purpose.START, Purpose.WAIT, Purpose.VANISHED):
+            self._round.record_reply(packet.mac)
+            if self._obstacle_in(self._round) is not None:
+                self._finish_round(self._round, now)
+        self._advance_packets(now)
+
+    def make_permanent(self, seen: Observation, now: int) -> None:
+        """Let the address outlive this process, because the node stops or reloads with its services running."""
+        self._observe(seen, now)
+        if self.state is State.HELD and self._renewed_at is not None:
+            self._set_lifetime(None, now)
+
+    @property
+    def deadlines(self) -> tuple[int | None, ...]:
+        return (
+            self._carrier.deadline,
+            self._announcer.due_at if self._announcer.remaining_count else None,
+            self._renewed_at + RENEWAL_INTERVAL_NS if self._renewed_at is not None else None,
+            self._round.due_at if self._round is not None else self._next_round_at if self._next_purpose() else None,
+        )
+
+    @property
+    def trouble(self) -> AddressTrouble | None:
+        if self._obstacle is None and not self._carrier.is_lost:
+            return None
+        return AddressTrouble(
+            ip=self._ip,
+            nic=self._seen.nic,
+            has_carrier=not self._carrier.is_lost,
+            obstacle=self._obstacle,
+            has_yielded=self.state is State.YIELDED,
+        )
+
+    @property
+    def probe_report(self) -> ProbeReport | None:
+        if not self._seen.nic:
+            return None
+        return ProbeReport(
+            ip=self._ip,
+            nic=self._seen.nic,
+            macs=self._seen.macs[:MACS_MAX],
+            verdict=self.evidence.own_verdict if self._can_probe else "unavailable",
+            foreign_mac=self.evidence.foreign_mac,
+        )
+
+    @property
+    def listening_nic(self) -> str:
+        """The interface on which packets about the address matter, or ""."""
+        return self._seen.nic if self._seen.can_probe else ""
+
+    @property
+    def _ip(self) -> str:
+        return self.address.parameters.ip
+
+    @property
+    def _token_ns(self) -> int:
+        return self._nodes.token_ms * MILLISECOND
+
+    @property
+    def _can_probe(self) -> bool:
+        return self.address.parameters.may_probe and self._seen.can_probe
+
+    @property
+    def _may_yield(self) -> bool:
+        return self.address.is_harmless and self.address.is_managed
+
+    @property
+    def _wanted_lifetime_s(self) -> int | None:
+        return LIFETIME_S if self._may_yield else None
+
+    @property
+    def _may_absent_node_answer(self) -> bool:
+        """Whether a probe could find an absent node that still holds the address."""
+        return self._can_probe and bool(self._nodes.unproven) and not self.evidence.is_proxied
+
+    @property
+    def _must_probe_before_start(self) -> bool:
+        return self._may_absent_node_answer or (self._can_probe and not self.evidence.memory.was_served)
+
+    # Actions
+
+    def _start(self, action: fx.RunAgent, now: int) -> None:
+        self.action, self.state, self._round = action, State.STARTING, None
+        if self._seen.is_present:
+            self._hold(now)
+            self._announce(now)
+            self._finish_action(OCF_OK)
+        elif self._may_absent_node_answer and not self._seen.has_carrier:
+            self._refuse_start(Obstacle(kind="no-carrier"), now)
+        elif self._must_probe_before_start and self._seen.has_carrier:
+            self._round = ProbeRound(purpose=Purpose.START, due_at=now)
+        else:
+            self._add()
+
+    def _add(self) -> None:
+        self._obstacle = None
+        self._effects.append(
+            AddAddress(
+                resource=self.address.resource, parameters=self.address.parameters, lifetime_s=self._wanted_lifetime_s
+            )
+        )
+
+    def _refuse_start(self, obstacle: Obstacle, now: int) -> None:
+        self.state = State.STOPPED
+        self._set_obstacle(obstacle, now)
+        self._finish_action(RC_REFUSED, say(f"address.obstacle-{obstacle.kind}", **self._obstacle_fields(obstacle)))
+
+    def _stop(self, action: fx.RunAgent) -> None:
+        self.action = action
+        self._remove(State.STOPPED)
+
+    def _remove(self, next_state: State) -> None:
+        self.state, self._renewed_at, self._round, self._rivalry = next_state, None, None, None
+        self._announcer.cancel()
+        self._effects.append(RemoveAddress(resource=self.address.resource, parameters=self.address.parameters))
+
+    def _monitor(self, action: fx.RunAgent, now: int) -> None:
+        if self._seen.is_present and self.state in (State.STOPPED, State.LOST):
+            self._hold(now)
+        is_stop_coming = self.state in (State.VANISHED, State.YIELDED) and self.address.is_managed
+        if self.state is State.HELD or (is_stop_coming and action.interval_ms):
+            self._effects.append(ev.AgentExited(key=action.key, rc=OCF_OK))
+        elif action.interval_ms:
+            self._effects.append(_exit_event(action, OCF_NOT_RUNNING, self._loss_reason))
+        else:
+            self.state = State.STOPPED
+            self._effects.append(_exit_event(action, OCF_NOT_RUNNING, None))
+
+    def _finish_action(self, rc: int, reason: Sentence | None = None) -> None:
+        assert self.action is not None
+        self._effects.append(_exit_event(self.action, rc, reason))
+        self.action, self._loss_reason = None, None
+
+    def _hold(self, now: int) -> None:
+        self.state, self._obstacle, self._loss_reason = State.HELD, None, None
+        self.evidence.record_served()
+        self._restart_tests(now)
+
+    # The kernel's state
+
+    def _observe(self, seen: Observation, now: int) -> None:
+        had_carrier, is_first = self._seen.has_carrier, not self._is_observed
+        self._seen, self._is_observed = seen, True
+        self._carrier.update(seen.has_carrier, self._token_ns, now)
+        if is_first and seen.is_present and seen.lifetime_s is not None and seen.lifetime_s <= LIFETIME_S:
+            # The previous manager has crashed. Its address must be renewed before the cluster gets round to a probe.
+            self._hold(now)
+            self._renewed_at = now - RENEWAL_INTERVAL_NS
+        if seen.has_carrier != had_carrier and not is_first:
+            self._on_carrier_changed(now)
+        if self.state is not State.HELD:
+            return
+        if self._renewed_at is not None and now - self._renewed_at > RENEWAL_DEADLINE_NS:
+            self._on_vanished(say("address.expired", ip=self._ip, seconds=LIFETIME_S), now)
+        elif not seen.is_present:
+            self._on_vanished(say("address.removed", ip=self._ip), now)
+
+    def _on_carrier_changed(self, now: int) -> None:
+        self._restart_tests(now)
+        if self._round is not None:  # Probes may have been lost, so silence would mean nothing.
+            self._round = ProbeRound(purpose=self._round.purpose, due_at=now)
+        if self.state is State.HELD and self._seen.has_carrier:
+            self._round = ProbeRound(purpose=Purpose.RECONNECTED, due_at=now)
+
+    def _on_vanished(self, reason: Sentence, now: int) -> None:
+        self._loss_reason = reason
+        self._remove(State.VANISHED)
+        self._seen = _with_presence(self._seen, is_present=False, lifetime_s=None)
+        if self._may_yield and self._can_probe and not self.evidence.is_proxied:
+            self._round = ProbeRound(purpose=Purpose.VANISHED, due_at=now)
+        else:
+            self._report_loss()
+
+    def _report_loss(self) -> None:
+        self.state, self._obstacle = State.LOST, None
+        self._effects.append(ev.ServiceStopHint(subject_kind="service", name=self.address.resource, has_crashed=True))
+
+    def _set_lifetime(self, lifetime_s: int | None, now: int) -> None:
+        self._renewed_at = now if lifetime_s else None
+        self._seen = _with_presence(self._seen, is_present=True, lifetime_s=lifetime_s)
+        self._effects.append(
+            SetLifetime(resource=self.address.resource, parameters=self.address.parameters, lifetime_s=lifetime_s)
+        )
+
+    def _advance(self, now: int) -> None:
+        if self.state is State.HELD and self._wanted_lifetime_s:
+            if self._renewed_at is None or now - self._renewed_at >= RENEWAL_INTERVAL_NS:
+                self._set_lifetime(self._wanted_lifetime_s, now)
+        elif self.state is State.HELD and self._renewed_at is not None:
+            self._set_lifetime(None, now)
+        if self._obstacle is not None and self.state is State.STOPPED and not self._can_obstacle_last(self._obstacle):
+            self._obstacle = None
+        if self._round is not None and (self._round.is_over(now) or not self._seen.has_carrier):
+            self._finish_round(self._round, now)
+        if self._round is None and now >= self._next_round_at and (purpose := self._next_purpose()):
+            probe_count = 1 if purpose is Purpose.RIVAL else PROBES_PER_ROUND
+            self._round = ProbeRound(purpose=purpose, due_at=now, probe_count=probe_count)
+        if self._next_purpose() is not Purpose.STANDBY_TEST:
+            self.evidence.suspend_standby_test()
+        self._advance_packets(now)
+
+    def _advance_packets(self, now: int) -> None:
+        if self._announcer.take_announcement(now) and self._seen.can_probe:
+            self._effects.append(SendPacket(nic=self._seen.nic, ip=self._ip, kind="announcement"))
+        if self._round is not None and self._round.take_probe(now) and self._can_probe:
+            self._effects.append(SendPacket(nic=self._seen.nic, ip=self._ip, kind="probe"))
+
+    # Probes
+
+    def _restart_tests(self, now: int) -> None:
+        self.evidence.restart_tests()
+        if self._round is not None and self._round.purpose in (Purpose.HOLDER_TEST, Purpose.STANDBY_TEST):
+            self._round = None
+        self._next_round_at = now if self._obstacle or self._nodes.unproven else now + FIRST_TEST_DELAY_NS
+
+    def _next_purpose(self) -> Purpose | None:
+        """Return the kind of round that this node repeats in its present state, if any."""
+        if not self._can_probe or not self._seen.has_carrier or self.action is not None:
+            return None
+        if self._obstacle is not None:
+            return Purpose.WAIT
+        if self.state is State.HELD and self._nodes.unproven:
+            return Purpose.RIVAL if self._may_yield else None
+        if self.state is State.HELD:
+            return Purpose.HOLDER_TEST
+        holders = self.address.holders
+        return Purpose.STANDBY_TEST if len(holders) == 1 and holders[0] != self._nodes.own_name else None
+
+    def _finish_round(self, probes: ProbeRound, now: int) -> None:
+        self._round = None
+        self._next_round_at = now + _PAUSES_NS.get(self._next_purpose() or probes.purpose, TEST_INTERVAL_NS)
+        if probes.purpose in (Purpose.START, Purpose.WAIT, Purpose.VANISHED):
+            self._on_question_answered(probes, now)
+        elif not self._seen.has_carrier:
+            return
+        elif probes.purpose is Purpose.RECONNECTED:
+            if self._rivalry is None and self.address.is_managed:
+                self._announce(now)  # A node that took the address meanwhile may be gone again.
+        elif probes.purpose is Purpose.RELEASE_TEST:
+            self.evidence.judge_release_test(probes, self._seen)
+        elif probes.purpose is self._next_purpose() is Purpose.HOLDER_TEST:
+            self.evidence.judge_holder_test(probes, self._seen, self.address, self._nodes, now)
+        elif probes.purpose is self._next_purpose() is Purpose.STANDBY_TEST:
+            self.evidence.judge_standby_test(probes, self._seen, self.address, self._nodes)
+        if probes.purpose in (Purpose.RECONNECTED, Purpose.RELEASE_TEST):
+            self._restart_tests(now)
+
+    def _on_question_answered(self, probes: ProbeRound, now: int) -> None:
+        """Act on a round that has asked whether another machine has the address."""
+        obstacle = self._obstacle_in(probes)
+        if self.state is State.STARTING:
+            if obstacle is None:
+                self._add()
+            else:
+                self._refuse_start(obstacle, now)
+        elif obstacle is not None:
+            self.state = State.YIELDED if self.state is State.VANISHED else self.state
+            self._set_obstacle(obstacle, now)
+        elif self.state in (State.VANISHED, State.YIELDED):
+            self._report_loss()
+        elif self._obstacle is not None:
+            self._report("notice", "address-free")
+            self._obstacle = None
+
+    def _obstacle_in(self, probes: ProbeRound) -> Obstacle | None:
+        """Return what speaks against holding the address, according to the round's replies."""
+        is_given_up = self.state in (State.VANISHED, State.YIELDED)
+        if not self._seen.has_carrier:
+            return Obstacle(kind="no-carrier") if is_given_up or self._may_absent_node_answer else None
+        owners = [
+            (self.evidence.node_of(mac, self._nodes), mac) for mac in probes.reply_macs if mac not in self._seen.macs
+        ]
+        for node, mac in owners:
+            if node and (is_given_up or (node in self._nodes.unproven and not self.evidence.is_proxied)):
+                return Obstacle(kind="node", node=node, mac=mac)
+        foreign_macs = [mac for node, mac in owners if not node and not self.evidence.memory.was_served]
+        return Obstacle(kind="foreign", mac=foreign_macs[0]) if foreign_macs else None
+
+    def _can_obstacle_last(self, obstacle: Obstacle) -> bool:
+        """Return whether the obstacle still counts. It does not once its node is a member again or is known to be off."""
+        if obstacle.kind == "foreign":
+            return self._can_probe and not self.evidence.memory.was_served
+        return self._may_absent_node_answer and (obstacle.kind != "node" or obstacle.node in self._nodes.unproven)
+
+    def _set_obstacle(self, obstacle: Obstacle, now: int) -> None:
+        self._next_round_at = now + (SECOND if obstacle.kind == "foreign" else _PAUSES_NS[Purpose.WAIT])
+        if self._obstacle is None or (self._obstacle.kind, self._obstacle.node) != (obstacle.kind, obstacle.node):
+            self._obstacle = obstacle
+
+    def _obstacle_fields(self, obstacle: Obstacle) -> dict[str, str]:
+        return {"ip": self._ip, "nic": self._seen.nic, "node": obstacle.node, "mac": obstacle.mac}
+
+    # Two holders
+
+    def _on_rival_heard(self, node: str, packet: PacketHeard, now: int) -> None:
+        if packet.kind != "announcement" and self.evidence.is_proxied:
+            return
+        is_new = self._rivalry is None or now - self._rivalry[1] > _RIVALRY_FORGOTTEN_NS
+        self._rivalry = (now if is_new or self._rivalry is None else self._rivalry[0], now)
+        if packet.kind == "announcement" and self._must_yield_to(node, now):
+            self._remove(State.YIELDED)
+            self._seen = _with_presence(self._seen, is_present=False, lifetime_s=None)
+            self._loss_reason = say("address.yielded", ip=self._ip, node=node)
+            self._set_obstacle(Obstacle(kind="node", node=node, mac=packet.mac), now)
+        # If neither holder took the address from the other, both announce it after a token timeout.
+        elif packet.kind == "announcement" or self._took_over or now - self._rivalry[0] >= self._token_ns:
+            if not self._announcer.remaining_count:
+                self._announce(now, count_min=2)
+
+    def _must_yield_to(self, node: str, now: int) -> bool:
+        ids = self._nodes.ids
+        return not self._announcer.has_announced_within(self._token_ns, now) or ids[self._nodes.own_name] > ids[node]
+
+    def _announce(self, now: int, count_min: int = 0) -> None:
+        parameters = self.address.parameters
+        self._announcer.begin(max(count_min, parameters.announcement_count), parameters.announcement_interval_ms, now)
+
+    def _report(self, severity: str, code: str, **fields: str) -> None:
+        self._effects.append(
+            fx.Report(
+                severity=severity, code=code, fields={"resource": self.address.resource, "ip": self._ip, **fields}
+            )
+        )
+
+
+def _exit_event(action: fx.RunAgent, rc: int, reason: Sentence | None) -> ev.AgentExited:
+    return ev.AgentExited(
+        key=action.key, rc=rc, reason=in_words(reason or ""), localized_reason=reason, is_refused=rc == RC_REFUSED
+    )
+
+
+def _with_presence(seen: Observation, *, is_present: bool, lifetime_s: int | None) -> Observation:
+    return msgspec.structs.replace(seen, is_present=is_present, lifetime_s=lifetime_s)

@@ -1,0 +1,161 @@
+"""The events that the address table accepts, and the effects that it asks its driver to execute.
+
+Before it passes an `ActionRequested` or a `Tick`, the driver passes the packets that have arrived. Both events carry
+fresh observations of the kernel's state, so the table never acts on an old picture.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Literal
+
+import msgspec
+
+from quorate.core import effects as fx
+from quorate.core import events as ev
+from quorate.model.addresses.parameters import AddressParameters
+from quorate.model.addresses.reports import ProbeReport
+from quorate.model.state.addresses import AddressMemory
+
+
+class ConfiguredAddress(msgspec.Struct, frozen=True, kw_only=True):
+    """One address resource, as the configuration and the status describe it for this node."""
+
+    resource: str
+    parameters: AddressParameters
+    is_stock: bool = False  # IPaddr2 adds and removes it; the table only watches the carrier and announces
+    is_harmless: bool = False
+    is_managed: bool = True
+    holders: tuple[str, ...] = ()  # the online nodes on which the status has it as running
+    # (node, call ID) for each other online node whose last result says that it does not have the address
+    releases: frozenset[tuple[str, int]] = frozenset()
+    peer_reports: Mapping[str, ProbeReport] = {}  # by the name of each other online node that has one
+
+
+class ClusterNodes(msgspec.Struct, frozen=True, kw_only=True):
+    """What this node knows about the cluster's nodes."""
+
+    own_name: str
+    ids: Mapping[str, int]
+    online: tuple[str, ...] = ()
+    unproven: tuple[str, ...] = ()  # the absent nodes that are not known to be off or to have left cleanly
+    token_ms: int = 1000
+
+
+class AddressPlan(msgspec.Struct, frozen=True, kw_only=True):
+    """Everything that the table needs to know about the cluster."""
+
+    nodes: ClusterNodes
+    addresses: tuple[ConfiguredAddress, ...] = ()
+    published: Mapping[str, str] = {}  # this node's address attributes, as the cluster has them
+
+
+class Observation(msgspec.Struct, frozen=True, kw_only=True):
+    """The kernel's state for one address."""
+
+    nic: str = ""  # the interface that has the address or would get it; "" if there is none
+    has_carrier: bool = False  # the interface exists, is up and has a carrier
+    can_probe: bool = False  # the interface has ARP or NDP
+    macs: tuple[str, ...] = ()  # the MACs with which this machine may answer, first that of `nic`
+    is_present: bool = False  # the machine has the address
+    lifetime_s: int | None = None  # the rest of its kernel lifetime; None means forever
+
+
+class ActionRequested(msgspec.Struct, frozen=True, kw_only=True):
+    """The manager wants a start, stop or monitor. The answer is one `AgentExited`."""
+
+    action: fx.RunAgent
+    parameters: AddressParameters
+    observation: Observation
+
+
+class ActionKilled(msgspec.Struct, frozen=True, kw_only=True):
+    key: str
+
+
+class Tick(msgspec.Struct, frozen=True, kw_only=True):
+    """The table's deadline has passed, the plan is new, or an interface has changed."""
+
+    observations: Mapping[str, Observation]  # by resource, for all of `AddressTable.watched_addresses`
+
+
+# A "reply" answers a probe. An "announcement" is a gratuitous ARP or an unsolicited neighbour advertisement. A "claim"
+# is any other packet whose sender says that it has the address. A "probe" asks for the address.
+PacketKind = Literal["reply", "announcement", "claim", "probe"]
+
+
+class PacketHeard(msgspec.Struct, frozen=True, kw_only=True):
+    """An ARP or NDP packet about an address has arrived from the network."""
+
+    nic: str
+    ip: str
+    mac: str  # of the machine that claims the address, or that probes
+    kind: PacketKind
+
+
+class ChangeFinished(msgspec.Struct, frozen=True, kw_only=True):
+    """The answer to `AddAddress` or `RemoveAddress`."""
+
+    resource: str
+    error: str = ""
+
+
+AddressEvent = AddressPlan | ActionRequested | ActionKilled | Tick | PacketHeard | ChangeFinished
+
+
+class AddAddress(msgspec.Struct, frozen=True, kw_only=True):
+    """Add the address. The driver answers with `ChangeFinished` before it passes any other event."""
+
+    resource: str
+    parameters: AddressParameters
+    lifetime_s: int | None
+
+
+class RemoveAddress(msgspec.Struct, frozen=True, kw_only=True):
+    """Remove the address if it is present. The driver answers as for `AddAddress`."""
+
+    resource: str
+    parameters: AddressParameters
+
+
+class SetLifetime(msgspec.Struct, frozen=True, kw_only=True):
+    """Set the kernel lifetime of an address that was just observed. There is no answer."""
+
+    resource: str
+    parameters: AddressParameters
+    lifetime_s: int | None
+
+
+class SendPacket(msgspec.Struct, frozen=True, kw_only=True):
+    """Send one probe or announcement. There is no answer, because any packet may get lost."""
+
+    nic: str
+    ip: str
+    kind: Literal["probe", "announcement"]
+
+
+class Publish(msgspec.Struct, frozen=True, kw_only=True):
+    """Set a transient attribute of this node. None deletes it."""
+
+    name: str
+    value: str | None
+
+
+class Remember(msgspec.Struct, frozen=True, kw_only=True):
+    """Store these memories, by IP address, for the next start."""
+
+    memories: Mapping[str, AddressMemory]
+
+
+# The driver passes `AgentExited` and `ServiceStopHint` to the manager, and logs each `Report`.
+AddressEffect = (
+    AddAddress
+    | RemoveAddress
+    | SetLifetime
+    | SendPacket
+    | Publish
+    | Remember
+    | ev.AgentExited
+    | ev.ServiceStopHint
+    | fx.Report
+)

@@ -1,0 +1,190 @@
+"""Derives the address table's plan from the manager's state.
+
+The driver asks after each batch of events, so the work is cached. The configuration is read only when it has changed,
+and a cluster without virtual IPs costs one comparison.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+import msgspec
+
+from quorate.core.events import ClusterSituation
+from quorate.core.quorum.conditions import StopEvidence, is_present, stop_evidence
+from quorate.core.replication.state import ReplicatedState
+from quorate.core.scheduler.outcome import filter_unmanaged
+from quorate.model.addresses.parameters import (
+    AddressParameterError,
+    AddressParameters,
+    parse_address_parameters,
+    parse_stock_parameters,
+)
+from quorate.model.addresses.reports import (
+    ADDRESS_AGENT,
+    PROBE_ATTRIBUTE_PREFIX,
+    STOCK_ADDRESS_AGENTS,
+    TROUBLE_ATTRIBUTE_PREFIX,
+    probe_report,
+)
+from quorate.model.cib import Cib
+from quorate.model.cib.document import Element
+from quorate.model.cib.holdings import may_be_running, newest_record, numeric_attribute
+from quorate.model.cib.meta import find_meta
+from quorate.model.cib.overlap import overlap_declarations
+from quorate.model.cib.status import COMPLETE, find_history, get_attribute, transient_attributes
+from quorate.model.rules import IdIndex, NvpairSets, RuleInput
+
+from .interface import AddressPlan, ClusterNodes, ConfiguredAddress
+
+_DATE_RULE_RECHECK_S = 60
+_AGENTS = STOCK_ADDRESS_AGENTS | {ADDRESS_AGENT}
+
+
+class AddressPlanner:
+    """Builds the plans of one node."""
+
+    def __init__(self, node: str) -> None:
+        self._node = node
+        self._configuration_key: tuple[object, ...] = ()
+        self._status_key: tuple[object, ...] = ()
+        self._addresses: tuple[ConfiguredAddress, ...] = ()
+        self._tracked: frozenset[str] = frozenset()  # the resources whose status matters
+        self._has_date_rules = False
+        self._plan: AddressPlan | None = None
+
+    def changed_plan(
+        self, state: ReplicatedState, situation: ClusterSituation, ids: Mapping[str, int], token_ms: int, wall_time: int
+    ) -> AddressPlan | None:
+        """Return the current plan, or None if it equals the last one that was returned."""
+        cib = state.cib
+        minute = wall_time // _DATE_RULE_RECHECK_S if self._has_date_rules else 0
+        status_key = (cib.configuration_changes, cib.version, situation, token_ms, minute)
+        if status_key == self._status_key:
+            return None
+        self._status_key = status_key
+        maintenance = get_attribute(cib, self._node, "maintenance") if self._tracked else None
+        configuration_key = (cib.configuration_changes, maintenance, minute)
+        if configuration_key != self._configuration_key:
+            self._configuration_key = configuration_key
+            self._load_configuration(cib, wall_time)
+        elif not self._addresses and self._plan is not None and not self._plan.published:
+            return None
+        nodes = ClusterNodes(
+            own_name=self._node,
+            ids=ids,
+            online=situation.online,
+            unproven=tuple(name for name in sorted(ids) if self._is_unproven(name, state, situation)),
+            token_ms=token_ms,
+        )
+        attributes = {name: transient_attributes(cib, name) for name in (nodes.online if self._tracked else ())}
+        plan = AddressPlan(
+            nodes=nodes,
+            addresses=tuple(
+                self._with_status(address, cib, attributes) if address.resource in self._tracked else address
+                for address in self._addresses
+            ),
+            published={
+                name: value
+                for name, value in transient_attributes(cib, self._node).items()
+                if name.startswith((TROUBLE_ATTRIBUTE_PREFIX, PROBE_ATTRIBUTE_PREFIX))
+            },
+        )
+        previous_plan, self._plan = self._plan, plan
+        return None if plan == previous_plan else plan
+
+    def _is_unproven(self, name: str, state: ReplicatedState, situation: ClusterSituation) -> bool:
+        """Return whether another node is absent and may still hold addresses. Being presumed off is no proof."""
+        if name == self._node:
+            return False
+        presence = state.presence(name)
+        is_proven_off = stop_evidence(presence) in (StopEvidence.POWERED_OFF, StopEvidence.CLEAN_SHUTDOWN)
+        return not situation.synced or not (is_present(presence) or is_proven_off)
+
+    def _load_configuration(self, cib: Cib, wall_time: int) -> None:
+        found = list(self._configured_addresses(cib, wall_time))
+        declarations = overlap_declarations(cib.root) if found else None
+        harmless_ids = declarations.harmless_ids if declarations is not None else frozenset()
+        self._tracked = frozenset(
+            resource
+            for resource, _, is_stock in found
+            if not is_stock
+            or resource in harmless_ids
+            or find_meta(cib, resource, "multiple-active") == "stop_unexpected"
+        )
+        unmanaged = filter_unmanaged(cib.root, wall_time, self._node, self._tracked) if self._tracked else ()
+        self._has_date_rules = bool(found) and cib.configuration.find(".//date_expression") is not None
+        self._addresses = tuple(
+            ConfiguredAddress(
+                resource=resource,
+                parameters=parameters,
+                is_stock=is_stock,
+                is_harmless=resource in harmless_ids,
+                is_managed=resource not in unmanaged,
+            )
+            for resource, parameters, is_stock in found
+        )
+
+    def _configured_addresses(self, cib: Cib, wall_time: int) -> Iterator[tuple[str, AddressParameters, bool]]:
+        """Yield (resource, parameters, whether IPaddr2 manages it) for each valid address that is not cloned."""
+        ids = IdIndex(cib.configuration)
+        for primitive in (
+            *cib.configuration.iterfind("resources/primitive"),
+            *cib.configuration.iterfind("resources/group/primitive"),
+        ):
+            template = ids.find(name, "template") if (name := primitive.get("template")) else None
+            source = primitive if template is None else template
+            agent = f"{source.get('class')}:{source.get('provider', 'heartbeat')}:{source.get('type')}"
+            if agent not in _AGENTS:
+                continue
+            values: dict[str, str] = {}
+            for owner in (primitive, template, *primitive.iterancestors("group")):
+                if owner is not None:
+                    self._merge_parameters(values, owner, ids, cib, wall_time)
+            parameters = _valid_parameters(agent, values)
+            if parameters is not None:
+                yield primitive.get("id", ""), parameters, agent != ADDRESS_AGENT
+
+    def _merge_parameters(self, values: dict[str, str], owner: Element, ids: IdIndex, cib: Cib, wall_time: int) -> None:
+        """Add an element's parameters for this node. Rules often give each node its own NIC."""
+        sets = NvpairSets(owner.iterchildren("instance_attributes"), ids.resolve)
+        if not sets.has_rules:
+            sets.apply(values, None)
+            return
+        attributes = {"#uname": self._node, "#kind": "cluster", **transient_attributes(cib, self._node)}
+        for node in cib.configuration.iterfind("nodes/node"):
+            if node.get("uname") == self._node:
+                attributes["#id"] = node.get("id", "")
+                NvpairSets(node.iterchildren("instance_attributes"), ids.resolve).apply(attributes, None)
+        sets.apply(values, RuleInput(now=wall_time, node_attributes=attributes))
+
+    def _with_status(
+        self, address: ConfiguredAddress, cib: Cib, attributes: Mapping[str, Mapping[str, str]]
+    ) -> ConfiguredAddress:
+        holders, releases, reports = [], set(), {}
+        for node, node_attributes in attributes.items():
+            history = find_history(cib, node, address.resource)
+            record = newest_record(history) if history is not None else None
+            if history is not None and record is not None and numeric_attribute(record, "op-status") == COMPLETE:
+                if not may_be_running(history):
+                    releases.add((node, numeric_attribute(record, "call-id")))
+                elif numeric_attribute(record, "rc-code") == 0 and record.get("operation") != "stop":
+                    holders.append(node)
+            if node != self._node and (report := probe_report(node_attributes, address.resource)) is not None:
+                reports[node] = report
+        return msgspec.structs.replace(
+            address,
+            holders=tuple(holders),
+            releases=frozenset(release for release in releases if release[0] != self._node),
+            peer_reports=reports,
+        )
+
+
+def _valid_parameters(agent: str, values: Mapping[str, str]) -> AddressParameters | None:
+    """Return the parameters, or None if they are invalid. The agent's program then reports what is wrong."""
+    if agent != ADDRESS_AGENT:
+        return parse_stock_parameters(values)
+    try:
+        return parse_address_parameters(values)
+    except AddressParameterError:
+        return None

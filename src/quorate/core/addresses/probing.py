@@ -1,0 +1,80 @@
+"""Rounds of ARP or NDP probes, and bursts of announcements."""
+
+from __future__ import annotations
+
+import enum
+
+import msgspec
+
+from quorate.model.ids import MILLISECOND
+
+PROBES_PER_ROUND = 3
+PROBE_GAP_NS = 50 * MILLISECOND  # a holder answered 1,000 probes on a busy machine, the slowest in 14 ms
+_REPLIES_MAX = 64
+
+
+class Purpose(enum.Enum):
+    """The question that a round of probes answers."""
+
+    START = enum.auto()  # May this node add the address?
+    WAIT = enum.auto()  # Is the obstacle still there?
+    VANISHED = enum.auto()  # The address is gone from this node. Has another node taken it?
+    RIVAL = enum.auto()  # Does an absent node hold the address too?
+    RECONNECTED = enum.auto()  # The same, after the carrier has returned.
+    HOLDER_TEST = enum.auto()  # Does anything else answer for this node's address?
+    STANDBY_TEST = enum.auto()  # Does the holder answer?
+    RELEASE_TEST = enum.auto()  # Does anything answer in this node's name, now that it has removed the address?
+
+
+class ProbeRound(msgspec.Struct, kw_only=True):
+    """A few probes and their replies. The round is over one gap after its last probe."""
+
+    purpose: Purpose
+    due_at: int
+    probe_count: int = PROBES_PER_ROUND
+    sent_count: int = 0
+    reply_macs: list[str] = []
+
+    def record_reply(self, mac: str) -> None:
+        if len(self.reply_macs) < _REPLIES_MAX:
+            self.reply_macs.append(mac)
+
+    def is_over(self, now: int) -> bool:
+        return now >= self.due_at and self.sent_count >= self.probe_count
+
+    def take_probe(self, now: int) -> bool:
+        """Return whether a probe is due, and count it as sent.
+
+        The gap counts from now, so a late process does not mistake its own delay for silence.
+        """
+        if now < self.due_at or self.sent_count >= self.probe_count:
+            return False
+        self.sent_count += 1
+        self.due_at = now + PROBE_GAP_NS
+        return True
+
+
+class Announcer(msgspec.Struct, kw_only=True):
+    """The announcements that are still to be sent for one address."""
+
+    remaining_count: int = 0
+    due_at: int = 0
+    interval_ns: int = 0
+    last_sent_at: int | None = None
+
+    def begin(self, count: int, interval_ms: int, now: int) -> None:
+        self.remaining_count, self.interval_ns, self.due_at = count, interval_ms * MILLISECOND, now
+
+    def cancel(self) -> None:
+        self.remaining_count, self.last_sent_at = 0, None
+
+    def take_announcement(self, now: int) -> bool:
+        """Return whether an announcement is due, and count it as sent."""
+        if not self.remaining_count or now < self.due_at:
+            return False
+        self.remaining_count -= 1
+        self.last_sent_at, self.due_at = now, now + self.interval_ns
+        return True
+
+    def has_announced_within(self, span_ns: int, now: int) -> bool:
+        return self.last_sent_at is not None and now - self.last_sent_at < span_ns

@@ -1,0 +1,62 @@
+"""Bans an `ocf:quorate:address` from the nodes that report that they cannot serve it."""
+
+from __future__ import annotations
+
+from quorate.model.addresses.reports import ADDRESS_AGENT, AddressTrouble, address_trouble
+from quorate.model.values import INFINITY
+
+from ..facts.activity import add_node_score
+from ..working_set import Node, Resource, ResourceVariant, WorkingSet
+from ..working_set.reasons import Cause, Reason
+from .colocations import is_node_available
+
+
+def apply_address_troubles(ws: WorkingSet) -> None:
+    """Ban each address from the nodes that have met an obstacle, and from those without a carrier.
+
+    A missing carrier counts only if the service could run on a node that has one. Otherwise a move would gain nothing,
+    and a stop would take down whatever depends on the address.
+    """
+    for rsc in ws.all_resources:
+        if rsc.agent_type != "address" or rsc.agent != ADDRESS_AGENT or not rsc.managed:
+            continue
+        troubles = {
+            node.index: trouble
+            for node in ws.nodes
+            if node.online and (trouble := address_trouble(node.attributes, rsc.id)) is not None
+        }
+        if not troubles:
+            continue
+        companions = _companions(rsc)
+        has_alternative = any(node.index not in troubles and _can_run_all(companions, node) for node in ws.nodes)
+        for index, trouble in troubles.items():
+            if trouble.obstacle is not None or has_alternative:
+                _ban(rsc, ws.nodes[index], trouble)
+
+
+def _companions(address: Resource) -> list[Resource]:
+    """Return the resources that must run on the same node as the address, and the address itself."""
+    found, pending = {}, [address]
+    while pending:
+        rsc = pending.pop()
+        if rsc.index in found:
+            continue
+        found[rsc.index] = rsc
+        pending += [rsc.parent] if rsc.parent is not None and rsc.parent.kind is ResourceVariant.GROUP else []
+        pending += rsc.children if rsc.kind is ResourceVariant.GROUP else []
+        pending += [colocation.primary for colocation in rsc.this_with if colocation.score >= INFINITY]
+        pending += [
+            colocation.dependent
+            for colocation in rsc.with_this
+            if colocation.score >= INFINITY and colocation.dependent.running_on
+        ]
+    return list(found.values())
+
+
+def _can_run_all(resources: list[Resource], node: Node) -> bool:
+    return all(is_node_available(node, rsc.allowed_node_scores.get(node.index, -1)) for rsc in resources)
+
+
+def _ban(rsc: Resource, node: Node, trouble: AddressTrouble) -> None:
+    add_node_score(rsc, node, -INFINITY)
+    rsc.reasons.append(Reason(Cause.ADDRESS, trouble, node.index, -INFINITY))

@@ -1,0 +1,81 @@
+"""What each node reports about a virtual IP, in two transient node attributes that hold JSON.
+
+- `AddressTrouble` says why the node cannot serve the address. The attribute exists only while there is such a reason,
+  and the scheduler acts on it. For the stock IPaddr2, only a missing carrier is reported, and nothing is moved.
+- `ProbeReport` says whether ARP or NDP probes can find a holder on this network. It does not affect scheduling.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Literal
+
+import msgspec
+
+from quorate.model.untrusted import decode_attribute
+
+ADDRESS_AGENT = "ocf:quorate:address"
+STOCK_ADDRESS_AGENTS = frozenset({"ocf:heartbeat:IPaddr2", "ocf:heartbeat:IPaddr"})
+TROUBLE_ATTRIBUTE_PREFIX = "#address-trouble-"  # followed by the resource's ID
+PROBE_ATTRIBUTE_PREFIX = "#address-probe-"
+MACS_MAX = 8
+
+# - "node": a node that is not known to be off answers for the address.
+# - "foreign": a machine that is no node had the address before the cluster ever served it.
+# - "no-carrier": a node may still hold the address, and this NIC cannot ask.
+ObstacleKind = Literal["node", "foreign", "no-carrier"]
+
+# - "works": the standby's probes are answered by the holder.
+# - "blind": the holder's answers do not reach the standby. A split then gives two holders.
+# - "proxied": something else answers in the holder's name, and would do so after its death. Answers are then ignored.
+# - "unavailable": the NIC has no ARP or NDP, or `probe=false` is set.
+ProbeVerdict = Literal["untested", "works", "unavailable", "blind", "proxied"]
+_VERDICTS_BY_SEVERITY: tuple[ProbeVerdict, ...] = ("proxied", "blind", "unavailable", "works")
+
+
+class Obstacle(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The reason why a node must not have the address now. The node keeps probing, and removes it when it is gone."""
+
+    kind: ObstacleKind
+    node: str = ""
+    mac: str = ""
+
+
+class AddressTrouble(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """Why one node cannot serve one address."""
+
+    ip: str
+    nic: str = ""  # "" if no interface is on the address's network
+    has_carrier: bool = True  # False once the NIC has been down, missing or without a carrier for a token timeout
+    obstacle: Obstacle | None = None
+    has_yielded: bool = False  # this node had the address, and has lost it to the obstacle
+
+
+class ProbeReport(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """What one node has found out about the network of one address."""
+
+    ip: str
+    nic: str = ""
+    macs: tuple[str, ...] = ()  # the MACs with which this node may answer, first that of `nic`
+    verdict: ProbeVerdict = "untested"
+    foreign_mac: str = ""  # a machine that is no node answers for the address as well
+
+
+def address_trouble(attributes: Mapping[str, str], resource: str) -> AddressTrouble | None:
+    """Return the trouble that a node with these attributes reports for the resource, or None."""
+    return decode_attribute(attributes.get(TROUBLE_ATTRIBUTE_PREFIX + resource), AddressTrouble)
+
+
+def probe_report(attributes: Mapping[str, str], resource: str) -> ProbeReport | None:
+    """Return the probe report of a node with these attributes, or None."""
+    return decode_attribute(attributes.get(PROBE_ATTRIBUTE_PREFIX + resource), ProbeReport)
+
+
+def combined_verdict(reports: Iterable[ProbeReport]) -> ProbeVerdict:
+    """Return the worst verdict that any node has reached."""
+    verdicts = {report.verdict for report in reports}
+    return next((verdict for verdict in _VERDICTS_BY_SEVERITY if verdict in verdicts), "untested")
+
+
+def attribute_value(report: AddressTrouble | ProbeReport | None) -> str | None:
+    return None if report is None else msgspec.json.encode(report).decode()

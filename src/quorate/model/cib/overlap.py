@@ -1,0 +1,128 @@
+"""The meta attribute `overlap`, by which a service declares that two running copies of it do no harm.
+
+A *harmless* service starts without a fence device, and fails over without proof that its old node is off. This module
+decides which primitives are harmless. The scheduler, the manager and the tools all ask here.
+
+A primitive inherits the value from its template, its group or its clone. The value is refused, and the primitive then
+waits for fencing like any other, if the primitive is known to hold data. It is also refused in `rsc_defaults` and in a
+set with a rule, so that it can never spread to a service that somebody adds later, or depend on a clock.
+
+Source: docs/decisions/0630-harmless-overlap.md.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import msgspec
+
+from quorate.model.agents.kinds import holds_data
+from quorate.model.rules import IdIndex, NvpairSets
+from quorate.model.sentences import Sentence, say
+from quorate.model.values import is_true
+
+from .document import Element
+
+OVERLAP_META = "overlap"
+HARMLESS = "harmless"
+# A transient attribute of the node that started a harmless service while another node was absent. Of two copies, the
+# one with the greater value was started later.
+FAILOVER_ATTRIBUTE_PREFIX = "#failed-over-"
+HARMLESS_META = "harmless"  # A meta attribute of every action of a harmless service that does not wait for fencing.
+# A meta attribute of the stop that removes a second copy. Its value is the node whose copy stays.
+SURVIVOR_META = "overlap_survivor"
+# An attribute of a lost node's node_state in the scheduler's input. Even harmless services wait for that node.
+POSTPONED_ATTRIBUTE = "failover-postponed"
+
+_PARENT_TAGS = ("group", "clone", "master", "bundle")
+
+
+class OverlapRefusal(msgspec.Struct, frozen=True):
+    """An `overlap=harmless` that has no effect."""
+
+    object_id: str
+    message: Sentence
+
+
+class OverlapDeclarations(msgspec.Struct, frozen=True):
+    """What a configuration says about overlaps."""
+
+    harmless_ids: frozenset[str] = frozenset()  # the IDs of primitives, without instance numbers
+    refusals: tuple[OverlapRefusal, ...] = ()
+
+    def is_harmless(self, resource: str) -> bool:
+        """Return whether a primitive, or a clone instance of one, is harmless."""
+        return resource in self.harmless_ids or resource.rpartition(":")[0] in self.harmless_ids
+
+
+def overlap_declarations(root: Element) -> OverlapDeclarations:
+    """Return the harmless primitives of a CIB, and the declarations that are refused."""
+    configuration = root.find("configuration")
+    if configuration is None or configuration.find(f".//nvpair[@name='{OVERLAP_META}']") is None:
+        return OverlapDeclarations()
+    ids = IdIndex(configuration)
+    refusals = [
+        OverlapRefusal("rsc_defaults", say("overlap.in-defaults"))
+        for defaults in configuration.iterchildren("rsc_defaults")
+        if any(name == OVERLAP_META and value.lower() == HARMLESS for name, value, _ in _meta_pairs([defaults], ids))
+    ]
+    harmless_ids = set()
+    for primitive in configuration.iterfind("resources//primitive"):
+        template = ids.find(primitive.get("template", ""), "template")
+        sources = [primitive, *([] if template is None else [template]), *primitive.iterancestors(*_PARENT_TAGS)]
+        pairs = list(_meta_pairs(sources, ids))
+        if not _is_declared_harmless(pairs):
+            continue
+        refusal = _refusal_message(primitive, primitive if template is None else template, pairs)
+        if refusal is None:
+            harmless_ids.add(primitive.get("id", ""))
+        else:
+            refusals.append(OverlapRefusal(primitive.get("id", ""), refusal))
+    return OverlapDeclarations(frozenset(harmless_ids), tuple(refusals))
+
+
+def has_only_harmless_services(root: Element) -> bool:
+    """Return whether a CIB has services, and all of them are harmless. Fence devices are not services."""
+    harmless_ids = overlap_declarations(root).harmless_ids
+    if not harmless_ids or root.find("configuration/resources/bundle") is not None:
+        return False
+    device_templates = {
+        template.get("id") for template in root.iterfind("configuration/resources/template[@class='stonith']")
+    }
+    return all(
+        primitive.get("id") in harmless_ids
+        or primitive.get("class") == "stonith"
+        or primitive.get("template") in device_templates
+        for primitive in root.iterfind("configuration/resources//primitive")
+    )
+
+
+def _meta_pairs(sources: list[Element], ids: IdIndex) -> Iterator[tuple[str, str, bool]]:
+    """Yield (name, value, whether its set has a rule) for the meta attributes of `sources`, in order of precedence."""
+    for source in sources:
+        for *_, rules, pairs in NvpairSets(source.iterchildren("meta_attributes"), ids.resolve).sets:
+            yield from ((name, value, bool(rules)) for name, value in pairs)
+
+
+def _is_declared_harmless(pairs: list[tuple[str, str, bool]]) -> bool:
+    """Return whether `overlap=harmless` is in effect, or would be at some time."""
+    for name, value, has_rule in pairs:
+        if name == OVERLAP_META and (value.lower() == HARMLESS or not has_rule):
+            return value.lower() == HARMLESS
+    return False
+
+
+def _refusal_message(primitive: Element, agent_source: Element, pairs: list[tuple[str, str, bool]]) -> Sentence | None:
+    resource, agent_type = primitive.get("id", ""), agent_source.get("type", "")
+    parent_tags = {parent.tag for parent in primitive.iterancestors(*_PARENT_TAGS)}
+    if "master" in parent_tags or any(name == "promotable" and is_true(value) for name, value, _ in pairs):
+        return say("overlap.promotable", resource=resource)
+    if "bundle" in parent_tags or any(name == "remote-node" for name, _, _ in pairs):
+        return say("overlap.guest", resource=resource)
+    if agent_source.get("class") == "stonith":
+        return say("overlap.fence-device", resource=resource)
+    if holds_data(agent_type):
+        return say("overlap.holds-data", resource=resource, agent=agent_type)
+    if any(name == OVERLAP_META and has_rule for name, _, has_rule in pairs):
+        return say("overlap.has-rule", resource=resource)
+    return None

@@ -1,0 +1,18 @@
+"""The results of the actions of `ocf:quorate:address`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+SENTENCES: Mapping[str, str] = {
+    "obstacle-node": "{node} 仍在 {nic} 上应答 {ip}；等它不再应答后才会启动",
+    "obstacle-foreign": (
+        "一台不属于集群的机器（{mac}）已在 {nic} 上应答 {ip}；请在那台机器上删除该地址或改用其他地址；"
+        "如果网络对所有地址都会应答，请设置 probe=false"
+    ),
+    "obstacle-no-carrier": "{nic} 没有载波，因此无法得知离线节点是否仍持有 {ip}",
+    "refused-by-kernel": "{error}",
+    "expired": "{ip} 已过期，因为本节点的集群软件停顿了 {seconds} 秒",
+    "removed": "{ip} 被集群以外的程序从网卡上删除了",
+    "yielded": "已放弃 {ip}，因为 {node} 通告了该地址",
+}

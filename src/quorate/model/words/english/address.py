@@ -1,0 +1,18 @@
+"""The results of the actions of `ocf:quorate:address`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+SENTENCES: Mapping[str, str] = {
+    "obstacle-node": "{node} still answers for {ip} on {nic}; the start waits until it is silent",
+    "obstacle-foreign": (
+        "a machine that is not a node ({mac}) already answers for {ip} on {nic}; remove the address there or choose "
+        "another one, or set probe=false if the network answers for every address"
+    ),
+    "obstacle-no-carrier": "{nic} has no carrier, so it is unknown whether an absent node still has {ip}",
+    "refused-by-kernel": "{error}",
+    "expired": "{ip} has expired, because the cluster software on this node stood still for {seconds} s",
+    "removed": "{ip} was removed from its interface by something other than the cluster",
+    "yielded": "{ip} was given up, because {node} has announced it",
+}
