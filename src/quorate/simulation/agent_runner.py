@@ -14,6 +14,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.model.ids import MILLISECOND
 
+from .addresses.lan import Lans, ip_of
 from .ground_truth import RunningAction, RunningService, SimulatedMachine, SimulatedProcess
 from .observers import Observer
 from .services import (
@@ -48,6 +49,7 @@ class AgentCluster(Protocol):
     """What the agents need from the cluster."""
 
     world: World
+    lans: Lans
     agents: SimulatedAgents
     agent_faults: AgentFaults
 
@@ -153,6 +155,9 @@ class SimulatedAgentRunner:
         match effect.operation:
             case "start":
                 service.is_fully_started = True
+                if ip := ip_of(service):
+                    lan = self._cluster.lans.of(ip)
+                    lan.announce(lan.nic(self._machine), ip)
                 if kind.is_flaky:
                     self._cluster.crash_service(self._node_name, resource)
                     return

@@ -29,6 +29,7 @@ from quorate.model.node_names import canonical_name
 from quorate.model.settings import Settings
 from quorate.model.state import optional_parts
 
+from .addresses.lan import Lans, ip_of
 from .agent_runner import AgentNode, SimulatedAgentRunner
 from .arbiters import SimulatedArbiters
 from .engines import EnginesFactory
@@ -90,6 +91,7 @@ class SimulatedCluster:
         self.world = world
         self._rng = world.random_stream("agents")
         self.network = Network(world, links)
+        self.lans = Lans(world)
         self.engine = engine(world, self.network, settings[0])
         self.arbiters = SimulatedArbiters(world, settings[0].arbiters, self._on_granted)
         self.agents = SimulatedAgents(self.random_between)
@@ -298,7 +300,10 @@ class SimulatedCluster:
 
     def crash_service(self, node: str, resource: str) -> None:
         """Make a service crash."""
-        if self.all_nodes[node].machine.services.pop(resource, None) is not None:
+        machine = self.all_nodes[node].machine
+        if (service := machine.services.pop(resource, None)) is not None:
+            if machine.addresses.pop(ip_of(service), None) is not None:
+                self.all_nodes[node].on_interface_changed()
             self.notify(lambda observer: observer.on_service_died(node, resource))
             self.notify(lambda observer: observer.on_service_stopped(node, resource))
 

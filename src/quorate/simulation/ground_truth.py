@@ -17,6 +17,7 @@ from quorate.model import alerts as alert_model
 from quorate.model.entries import Position
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.settings.agreed import AgreedSettings
+from quorate.model.state.addresses import AddressMemory
 
 DISK_DELAY_RANGE_NS = (200_000, 4_000_000)
 
@@ -56,6 +57,7 @@ class SimulatedDisk(msgspec.Struct):
     switching_engines: tuple[str, ...] = msgspec.field(
         default=(), name="between"
     )  # the old and the new engine, while an engine switch is unfinished
+    address_memories: dict[str, AddressMemory] = msgspec.field(default_factory=dict)  # by IP address
     is_full: bool = False  # writes fail, because even the space that the node has reserved for its state is used up
     needs_reserve: bool = False  # the disk is full, but writes still fit into that reserved space
     delay_range_ns: tuple[int, int] = msgspec.field(default=DISK_DELAY_RANGE_NS, name="delay_ns")
@@ -83,6 +85,13 @@ class RunningService(msgspec.Struct):
     is_fully_started: bool = True  # False while the service is starting or stopping
 
 
+class KernelAddress(msgspec.Struct):
+    """A virtual IP that the address table has added to a machine."""
+
+    resource: str
+    expires_at: int | None  # on the machine's clock; None means never
+
+
 class SimulatedMachine(msgspec.Struct):
     """One simulated computer."""
 
@@ -93,6 +102,7 @@ class SimulatedMachine(msgspec.Struct):
     disk: SimulatedDisk = msgspec.field(default_factory=SimulatedDisk)
     # the services that run in this boot, by resource instance
     services: dict[str, RunningService] = msgspec.field(default_factory=dict)
+    addresses: dict[str, KernelAddress] = msgspec.field(default_factory=dict)  # by IP address
     # the actions in progress, by key
     running_actions: dict[str, RunningAction] = msgspec.field(default_factory=dict)
     # what a restarted manager must know; it is kept in the run directory, which a reboot clears
@@ -118,6 +128,7 @@ class SimulatedMachine(msgspec.Struct):
     def power_off(self, now: int) -> None:
         self.is_on = False
         self.services.clear()
+        self.addresses.clear()
         self.running_actions.clear()
         self.manager_run_state = b""
         self.powered_off_at = now

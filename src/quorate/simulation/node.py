@@ -42,6 +42,7 @@ from quorate.model.messages import protocol
 from quorate.model.promises import Renewals
 from quorate.model.settings.agreed import AgreedSettings
 
+from .addresses.driver import SimulatedAddressDriver
 from .agent_runner import AgentNode, SimulatedAgentRunner
 from .feeder import SimulatedFeeder
 from .ground_truth import SimulatedDisk, SimulatedMachine
@@ -75,6 +76,7 @@ class SimulatedNode(SimulatedSupervisor):
     """One node of a simulated cluster. It runs by itself after `boot`."""
 
     environment: NodeEnvironment
+    address_driver: SimulatedAddressDriver | None = None  # that of the latest manager
     clock_ahead_s = 0  # how many seconds its wall clock is ahead of the others
     scheduler_run_count = 0  # how often its manager has run the scheduler
     kills_orphans = True  # whether a new manager kills the agents of the previous one
@@ -162,6 +164,7 @@ class SimulatedNode(SimulatedSupervisor):
         self._manager_incarnation = machine.boot_count * 1000 + self._incarnation_count
         disk = machine.disk
         self.manager = self.make_manager(self._startup_configuration(disk))
+        self.address_driver = SimulatedAddressDriver(self, self.environment)
         self._startup_arbiters = self.manager_configuration.arbiters
         self._engine_switch_barrier = EngineChangeBarrier()
         self._last_reported_wall_time = 0
@@ -219,6 +222,8 @@ class SimulatedNode(SimulatedSupervisor):
                 self._last_reported_wall_time = wall
                 self._execute_effects(manager.handle(ev.WallClock(wall_time=wall), now))
             effects = manager.handle(event, now)
+            if self.address_driver is not None:
+                self.address_driver.follow_manager(manager)
             if self.before_start is not None and any(map(is_promise_covered_start, effects)):
                 before_start, self.before_start = self.before_start, None
                 before_start()
@@ -243,6 +248,27 @@ class SimulatedNode(SimulatedSupervisor):
         """Pass an event to the manager after a delay, unless the manager has restarted by then."""
         run = self.manager_process.run_id
         self.environment.world.after(delay, lambda: self.deliver(event) if self.manager_process.run_id == run else None)
+
+    def run_in_manager(self, delay: int, action: Callable[[], None]) -> None:
+        """Run an action in the manager's process after a delay, unless the manager has restarted by then."""
+        process, run = self.manager_process, self.manager_process.run_id
+        self.environment.world.after(
+            delay, lambda: self._run_in_process(process, action) if process.run_id == run else None
+        )
+
+    def on_interface_changed(self) -> None:
+        """Notify the manager's process that a carrier or an address has changed."""
+        if self.address_driver is not None:
+            self.address_driver.on_interface_changed()
+
+    def replace_manager(self) -> None:
+        self._make_addresses_permanent()
+        super().replace_manager()
+
+    def _make_addresses_permanent(self) -> None:
+        process = self.manager_process
+        if self.address_driver is not None and process.is_alive and process.stopped_until <= self.environment.world.now:
+            self.address_driver.make_permanent()
 
     def _execute_effects(self, effects: list[fx.Effect]) -> None:
         for effect in effects:
@@ -294,10 +320,14 @@ class SimulatedNode(SimulatedSupervisor):
                 self.feeder.set_terms(effect.terms)
             case fx.RunAgent() if (refusal := self.feeder.refusal_event(effect)) is not None:
                 self.deliver_later(MILLISECOND, refusal)
+            case fx.RunAgent() if self.address_driver is not None and self.address_driver.executes(effect):
+                self.address_driver.run(effect)
             case fx.RunAgent():
                 self.runner.run(effect)
             case fx.RunFenceAgent():
                 self._run_fence_agent(effect)
+            case fx.KillAgent() if self.address_driver is not None and self.address_driver.is_running(effect.key):
+                self.address_driver.kill(effect.key)
             case fx.KillAgent():
                 self.runner.kill(effect.key)
             case fx.LoadMetadata():
@@ -376,6 +406,7 @@ class SimulatedNode(SimulatedSupervisor):
         if effect.mode == "exit":
             self.kill_manager()
         elif effect.mode == "left":
+            self._make_addresses_permanent()
             self.has_departed = True
             self.feeder.terminate(disarms=effect.is_drained)
             self.machine.has_seen_all_nodes = False

@@ -32,12 +32,13 @@ from quorate.model.patterns import lazy_pattern
 from quorate.model.settings import SerialLink, Settings, UdpLink
 from quorate.model.time import parse_interval_ms
 from quorate.model.values import parse_digits
+from quorate.simulation.addresses.lan import network_of
 from quorate.tools.explain.causes import ExplainedCause
 from quorate.tools.explain.trials import is_shell_safe
 
 from .configured import machine_of, machines_by_device, meta_attribute
 from .inputs import ProofInputs
-from .networks import hosts_of, network_of
+from .networks import hosts_of
 from .proof import Proof
 from .shifted_status import fail_counts
 from .verdicts import FaultOutcome, FaultVerdict

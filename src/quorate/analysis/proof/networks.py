@@ -16,8 +16,8 @@ import msgspec
 from quorate.model.arbiters import Arbiter, Nature
 from quorate.model.fencing.devices import FenceDevice
 from quorate.model.settings import SerialLink, Settings
+from quorate.simulation.addresses.lan import network_of
 
-_PREFIX_LENGTHS = {4: 24, 6: 64}
 UNKNOWN_NETWORK = "elsewhere"  # the name of an unknown network
 _ADDRESS_PARAMETERS = ("ip", "ipaddr", "ipaddress", "hostname", "host", "url")
 
@@ -88,15 +88,6 @@ def _parse_host(text: str) -> str:
         return urlsplit(text).hostname or ""
     except ValueError:
         return ""
-
-
-def network_of(host: str) -> str:
-    """Return the network of an address, or the host name itself if it is not an address."""
-    try:
-        address = ipaddress.ip_address(host)
-    except ValueError:
-        return host
-    return str(ipaddress.ip_network(f"{host}/{_PREFIX_LENGTHS[address.version]}", strict=False))
 
 
 def _is_loopback(host: str) -> bool:

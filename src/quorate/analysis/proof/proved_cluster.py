@@ -27,6 +27,7 @@ from quorate.model.fencing.devices import FenceDevice, read_devices
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.model.settings import SerialLink, Settings
+from quorate.simulation.addresses.lan import network_of
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.containers import add_containers
 from quorate.simulation.faults.nodes import ServiceDies, StopProcess
@@ -49,7 +50,7 @@ from .configured import (
     shortest_monitor_interval_ms,
 )
 from .drbd import simulate_drbd
-from .networks import hosts_of, network_of, network_segments
+from .networks import hosts_of, network_segments
 from .shifted_status import FAIL_COUNT_PREFIX
 from .times import ActionDurations, MeasuredDurations
 from .watch import GuestMachines, OutageTracker

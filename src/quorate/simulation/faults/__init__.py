@@ -1,4 +1,4 @@
-"""The faults of a simulated cluster. Each is a class in the module `nodes` or `surroundings`, and is listed in `table`.
+"""The faults of a simulated cluster. Each is a class in the module `nodes`, `surroundings` or `lans`, and is in `table`.
 
 A fault is an immutable value, such as a `PowerCut` with a node and a duration. Its `inject(cluster)` applies it.
 Campaigns (the kinds of runs of `quorate simulate`), `quorate prove`, `quorate what-if` and tests all inject these

@@ -10,7 +10,7 @@ import enum
 
 import msgspec
 
-from . import Fault, nodes, surroundings
+from . import Fault, lans, nodes, surroundings
 
 
 class Campaign(enum.Flag):
@@ -55,6 +55,9 @@ FAULTS: dict[str, FaultRow] = {
     "cut-link": FaultRow(surroundings.CutLink, Campaign.RANDOM),
     "bad-wire": FaultRow(surroundings.LossyLinks, Campaign.RANDOM),
     "slow-line": FaultRow(surroundings.SlowLink, Campaign.NONE),
+    "nic-down": FaultRow(lans.NicDown, Campaign.NONE),
+    "lan-cut": FaultRow(lans.LanCut, Campaign.NONE),
+    "lossy-lan": FaultRow(lans.LossyLan, Campaign.NONE),
     "remote-cut": FaultRow(surroundings.RemoteNodeCut, Campaign.NONE),
     "agent-trouble": FaultRow(nodes.AgentTrouble, Campaign.RANDOM),
     "slow-stops": FaultRow(nodes.SlowStops, Campaign.NONE),
