@@ -31,6 +31,7 @@ from .actions.primitive import create_primitive_actions
 from .actions.probes import probe_bundle, probe_clone, probe_group, probe_primitive, schedule_probes
 from .actions.relations import apply_orderings
 from .actions.remote import order_connection_actions
+from .actions.surplus import schedule_surplus_stops
 from .constraints import loops
 from .constraints.colocations import unpack_colocation
 from .constraints.defence import mark_refused_resources
@@ -126,6 +127,7 @@ def run_scheduler_stages(ws: WorkingSet) -> Schedule:
     order_connection_actions(ws)
     schedule_fencing_and_shutdowns(ws)
     apply_orderings(ws)
+    schedule_surplus_stops(ws)
     in_flight.adopt_in_flight(ws)
     graph = in_flight.mark_adopted(ws, build_graph(ws))
     return Schedule(

@@ -4,8 +4,6 @@ live migration.
 
 from __future__ import annotations
 
-from quorate.model.cib.overlap import SURVIVOR_META
-
 from ..constraints.new_actions import demote_action, new_action, promote_action, start_action, stop_action
 from ..constraints.orders import order_tasks
 from ..facts.activity import departed_node_running, is_left_running, set_next_role
@@ -68,8 +66,6 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
     current_node, active_count, clean_count = current_node_and_counts(rsc)
     for node in rsc.dangling_migration_nodes:  # the sources of completed migrations that still need a stop
         _stop_dangling_migration(ws, rsc, node)
-    for node in rsc.surplus_nodes:
-        _stop_surplus_copy(ws, rsc, node)
     is_moving = can_migrate = need_stop = need_promote = False
     if (
         current_node is not None
@@ -134,14 +130,6 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
     if can_migrate:
         assert current_node is not None
         _create_migration(ws, rsc, current_node)
-
-
-def _stop_surplus_copy(ws: WorkingSet, rsc: Resource, node: Node) -> None:
-    """Schedule the stop of a harmless resource's second copy. That stop implies no other stop or start."""
-    stop = stop_action(ws, rsc, node, False)
-    stop.flags |= DANGLING_MIGRATION_STOP
-    stop.reason = "being multiply active"
-    stop.meta[SURVIVOR_META] = rsc.running_on[0].name
 
 
 def _schedule_restart(

@@ -11,6 +11,7 @@ from quorate.model.values import score_or_zero
 
 from ..working_set import Node, Resource, ResourceVariant, WorkingSet
 from .failcounts import parse_score_integer
+from .in_flight import pending_operations
 
 
 def is_history_void(ws: WorkingSet, node: Node, resource: str) -> bool:
@@ -34,15 +35,15 @@ def resolve_overlaps(ws: WorkingSet) -> None:
             members = [member for member in unit.children or [unit] if member.is_harmless and member.managed]
             doubled = [member for member in members if len(_online_hosts(member)) > 1]
             if doubled:
-                survivor = min(_online_hosts(doubled[0]), key=lambda node: _survival_rank(members, node))
-                _keep_only(unit, [member for member in doubled if survivor in member.running_on], survivor)
+                survivor = min(_online_hosts(doubled[0]), key=lambda node: _survival_rank(ws, members, node))
+                _keep_only(ws, unit, [member for member in doubled if survivor in member.running_on], survivor)
 
 
 def _online_hosts(rsc: Resource) -> list[Node]:
     return [node for node in rsc.running_on if node.online and not node.unclean]
 
 
-def _survival_rank(members: list[Resource], node: Node) -> tuple[int, int, int, int]:
+def _survival_rank(ws: WorkingSet, members: list[Resource], node: Node) -> tuple[int, int, int, int]:
     """Return a key by which the best copy sorts first.
 
     That is the copy whose address works, then the most complete one, then the one that failed over last, because the
@@ -50,15 +51,24 @@ def _survival_rank(members: list[Resource], node: Node) -> tuple[int, int, int, 
     """
     return (
         sum(address_trouble(node.attributes, member.id) is not None for member in members),
-        -sum(node in member.running_on for member in members),
+        -sum(node in member.running_on and not _is_changing(ws, member, node) for member in members),
         -max(parse_score_integer(node.attributes.get(FAILOVER_ATTRIBUTE_PREFIX + rsc.id, "0")) for rsc in members),
         score_or_zero(node.id),
     )
 
 
-def _keep_only(unit: Resource, members: list[Resource], survivor: Node) -> None:
+def _is_changing(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
+    """Return whether the copy on this node is only starting, or is already stopping."""
+    return any(
+        pending.rsc is rsc and pending.node is node and pending.op.task in ("start", "stop")
+        for pending in pending_operations(ws)
+    )
+
+
+def _keep_only(ws: WorkingSet, unit: Resource, members: list[Resource], survivor: Node) -> None:
     for member in members:
         member.surplus_nodes = [node for node in _online_hosts(member) if node is not survivor]
         member.running_on = [node for node in member.running_on if node not in member.surplus_nodes]
+        member.start_pending &= _is_changing(ws, member, survivor)
     if unit.children:
         unit.running_on = [node for node in unit.running_on if any(node in rsc.running_on for rsc in unit.children)]

@@ -1,0 +1,171 @@
+"""Tests for how the scheduler treats `overlap=harmless`, and the troubles that nodes report about an address."""
+
+from __future__ import annotations
+
+import pytest
+from lxml import etree
+
+from quorate.core.scheduler import schedule
+from quorate.model.addresses.reports import TROUBLE_ATTRIBUTE_PREFIX, AddressTrouble, Obstacle, attribute_value
+from quorate.model.cib.overlap import FAILOVER_ATTRIBUTE_PREFIX, POSTPONED_ATTRIBUTE
+from tests.build import NOW, clone, device, history, live_cib, meta, primitive
+
+LOST = 'in_ccm="false" crmd="offline" join="down" expected="member"'
+RUNS, IDLE = (("monitor", 0, 7), ("start", 0, 0)), (("monitor", 0, 7),)
+HARMLESS = meta("web", overlap="harmless")
+VIP = primitive("vip", agent="ocf:quorate:address")
+WEB = f'<group id="web">{HARMLESS}{VIP}{primitive("server")}</group>'
+NO_CARRIER = AddressTrouble(ip="10.0.0.9", nic="eth0", has_carrier=False)
+ANSWERED = AddressTrouble(ip="10.0.0.9", nic="eth0", obstacle=Obstacle(kind="node", node="n2"))
+MOVE_TO_N1 = {"stop server n2", "stop vip n2", "start vip n1", "start server n1"}
+
+
+def pair(resources, on_n1, on_n2, constraints="", *, state_of_n2=None, fencing=True):
+    """Build a pair. `on_n1` and `on_n2` name the running primitives, and the others are known to be stopped."""
+    root = live_cib(
+        resources,
+        constraints,
+        options={"fencing-enabled": str(fencing).lower(), "dc-version": "quorate-1"},
+        nodes=2,
+        states={2: state_of_n2} if state_of_n2 else None,
+    )
+    for number, running in ((1, on_n1), (2, on_n2)):
+        histories = root.find(f"status/node_state[@id='{number}']/lrm/lrm_resources")
+        for element in root.iter("primitive"):
+            name = element.get("id")
+            record = etree.fromstring(history(name, *(RUNS if name in running.split() else IDLE)))
+            record.attrib.update({key: element.get(key) for key in ("class", "provider", "type") if element.get(key)})
+            histories.append(record)
+    return root
+
+
+def set_attribute(root, node, name, value):
+    state = root.find(f"status/node_state[@uname='{node}']")
+    attributes = etree.SubElement(state, "transient_attributes", id=node)
+    pairs = etree.SubElement(attributes, "instance_attributes", id=f"status-{node}")
+    etree.SubElement(pairs, "nvpair", id=f"status-{node}-pair", name=name, value=value)
+
+
+def report(root, node, trouble):
+    set_attribute(root, node, TROUBLE_ATTRIBUTE_PREFIX + "vip", attribute_value(trouble))
+
+
+def steps(root):
+    graph = schedule(root, NOW).graph
+    actions = [action for synapse in graph.synapses for action in synapse.actions if action.kind.name != "PSEUDO"]
+    return {
+        f"{action.operation} {action.resource or ''} {action.node}" for action in actions if action.resource != "power"
+    }
+
+
+def errors(root):
+    return [message.code for message in schedule(root, NOW).messages if message.level == "error"]
+
+
+def test_it_starts_without_a_fence_device_and_without_an_error():
+    root = pair(WEB, "", "")
+    assert (steps(root), errors(root)) == ({"start vip n1", "start server n1"}, [])
+
+
+def test_a_database_beside_it_does_not_start_and_the_error_names_only_that():
+    root = pair(WEB + primitive("db"), "", "")
+    assert not any("db" in step for step in steps(root))
+    (message,) = schedule(root, NOW).messages
+    assert (message.code, message.localized_message.fields) == ("no-fencing-device", {"resources": ("db",)})
+
+
+@pytest.mark.parametrize("fence_device", ["", device("power")])
+def test_it_fails_over_from_a_lost_node_and_the_database_waits(fence_device):
+    root = pair(WEB + primitive("db") + fence_device, "power", "vip server db", state_of_n2=LOST)
+    graph = schedule(root, NOW).graph
+    first = {action.key for synapse in graph.synapses if not synapse.inputs for action in synapse.actions}
+    assert "web_start_0" in first
+    assert "db_start_0" not in first
+    assert {"start vip n1", "start server n1"} <= steps(root)
+    assert ("start db n1" in steps(root)) == bool(fence_device)
+
+
+def test_what_is_ordered_after_a_database_waits_with_it():
+    order = '<rsc_order id="db-first" first="db" then="web"/>'
+    root = pair(WEB + primitive("db") + device("power"), "power", "vip server db", order, state_of_n2=LOST)
+    graph = schedule(root, NOW).graph
+    assert {action.operation for synapse in graph.synapses if not synapse.inputs for action in synapse.actions} <= {
+        "stonith",
+        "stop",
+    }
+
+
+@pytest.mark.parametrize("mark", ['holding="boot"', f'return-awaited="true" {POSTPONED_ATTRIBUTE}="true"'])
+def test_it_stays_on_a_node_that_has_left_with_it_or_whose_failover_is_postponed(mark):
+    assert steps(pair(WEB, "", "vip server", state_of_n2=f"{LOST} {mark}")) == set()
+
+
+def test_an_explicit_requirement_still_applies():
+    root = pair(primitive("x", meta("x", overlap="harmless", requires="fencing")), "", "x", state_of_n2=LOST)
+    assert steps(root) == set()
+
+
+def test_a_refused_declaration_is_an_error_and_frees_nothing():
+    files = primitive("files", meta("files", overlap="harmless"), "ocf:heartbeat:Filesystem")
+    root = pair(files, "", "files", state_of_n2=LOST)
+    assert (steps(root), errors(root)) == (set(), ["overlap-refused", "no-fencing-device"])
+
+
+@pytest.mark.parametrize(("survivor", "other"), [("n1", "n2"), ("n2", "n1")])
+@pytest.mark.parametrize("fencing", [True, False])
+def test_of_two_copies_the_one_that_failed_over_last_is_not_touched(survivor, other, fencing):
+    after = primitive("after", meta("after", overlap="harmless"))
+    order = '<rsc_order id="web-first" first="web" then="after"/>'
+    root = pair(WEB + after, "vip server after", "vip server", order, fencing=fencing)
+    set_attribute(root, survivor, FAILOVER_ATTRIBUTE_PREFIX + "vip", "200")
+    set_attribute(root, other, FAILOVER_ATTRIBUTE_PREFIX + "vip", "100")
+    assert steps(root) == {f"stop vip {other}", f"stop server {other}"}
+
+
+def test_the_copy_that_has_yielded_its_address_goes():
+    root = pair(WEB, "vip server", "vip server")
+    report(root, "n1", ANSWERED)
+    assert steps(root) == {"stop vip n1", "stop server n1"}
+
+
+def test_a_server_whose_address_is_already_gone_goes():
+    assert steps(pair(WEB, "server", "vip server")) == {"stop server n1"}
+
+
+def test_an_address_leaves_a_nic_without_a_carrier():
+    root = pair(WEB, "", "vip server")
+    report(root, "n2", NO_CARRIER)
+    assert steps(root) == MOVE_TO_N1
+
+
+@pytest.mark.parametrize("reason", ["no carrier", "standby", "server is banned"])
+def test_it_stays_if_the_other_node_could_not_serve_either(reason):
+    ban = '<rsc_location id="ban" rsc="server" node="n1" score="-INFINITY"/>' if reason == "server is banned" else ""
+    root = pair(WEB, "", "vip server", ban)
+    report(root, "n2", NO_CARRIER)
+    if reason == "no carrier":
+        report(root, "n1", NO_CARRIER)
+    elif reason == "standby":
+        set_attribute(root, "n1", "standby", "on")
+    assert steps(root) == set()
+
+
+def test_the_stock_agent_stays_as_under_pacemaker():
+    root = pair(primitive("vip", agent="ocf:heartbeat:IPaddr2"), "", "vip", fencing=False)
+    report(root, "n2", NO_CARRIER)
+    assert steps(root) == set()
+
+
+def test_an_obstacle_keeps_the_address_stopped_and_a_clone_beside_it_running():
+    resources = primitive("vip", meta("vip", overlap="harmless"), "ocf:quorate:address")
+    resources += clone("servers", primitive("server"), overlap="harmless")
+    colocation = '<rsc_colocation id="together" rsc="vip" with-rsc="servers" score="INFINITY"/>'
+    root = pair(resources, "server", "vip server", colocation, state_of_n2=LOST)
+    assert steps(root) == {"start vip n1"}
+    report(root, "n1", ANSWERED)
+    assert steps(root) == set()
+
+
+def test_a_node_that_returns_does_not_take_a_service_to_balance_the_load():
+    services = "".join(primitive(name, meta(name, overlap="harmless")) for name in "ab")
+    assert steps(pair(services, "", "a b")) == set()
