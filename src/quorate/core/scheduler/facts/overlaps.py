@@ -5,7 +5,7 @@ The copy that stays is not restarted, and nothing that depends on it is. The oth
 
 from __future__ import annotations
 
-from quorate.model.addresses.reports import address_trouble
+from quorate.model.addresses.reports import ADDRESS_AGENT, address_trouble
 from quorate.model.cib.overlap import FAILOVER_ATTRIBUTE_PREFIX
 from quorate.model.values import score_or_zero
 
@@ -26,6 +26,14 @@ def is_history_void(ws: WorkingSet, node: Node, resource: str) -> bool:
     name = resource.partition(":")[0]
     rsc = ws.resource_by_id.get(name) or ws.resource_by_id.get(f"{name}:0")
     return rsc is not None and rsc.managed and rsc.skips_fencing
+
+
+def needs_no_fence_device(ws: WorkingSet, rsc: Resource) -> bool:
+    """Return whether a cluster without a fence device manages the resource.
+
+    A deleted resource no longer says that it was harmless. It is stopped if harmless services are or were in use.
+    """
+    return rsc.skips_fencing or (rsc.removed and (bool(ws.overlaps.harmless_ids) or rsc.agent == ADDRESS_AGENT))
 
 
 def resolve_overlaps(ws: WorkingSet) -> None:

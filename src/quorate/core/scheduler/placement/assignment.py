@@ -13,6 +13,7 @@ from quorate.model.values import INFINITY, format_score
 
 from ..constraints.colocations import this_with_colocations, with_this_colocations
 from ..facts.activity import set_next_role
+from ..facts.overlaps import needs_no_fence_device
 from ..working_set import Colocation, Node, QuorumPolicy, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.parts import VARIANT_METHODS, current_node
 from ..working_set.reasons import Cause, Reason
@@ -180,7 +181,7 @@ def assign_primitive(ws: WorkingSet, rsc: Resource, preferred_node: Node | None,
     elif rsc.next_role > rsc.role and not ws.has_quorum and ws.quorum_policy is QuorumPolicy.FREEZE:
         set_next_role(rsc, rsc.role, "no-quorum-policy=freeze")
     record_score_lines(ws, rsc, "pcmk__primitive_assign")
-    if ws.fencing_enabled and not ws.have_fencing_device and not rsc.skips_fencing:
+    if ws.fencing_enabled and not ws.have_fencing_device and not needs_no_fence_device(ws, rsc):
         rsc.managed = False
     if not rsc.managed:
         set_next_role(rsc, rsc.role, "unmanaged")
