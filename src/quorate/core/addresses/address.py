@@ -269,8 +269,9 @@ class VirtualAddress:
     def _monitor(self, action: fx.RunAgent, now: int) -> None:
         if self._seen.is_present and self.state in (State.STOPPED, State.LOST):
             self._hold(now)
+        # A probe must find it running too. Otherwise no stop would cancel the recurring monitor, which would then fail.
         is_stop_coming = self.state in (State.VANISHED, State.YIELDED) and self.address.is_managed
-        if self.state is State.HELD or (is_stop_coming and action.interval_ms):
+        if self.state is State.HELD or is_stop_coming:
             self._effects.append(ev.AgentExited(key=action.key, rc=OCF_OK))
         elif action.interval_ms:
             self._effects.append(_exit_event(action, OCF_NOT_RUNNING, self._loss_reason))

@@ -9,6 +9,8 @@ The nodes test for both while all is well. Any of four signs shows a proxy:
 - The same happens just after the holder has removed the address.
 - The standby gets more answers than it has sent probes.
 - The standby gets answers, but its probes never reach the holder.
+
+A move, a new member or a reboot restarts these tests. So a proxy stays suspected until they have had time to find it again.
 """
 
 from __future__ import annotations
@@ -28,6 +30,7 @@ from .probing import ProbeRound
 TEST_INTERVAL_NS = 5 * SECOND
 SILENT_TESTS_FOR_BLIND = 2
 UNHEARD_NS = 3 * TEST_INTERVAL_NS  # a standby that gets answers must have been heard within this time
+CLEAN_TESTS_FOR_TRUST = 6  # twice as long as the slowest sign needs
 
 _ProxySign = Literal["own-probe", "after-release", "duplicates", "unheard"]
 
@@ -43,10 +46,15 @@ class ProbeEvidence:
         self._proxy_signs: set[_ProxySign] = {"after-release"} if own_name in memory.proxied_by else set()
         self._standby_verdict: ProbeVerdict = "untested"
         self._silent_test_count = 0
+        self._clean_test_count = 0  # since the last sign of a proxy
         self._expected_since: dict[str, int] = {}  # by standby: since when a probe of it is awaited
 
     @property
     def is_proxied(self) -> bool:
+        return self._has_proxy_sign or self.memory.suspects_proxy
+
+    @property
+    def _has_proxy_sign(self) -> bool:
         return bool(self._proxy_signs or self.memory.proxied_by)
 
     @property
@@ -63,6 +71,7 @@ class ProbeEvidence:
             was_served=self.memory.was_served or bool(address.holders),
             macs={node: node_macs for node, node_macs in sorted(macs.items()) if node in nodes.ids},
             proxied_by=tuple(sorted(proxied_by & nodes.ids.keys())),
+            suspects_proxy=self.memory.suspects_proxy or bool(proxied_by),
         )
 
     def record_served(self) -> None:
@@ -80,7 +89,7 @@ class ProbeEvidence:
     def restart_tests(self) -> None:
         """Forget the tests in progress, because the holder, the members or the carrier have changed."""
         self._proxy_signs &= {"after-release"}
-        self._silent_test_count = 0
+        self._silent_test_count = self._clean_test_count = 0
         self._expected_since.clear()
 
     def on_probe_heard(self, node: str, now: int) -> None:
@@ -99,6 +108,7 @@ class ProbeEvidence:
         }
         self._set_sign("unheard", any(now - since > UNHEARD_NS for since in self._expected_since.values()))
         self._note_foreign_answer(probes.reply_macs, seen, address, nodes)
+        self._count_test()
 
     def judge_standby_test(
         self, probes: ProbeRound, seen: Observation, address: ConfiguredAddress, nodes: ClusterNodes
@@ -114,6 +124,12 @@ class ProbeEvidence:
         elif self._silent_test_count >= SILENT_TESTS_FOR_BLIND:
             self._standby_verdict = "blind"
         self._note_foreign_answer(probes.reply_macs, seen, address, nodes)
+        self._count_test()
+
+    def _count_test(self) -> None:
+        self._clean_test_count = 0 if self._has_proxy_sign else self._clean_test_count + 1
+        is_suspected = self.is_proxied and self._clean_test_count < CLEAN_TESTS_FOR_TRUST
+        self.memory = msgspec.structs.replace(self.memory, suspects_proxy=is_suspected)
 
     def suspend_standby_test(self) -> None:
         """Withdraw the verdict, because this node sends no probes that the holder could expect."""

@@ -22,6 +22,7 @@ class AddressMemory(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tru
     was_served: bool = False  # some node of the cluster has held the address
     macs: dict[str, tuple[str, ...]] = {}  # the MACs of the other nodes, by node name
     proxied_by: tuple[str, ...] = ()  # the nodes that last found that something answers in the holder's name
+    suspects_proxy: bool = False  # the tests that would clear an earlier sign of that are not complete
 
 
 class _AddressFile(msgspec.Struct, frozen=True):
