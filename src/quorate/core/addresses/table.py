@@ -104,6 +104,8 @@ class AddressTable:
                         machine.on_action_killed()
             case ChangeFinished():
                 self._addresses[event.resource].on_change_finished(event.error, now)
+                if all(address.resource != event.resource for address in self._plan.addresses):
+                    self._apply_plan(self._plan, now)  # A deleted address is forgotten once it is stopped.
             case PacketHeard():
                 for machine in self._addresses.values():
                     if (machine.listening_nic, machine.address.parameters.ip) == (event.nic, event.ip):
