@@ -9,6 +9,7 @@ import gc
 
 import click
 
+ADDRESSES_OPTION = "--addresses"
 DAILY_OPTION = "--daily"  # everyday administration commands
 LIFE_OPTION = "--life"  # changes over the lifetime of a cluster
 SERVICES_OPTION = "--services"
@@ -39,6 +40,10 @@ def simulate(arguments: tuple[str, ...]) -> None:
         from quorate.simulation.campaigns.watching import campaign as services
 
         raise SystemExit(services.main([argument for argument in arguments if argument != SERVICES_OPTION]))
+    if ADDRESSES_OPTION in arguments:
+        from quorate.simulation.campaigns.addresses import campaign as addresses
+
+        raise SystemExit(addresses.main([argument for argument in arguments if argument != ADDRESSES_OPTION]))
     if STORAGE_OPTION in arguments:
         from quorate.simulation.campaigns.storage import campaign as storage
 

@@ -85,9 +85,14 @@ class Lan:
             nic = self.nics[machine.name] = Nic(machine=machine, mac=mac)
         return nic
 
+    @property
+    def reachable_nodes(self) -> list[str]:
+        """The running machines that the client reaches."""
+        return [name for name, nic in self.nics.items() if self._reaches_client(nic)]
+
     def reachable_holders(self, ip: str) -> list[str]:
         """Return the machines that would answer the client at this address."""
-        return [name for name, nic in self.nics.items() if self._reaches_client(nic) and nic.has_address(ip)]
+        return [name for name in self.reachable_nodes if self.nics[name].has_address(ip)]
 
     def request(self, ip: str) -> str:
         """Send one request of the client, and return the node that serves it, or ""."""

@@ -1,6 +1,6 @@
 """The code that the scenario campaigns of `quorate simulate` share: options, mutants and running seeds.
 
-Those campaigns are `--daily`, `--life`, `--services`, `--store` and `--storage`.
+Those campaigns are `--daily`, `--life`, `--services`, `--addresses`, `--store` and `--storage`.
 
 A campaign runs the simulation for many random seeds. Each seed draws a sequence of scenarios, which the command line
 and the output call "acts". A mutant is a bug that is patched in on purpose, to test that the checkers catch it.
@@ -168,6 +168,20 @@ def print_violation(outcome: ScenarioOutcome, lines: int, options: str, seed_det
         print("   ", line)
     print(f"seed {outcome.seed}{seed_details}: VIOLATION {outcome.violation}")
     print(f"replay: quorate simulate {options} --replay {outcome.seed}", flush=True)
+
+
+def print_totals(command: str, outcomes: Iterable[ScenarioOutcome], trace_lines: int, options: str) -> int:
+    """Print the violations and the totals of the campaign with the option `command`, and return the exit code."""
+    totals = CampaignTotals()
+    for outcome in outcomes:
+        is_first = totals.add(outcome)
+        if outcome.violation:
+            print_violation(outcome, trace_lines if is_first else 0, f"{command}{options}")
+    print(f"{totals.format_headline()}, digest {totals.digest:08x}")
+    print(f"acts: {format_counts(totals.scenario_counts)}")
+    if totals.failed_seeds:
+        print("seeds with violations: " + " ".join(map(str, totals.failed_seeds)))
+    return 1 if totals.failed_seeds else 0
 
 
 def replay_options(options: argparse.Namespace) -> str:

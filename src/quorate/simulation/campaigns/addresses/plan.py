@@ -70,14 +70,6 @@ class AddressClusterPlan(msgspec.Struct, frozen=True, kw_only=True):
     def do_probes_work(self) -> bool:
         return not self.is_blind and self.proxy is Proxy.NONE
 
-    @property
-    def can_run_database(self) -> bool:
-        return self.defence in ("device", "watchdog")
-
-    @property
-    def address_needs_database(self) -> bool:
-        return self.database in ("colocated", "before", "grouped")
-
     def manager_configurations(self) -> list[ManagerConfiguration]:
         ids = {name: number for number, name in enumerate(self.node_names, start=1)}
         has_watchdog = self.defence == "watchdog"

@@ -69,7 +69,8 @@ def _parser() -> argparse.ArgumentParser:
         description="Run simulated clusters with random faults, in virtual time. The same seed gives the same run.",
         epilog="Other runs have options of their own: quorate simulate --daily --help (an administrator's commands, with promotable "
         "clones and other services), --life --help (changes of the cluster's settings), --storage --help (two storage controllers), "
-        "--store --help (the store of two nodes), --services --help (gaps and crashes of a service).",
+        "--store --help (the store of two nodes), --services --help (gaps and crashes of a service), "
+        "--addresses --help (a harmless virtual IP).",
     )
     parser.add_argument(
         "--seeds",

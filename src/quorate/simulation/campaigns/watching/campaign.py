@@ -7,15 +7,14 @@ service is down on purpose, as during a manual restart.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
+from functools import partial
 
 from quorate.simulation.campaigns.runner import (
-    CampaignTotals,
     ScenarioMutant,
     bug_applied,
-    format_counts,
     parse_options,
-    print_violation,
+    print_totals,
     run_campaign,
 )
 
@@ -32,17 +31,4 @@ def run_seed(seed: int, scenario_names: tuple[str, ...] = (), mutant: ScenarioMu
 def main(arguments: Sequence[str]) -> int:
     description = "Intended gaps, surviving processes and failing writes in virtual time, each simulated with events and with polling only."
     options, kinds = parse_options(arguments, "--services", description, SCENARIOS, BUGS)
-    return run_campaign(options, kinds, BUGS, run_seed, _print_outcomes)
-
-
-def _print_outcomes(outcomes: Iterable[ServicesOutcome], trace_lines: int, options: str) -> int:
-    totals = CampaignTotals()
-    for outcome in outcomes:
-        is_first = totals.add(outcome)
-        if outcome.violation:
-            print_violation(outcome, trace_lines if is_first else 0, f"--services{options}")
-    print(f"{totals.format_headline()}, digest {totals.digest:08x}")
-    print(f"acts: {format_counts(totals.scenario_counts)}")
-    if totals.failed_seeds:
-        print("seeds with violations: " + " ".join(map(str, totals.failed_seeds)))
-    return 1 if totals.failed_seeds else 0
+    return run_campaign(options, kinds, BUGS, run_seed, partial(print_totals, "--services"))

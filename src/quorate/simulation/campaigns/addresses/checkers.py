@@ -1,0 +1,63 @@
+"""The rules that a cluster with a harmless address must keep at all times, checked from the ground truth."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from quorate.model.ids import SECOND
+from quorate.simulation.observers import Observer
+from quorate.simulation.world import Violation
+
+from .cluster import POLL_NS, AddressCluster
+from .plan import ADDRESS
+
+# A holder whose processes hang keeps the address for its lifetime of 3 s. Any other holder yields sooner.
+OVERLAP_NS_MAX = 5 * SECOND
+AUDIBLE_NS = SECOND  # a holder that has been on a sound LAN for this long cannot be missed by a probe
+
+
+class AddressChecker(Observer):
+    """Checks how many nodes hold the address, and that no node is reset because of it."""
+
+    def __init__(self, cluster: AddressCluster) -> None:
+        self._cluster = cluster
+        self.fenceable_nodes: set[str] = set()
+        self._on_lan_since: dict[str, int] = {}  # by node: since when it is on a LAN that loses nothing
+        self._holder_since: dict[str, int] = {}  # the same for the holders among them
+        self._poll()
+
+    def _poll(self) -> None:
+        cluster, now = self._cluster, self._cluster.world.now
+        nodes = cluster.lan.reachable_nodes if cluster.plan.do_probes_work and not cluster.lan.loss else []
+        self._on_lan_since = {node: self._on_lan_since.get(node, now) for node in nodes}
+        self._holder_since = {node: self._holder_since.get(node, now) for node in cluster.holders if node in nodes}
+        old_holders = [node for node, since in self._holder_since.items() if now - since > OVERLAP_NS_MAX]
+        if len(old_holders) > 1:
+            raise Violation("two-holders", f"{' and '.join(old_holders)} have both answered for more than 5 s")
+        cluster.world.after(POLL_NS, self._poll)
+
+    def on_service_started(self, node: str, resource: str) -> None:
+        now = self._cluster.world.now
+        if resource != ADDRESS or now - self._on_lan_since.get(node, now) < AUDIBLE_NS:
+            return
+        for holder in self._cluster.holders:
+            if holder != node and now - self._holder_since.get(holder, now) > AUDIBLE_NS:
+                raise Violation("taken-from-holder", f"{node} has added the address while {holder} answers for it")
+
+    def on_address_revived(self, node: str, resource: str) -> None:
+        raise Violation("address-revived", f"a renewal on {node} has created the address, which was gone")
+
+    def on_fault(self, nodes: Collection[str]) -> None:
+        self.fenceable_nodes.update(nodes)
+
+    def on_fence_power_off(self, requester: str, target: str, requested_at: int) -> None:
+        if not self.fenceable_nodes:
+            raise Violation("needless-fencing", f"{target} was fenced although no node was lost")
+
+    def on_self_fenced(self, node: str, cause: str) -> None:
+        if not self._cluster.plan.database:
+            raise Violation("harmless-reset", f"{node} was reset although all services are harmless: {cause}")
+
+    def on_self_shutdown(self, node: str, cause: str) -> None:
+        if self._cluster.plan.defence != "device":  # With a device, a node that learns of its own fencing ends itself.
+            self.on_self_fenced(node, cause)

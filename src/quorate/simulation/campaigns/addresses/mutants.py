@@ -1,0 +1,73 @@
+"""Mutants (deliberate bugs) of the rules for harmless services and their addresses.
+
+`quorate simulate --addresses` must catch each of them. A decorator gives the description, and the faults that expose
+the bug.
+"""
+
+from __future__ import annotations
+
+import functools
+from typing import Any
+from unittest import mock
+
+import msgspec
+
+from quorate.core.addresses.address import VirtualAddress
+from quorate.core.addresses.carrier import CarrierWatch
+from quorate.core.addresses.evidence import ProbeEvidence
+from quorate.core.addresses.interface import ClusterNodes, ConfiguredAddress
+from quorate.core.scheduler import pipeline
+from quorate.core.scheduler.facts import activity
+from quorate.model.cib import overlap
+from quorate.simulation.campaigns.runner import ScenarioMutant, register_mutant
+
+BUGS: dict[str, ScenarioMutant] = {}
+bug = functools.partial(register_mutant, BUGS)
+
+
+@bug("a start does not probe", "heartbeat-cut")
+def no_probe() -> list[Any]:
+    return [mock.patch.object(VirtualAddress, "_must_probe_before_start", False)]
+
+
+@bug("one harmless service makes all services harmless", "partition heartbeat-cut")
+def database_freed() -> list[Any]:
+    return [mock.patch.object(overlap, "_is_declared_harmless", lambda *_: True)]
+
+
+@bug("the lifetime is renewed after its deadline", "hang")
+def late_renewal() -> list[Any]:
+    return [mock.patch.object(VirtualAddress, "_on_vanished", lambda *_: None)]
+
+
+@bug("of two holders that cannot talk, neither yields", "heartbeat-cut pause-with-clock")
+def nobody_yields() -> list[Any]:
+    return [mock.patch.object(VirtualAddress, "_must_yield_to", lambda *_: False)]
+
+
+@bug("both copies are stopped when a split heals", "partition")
+def both_restarted() -> list[Any]:
+    return [
+        mock.patch.object(pipeline, "resolve_overlaps", lambda _: None),
+        mock.patch.object(activity, "_is_multiply_active", lambda rsc: len(rsc.running_on) > 1),
+    ]
+
+
+@bug("the copy that stays is not announced after the other has gone", "all-cables")
+def no_reannouncement() -> list[Any]:
+    original = VirtualAddress.on_plan
+
+    def on_plan(self: VirtualAddress, address: ConfiguredAddress, nodes: ClusterNodes, now: int) -> None:
+        original(self, msgspec.structs.replace(address, releases=frozenset()), nodes, now)
+
+    return [mock.patch.object(VirtualAddress, "on_plan", on_plan)]
+
+
+@bug("a missing carrier is not noticed", "nic-down")
+def carrier_ignored() -> list[Any]:
+    return [mock.patch.object(CarrierWatch, "update", lambda *_: None)]
+
+
+@bug("the answers of a switch count as the holder's", "power-cut")
+def proxy_believed() -> list[Any]:
+    return [mock.patch.object(ProbeEvidence, "is_proxied", False)]

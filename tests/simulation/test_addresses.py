@@ -1,0 +1,289 @@
+"""Test a harmless `ocf:quorate:address` fault by fault, as the clients see it."""
+
+from __future__ import annotations
+
+import pytest
+
+from quorate.analysis.shell import run_crm
+from quorate.model.ids import SECOND
+from quorate.simulation.addresses.lan import Proxy
+from quorate.simulation.campaigns.addresses.campaign import run_seed
+from quorate.simulation.campaigns.addresses.checkers import AddressChecker
+from quorate.simulation.campaigns.addresses.cluster import AddressCluster
+from quorate.simulation.campaigns.addresses.plan import (
+    ADDRESS,
+    DATABASE,
+    DEFENCES,
+    IP,
+    NETWORK,
+    RELATIONS,
+    SERVER,
+    AddressClusterPlan,
+)
+from quorate.simulation.campaigns.addresses.scenarios import SCENARIOS
+from quorate.simulation.faults.lans import NicDown
+
+FAULT_S = 8
+# One plan for each defence. Together they have each layout and each size.
+PLANS = {
+    "none": {"layout": "group"},
+    "disabled": {"defence": "disabled", "layout": "clone"},
+    "watchdog": {"defence": "watchdog"},
+    "three": {"node_count": 3, "layout": "group"},
+}
+
+
+def formed(**fields) -> AddressCluster:
+    cluster = AddressCluster(1, AddressClusterPlan(**fields))
+    cluster.observers.append(AddressChecker(cluster))
+    cluster.form()
+    assert cluster.holders == [cluster.serving_node]
+    return cluster
+
+
+def inject(cluster: AddressCluster, name: str, seconds: int = FAULT_S, node: str = "") -> str:
+    """Inject a fault, by default into the serving node, and wait until just before it ends. Return that node."""
+    node = node or cluster.serving_node
+    cluster.start_measuring()
+    SCENARIOS[name](cluster, node, seconds * SECOND).inject(cluster)
+    cluster.wait(seconds - 0.1)
+    return node
+
+
+def assert_undisturbed(cluster: AddressCluster, seconds: int = 15) -> None:
+    """Assert that the serving node serves on, alone, and that nothing of it is stopped and no failure is recorded."""
+    node = cluster.serving_node
+    cluster.start_measuring()
+    cluster.wait(seconds)
+    assert (cluster.holders, cluster.serving_node, cluster.outage_ns) == ([node], node, 0)
+    assert not [action for action in cluster.actions if (action[0], action[2]) == (node, "stop")]
+    assert (cluster.fail_counts, cluster.reset_nodes) == ([], [])
+
+
+def crm(cluster: AddressCluster, line: str) -> None:
+    code, output = run_crm(cluster, "n1", line)
+    assert code == 0, output
+    cluster.wait(2)
+
+
+def lifetime_ends(cluster: AddressCluster) -> int | None:
+    return cluster.nodes[cluster.serving_node].machine.addresses[IP].expires_at
+
+
+@pytest.mark.parametrize("plan", PLANS)
+@pytest.mark.parametrize("fault", ["power-cut", "nic-down", "all-cables", "partition", "hang", "pause-with-clock"])
+def test_it_fails_over_and_the_repair_costs_nothing(fault, plan):
+    cluster = formed(**PLANS[plan])
+    old_node = inject(cluster, fault)
+    assert cluster.serving_node not in ("", old_node)
+    assert cluster.outage_ns <= 2 * SECOND
+    assert cluster.overlap_ns == 0
+    assert_undisturbed(cluster)
+    assert cluster.overlap_ns <= SECOND
+    assert len(cluster.owners(SERVER)) == {"alone": 0, "group": 1, "clone": 2}[cluster.plan.layout]
+
+
+@pytest.mark.parametrize("plan", PLANS)
+@pytest.mark.parametrize("fault", ["heartbeat-cut", "kill-manager", "kill-engine", "reload"])
+def test_the_holder_serves_on_alone(fault, plan):
+    cluster = formed(**PLANS[plan])
+    node = inject(cluster, fault)
+    assert (cluster.holders, cluster.outage_ns, cluster.overlap_ns) == ([node], 0, 0)
+    assert_undisturbed(cluster)
+    assert lifetime_ends(cluster) is not None
+
+
+def test_a_fence_device_does_not_delay_the_failover():
+    cluster = formed(defence="device")
+    cluster.fence_device.duration_range_ns = (5 * SECOND, 5 * SECOND)
+    inject(cluster, "power-cut", 4)
+    assert cluster.outage_ns <= 2 * SECOND
+
+
+def test_a_power_cut_during_a_heartbeat_cut_is_taken_over():
+    cluster = formed()
+    cluster.heartbeat_cut().inject(cluster)
+    cluster.wait(5)
+    assert "address-awaited" in cluster.report_codes
+    inject(cluster, "power-cut")
+    assert cluster.outage_ns <= SECOND
+    assert cluster.fail_counts == []
+
+
+def test_a_killed_server_is_restarted_in_place():
+    cluster = formed(layout="group")
+    node = cluster.serving_node
+    cluster.crash_service(node, SERVER)
+    cluster.wait(12)
+    assert (cluster.owners(SERVER), cluster.outage_ns) == ([node], 0)
+
+
+def test_an_address_that_somebody_removes_is_a_failure_and_comes_back():
+    cluster = formed()
+    cluster.crash_service(cluster.serving_node, ADDRESS)
+    cluster.wait(3)
+    assert 0 < cluster.outage_ns <= SECOND
+    assert len(cluster.fail_counts) == 1
+
+
+def test_the_address_stays_if_no_node_has_a_carrier():
+    cluster = formed(layout="group")
+    for node in cluster.nodes:
+        NicDown(node=node, network=NETWORK, duration_ns=5 * SECOND).inject(cluster)
+    cluster.wait(6)
+    assert cluster.serving_node
+    assert not cluster.actions
+
+
+@pytest.mark.parametrize("defence", DEFENCES)
+def test_a_node_that_boots_alone_serves_after_five_seconds(defence):
+    cluster = formed(defence=defence)
+    inject(cluster, "blackout", 9, "n1")
+    assert cluster.serving_node == "n1"
+    assert 6 * SECOND <= cluster.outage_ns <= 7 * SECOND  # It boots one second after the blackout.
+    manager = cluster.nodes["n1"].manager
+    assert defence == "watchdog" or not manager.situation.rights.may_write  # There, the lock service gives it quorum.
+
+
+@pytest.mark.parametrize("relation", RELATIONS)
+def test_a_database_waits_for_the_fencing(relation):
+    cluster = formed(defence="device", database=relation)
+    cluster.fence_device.fail_probability = 1.0
+    (owner,) = cluster.owners(DATABASE)
+    inject(cluster, "partition", 20, owner)
+    assert cluster.owners(DATABASE) == [owner]
+    assert bool(cluster.holders) is (relation not in ("before", "grouped"))
+
+
+@pytest.mark.parametrize("layout", ["alone", "group"])
+def test_what_is_ordered_after_the_surviving_copy_is_not_restarted(layout):
+    cluster = formed(layout=layout)
+    crm(cluster, "-F configure primitive cache ocf:simulated:Service meta overlap=harmless")
+    crm(cluster, f"-F configure order then-cache Mandatory: {'web' if layout == 'group' else ADDRESS} cache")
+    crm(cluster, f"-F configure colocation with-cache inf: cache {ADDRESS}")
+    inject(cluster, "partition")
+    assert cluster.serving_node in cluster.owners("cache")
+    assert_undisturbed(cluster)
+    assert cluster.owners("cache") == [cluster.serving_node]
+
+
+def test_in_maintenance_the_address_outlives_the_software():
+    cluster = formed()
+    crm(cluster, "-F configure property maintenance-mode=true")
+    assert lifetime_ends(cluster) is None
+    node = inject(cluster, "hang")
+    assert (cluster.holders, cluster.outage_ns) == ([node], 0)
+    cluster.wait(3)
+    crm(cluster, "-F configure property maintenance-mode=false")
+    assert_undisturbed(cluster)
+    assert lifetime_ends(cluster) is not None
+
+
+def test_a_changed_ip_replaces_the_old_one():
+    cluster = formed()
+    crm(cluster, f"resource param {ADDRESS} set ip 192.0.2.11")
+    cluster.ip = "192.0.2.11"
+    cluster.wait(1)
+    assert cluster.lan.reachable_holders(IP) == []
+    assert_undisturbed(cluster)
+    assert cluster.probe_verdict == "works"
+    inject(cluster, "heartbeat-cut")
+    assert cluster.overlap_ns == 0
+
+
+def test_a_deleted_address_is_removed_with_its_attributes():
+    cluster = formed()
+    crm(cluster, f"-F configure delete {ADDRESS}")
+    cluster.wait(5)
+    assert cluster.holders == []
+    assert b"#address-" not in cluster.nodes["n1"].manager.state.cib.serialize()
+
+
+def test_a_blind_network_is_found_and_behaves_as_vrrp_does():
+    cluster = formed(is_blind=True)
+    assert cluster.probe_verdict == "blind"
+    inject(cluster, "heartbeat-cut")
+    assert (len(cluster.holders), cluster.outage_ns) == (2, 0)
+    assert_undisturbed(cluster)
+
+
+@pytest.mark.parametrize("proxy", [Proxy.INSTEAD, Proxy.FOR_OTHERS, Proxy.AS_WELL])
+def test_a_switch_that_answers_is_not_believed_even_just_after_a_move(proxy):
+    cluster = formed(proxy=proxy)
+    assert cluster.probe_verdict == "proxied"
+    for _ in range(3):
+        inject(cluster, "nic-down", 3)
+        cluster.wait(0.3)
+        inject(cluster, "power-cut", 4)
+        assert cluster.outage_ns <= 2 * SECOND
+        cluster.wait(3)
+
+
+def test_a_repaired_switch_is_believed_again():
+    cluster = formed(proxy=Proxy.FOR_OTHERS)
+    cluster.lan.proxy = Proxy.NONE
+    cluster.wait(60)
+    assert cluster.probe_verdict == "works"
+    inject(cluster, "heartbeat-cut")
+    assert cluster.overlap_ns == 0
+
+
+def test_an_address_of_a_foreign_machine_is_not_taken_until_it_is_free():
+    cluster = AddressCluster(1, AddressClusterPlan())
+    cluster.lan.foreign_ips.add(IP)
+    for node in cluster.nodes.values():
+        node.boot()
+    cluster.wait(10)
+    assert (cluster.holders, cluster.fail_counts) == ([], [])
+    assert "address-foreign" in cluster.report_codes
+    cluster.lan.foreign_ips.clear()
+    cluster.wait(3)
+    assert len(cluster.holders) == 1
+
+
+def test_a_foreign_machine_does_not_prevent_a_failover():
+    cluster = formed()
+    cluster.lan.foreign_ips.add(IP)
+    inject(cluster, "power-cut")
+    assert cluster.outage_ns <= 2 * SECOND
+
+
+def test_ipaddr2_stays_on_a_dead_nic_and_reports_it():
+    cluster = formed(defence="device", stock_meta={})
+    node = inject(cluster, "nic-down")
+    assert (cluster.owners(ADDRESS), cluster.serving_node) == ([node], "")
+    assert "address-no-carrier" in cluster.report_codes
+
+
+@pytest.mark.parametrize("meta", [{"multiple-active": "stop_unexpected"}, {"overlap": "harmless"}])
+def test_ipaddr2_is_announced_after_the_other_copy_has_gone(meta):
+    cluster = AddressCluster(1, AddressClusterPlan(defence="disabled", stock_meta=meta))
+    cluster.form()
+    inject(cluster, "heartbeat-cut")
+    assert len(cluster.holders) == 2
+    cluster.wait(10)
+    assert cluster.holders == [cluster.serving_node]
+    assert cluster.outage_ns <= SECOND // 2
+
+
+@pytest.mark.parametrize("seed", [1, 2, 3])
+def test_random_faults_break_no_rule(seed):
+    assert run_seed(seed).violation == ""
+
+
+CATCHING_SEEDS = {
+    "no-probe": (3, "taken-from-holder"),
+    "database-freed": (2, "two-owners"),
+    "late-renewal": (1, "address-revived"),
+    "nobody-yields": (12, "two-holders"),
+    "both-restarted": (1, "survivor-stopped"),
+    "no-reannouncement": (6, "no-convergence"),
+    "carrier-ignored": (1, "long-outage"),
+    "proxy-believed": (1, "long-outage"),
+}
+
+
+@pytest.mark.parametrize("name", BUGS)
+def test_a_mutant_is_caught(name):
+    seed, code = CATCHING_SEEDS[name]
+    assert run_seed(seed, BUGS[name].scenarios, BUGS[name]).violation.startswith(code)
