@@ -50,9 +50,10 @@ def exit_code(inputs: ProofInputs, proof: Proof) -> int:
     - After a single fault, fencing fails or hits the wrong node. Even if no service was affected in the simulation, one
       would be with another placement.
 
-    Any other bad outcome is only a warning, even a grave verdict for two simultaneous faults.
+    Any other bad outcome is only a warning, even a grave verdict for two simultaneous faults. Advisory verdicts do
+    not count.
     """
-    verdicts = proof.verdicts
+    verdicts = [verdict for verdict in proof.verdicts if not verdict.is_advisory]
     if any(
         verdict.outcome is FaultOutcome.UNSAFE
         or (
@@ -66,7 +67,7 @@ def exit_code(inputs: ProofInputs, proof: Proof) -> int:
         return EXIT_INCOMPLETE
     return (
         EXIT_WARNING
-        if inputs.memory_shortages or any(verdict.outcome >= FaultOutcome.AT_RISK for verdict in proof.verdicts)
+        if inputs.memory_shortages or any(verdict.outcome >= FaultOutcome.AT_RISK for verdict in verdicts)
         else EXIT_SAFE
     )
 
@@ -164,7 +165,7 @@ def _compare_configurations(new_inputs: ProofInputs, old_inputs: ProofInputs) ->
         for inputs in (old_inputs, new_inputs)
     ]
     click.echo("\n".join(map(escape_one_line, format_comparison(*proofs))))
-    worsened_verdicts, _ = changed_verdicts(*proofs)
+    worsened_verdicts = [verdict for verdict in changed_verdicts(*proofs)[0] if not verdict.is_advisory]
     if any(verdict.is_severe and verdict.fault_count == 1 for verdict in worsened_verdicts):
         return EXIT_UNSAFE
     if not all(verdict.is_simulated for proof in proofs for verdict in proof.verdicts):
@@ -262,6 +263,7 @@ def _fault_to_json(verdict: FaultVerdict, proof: Proof, remedy: Remedy | None) -
         "id": verdict.id,
         "fault": verdict.text,
         "kind": verdict.kind,
+        "advisory": verdict.is_advisory,
         "faults_at_once": verdict.fault_count,
         "verdict": verdict.outcome.name.lower().replace("_", "-") if verdict.is_simulated else "not-played",
         "seconds": round(verdict.outage_seconds, 1),

@@ -21,6 +21,7 @@ import msgspec
 from quorate.core.doctor.dependencies import device_dependencies
 from quorate.core.doctor.fencing import example_device_commands, is_single_target
 from quorate.core.doctor.primitives import top_level_id_of
+from quorate.model.addresses.remedies import agent_change_command
 from quorate.model.arbiters import Arbiter
 from quorate.model.cib import Cib, effective_option_name, options_at
 from quorate.model.cib.document import Element
@@ -36,7 +37,7 @@ from quorate.simulation.addresses.lan import network_of
 from quorate.tools.explain.causes import ExplainedCause
 from quorate.tools.explain.trials import is_shell_safe
 
-from .configured import machine_of, machines_by_device, meta_attribute
+from .configured import machine_of, machines_by_device, meta_attribute, template_of
 from .inputs import ProofInputs
 from .networks import hosts_of
 from .proof import Proof
@@ -65,11 +66,12 @@ class RemedyCandidate(msgspec.Struct, frozen=True, kw_only=True):
     settings: Settings | None = None  # the new contents of quorate.toml, if the candidate changes that file
     cleaned_resource: str = ""  # a resource whose failures are cleared
     repaired_devices: tuple[str, ...] = ()  # fence devices that work afterwards
+    is_quoted: bool = False  # the names in its commands are already quoted for the shell
 
 
 def is_safe_to_type(candidate: RemedyCandidate) -> bool:
     """Return whether all of the candidate's commands can safely be typed as they are."""
-    return is_shell_safe(
+    return candidate.is_quoted or is_shell_safe(
         *(line for line in candidate.lines if line.partition(" ")[0] in (CRM_PROGRAM, QUORATE_PROGRAM))
     )
 
@@ -88,6 +90,9 @@ def crm_candidate(*commands: str) -> RemedyCandidate:
 def candidates_for(verdict: FaultVerdict, inputs: ProofInputs, proof: Proof) -> Iterator[RemedyCandidate]:
     """Yield the candidates that may help against a verdict, the most likely first."""
     cib, settings = inputs.cib, inputs.settings
+    if verdict.worst_run.stranded_addresses:
+        yield from _address_agent_candidates(verdict, cib)
+        return
     if verdict.outcome is FaultOutcome.ALL_DOWN and len(settings.nodes) > 2:
         yield from _requirement_candidates(verdict, cib)
     if verdict.outcome is FaultOutcome.ALL_DOWN and verdict.worst_run.were_all_nodes_off:
@@ -140,6 +145,18 @@ def candidates_for(verdict: FaultVerdict, inputs: ProofInputs, proof: Proof) -> 
         yield crm_candidate(
             *(f"resource meta {top_level_id} set resource-stickiness 1000" for top_level_id in top_level_ids)
         )
+
+
+def _address_agent_candidates(verdict: FaultVerdict, cib: Cib) -> Iterator[RemedyCandidate]:
+    """Replace IPaddr2 with the agent that follows the carrier."""
+    primitives = (cib.find_id(name) for name in verdict.worst_run.stranded_addresses)
+    lines = dict.fromkeys(
+        agent_change_command(primitive)
+        for primitive in primitives
+        if primitive is not None and template_of(cib, primitive).get("provider") != "quorate"
+    )
+    if lines:
+        yield RemedyCandidate(lines=tuple(lines), is_quoted=True)
 
 
 def _fence_race_candidates(cib: Cib) -> Iterator[RemedyCandidate]:

@@ -39,6 +39,7 @@ from quorate.simulation.faults.surroundings import CutLink, OneWayCut, RemoteNod
 from quorate.simulation.observers import Observer
 from quorate.simulation.services import primitive_id
 
+from .addresses import NodeNic
 from .agents import ACTION_FAILS, ACTION_HANGS
 from .networks import UNKNOWN_NETWORK, NetworkSegment
 from .proved_cluster import SimulatedUserCluster
@@ -49,6 +50,7 @@ RACE_SEEDS, ONE_WAY_SEEDS = 8, 4
 MANY_SERVICES = 15  # with more services than this, the death of each is simulated only once
 SLOW_WRITE_NS = (SECOND, 4 * SECOND)  # the range of the duration of each write to a slow disk
 HOUR_S = 3_600
+NIC_NAMES_MAX = 3  # a NIC is named after this many of its links and addresses
 PAUSE_NS = 30 * SECOND  # the longest pause between the two faults of a pair
 PAIRWISE_NODES_MAX = 5  # with more nodes than this, one-way and pairwise cuts show nothing new
 
@@ -69,6 +71,7 @@ class FaultCase(msgspec.Struct, frozen=True, kw_only=True):
     service: str = ""  # the service that fails
     fault_count: int = 1
     seed_count: int = 2  # the number of runs; higher if the outcome depends on a fencing race
+    is_advisory: bool = False  # its outcome changes the exit code only if a service runs twice
 
     @property
     def text(self) -> str:
@@ -85,6 +88,7 @@ def all_cases(cluster: SimulatedUserCluster) -> tuple[FaultCase, ...]:
         *_arbiter_cases(cluster),
         *_service_cases(cluster),
         *_replication_cases(cluster),
+        *_nic_cases(cluster),  # These come last, so that the other cases keep the IDs of earlier releases.
     ]
     return tuple(
         msgspec.structs.replace(case, id=f"c{number}", key=case.key or case.text)
@@ -95,11 +99,13 @@ def all_cases(cluster: SimulatedUserCluster) -> tuple[FaultCase, ...]:
 def pair_cases(cases: Iterable[FaultCase], nodes: Collection[str]) -> tuple[FaultCase, ...]:
     """Return a case for each ordered pair of single faults after which at least one node is left.
 
-    Service faults and planned standby are not paired. The second fault occurs while the cluster may still be handling
+    Service faults, NIC faults and planned standby are not paired. The second fault occurs while the cluster may still be handling
     the first.
     """
     single_faults = [
-        fault for fault in cases if fault.fault_count == 1 and not fault.service and fault.kind != "planned"
+        fault
+        for fault in cases
+        if fault.fault_count == 1 and not fault.service and fault.kind not in ("planned", "nic")
     ]
     return tuple(
         FaultCase(
@@ -347,6 +353,30 @@ def _network_cases(cluster: SimulatedUserCluster) -> Iterator[FaultCase]:
         )
 
 
+def _nic_cases(cluster: SimulatedUserCluster) -> Iterator[FaultCase]:
+    """Yield the loss of each NIC of each node.
+
+    Earlier releases did not simulate this. So that a cluster's exit code stays the same after an upgrade, these cases
+    count only once it has an `ocf:quorate:address`.
+    """
+    if len(cluster.nodes) < 2:
+        return
+    is_advisory = not any(service.is_builtin_address for service in cluster.services.values())
+    for node_name, nic in itertools.product(cluster.nodes, cluster.nics):
+        names = (*nic.links, *(address.id for address in nic.addresses))
+        yield FaultCase(
+            kind="nic",
+            description=say("proving.loses-nic", node=node_name, names=names[:NIC_NAMES_MAX]),
+            key=f"NIC of {node_name} in {nic.network}",
+            inject=_nic_failure_injector(node_name, nic),
+            is_advisory=is_advisory,
+        )
+
+
+def _nic_failure_injector(node_name: str, nic: NodeNic) -> FaultInjector:
+    return _immediate_injector(lambda cluster: cluster.fail_nic(node_name, nic))
+
+
 def _silent_host_injector(host: str) -> FaultInjector:
     return _immediate_injector(lambda cluster: cluster.silence_host(host))
 
@@ -386,6 +416,7 @@ def _isolation_injector(node_name: str) -> FaultInjector:
             directions=tuple(direction for peer in peers for direction in ((node_name, peer), (peer, node_name)))
         ).inject(cluster)
         cluster.cut_networks([network.name for network in cluster.network_segments], [node_name])
+        cluster.cut_from_clients(node_name)
         for hidden_node in (node_name, *cluster.guests.hosted_on(node_name)):
             cluster.outage_tracker.mark_unreachable(hidden_node)
 
@@ -537,7 +568,7 @@ def _service_cases(cluster: SimulatedUserCluster) -> Iterator[FaultCase]:
             inject=_service_death_injector(active_nodes[0], service_id),
             seed_count=seeds,
         )
-        for code, operation, fault in _ACTION_FAULTS:
+        for code, operation, fault in () if service.is_builtin_address else _ACTION_FAULTS:
             description = say(code, service=service_id, operation=operation)
             yield FaultCase(
                 kind="service",

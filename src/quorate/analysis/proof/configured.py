@@ -14,9 +14,12 @@ import msgspec
 from quorate.core.doctor.fencing import is_single_target
 from quorate.core.doctor.operation_timeouts import default_timeout_ms, timeout_of
 from quorate.core.quorum.stop_timeouts import operations_of
+from quorate.model.addresses.parameters import parse_stock_parameters
+from quorate.model.addresses.reports import ADDRESS_AGENT, STOCK_ADDRESS_AGENTS
 from quorate.model.cib import Cib, bundles
 from quorate.model.cib.document import Element
 from quorate.model.cib.nvpairs import ordered_sets, pair_value
+from quorate.model.cib.overlap import overlap_declarations
 from quorate.model.cib.recovery import is_monitored_on_event
 from quorate.model.cib.remotes import CONNECTION_AGENT, GUEST
 from quorate.model.fencing.devices import FenceDevice
@@ -65,6 +68,13 @@ class ConfiguredService(msgspec.Struct, frozen=True, kw_only=True):
     ping: PingResource | None = None
     # A process exit or a similar event triggers its monitor at once (`monitor-on-event`).
     monitors_on_event: bool = True
+    is_harmless: bool = False  # two copies of it are no violation
+    ip: str = ""  # the virtual IP that it adds, unless it is cloned
+
+    @property
+    def is_builtin_address(self) -> bool:
+        """Return whether it is an `ocf:quorate:address`, whose actions the manager executes itself."""
+        return bool(self.ip) and self.agent == "address"
 
     @property
     def is_failure_notified(self) -> bool:
@@ -79,6 +89,7 @@ def read_services(cib: Cib) -> tuple[ConfiguredService, ...]:
 
 
 def _iter_services(cib: Cib, resources: Element) -> Iterator[ConfiguredService]:
+    overlaps = overlap_declarations(cib.root)
     for primitive in resources.iter("primitive"):
         agent_definition = template_of(cib, primitive)
         if (primitive.get("class") or agent_definition.get("class")) == "stonith":
@@ -113,7 +124,18 @@ def _iter_services(cib: Cib, resources: Element) -> Iterator[ConfiguredService]:
             promoted_max=promoted_max,
             ping=_ping_resource(cib, primitive, agent),
             monitors_on_event=is_monitored_on_event(cib, primitive.get("id", "")),
+            is_harmless=overlaps.is_harmless(primitive.get("id", "")),
+            ip=_virtual_ip(cib, primitive) if ancestry[-1].tag in ("primitive", "group") else "",
         )
+
+
+def _virtual_ip(cib: Cib, primitive: Element) -> str:
+    source = template_of(cib, primitive)
+    agent = f"{source.get('class')}:{source.get('provider', 'heartbeat')}:{source.get('type')}"
+    if agent != ADDRESS_AGENT and agent not in STOCK_ADDRESS_AGENTS:
+        return ""
+    parameters = parse_stock_parameters({"ip": parameter(cib, primitive, "ip") or ""})
+    return "" if parameters is None else parameters.ip
 
 
 def _promoted_max(cib: Cib, clone: Element | None) -> int:

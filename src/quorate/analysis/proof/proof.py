@@ -159,6 +159,7 @@ def verdict_for_case(fault: FaultCase, runs: Sequence[CaseRun], service_names: S
         kind=fault.kind,
         fault_count=fault.fault_count,
         service=fault.service,
+        is_advisory=fault.is_advisory,
     )
 
 

@@ -22,6 +22,7 @@ from quorate.core.doctor.facts import planned_promises
 from quorate.core.quorum.stop_timeouts import longest_stop_ms
 from quorate.model.arbiters import Nature, Verdict
 from quorate.model.cib import Cib, options_at
+from quorate.model.cib.overlap import has_only_harmless_services
 from quorate.model.cib.remotes import remote_nodes
 from quorate.model.fencing.devices import FenceDevice, read_devices
 from quorate.model.ids import MILLISECOND, SECOND
@@ -30,6 +31,7 @@ from quorate.model.settings import SerialLink, Settings
 from quorate.simulation.addresses.lan import network_of
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.containers import add_containers
+from quorate.simulation.faults.lans import LanCut, NicDown
 from quorate.simulation.faults.nodes import ServiceDies, StopProcess
 from quorate.simulation.faults.surroundings import RemoteNodeCut
 from quorate.simulation.node import SimulatedNode
@@ -38,6 +40,7 @@ from quorate.simulation.remotes import SimulatedRemote
 from quorate.simulation.services import primitive_id
 from quorate.simulation.world import World
 
+from .addresses import NodeNic, apply_probe_verdicts, node_nics
 from .agents import ConfiguredAgents
 from .configured import (
     ConfiguredService,
@@ -106,6 +109,9 @@ class SimulatedUserCluster(SimulatedCluster):
         )
         hosts = dict.fromkeys(external_hosts)
         self.network_segments = network_segments(settings, tuple(self.fence_devices.values()), hosts)
+        self.nics = node_nics(settings, cib, self.network_segments, self.services.values())
+        apply_probe_verdicts(self.lans, settings, cib, self.services.values())
+        self._needs_fencing = bool(settings.store.nodes) or not has_only_harmless_services(cib.root)
         self.silent_hosts: set[str] = set()  # external hosts that do not answer
         self.unreachable_networks: set[tuple[str, str]] = set()  # (node, network) pairs
         self.broken_devices: set[str] = set()  # fence devices
@@ -280,8 +286,11 @@ class SimulatedUserCluster(SimulatedCluster):
     def unfenced_nodes(self) -> dict[str, str]:
         """Return the nodes that are really lost and that the others cannot fence, with the reason.
 
-        Reachable nodes are excluded, because an isolated node may report all the others as unfenced.
+        Reachable nodes are excluded, because an isolated node may report all the others as unfenced. Harmless services
+        wait for no fencing, so a cluster that has only those has no such nodes.
         """
+        if not self._needs_fencing:
+            return {}
         reachable_nodes = {node.name for node in self.active_nodes()} | {
             name for name, remote in self.remotes.items() if remote.machine.is_on and remote.is_network_connected
         }
@@ -307,6 +316,20 @@ class SimulatedUserCluster(SimulatedCluster):
         for name in self.nodes if nodes is None else nodes:
             self.unreachable_networks |= {(name, network) for network in networks}
         self._apply_reachability()
+
+    def cut_from_clients(self, node: str) -> None:
+        """Cut a node off from the LANs of all virtual IPs, without a loss of carrier."""
+        for service in self.services.values():
+            if service.ip:
+                LanCut(node=node, network=network_of(service.ip)).inject(self)
+
+    def fail_nic(self, node: str, nic: NodeNic) -> None:
+        """Let one NIC of a node lose its carrier, and with it all that the node reaches through it."""
+        NicDown(node=node, network=nic.network, links=tuple(nic.links)).inject(self)
+        for address in nic.addresses:
+            NicDown(node=node, network=network_of(address.ip)).inject(self)
+            self.outage_tracker.mark_nic_dead(address.id, node)
+        self.cut_networks([nic.network], [node])
 
     def can_reach(self, node: str, host: str) -> bool:
         """Return whether an external host answers a node."""

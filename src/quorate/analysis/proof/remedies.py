@@ -40,6 +40,7 @@ from .proof import NO_FAULT_KEY, Proof, prove
 from .proved_cluster import initial_cib
 from .shifted_status import fail_counts, remove_element
 from .verdicts import FaultOutcome, FaultVerdict
+from .without_device import candidates_without_device
 
 SIMULATED_CANDIDATES_MAX = 24  # in total, over all faults
 SIMILAR_FAULTS_MAX = 32  # the number of similar faults against which a candidate is tested
@@ -70,7 +71,33 @@ _decoder = msgspec.msgpack.Decoder(dict[str, FaultCost])
 
 
 def find_remedies(inputs: ProofInputs, proof: Proof, jobs: int = 0) -> dict[str, Remedy]:
-    """Return a remedy for each bad verdict that has one, by the verdict's id.
+    """Return a remedy for each bad verdict that has one, by the verdict's id."""
+    remedies = _first_remedies(inputs, proof, jobs)
+    needing_device = [
+        verdict
+        for verdict in proof.verdicts
+        if verdict.id in remedies and any(" stonith:" in line for line in remedies[verdict.id].lines)
+    ]
+    if needing_device:
+        lines = _alternatives_to_device(inputs, proof, needing_device[0], jobs)
+        remedies |= {verdict.id: Remedy(lines=(*remedies[verdict.id].lines, *lines)) for verdict in needing_device}
+    return remedies
+
+
+def _alternatives_to_device(inputs: ProofInputs, proof: Proof, verdict: FaultVerdict, jobs: int) -> list[str]:
+    """Return the lines of the candidates that improve a verdict without a fence device, and let nothing run twice."""
+    keys = {verdict.key, *(other.key for other in proof.verdicts if other.kind == "node")}
+    lines: list[str] = []
+    for candidate in candidates_without_device(inputs.cib, inputs.settings):
+        costs = _costs_with_candidate(inputs, candidate, keys, jobs)
+        is_better = verdict.key in costs and costs[verdict.key] < cost_of(verdict)
+        if is_better and all(cost.outcome is not FaultOutcome.UNSAFE for cost in costs.values()):
+            lines += candidate.lines
+    return lines
+
+
+def _first_remedies(inputs: ProofInputs, proof: Proof, jobs: int) -> dict[str, Remedy]:
+    """Return the first candidate that cures each bad verdict.
 
     Faults with the same symptoms are grouped. Each candidate is tried on one of them, and a candidate that helps is
     then tried on all.
@@ -84,7 +111,9 @@ def find_remedies(inputs: ProofInputs, proof: Proof, jobs: int = 0) -> dict[str,
     for verdict in proof.verdicts:
         if is_avoidable(verdict, proof):
             verdicts_by_symptoms.setdefault(_symptom_key(verdict, proof), []).append(verdict)
-    for group in sorted(verdicts_by_symptoms.values(), key=lambda group: (group[0].fault_count, -group[0].outcome)):
+    for group in sorted(
+        verdicts_by_symptoms.values(), key=lambda group: (group[0].is_advisory, group[0].fault_count, -group[0].outcome)
+    ):
         tried_lines: set[tuple[str, ...]] = set()
         reusable_lines = dict.fromkeys(
             remedy.lines for remedy in remedies.values() if remedy.lines in helpful_candidates
@@ -150,6 +179,7 @@ def _symptom_key(verdict: FaultVerdict, proof: Proof) -> object:
         verdict.fault_count,
         verdict.outcome,
         run.were_all_nodes_off,
+        run.stranded_addresses,
         run.pending_fence_targets,
         failed_service,
         tuple((cause.kind, cause.subject) for cause in verdict.down_causes[:3]),
@@ -196,7 +226,7 @@ def is_avoidable(verdict: FaultVerdict, proof: Proof) -> bool:
     return (
         is_fenced_for_service
         or bool(verdict.worst_run.fenced_by and proof.slow_actions)
-        or (affects_clone and verdict.kind != "network")
+        or (affects_clone and verdict.kind not in ("network", "nic"))
         or has_slow_monitor
         or fails_back
     )

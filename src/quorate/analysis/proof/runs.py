@@ -137,6 +137,7 @@ class CaseRun(msgspec.Struct, kw_only=True):
     down_causes: dict[str, tuple[causes.ExplainedCause, ...]] = msgspec.field(
         default={}, name="because"
     )  # why the services in `down_services` do not serve
+    stranded_addresses: tuple[str, ...] = ()  # those of `down_services` that stay on a NIC without a carrier
     problem: str = ""  # why the case could not be simulated
     idle_state_hash: str = msgspec.field(
         default="", name="rest"
@@ -292,6 +293,7 @@ def _record_outcome(cluster: SimulatedUserCluster, fault: FaultCase, serving_bef
     run.placement = {name: tuple(watch.serving_nodes(name)) for name in cluster.services}
     run.outage_counts = {name: watch.outage_counts.get(name, 1) for name in run.outage_ms}
     run.down_services = tuple(name for name in serving_before if not watch.is_serving(name))
+    run.stranded_addresses = tuple(name for name in run.down_services if watch.is_on_dead_nic(name))
     run.duplicate_owners = dict(watch.duplicate_owners)
     run.lost_writes = {name: drbd.stale_primary for name, drbd in cluster.drbd.items() if drbd.stale_primary}
     run.fenced_by = {name: fencer for name, fencer in watch.fenced_by.items() if name not in fault.downed_nodes}

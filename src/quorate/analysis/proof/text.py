@@ -148,6 +148,8 @@ def format_proof(inputs: ProofInputs, proof: Proof, remedies: dict[str, Remedy],
         output.append(
             f"{'switched off':<{LABEL_WIDTH}} {format_names(proof.disabled_services)} (target-role or a cluster option)"
         )
+    if any(verdict.is_advisory and verdict.outcome > FaultOutcome.OUTAGE for verdict in faults):
+        output.append(f"{'':<{LABEL_WIDTH}}{in_words(say('proving.advisory'))}")
     output.append(
         _format_footer(
             inputs,
@@ -384,6 +386,8 @@ def _stays_down_reason(
     verdict: FaultVerdict, proof: Proof, similar_verdicts: Sequence[FaultVerdict] = ()
 ) -> LocalizedText:
     """Return why services stay down although no node is waiting to be fenced."""
+    if verdict.worst_run.stranded_addresses:
+        return say("proving.stranded")
     if is_unmonitored(verdict, proof):
         unmonitored_services = {similar_verdict.service for similar_verdict in similar_verdicts or (verdict,)}
         role: LocalizedText = (

@@ -47,6 +47,7 @@ ASSUMED_MS_BY_AGENT: dict[str, dict[str, int]] = {
     "docker": {"start": 3_000, "stop": 10_000},
     "podman": {"start": 3_000, "stop": 10_000},
     "IPaddr2": {"start": 100, "stop": 100},
+    "address": {"start": 200, "stop": 10},
 }
 FENCE_OPERATION = "off"  # the operation under which the duration of a fence device is stored
 MeasuredDurations = Mapping[tuple[str, str], int]

@@ -57,6 +57,7 @@ class FaultVerdict(msgspec.Struct, frozen=True, kw_only=True):
     affected_services: tuple[str, ...] = msgspec.field(name="services")
     worst_run: CaseRun = msgspec.field(name="worst")  # the run that determines the verdict
     problem: str = ""  # why one of the runs could not be simulated
+    is_advisory: bool = False  # the outcome does not count for the exit code
 
     @property
     def text(self) -> str:
@@ -96,7 +97,11 @@ def outcome_of(run: CaseRun, fault_count: int = 1) -> FaultOutcome:
 
 
 def build_verdict(
-    runs: Sequence[CaseRun], service_order: Sequence[str], fault_count: int, **case_fields: object
+    runs: Sequence[CaseRun],
+    service_order: Sequence[str],
+    fault_count: int,
+    is_advisory: bool = False,
+    **case_fields: object,
 ) -> FaultVerdict:
     """Return the verdict for the runs of one case.
 
@@ -122,6 +127,7 @@ def build_verdict(
         outage_seconds=max(worst_run.outage_ms.values(), default=0) / 1000,
         affected_services=tuple(name for name in service_order if name in affected_services),
         worst_run=worst_run,
+        is_advisory=is_advisory and outcome is not FaultOutcome.UNSAFE,
         problem=next((run.problem for run in runs if run.problem), ""),
         **case_fields,  # type: ignore[arg-type]
     )
@@ -163,7 +169,7 @@ def store_effects(nodes: Sequence[str], verdicts: Sequence[FaultVerdict]) -> Ite
     for verdict in verdicts:
         run = verdict.worst_run
         lost_nodes = [name for name in nodes if name in run.known_off_after_ms or name in run.unfenced_nodes]
-        if verdict.fault_count != 1 or not verdict.is_simulated or len(lost_nodes) != 1:
+        if verdict.fault_count != 1 or verdict.is_advisory or not verdict.is_simulated or len(lost_nodes) != 1:
             continue
         other_node = next(name for name in nodes if name != lost_nodes[0])
         off_ms = run.known_off_after_ms.get(lost_nodes[0])

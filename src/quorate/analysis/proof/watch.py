@@ -48,6 +48,7 @@ class OutageTracker(Observer):
         self.outage_counts: dict[str, int] = {}
         self.frozen_nodes: set[str] = set()  # a node stays frozen until it loses power
         self.unreachable_nodes: set[str] = set()  # nodes that no client reaches
+        self.dead_nic_nodes: dict[str, set[str]] = {}  # address -> the nodes on which its NIC has no carrier
         self.fenced_by: dict[str, str] = {}  # node -> the node that first fenced it
         self.self_fenced_nodes: set[str] = set()
         # Node -> the fence device that cut its power although another node was the target.
@@ -85,7 +86,11 @@ class OutageTracker(Observer):
         self.were_all_nodes_off = False
 
     def is_serving(self, service: str) -> bool:
-        return bool(self._serving_nodes[service] - self.frozen_nodes - self.unreachable_nodes)
+        nodes = self._serving_nodes[service] - self.frozen_nodes - self.unreachable_nodes
+        return bool(nodes.difference(self.dead_nic_nodes.get(service, ())))
+
+    def is_on_dead_nic(self, service: str) -> bool:
+        return not self._serving_nodes[service].isdisjoint(self.dead_nic_nodes.get(service, ()))
 
     def serving_nodes(self, service: str) -> list[str]:
         return sorted(self._serving_nodes[service])
@@ -139,6 +144,11 @@ class OutageTracker(Observer):
         """Record that clients can no longer reach a machine."""
         self.unreachable_nodes.add(node)
         self._update_all_outages()
+
+    def mark_nic_dead(self, address: str, node: str) -> None:
+        """Record that clients can no longer reach an address on this node."""
+        self.dead_nic_nodes.setdefault(address, set()).add(node)
+        self._update_outage(address)
 
     def on_service_failed(self, service: str, node: str) -> None:
         """Record that a service runs on a node but cannot serve clients."""
@@ -202,6 +212,8 @@ class OutageTracker(Observer):
 
     def check_single_owner(self, service_id: str, owners: list[str]) -> None:
         """Record a violation if more than one node runs a service that only one may run."""
+        if self._services[service_id].is_harmless:
+            return
         if len(owners) > 1 and self.fault_started_at is not None and service_id not in self.duplicate_owners:
             self.duplicate_owners[service_id] = tuple(owners)
             # "truth" labels a log line about the real state

@@ -45,6 +45,9 @@ SENTENCES: Mapping[str, str] = {
     "links-fail": "every heartbeat link fails",
     "networks-fail": "every network fails",
     "cut": "{node} is cut off from every network",
+    "loses-nic": "{node} loses the NIC of {names:and}",
+    "stranded": "the address stays on the NIC without a carrier",
+    "advisory": "The loss of a NIC does not count for this cluster's exit code.",
     # a split into halves, each given by its first and last node
     "halves": "{first} to {second} and {third} to {last} cannot reach each other",
     "deaf": "{other} receives nothing from {node}",  # a one-way network fault
