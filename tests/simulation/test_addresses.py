@@ -10,6 +10,7 @@ from quorate.simulation.addresses.lan import Proxy
 from quorate.simulation.campaigns.addresses.campaign import run_seed
 from quorate.simulation.campaigns.addresses.checkers import AddressChecker
 from quorate.simulation.campaigns.addresses.cluster import AddressCluster
+from quorate.simulation.campaigns.addresses.mutants import BUGS
 from quorate.simulation.campaigns.addresses.plan import (
     ADDRESS,
     DATABASE,

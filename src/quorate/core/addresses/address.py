@@ -9,7 +9,8 @@ would create an address that is gone, so nothing is renewed after its deadline.
 
 Two holders. A harmless holder probes while a node is absent. If both hold the address, the one that took it from the
 other announces it, and a holder that hears an announcement yields. If both have announced within a token timeout, the
-higher node ID yields. Between nodes that are members of one cluster, the scheduler decides instead.
+higher node ID yields. Between nodes that are members of one cluster, the scheduler decides instead. Where a
+switch answers the probes, both keep the address until they can talk.
 """
 
 from __future__ import annotations
@@ -83,10 +84,13 @@ class VirtualAddress:
         self._renewed_at: int | None = None  # None while the address has no lifetime that this node has set
         self._loss_reason: Sentence | None = None
         self._took_over = False  # this node added the address while an absent node may have held it
+        self._returned_nodes: set[str] = set()  # absent nodes that were heard after they had been proven off
         self._rivalry: tuple[int, int] | None = None  # when a rival was first and last heard
 
     def on_plan(self, address: ConfiguredAddress, nodes: ClusterNodes, now: int) -> None:
         before, nodes_before = self.address, self._nodes
+        self._returned_nodes -= {*nodes.online}
+        nodes = _with_unproven(nodes, self._returned_nodes)
         self.address, self._nodes = address, nodes
         self.evidence.learn(address, nodes)
         if (before.holders, nodes_before.online, nodes_before.unproven) != (
@@ -146,6 +150,11 @@ class VirtualAddress:
         if packet.mac in self._seen.macs:
             return
         node = self.evidence.node_of(packet.mac, self._nodes)
+        if node and packet.kind in ("probe", "announcement") and node not in self._nodes.online + self._nodes.unproven:
+            # It has booted without finding this node, and may start the address by itself.
+            self._returned_nodes.add(node)
+            self._nodes = _with_unproven(self._nodes, self._returned_nodes)
+            self._restart_tests(now)
         if packet.kind == "probe":
             self.evidence.on_probe_heard(node, now)
         elif self.state is State.HELD and self._may_yield and node and node not in self._nodes.online:
@@ -446,7 +455,7 @@ class VirtualAddress:
     # Two holders
 
     def _on_rival_heard(self, node: str, packet: PacketHeard, now: int) -> None:
-        if packet.kind != "announcement" and self.evidence.is_proxied:
+        if self.evidence.is_proxied:  # A node that yields there could not find out when its rival is gone.
             return
         is_new = self._rivalry is None or now - self._rivalry[1] > _RIVALRY_FORGOTTEN_NS
         self._rivalry = (now if is_new or self._rivalry is None else self._rivalry[0], now)
@@ -480,6 +489,10 @@ def _exit_event(action: fx.RunAgent, rc: int, reason: Sentence | None) -> ev.Age
     return ev.AgentExited(
         key=action.key, rc=rc, reason=in_words(reason or ""), localized_reason=reason, is_refused=rc == RC_REFUSED
     )
+
+
+def _with_unproven(nodes: ClusterNodes, names: set[str]) -> ClusterNodes:
+    return msgspec.structs.replace(nodes, unproven=tuple(sorted({*nodes.unproven, *(names & nodes.ids.keys())})))
 
 
 def _with_presence(seen: Observation, *, is_present: bool, lifetime_s: int | None) -> Observation:
