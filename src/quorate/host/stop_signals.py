@@ -16,6 +16,8 @@ from pathlib import Path
 from quorate.model.entries import StopSignal
 
 STOP_SIGNALS = frozenset({signal.SIGTERM, signal.SIGINT})
+# Tells the manager that a reload replaces it. It simply kills the manager of an earlier release.
+REPLACEMENT_SIGNAL = signal.SIGUSR2
 # The fields of signalfd_siginfo that are used: signal, code, sender, value.
 _SIGINFO = struct.Struct("=I4xiI28xi80x")
 _SI_QUEUE = -1

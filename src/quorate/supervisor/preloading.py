@@ -39,6 +39,8 @@ _SHARED_MODULES = (
     "quorate.host.agents",
     "quorate.host.manager.daemon",
     "quorate.host.scheduler.worker",
+    "quorate.model.words.english.address",
+    "quorate.model.words.english.addressing",
     "quorate.model.words.english.agents",
     "quorate.model.words.english.answers",
     "quorate.model.words.english.conf",

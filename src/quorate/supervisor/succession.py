@@ -25,6 +25,7 @@ from quorate import __version__
 from quorate.host.log import Log
 from quorate.host.spare import START_SIGNAL, WAIT, is_ready
 from quorate.host.stamp import StampReader
+from quorate.host.stop_signals import REPLACEMENT_SIGNAL
 from quorate.host.watchdog.device import HANDOVER_SIGNAL
 from quorate.model import python
 from quorate.model.ids import MILLISECOND, SECOND
@@ -47,7 +48,7 @@ from .listeners import Listeners
 POLL_NS = 20 * MILLISECOND  # The interval between two steps.
 _SUCCESSOR_PREFIX = "next "
 _LOAD_TIMEOUT_NS = 120 * SECOND  # How long a program may take to load.
-_EXIT_WAIT_NS = {"engine": 800 * MILLISECOND}
+_EXIT_WAIT_NS = {"engine": 800 * MILLISECOND, "manager": SECOND}
 _EXIT_WAIT_NS_DEFAULT = 5 * SECOND
 _ENGINE_LOSS_NOTICED_NS = 2 * SECOND  # By then the manager has noticed that its engine is gone.
 _REJOIN_TIMEOUT_NS = 60 * SECOND  # The longest wait for the old view to return; it may have changed for another reason.
@@ -144,8 +145,12 @@ class ProcessReplacement:
 
     def _replace_manager(self) -> _Steps:
         old_view = self._manager_view()
-        for name in ("scheduler", "manager"):
-            self._restart(name, signal.SIGKILL)
+        self._restart("manager", REPLACEMENT_SIGNAL)  # It first takes the lifetime off its virtual IPs.
+        self._restart("scheduler", signal.SIGKILL)
+        yield from self._wait_until(
+            lambda: self._children["manager"].pid != self._old_pids["manager"], _EXIT_WAIT_NS["manager"]
+        )
+        self._restart("manager", signal.SIGKILL)
         yield from self._wait_until(
             lambda: self._is_replaced("manager") and not old_view & ~self._manager_view(), _REJOIN_TIMEOUT_NS
         )

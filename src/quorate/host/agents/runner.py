@@ -177,17 +177,17 @@ class AgentRunner:
                 raise NoSuchAgent(say("reasons.class-not-run", agent=f"{agent_class}:{effect.agent}"))
         except NoSuchAgent as error:
             self._deliver_soon(
-                ev.AgentExited(key=effect.key, rc=OCF_NOT_INSTALLED, is_not_installed=True, **_reason_fields(error))
+                ev.AgentExited(key=effect.key, rc=OCF_NOT_INSTALLED, is_not_installed=True, **reason_fields(error))
             )
             return
         except UnknownAction as error:
-            self._deliver_soon(ev.AgentExited(key=effect.key, rc=OCF_UNIMPLEMENTED, **_reason_fields(error)))
+            self._deliver_soon(ev.AgentExited(key=effect.key, rc=OCF_UNIMPLEMENTED, **reason_fields(error)))
             return
         except SecretError as error:
-            self._deliver_soon(ev.AgentExited(key=effect.key, rc=OCF_NOT_CONFIGURED, **_reason_fields(error)))
+            self._deliver_soon(ev.AgentExited(key=effect.key, rc=OCF_NOT_CONFIGURED, **reason_fields(error)))
             return
         except bundle_keys.NoBundleKey as error:
-            self._deliver_soon(ev.AgentExited(key=effect.key, rc=OCF_ERROR, **_reason_fields(error)))
+            self._deliver_soon(ev.AgentExited(key=effect.key, rc=OCF_ERROR, **reason_fields(error)))
             return
         log_reader = partial(self._logged_errors, effect, self._log.end_offset())
         secrets = secret_values(configured_parameters, effect.parameters)
@@ -309,11 +309,11 @@ class AgentRunner:
             )
         except NoSuchAgent as error:
             self._deliver_soon(
-                ev.AgentExited(key=effect.key, rc=OCF_NOT_INSTALLED, is_not_installed=True, **_reason_fields(error))
+                ev.AgentExited(key=effect.key, rc=OCF_NOT_INSTALLED, is_not_installed=True, **reason_fields(error))
             )
             return
         except SecretError as error:
-            self._deliver_soon(ev.AgentExited(key=effect.key, rc=OCF_ERROR, **_reason_fields(error)))
+            self._deliver_soon(ev.AgentExited(key=effect.key, rc=OCF_ERROR, **reason_fields(error)))
             return
         self._start_agent_process(
             effect.key, command, effect.action, effect.timeout_ms, secret_values(effect.parameters, parameters)
@@ -615,7 +615,7 @@ def _exit_event(
     )
 
 
-def _reason_fields(error: LocalizedError) -> dict[str, Any]:
+def reason_fields(error: LocalizedError) -> dict[str, Any]:
     """Return the `AgentExited` fields for a reason that comes from quorate rather than from an agent."""
     return {
         "reason": str(error),
@@ -625,9 +625,7 @@ def _reason_fields(error: LocalizedError) -> dict[str, Any]:
 
 def _spawn_failure_event(key: str, error: SpawnError, started_at: int) -> ev.AgentExited:
     rc = OCF_NOT_INSTALLED if error.missing else OCF_PERMISSION if error.forbidden else OCF_ERROR
-    return ev.AgentExited(
-        key=key, rc=rc, is_not_installed=error.missing, started_at=started_at, **_reason_fields(error)
-    )
+    return ev.AgentExited(key=key, rc=rc, is_not_installed=error.missing, started_at=started_at, **reason_fields(error))
 
 
 def _with_leftover_processes(exit_event: ev.AgentExited, cleanup_result: CleanupResult) -> ev.AgentExited:
@@ -641,7 +639,7 @@ def _with_leftover_processes(exit_event: ev.AgentExited, cleanup_result: Cleanup
     )
     if not cleanup_result.surviving:
         return exit_event
-    fields = _reason_fields(
+    fields = reason_fields(
         LocalizedError(say("reasons.not-stopped", processes=format_processes(cleanup_result.surviving)))
     )
     return msgspec.structs.replace(exit_event, rc=OCF_ERROR, exit_code=None, **fields)
@@ -653,7 +651,7 @@ def _fail_if_running(exit_event: ev.AgentExited, processes: tuple[str, ...]) -> 
     """
     if not processes:
         return exit_event
-    fields = _reason_fields(LocalizedError(say("reasons.still-running", processes=processes)))
+    fields = reason_fields(LocalizedError(say("reasons.still-running", processes=processes)))
     return msgspec.structs.replace(exit_event, rc=OCF_ERROR, exit_code=None, **fields)
 
 

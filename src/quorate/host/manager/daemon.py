@@ -57,7 +57,7 @@ from quorate.host.log import Log
 from quorate.host.optional_parts import OptionalPartGuards
 from quorate.host.self_fencing import call_with_short_wait, self_fence
 from quorate.host.stamp import LIVENESS_INTERVAL_NS, BusyHeartbeat, StampWriter
-from quorate.host.stop_signals import STOP_SIGNALS, StopSignals
+from quorate.host.stop_signals import REPLACEMENT_SIGNAL, STOP_SIGNALS, StopSignals
 from quorate.host.timers import Timers
 from quorate.model import settings
 from quorate.model.cib.remotes import remote_names
@@ -71,6 +71,7 @@ from quorate.model.state.recording import DIRECTORY as RECORDING
 
 from . import reserve
 from .absent_nodes import AbsentNodeWatch
+from .address_driver import AddressDriver, ManagerPlans
 from .agent_times import AgentDurationRecorder
 from .disabled_parts import DisabledPartsReporter
 from .disk_health import DiskChecker, DiskHealthMonitor
@@ -142,13 +143,15 @@ class Daemon:
         store: StateStore,
         checks: Iterable[LocalCheck] = (),
         guards: OptionalPartGuards | None = None,
+        addresses: AddressDriver | None = None,
     ) -> None:
         """Set up the daemon.
 
         `checks` monitor this node and publish their results as node attributes. `make_agent_runner` may append more
         checks to that list. `guards` catch internal errors in optional features, such as alerts, and disable the
-        feature so that the manager keeps running.
+        feature so that the manager keeps running. `addresses` drives the virtual IPs, and is part of the agent runner.
         """
+        self._addresses = addresses
         self._state_machine = state_machine
         self._recorder: EventRecorder | None = None
         self._settings = local_settings
@@ -217,7 +220,7 @@ class Daemon:
             self._lockspace_check,
             *((self._watchdog_check,) if self._watchdog_check is not None else ()),
         )
-        self._busy_heartbeat = BusyHeartbeat(self._update_liveness, local_settings.manager_stall_ms * MILLISECOND)
+        self._busy_heartbeat = BusyHeartbeat(self._on_busy, local_settings.manager_stall_ms * MILLISECOND)
         self._next_tick = self._loop.call_soon(self._tick)
 
     def start_recording(self, manager: Manager) -> None:
@@ -235,6 +238,7 @@ class Daemon:
         # signals that arrived since the fork are delivered now
         self._loop.add_reader(self._stop_signals, self._read_stop_signals)
         self._loop.add_signal_handler(signal.SIGHUP, self._log.reopen)
+        self._loop.add_signal_handler(REPLACEMENT_SIGNAL, self._make_way_for_successor)
         self._log.write("notice", "started", {"process": "The manager", "version": __version__})
         self._busy_heartbeat.start()
         self._arbiters.start()
@@ -322,6 +326,8 @@ class Daemon:
         else:
             self._is_processing = False
         self._arm_loop_timer()
+        if self._addresses is not None:
+            self._addresses.on_state_changed()
 
     def _handle(self, event: events.Outer) -> None:
         now = clock.now()
@@ -388,6 +394,8 @@ class Daemon:
     def _apply_settings(self, local_settings: settings.Settings) -> None:
         """Switch to the new settings on which the cluster has agreed."""
         previous_settings, self._settings = self._settings, local_settings
+        if self._addresses is not None:
+            self._addresses.apply_settings(local_settings)
         if (local_settings.arbiters, local_settings.nodes) != (previous_settings.arbiters, previous_settings.nodes):
             self._close_in_background(self._arbiters.close())
             self._arbiters = ArbiterClient(
@@ -444,6 +452,12 @@ class Daemon:
             {"process": "The manager", "cause": f"signal number {self._stop_signal_count}, {stop_signal.format()}"},
         )
         self.post(events.StopRequested(is_immediate=self._stop_signal_count > 1, signal=stop_signal))
+
+    def _make_way_for_successor(self) -> None:
+        """End at once for a reload. The virtual IPs must last however long the next manager takes to start."""
+        if self._addresses is not None:
+            self._addresses.make_permanent()
+        signal.raise_signal(signal.SIGKILL)
 
     def _perform_all(self, effect_list: list[effects.Effect]) -> None:
         """Execute effects in order.
@@ -538,12 +552,16 @@ class Daemon:
         if effect.mode != "left" and not self._stop_signal_count:
             self._finish(EXIT_RESTART)
         else:
+            if self._addresses is not None:
+                self._addresses.make_permanent()
             # `is_drained` means that the node's services were stopped
             self._finish(EXIT_LEFT_CLUSTER if effect.is_drained else EXIT_NOT_DRAINED)
 
     def _finish(self, exit_code: int) -> None:
         if not self.finished.done():
             self.finished.set_result(exit_code)
+            if self._addresses is not None:
+                self._addresses.stop()
 
     def _report(self, severity: str, code: str, fields: dict[str, str]) -> None:
         """Log a report, and pass it to the components that track reports."""
@@ -595,6 +613,12 @@ class Daemon:
     def _update_liveness(self) -> None:
         self._liveness_writer.write_timestamp(clock.now(), self._member_bitmap)
 
+    def _on_busy(self) -> None:
+        """Do what cannot wait for the end of a long event. This runs in a signal handler."""
+        self._update_liveness()
+        if self._addresses is not None:
+            self._addresses.tick_if_overdue()
+
     def _tick(self) -> None:
         """Update the liveness timestamp and run the periodic checks.
 
@@ -643,6 +667,7 @@ def _agent_runner_factory(
     log: Log,
     checks: list[LocalCheck],
     guards: OptionalPartGuards,
+    addresses: AddressDriver | None,
 ) -> Callable[[asyncio.AbstractEventLoop, Callable[[events.Event], None]], AgentExecutor]:
     """Return a factory for the agent runner.
 
@@ -680,7 +705,7 @@ def _agent_runner_factory(
         checks.append(usage_monitor)
         checks.append(disk_health_monitor)
         checks.append(LeftoverProcessPublisher(loop, runner.services.left_running, post))
-        return agent_times.wrap(runner)
+        return agent_times.wrap(runner if addresses is None else addresses.wrap(runner, agent_times.on_event))
 
     return make_runner
 
@@ -696,15 +721,21 @@ async def serve(state_machine: StateMachine, local_settings: settings.Settings, 
         return EXIT_CONFIGURATION
     checks: list[LocalCheck] = []
     guards = OptionalPartGuards(asyncio.get_running_loop())
+    addresses = None
+    if isinstance(state_machine, Manager):
+        plans = ManagerPlans(state_machine, local_settings)
+        addresses = AddressDriver(asyncio.get_running_loop(), plans, paths.state_dir, log.write, guards["addresses"])
+        addresses.apply_settings(local_settings)
     daemon = Daemon(
         state_machine,
         local_settings,
         paths,
         log,
-        _agent_runner_factory(local_settings, paths, log, checks, guards),
+        _agent_runner_factory(local_settings, paths, log, checks, guards, addresses),
         storage,
         checks,
         guards,
+        addresses,
     )
     if isinstance(state_machine, Manager):
         daemon.start_recording(state_machine)

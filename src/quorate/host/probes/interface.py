@@ -14,6 +14,7 @@ from ipaddress import ip_address
 
 import msgspec
 
+from quorate.host.netlink import pack_attribute, split_attributes
 from quorate.host.probes import ProbeError
 from quorate.model import network
 
@@ -78,7 +79,7 @@ def _query_route(address: str, flags: int) -> bytes:
     parsed_address = ip_address(address)
     family = socket.AF_INET if parsed_address.version == 4 else socket.AF_INET6
     body = struct.pack("=BBBBBBBBI", family, len(parsed_address.packed) * 8, 0, 0, 0, 0, 0, 0, flags)
-    body += struct.pack("=HH", 4 + len(parsed_address.packed), _RTA_DST) + parsed_address.packed
+    body += pack_attribute(_RTA_DST, parsed_address.packed)
     request = struct.pack("=IHHII", 16 + len(body), _RTM_GETROUTE, _NLM_F_REQUEST, 1, 0) + body
     with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, socket.NETLINK_ROUTE) as netlink:
         netlink.settimeout(2)
@@ -99,14 +100,7 @@ def _parse_route(reply: bytes, address: str) -> Route:
         raise ProbeError(f"no route to {address}: {os.strerror(code) if code in errno.errorcode else f'error {code}'}")
     if message_type != _RTM_NEWROUTE:
         raise ProbeError(f"no route to {address}")
-    attributes: dict[int, bytes] = {}
-    offset = 28
-    while offset + 4 <= len(reply):
-        size, attribute_type = struct.unpack("=HH", reply[offset : offset + 4])
-        if size < 4:
-            break
-        attributes[attribute_type] = reply[offset + 4 : offset + size]
-        offset += (size + 3) & ~3
+    attributes = split_attributes(reply[28:])
     if len(attributes.get(_RTA_OIF, b"")) != 4:
         raise ProbeError(f"no route to {address}: the kernel names no interface")
     if any(

@@ -15,13 +15,12 @@ import contextlib
 import os
 import select
 import socket
-import struct
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from pathlib import Path
 
 from quorate.base import kernel
-from quorate.host import clock
+from quorate.host import clock, netlink
 from quorate.host.optional_parts import GuardedLoop, OptionalPartGuard, guarded
 from quorate.host.timers import Loop
 from quorate.model.ids import SECOND
@@ -30,12 +29,7 @@ from .exit_status import read_wait_status
 from .processes import Process
 
 _NETLINK_GROUPS = 0x10 | 0x100  # RTMGRP_IPV4_IFADDR, RTMGRP_IPV6_IFADDR
-_RTM_DELADDR = 21
-_HEADER, _ADDRESS = struct.Struct("=IHHII"), struct.Struct("=BBBBI")  # struct nlmsghdr and struct ifaddrmsg
-_ATTRIBUTE = struct.Struct("=HH")
-_IFA_ADDRESS, _IFA_LOCAL = 1, 2
 _MESSAGES_MAX = 64  # per loop iteration
-_SOCKET_BYTES = 64 * 1024
 _MOUNTS_BYTES_MAX = 4 * 1024 * 1024
 _MOUNT_TABLE = "/proc/self/mountinfo"
 _MOUNTS_FRESH_NS = SECOND  # how long a read of the mount table stays valid while events are disabled
@@ -170,7 +164,7 @@ class KernelWatch:
         assert self._socket is not None
         for _ in range(_MESSAGES_MAX):
             try:
-                data = self._socket.recv(_SOCKET_BYTES)
+                data = self._socket.recv(netlink.DATAGRAM_BYTES_MAX)
             except OSError:
                 return  # no more messages, or the socket overflowed; the next monitor will notice
             for address in removed_addresses(data):
@@ -226,28 +220,8 @@ def _is_own_address(text: str) -> bool:
 
 def removed_addresses(data: bytes) -> list[str]:
     """Return the addresses whose removal these netlink messages report."""
-    addresses = []
-    while len(data) >= _HEADER.size:
-        length, kind, _, _, _ = _HEADER.unpack_from(data)
-        if not _HEADER.size <= length <= len(data):
-            break
-        if kind == _RTM_DELADDR and length >= _HEADER.size + _ADDRESS.size:
-            family = data[_HEADER.size]
-            attributes = dict(_attributes(data[_HEADER.size + _ADDRESS.size : length]))
-            address = attributes.get(_IFA_LOCAL) or attributes.get(_IFA_ADDRESS, b"")
-            if len(address) == (16 if family == socket.AF_INET6 else 4):
-                addresses.append(socket.inet_ntop(family, address))
-        data = data[(length + 3) & ~3 :]
-    return addresses
-
-
-def _attributes(data: bytes) -> Iterable[tuple[int, bytes]]:
-    while len(data) >= _ATTRIBUTE.size:
-        length, kind = _ATTRIBUTE.unpack_from(data)
-        if length < _ATTRIBUTE.size:
-            return
-        yield kind, data[_ATTRIBUTE.size : length]
-        data = data[(length + 3) & ~3 :]
+    bodies = (body for kind, _, body in netlink.split_messages(data) if kind == netlink.RTM_DELADDR)
+    return [address for body in bodies if (address := netlink.local_address(body))]
 
 
 def _read_mount_points(table_fd: int) -> frozenset[bytes]:

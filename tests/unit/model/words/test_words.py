@@ -20,6 +20,7 @@ from quorate.model.words.reports import format_report
 
 SOURCE = Path(quorate.__path__[0])
 PARTS = {
+    "addressing": ("host/addresses", "model/addresses"),
     "advice": ("model/settings/__init__.py", "core/doctor/dependencies.py", "core/doctor/dependencies.py"),
     "agents": ("model/agents",),
     "answers": ("model/alerts", "host/alerts/alert_links.py", "core/manager/clients/liveness_checks.py"),

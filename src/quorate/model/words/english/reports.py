@@ -51,6 +51,14 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "facts-unreadable": ("The state saved by this node's previous manager cannot be read ({text}): it is rebuilt",),
     "log-file": ("{file} cannot be written ({error}): the log goes to standard error",),
     "engine-gone": ("The engine is gone: {cause}",),
+    "address-file": (
+        "Cannot use {path}: {error}; after a restart this node may not know the other nodes' MACs, and then waits "
+        "while any machine answers for a virtual IP",
+    ),
+    "address-not-renewed": ("Cannot set the lifetime of {resource}: {error}",),
+    "address-packet-unsent": ("Cannot probe or announce a virtual IP on {nic}: {error}",),
+    "address-packets-unheard": ("Cannot listen for ARP and NDP, so virtual IPs are not probed or announced: {error}",),
+    "addresses-unread": ("The virtual IPs are not watched or renewed: {error}",),
     "refusals-unheard": (
         "This node cannot distinguish a killed engine on another node from a dead machine ({cause}): such a node "
         "is fenced at once",

@@ -1,0 +1,260 @@
+"""Finds a virtual IP among this machine's addresses, and adds, renews and removes it.
+
+As for IPaddr2, an entry on another interface than `nic` is not the virtual IP. Neither is an entry on `lo`, where the
+real servers of a load balancer keep the address, unless `nic` names it. A heartbeat address is never touched.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from ipaddress import IPv4Address, IPv4Network, ip_address
+
+from msgspec.structs import replace
+
+from quorate.core.addresses.address import LIFETIME_S
+from quorate.core.addresses.interface import Observation
+from quorate.host import clock
+from quorate.model.addresses.parameters import NAME_BYTES_MAX, AddressParameterError, AddressParameters
+from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.network import format_mac
+from quorate.model.sentences import say
+from quorate.model.settings import Settings
+from quorate.model.settings.parts import NetworkLink
+from quorate.model.words import LocalizedError
+
+from . import rtnetlink
+from .rtnetlink import AddressEntry, Interface
+
+_INTERFACES_FRESH_NS = 5 * SECOND  # in case the kernel's notice of a change gets lost
+_ENTRIES_FRESH_NS = 100 * MILLISECOND  # an older entry may have expired, and a renewal would bring it back
+
+
+class AddressError(LocalizedError):
+    """The machine's addresses cannot be read or changed."""
+
+
+def heartbeat_addresses(settings: Settings) -> frozenset[str]:
+    """Return the heartbeat addresses of all nodes, in their canonical form."""
+    links = (link for link in settings.links if isinstance(link, NetworkLink))
+    return frozenset(str(ip_address(text.partition("%")[0])) for link in links for text in link.addresses.values())
+
+
+class LocalAddresses:
+    """This machine's interfaces and addresses, as of the last `refresh`. The methods raise AddressError."""
+
+    def __init__(self, protected_ips: frozenset[str] = frozenset()) -> None:
+        self.protected_ips = protected_ips
+        self._interfaces: dict[int, Interface] = {}
+        self._interfaces_expire_at = 0
+        self._entries: list[AddressEntry] = []
+        self._entries_expire_at = 0
+        self._last_nics: dict[str, str] = {}  # by virtual IP
+        self._promoting_indexes: set[int] = set()  # the interfaces on which promote_secondaries has been set
+
+    def forget_interfaces(self) -> None:
+        """Make the next `refresh` read the interfaces too, because one has changed."""
+        self._interfaces_expire_at = 0
+
+    def refresh(self) -> None:
+        now = clock.now()
+        try:
+            self._entries = rtnetlink.list_addresses()
+            if now >= self._interfaces_expire_at or any(entry.index not in self._interfaces for entry in self._entries):
+                self._interfaces = {interface.index: interface for interface in rtnetlink.list_interfaces()}
+                self._interfaces_expire_at = now + _INTERFACES_FRESH_NS
+                self._promoting_indexes &= self._interfaces.keys()
+        except OSError as error:
+            raise AddressError(say("addressing.kernel-unreadable", error=error.strerror or str(error))) from None
+        self._entries = [entry for entry in self._entries if entry.index in self._interfaces]
+        self._entries_expire_at = now + _ENTRIES_FRESH_NS
+
+    def check_movable(self, parameters: AddressParameters) -> None:
+        """Raise AddressParameterError if the address is a heartbeat address."""
+        if parameters.ip in self.protected_ips:
+            raise AddressParameterError(say("addressing.heartbeat-address", ip=parameters.ip))
+
+    def interface(self, name: str) -> Interface | None:
+        return next((interface for interface in self._interfaces.values() if interface.name == name), None)
+
+    def is_other_local_mac(self, mac: str, nic: str) -> bool:
+        """Return whether the MAC belongs to this machine, but not to this interface."""
+        names = [interface.name for interface in self._interfaces.values() if format_mac(interface.mac) == mac]
+        return bool(names) and nic not in names
+
+    def link_local_source(self, interface: Interface, ip: str) -> str:
+        """Return a link-local IPv6 address of the interface other than `ip`, or "". It may still be tentative."""
+        own_ips = (entry.ip for entry in self._entries if entry.index == interface.index and entry.ip.version == 6)
+        return next((str(own_ip) for own_ip in own_ips if own_ip.is_link_local and str(own_ip) != ip), "")
+
+    def observe(self, parameters: AddressParameters) -> Observation:
+        nic = self._find_nic(parameters)
+        interface = self.interface(nic)
+        if interface is None:
+            return Observation(nic=nic)
+        lifetimes = [entry.lifetime_s for entry in self._usable_entries(parameters)]
+        addressed = {entry.index for entry in self._entries if entry.scope == rtnetlink.SCOPE_GLOBAL}
+        others = (self._interfaces[index] for index in sorted(addressed))
+        macs = (format_mac(each.mac) for each in (interface, *others) if each.has_arp)
+        return Observation(
+            nic=nic,
+            has_carrier=interface.has_carrier,
+            can_probe=interface.has_arp,
+            macs=tuple(dict.fromkeys(macs)),
+            is_present=bool(lifetimes),
+            lifetime_s=None if None in lifetimes else max(filter(None, lifetimes), default=0 if lifetimes else None),
+        )
+
+    def add(self, parameters: AddressParameters, lifetime_s: int | None) -> None:
+        """Add the address. An IPv6 address is usable at once, because it skips duplicate address detection."""
+        self.refresh()
+        if self._usable_entries(parameters):
+            self.set_lifetime(parameters, lifetime_s)
+            return
+        if self._own_entries(parameters):
+            self.remove(parameters)  # Another program has added it, and duplicate address detection has failed.
+        entry = self._with_lifetime(self._new_entry(parameters), lifetime_s)
+        with self._changing(entry):
+            if not any(self._siblings(entry)):
+                self._protect_secondaries(entry)
+            rtnetlink.add_entry(entry)
+        self._entries.append(entry)
+
+    def set_lifetime(self, parameters: AddressParameters, lifetime_s: int | None) -> None:
+        """Set the lifetime of the address as the kernel has it, whoever has added it. An absent address stays absent."""
+        if clock.now() >= self._entries_expire_at:
+            self.refresh()
+        for entry in self._usable_entries(parameters):
+            preferred_s = parameters.preferred_lifetime_s
+            if preferred_s is None and entry.flags & rtnetlink.IFA_F_DEPRECATED:
+                preferred_s = 0  # keepalived deprecates its IPv6 addresses, so that they are not chosen as a source.
+            with self._changing(entry):
+                self._protect_secondaries(entry)
+                rtnetlink.replace_entry(
+                    self._with_lifetime(replace(entry, preferred_lifetime_s=preferred_s), lifetime_s)
+                )
+
+    def remove(self, parameters: AddressParameters) -> None:
+        """Remove the address if it is present."""
+        self.refresh()
+        for entry in self._own_entries(parameters):
+            self._promoting_indexes.discard(entry.index)  # Somebody may have reset it.
+            with self._changing(entry):
+                try:
+                    self._protect_secondaries(entry)
+                    rtnetlink.delete_entry(entry)
+                except OSError as error:
+                    if error.errno not in (errno.EADDRNOTAVAIL, errno.ENODEV):  # It has just gone by itself.
+                        raise
+            self._entries.remove(entry)
+
+    def _own_entries(self, parameters: AddressParameters) -> list[AddressEntry]:
+        if parameters.ip in self.protected_ips:
+            return []
+        ip = ip_address(parameters.ip)
+        return [entry for entry in self._entries if entry.ip == ip and self._is_eligible(entry, parameters.nic)]
+
+    def _usable_entries(self, parameters: AddressParameters) -> list[AddressEntry]:
+        return [entry for entry in self._own_entries(parameters) if not entry.flags & rtnetlink.IFA_F_DADFAILED]
+
+    def _is_eligible(self, entry: AddressEntry, nic: str) -> bool:
+        interface = self._interfaces[entry.index]
+        return interface.name == nic if nic else not interface.is_loopback
+
+    def _network_entry(self, ip: str, nic: str) -> AddressEntry | None:
+        """Return the entry with the longest prefix that contains the address. A tie goes to the last interface used."""
+        address, last_nic = ip_address(ip), self._last_nics.get(ip)
+        return max(
+            (entry for entry in self._entries if entry.contains(address) and self._is_eligible(entry, nic)),
+            key=lambda entry: (entry.prefix_length, self._interfaces[entry.index].name == last_nic),
+            default=None,
+        )
+
+    def _find_nic(self, parameters: AddressParameters) -> str:
+        if parameters.nic:
+            return parameters.nic
+        last_nic = self._last_nics.get(parameters.ip, "")
+        entry = next(iter(self._own_entries(parameters)), None)
+        if entry is None:
+            last_interface = self.interface(last_nic)
+            # An interface that is switched off loses its IPv6 addresses. A wider network elsewhere must not replace it.
+            if last_interface is not None and not last_interface.is_up and ":" in parameters.ip:
+                return last_nic
+            entry = self._network_entry(parameters.ip, "")
+        if entry is None:
+            return last_nic
+        nic = self._last_nics[parameters.ip] = self._interfaces[entry.index].name
+        return nic
+
+    def _new_entry(self, parameters: AddressParameters) -> AddressEntry:
+        if parameters.ip in self.protected_ips:
+            raise AddressError(say("addressing.heartbeat-address", ip=parameters.ip))
+        nic = self._find_nic(parameters)
+        if not nic:
+            raise AddressError(say("addressing.no-network", ip=parameters.ip))
+        if (interface := self.interface(nic)) is None:
+            raise AddressError(say("addressing.no-nic", nic=nic))
+        network = self._network_entry(parameters.ip, nic)
+        prefix_length = parameters.prefix_length or (network.prefix_length if network is not None else 0)
+        if not prefix_length:
+            raise AddressError(say("addressing.no-netmask", nic=nic, ip=parameters.ip))
+        label = os.fsencode(f"{nic}:{parameters.label}") if parameters.label else b""
+        if len(label) > NAME_BYTES_MAX:
+            raise AddressError(say("addressing.bad-label", label=parameters.label))
+        return AddressEntry(
+            index=interface.index,
+            ip=ip_address(parameters.ip),
+            prefix_length=prefix_length,
+            flags=0 if parameters.has_prefix_route else rtnetlink.IFA_F_NOPREFIXROUTE,
+            label=label,
+            broadcast=_broadcast(parameters, prefix_length, network),
+            metric=parameters.metric,
+            preferred_lifetime_s=parameters.preferred_lifetime_s,
+        )
+
+    def _siblings(self, entry: AddressEntry) -> Iterator[AddressEntry]:
+        """Yield the other addresses of the same network on the same interface."""
+        for other in self._entries:
+            is_alike = (other.index, other.prefix_length) == (entry.index, entry.prefix_length)
+            if is_alike and other.ip != entry.ip and other.contains(entry.ip):
+                yield other
+
+    def _with_lifetime(self, entry: AddressEntry, lifetime_s: int | None) -> AddressEntry:
+        flags = entry.flags
+        if entry.ip.version == 6:
+            flags |= rtnetlink.IFA_F_NODAD
+            # The IPv6 addresses of a network share one route, and the kernel would give it this address's lifetime.
+            if lifetime_s is not None and any(_has_lasting_route(other) for other in self._siblings(entry)):
+                flags |= rtnetlink.IFA_F_NOPREFIXROUTE
+        return replace(entry, flags=flags, lifetime_s=lifetime_s)
+
+    def _protect_secondaries(self, entry: AddressEntry) -> None:
+        is_primary = entry.ip.version == 4 and entry.prefix_length < 32 and not entry.flags & rtnetlink.IFA_F_SECONDARY
+        if is_primary and entry.index not in self._promoting_indexes:
+            rtnetlink.promote_secondaries(entry.index)
+            self._promoting_indexes.add(entry.index)
+
+    @contextmanager
+    def _changing(self, entry: AddressEntry) -> Iterator[None]:
+        try:
+            yield
+        except OSError as error:
+            nic, cause = self._interfaces[entry.index].name, error.strerror or str(error)
+            raise AddressError(say("addressing.kernel-refuses", ip=str(entry.ip), nic=nic, error=cause)) from None
+
+
+def _has_lasting_route(entry: AddressEntry) -> bool:
+    """Return whether an IPv6 address outlasts a virtual IP's lifetime. Other virtual IPs do not, and may move away."""
+    return entry.lifetime_s is None or entry.lifetime_s > LIFETIME_S
+
+
+def _broadcast(parameters: AddressParameters, prefix_length: int, network: AddressEntry | None) -> bytes:
+    if parameters.broadcast in ("+", "-"):
+        subnet = IPv4Network((parameters.ip, prefix_length), strict=False)
+        address = subnet.broadcast_address if parameters.broadcast == "+" else subnet.network_address
+        return address.packed if prefix_length < 31 else b""
+    if parameters.broadcast:
+        return IPv4Address(parameters.broadcast).packed
+    return network.broadcast if network is not None and network.prefix_length == prefix_length else b""

@@ -1,0 +1,89 @@
+"""`ocf:quorate:address` as a program, for clones, remote nodes and commands such as `crm_resource --force-start`.
+
+No process stays behind to renew a lifetime or to hear a rival. So the address is added for ever and announced, as
+IPaddr2 does it. The agent's file prints the metadata itself, and starts this module for the other actions.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+import time
+from collections.abc import Mapping
+from contextlib import closing
+
+from quorate.core.addresses.interface import SendPacket
+from quorate.host import places
+from quorate.model.addresses.parameters import (
+    AddressParameterError,
+    AddressParameters,
+    parse_address_parameters,
+    parse_stock_parameters,
+)
+from quorate.model.settings import SettingsError
+
+from .local import AddressError, LocalAddresses, heartbeat_addresses
+from .wire import PacketSender
+
+_OK, _ERROR, _UNIMPLEMENTED, _NOT_CONFIGURED, _NOT_RUNNING = 0, 1, 3, 6, 7
+_PARAMETER_PREFIX = "OCF_RESKEY_"
+_ANNOUNCING_S_MAX = 5.0  # The start waits for its announcements, and must end well within its timeout.
+
+
+def run_action(action: str, values: Mapping[str, str], addresses: LocalAddresses) -> int:
+    """Execute an action, and return its OCF exit code. Raises AddressParameterError and AddressError."""
+    if action == "stop":
+        # A mistake in another parameter must neither fail the stop nor leave the address behind.
+        if (parameters := parse_stock_parameters(values)) is not None:
+            addresses.remove(parameters)
+        return _OK
+    if action not in ("start", "monitor", "status", "validate-all"):
+        return _UNIMPLEMENTED
+    parameters = parse_address_parameters(values)
+    addresses.check_movable(parameters)
+    if action == "start":
+        addresses.add(parameters, None)
+        _announce(parameters, addresses)
+    elif action != "validate-all":
+        addresses.refresh()
+        return _OK if addresses.observe(parameters).is_present else _NOT_RUNNING
+    return _OK
+
+
+def _announce(parameters: AddressParameters, addresses: LocalAddresses) -> None:
+    packet = SendPacket(nic=addresses.observe(parameters).nic, ip=parameters.ip, kind="announcement")
+    interval_s = parameters.announcement_interval_ms / 1000
+    with closing(PacketSender(addresses)) as sender:
+        for number in range(parameters.announcement_count):
+            if number * interval_s > _ANNOUNCING_S_MAX:
+                return
+            time.sleep(interval_s if number else 0)
+            try:
+                sender.send(packet)
+            except OSError as error:  # The address works, and the neighbours find it when their caches expire.
+                print(f"Cannot announce {packet.ip} on {packet.nic}: {error.strerror}", file=sys.stderr)
+                return
+
+
+def _protected_ips() -> frozenset[str]:
+    try:
+        return heartbeat_addresses(places.load_settings(places.config_path(None)))
+    except (SettingsError, places.PlaceError):
+        return frozenset()  # A remote node has no quorate.toml and no heartbeats.
+
+
+def main(arguments: list[str]) -> int:
+    values = {
+        name.removeprefix(_PARAMETER_PREFIX): value
+        for name, value in os.environ.items()
+        if name.startswith(_PARAMETER_PREFIX)
+    }
+    try:
+        return run_action(arguments[0] if arguments else "", values, LocalAddresses(_protected_ips()))
+    except (AddressParameterError, AddressError) as error:
+        print(f"ocf-exit-reason:{error}", file=sys.stderr)
+        return _NOT_CONFIGURED if isinstance(error, AddressParameterError) else _ERROR
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))

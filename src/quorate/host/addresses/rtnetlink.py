@@ -1,0 +1,157 @@
+"""Reads and writes the kernel's interfaces and addresses. All functions raise OSError.
+
+Source: rtnetlink(7); linux/if_addr.h, linux/if_link.h and linux/ip.h for the numbers.
+"""
+
+from __future__ import annotations
+
+import os
+import socket
+import struct
+from ipaddress import IPv4Address, IPv6Address, ip_address
+
+import msgspec
+
+from quorate.host import netlink
+from quorate.host.netlink import pack_attribute
+
+IFA_F_SECONDARY, IFA_F_NODAD, IFA_F_DADFAILED, IFA_F_DEPRECATED, IFA_F_NOPREFIXROUTE = 0x1, 0x2, 0x8, 0x20, 0x200
+SCOPE_GLOBAL = 0
+_SETTABLE_FLAGS = IFA_F_NODAD | 0x10 | 0x100 | IFA_F_NOPREFIXROUTE  # with IFA_F_HOMEADDRESS and IFA_F_MANAGETEMPADDR
+_IFA_LABEL, _IFA_BROADCAST, _IFA_CACHEINFO, _IFA_FLAGS, _IFA_RT_PRIORITY, _IFA_PROTO = 3, 4, 6, 8, 9, 11
+_FOREVER = 0xFFFFFFFF
+_LINK_HEADER = struct.Struct("=BxHiII")  # struct ifinfomsg: family, hardware type, index, flags, changed flags
+_IFLA_ADDRESS, _IFLA_IFNAME, _IFLA_AF_SPEC, _IFLA_EXT_MASK = 1, 3, 26, 29
+_RTEXT_FILTER_SKIP_STATS = 0x8
+_IFLA_INET_CONF, _IPV4_DEVCONF_PROMOTE_SECONDARIES = 1, 20
+_IFF_UP, _IFF_LOOPBACK, _IFF_RUNNING, _IFF_NOARP, _IFF_LOWER_UP = 0x1, 0x8, 0x40, 0x80, 0x10000
+_CARRIER_FLAGS = _IFF_UP | _IFF_RUNNING | _IFF_LOWER_UP
+ARPHRD_ETHER = 1
+_UINT32 = struct.Struct("=I")
+
+
+class Interface(msgspec.Struct, frozen=True, kw_only=True):
+    """A network interface."""
+
+    index: int
+    name: str
+    mac: bytes  # b"" unless it is an Ethernet interface
+    is_up: bool
+    has_carrier: bool
+    is_loopback: bool
+    has_arp: bool  # it finds its neighbours by ARP and NDP on Ethernet
+
+
+class AddressEntry(msgspec.Struct, frozen=True, kw_only=True):
+    """One address on one interface. It has all that the kernel would reset if a change left it out."""
+
+    index: int  # of the interface
+    ip: IPv4Address | IPv6Address
+    prefix_length: int
+    peer: bytes = b""  # the other end, if the address is point-to-point
+    scope: int = SCOPE_GLOBAL
+    flags: int = 0
+    label: bytes = b""
+    broadcast: bytes = b""
+    metric: int | None = None
+    protocol: bytes = b""  # the mark of the program that has added it
+    lifetime_s: int | None = None  # None means forever
+    preferred_lifetime_s: int | None = None
+
+    def contains(self, ip: IPv4Address | IPv6Address) -> bool:
+        """Return whether an address is on this entry's network."""
+        return ip.version == self.ip.version and not (int(ip) ^ int(self.ip)) >> ip.max_prefixlen - self.prefix_length
+
+
+def list_interfaces() -> list[Interface]:
+    request = _LINK_HEADER.pack(0, 0, 0, 0, 0) + pack_attribute(_IFLA_EXT_MASK, _UINT32.pack(_RTEXT_FILTER_SKIP_STATS))
+    interfaces = []
+    for body in netlink.dump(netlink.RTM_GETLINK, request):
+        _, hardware_type, index, flags, _ = _LINK_HEADER.unpack_from(body)
+        attributes = netlink.split_attributes(body[_LINK_HEADER.size :])
+        mac = attributes.get(_IFLA_ADDRESS, b"") if hardware_type == ARPHRD_ETHER else b""
+        interfaces.append(
+            Interface(
+                index=index,
+                name=os.fsdecode(attributes[_IFLA_IFNAME].rstrip(b"\0")),
+                mac=mac,
+                is_up=bool(flags & _IFF_UP),
+                has_carrier=flags & _CARRIER_FLAGS == _CARRIER_FLAGS,
+                is_loopback=bool(flags & _IFF_LOOPBACK),
+                has_arp=len(mac) == 6 and not flags & _IFF_NOARP,
+            )
+        )
+    return interfaces
+
+
+def list_addresses() -> list[AddressEntry]:
+    bodies = netlink.dump(netlink.RTM_GETADDR, bytes(netlink.ADDRESS_HEADER.size))
+    entries = (_address_entry(body) for body in bodies if body[0] in (socket.AF_INET, socket.AF_INET6))
+    return [entry for entry in entries if entry is not None]
+
+
+def add_entry(entry: AddressEntry) -> None:
+    netlink.change(netlink.RTM_NEWADDR, netlink.NLM_F_CREATE | netlink.NLM_F_EXCL, _identity(entry) + _details(entry))
+
+
+def replace_entry(entry: AddressEntry) -> None:
+    """Change an entry's lifetimes and flags. The kernel creates the entry if it is gone."""
+    netlink.change(netlink.RTM_NEWADDR, netlink.NLM_F_REPLACE, _identity(entry) + _details(entry))
+
+
+def delete_entry(entry: AddressEntry) -> None:
+    netlink.change(netlink.RTM_DELADDR, 0, _identity(entry))
+
+
+def promote_secondaries(index: int) -> None:
+    """Make an interface keep the other IPv4 addresses of a network when the first one goes."""
+    setting = pack_attribute(_IFLA_INET_CONF, pack_attribute(_IPV4_DEVCONF_PROMOTE_SECONDARIES, _UINT32.pack(1)))
+    families = pack_attribute(_IFLA_AF_SPEC, pack_attribute(socket.AF_INET, setting))
+    netlink.change(netlink.RTM_SETLINK, 0, _LINK_HEADER.pack(0, 0, index, 0, 0) + families)
+
+
+def _address_entry(body: bytes) -> AddressEntry | None:
+    _, prefix_length, flags, scope, index = netlink.ADDRESS_HEADER.unpack_from(body)
+    attributes = netlink.split_attributes(body[netlink.ADDRESS_HEADER.size :])
+    peer = attributes.get(netlink.IFA_ADDRESS, b"")
+    local = attributes.get(netlink.IFA_LOCAL, peer)
+    if not local:
+        return None
+    preferred_s, valid_s = struct.unpack_from("=II", attributes.get(_IFA_CACHEINFO, b"\xff" * 8))
+    return AddressEntry(
+        index=index,
+        ip=ip_address(local),
+        prefix_length=prefix_length,
+        peer=b"" if peer == local else peer,
+        scope=scope,
+        flags=_UINT32.unpack(attributes[_IFA_FLAGS])[0] if _IFA_FLAGS in attributes else flags,
+        label=attributes.get(_IFA_LABEL, b"").rstrip(b"\0"),
+        broadcast=attributes.get(_IFA_BROADCAST, b""),
+        metric=_UINT32.unpack(attributes[_IFA_RT_PRIORITY])[0] if _IFA_RT_PRIORITY in attributes else None,
+        protocol=attributes.get(_IFA_PROTO, b""),
+        lifetime_s=None if valid_s == _FOREVER else valid_s,
+        preferred_lifetime_s=None if preferred_s == _FOREVER else preferred_s,
+    )
+
+
+def _identity(entry: AddressEntry) -> bytes:
+    family = socket.AF_INET if entry.ip.version == 4 else socket.AF_INET6
+    return (
+        netlink.ADDRESS_HEADER.pack(family, entry.prefix_length, 0, entry.scope, entry.index)
+        + pack_attribute(netlink.IFA_LOCAL, entry.ip.packed)
+        + pack_attribute(netlink.IFA_ADDRESS, entry.peer or entry.ip.packed)
+    )
+
+
+def _details(entry: AddressEntry) -> bytes:
+    valid_s = _FOREVER if entry.lifetime_s is None else entry.lifetime_s
+    preferred_s = valid_s if entry.preferred_lifetime_s is None else min(valid_s, entry.preferred_lifetime_s)
+    values = {
+        _IFA_CACHEINFO: struct.pack("=IIII", preferred_s, valid_s, 0, 0),
+        _IFA_FLAGS: _UINT32.pack(entry.flags & _SETTABLE_FLAGS),
+        _IFA_LABEL: entry.label and entry.label + b"\0",
+        _IFA_BROADCAST: entry.broadcast,
+        _IFA_RT_PRIORITY: b"" if entry.metric is None else _UINT32.pack(entry.metric),
+        _IFA_PROTO: entry.protocol,
+    }
+    return b"".join(pack_attribute(kind, value) for kind, value in values.items() if value)

@@ -1,0 +1,154 @@
+"""Sends and hears the ARP and NDP packets about virtual IPs, on packet sockets. It needs root.
+
+The sockets are bound to no interface, so they outlive one that goes down or is recreated. The kernel names the
+interface of each frame after it has undone bonds, bridges and VLANs, and marks the frames of unknown VLANs as meant for
+another host. A filter in the kernel drops all that is not about a listened address.
+
+Source: packet(7); "Linux Socket Filtering" in the kernel's documentation.
+"""
+
+from __future__ import annotations
+
+import array
+import socket
+import struct
+from collections.abc import Callable, Iterable, Iterator
+
+from quorate.core.addresses.interface import PacketHeard, SendPacket
+from quorate.host.timers import Loop
+from quorate.model import network
+from quorate.model.addresses import packets
+
+from .local import LocalAddresses
+from .rtnetlink import ARPHRD_ETHER
+
+_SOCKET_TYPE = socket.SOCK_RAW | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC
+_FRAMES_PER_READ = 256  # about what a socket's buffer holds
+_FOR_THIS_HOST = (socket.PACKET_HOST, socket.PACKET_BROADCAST, socket.PACKET_MULTICAST)
+_SO_ATTACH_FILTER = 26
+_FILTERED_IPS_MAX = 100  # A longer filter may exceed net.core.optmem_max, so it then passes all ARP or NDP.
+_LOAD_WORD, _LOAD_BYTE, _JUMP_IF_EQUAL, _RETURN = 0x20, 0x30, 0x15, 0x06  # linux/bpf_common.h
+_Instruction = tuple[int, int, int, int]  # the code, the jumps if true and if false, and the operand
+_ACCEPT: _Instruction = (_RETURN, 0, 0, network.FRAME_MAX)
+_DROP: _Instruction = (_RETURN, 0, 0, 0)
+
+
+class PacketSender:
+    """Sends probes and announcements. Its socket is opened for the first one, and receives nothing."""
+
+    def __init__(self, addresses: LocalAddresses) -> None:
+        self._addresses = addresses
+        self._socket: socket.socket | None = None
+
+    def send(self, packet: SendPacket) -> None:
+        """Send a packet, unless its interface is gone or cannot send. Raises OSError."""
+        interface = self._addresses.interface(packet.nic)
+        if interface is None or not (interface.has_arp and interface.has_carrier):
+            return
+        if packet.kind == "announcement":
+            frame = packets.announcement_frame(interface.mac, packet.ip)
+        else:
+            source = self._addresses.link_local_source(interface, packet.ip)
+            frame = packets.probe_frame(interface.mac, packet.ip, source)
+        if self._socket is None:
+            self._socket = socket.socket(socket.AF_PACKET, _SOCKET_TYPE, 0)
+        self._socket.sendto(frame, (packet.nic, _ethertype(packet.ip)))
+
+    def close(self) -> None:
+        if self._socket is not None:
+            self._socket.close()
+            self._socket = None
+
+
+class PacketListener:
+    """Hears the packets about some addresses. `on_readable` is called in the loop, and must call `receive`."""
+
+    def __init__(self, loop: Loop, addresses: LocalAddresses, on_readable: Callable[[], None]) -> None:
+        self._loop, self._addresses, self._on_readable = loop, addresses, on_readable
+        self._listened: frozenset[tuple[str, str]] = frozenset()
+        self._sockets: dict[int, socket.socket] = {}  # by EtherType
+
+    def listen(self, listened: frozenset[tuple[str, str]]) -> None:
+        """Listen for these pairs of NIC and IP address from now on. Raises OSError."""
+        if listened == self._listened:
+            return
+        for ethertype in (network.ETHERTYPE_ARP, packets.ETHERTYPE_IPV6):
+            if ips := {ip for _, ip in listened if _ethertype(ip) == ethertype}:
+                if ethertype not in self._sockets:
+                    self._sockets[ethertype] = socket.socket(socket.AF_PACKET, _SOCKET_TYPE, socket.htons(ethertype))
+                    self._loop.add_reader(self._sockets[ethertype].fileno(), self._on_readable)
+                _attach_filter(self._sockets[ethertype], _filter_program(ethertype, ips))
+            elif ethertype in self._sockets:
+                self._close_socket(ethertype)
+        self._listened = listened
+
+    def receive(self) -> list[PacketHeard]:
+        """Return the packets that have arrived. A flood is read only in part, and the rest waits for the next call."""
+        return [
+            PacketHeard(nic=nic, ip=packet.ip, mac=packet.mac, kind=packet.kind)
+            for packet_socket in self._sockets.values()
+            for nic, frame in _incoming_frames(packet_socket)
+            for packet in packets.classify_frame(frame)
+            if (nic, packet.ip) in self._listened and not self._addresses.is_other_local_mac(packet.mac, nic)
+        ]
+
+    def close(self) -> None:
+        for ethertype in list(self._sockets):
+            self._close_socket(ethertype)
+        self._listened = frozenset()
+
+    def _close_socket(self, ethertype: int) -> None:
+        with self._sockets.pop(ethertype) as packet_socket:
+            self._loop.remove_reader(packet_socket.fileno())
+
+
+def _ethertype(ip: str) -> int:
+    return packets.ETHERTYPE_IPV6 if ":" in ip else network.ETHERTYPE_ARP
+
+
+def _incoming_frames(packet_socket: socket.socket) -> Iterator[tuple[str, bytes]]:
+    for _ in range(_FRAMES_PER_READ):
+        try:
+            frame, (nic, _, packet_type, hardware_type, _) = packet_socket.recvfrom(network.FRAME_MAX)
+        except BlockingIOError:
+            return
+        if packet_type in _FOR_THIS_HOST and hardware_type == ARPHRD_ETHER:
+            yield nic, frame
+
+
+def _filter_program(ethertype: int, ips: set[str]) -> list[_Instruction]:
+    """Return a classic BPF program. For IPv6 it compares only the last four bytes, and `receive` compares the rest."""
+    family = socket.AF_INET if ethertype == network.ETHERTYPE_ARP else socket.AF_INET6
+    words = sorted(int.from_bytes(socket.inet_pton(family, ip)[-4:], "big") for ip in ips)
+    if family == socket.AF_INET:
+        # The clients' requests for the address are dropped. Only a probe has the sender 0.0.0.0.
+        is_probe = [(_JUMP_IF_EQUAL, 1, 0, 0), _DROP]
+        return [*_accept_if(packets.ARP_SENDER_AT, words), *is_probe, *_accept_if(packets.ARP_TARGET_AT, words), _DROP]
+    return [
+        (_LOAD_BYTE, 0, 0, packets.NEXT_HEADER_AT),
+        (_JUMP_IF_EQUAL, 0, 3, packets.PROTOCOL_ICMPV6),
+        (_LOAD_BYTE, 0, 0, packets.ICMPV6_AT),
+        (_JUMP_IF_EQUAL, 2, 0, packets.SOLICITATION),
+        (_JUMP_IF_EQUAL, 1, 0, packets.ADVERTISEMENT),
+        _DROP,
+        *_accept_if(packets.NDP_TARGET_AT + 12, words),
+        *_accept_if(packets.IPV6_SOURCE_AT + 12, words),
+        _DROP,
+    ]
+
+
+def _accept_if(offset: int, words: list[int]) -> Iterator[_Instruction]:
+    """Yield instructions that accept the frame if it has one of the words at the offset."""
+    if len(words) > _FILTERED_IPS_MAX:
+        yield _ACCEPT
+        return
+    yield _LOAD_WORD, 0, 0, offset
+    for word in words:
+        yield from ((_JUMP_IF_EQUAL, 0, 1, word), _ACCEPT)
+
+
+def _attach_filter(packet_socket: socket.socket, program: Iterable[_Instruction]) -> None:
+    instructions = [struct.pack("=HBBI", *instruction) for instruction in program]
+    code = array.array("B", b"".join(instructions))
+    description = struct.pack("HP", len(instructions), code.buffer_info()[0])  # struct sock_fprog
+    packet_socket.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, description)

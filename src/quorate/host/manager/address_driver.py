@@ -1,0 +1,477 @@
+"""Drives the address table (`core/addresses`) in the manager's loop, and so executes `ocf:quorate:address`.
+
+The driver sits in front of the agent runner. It takes the actions that the table executes, and passes on all others.
+Until a virtual IP is configured it has no table and no socket.
+
+The watch over IPaddr2's addresses is optional. While the cluster has no `ocf:quorate:address`, an internal error
+switches that watch off. Otherwise it ends the manager, whose successor adopts the addresses.
+"""
+
+from __future__ import annotations
+
+import socket
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
+from typing import Protocol, assert_never
+
+import msgspec
+
+from quorate.core import effects as fx
+from quorate.core import events as ev
+from quorate.core.addresses import interface as io
+from quorate.core.addresses.planner import AddressPlanner
+from quorate.core.addresses.table import AddressTable
+from quorate.core.manager import Manager
+from quorate.host import clock, netlink
+from quorate.host.addresses.local import AddressError, LocalAddresses, heartbeat_addresses
+from quorate.host.addresses.memory_file import MemoryFile
+from quorate.host.addresses.wire import PacketListener, PacketSender
+from quorate.host.agents.plans import OCF_ERROR, OCF_NOT_CONFIGURED
+from quorate.host.agents.runner import reason_fields
+from quorate.host.engine.carrier import open_netlink_monitor
+from quorate.host.optional_parts import OptionalPartGuard
+from quorate.host.timers import Loop, Timer
+from quorate.model.addresses.parameters import AddressParameterError, AddressParameters, parse_address_parameters
+from quorate.model.addresses.reports import ADDRESS_AGENT
+from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.settings import Settings
+
+from .agent_times import AgentRunnerProtocol
+from .own_attributes import AttributePublisher
+
+GAP_MIN_NS = 20 * MILLISECOND  # between two plans, and between a tick and one that the kernel's notices cause
+_RETRY_NS = 100 * MILLISECOND  # after the kernel's addresses could not be read
+_DEAF_NS = 30 * SECOND  # how long the driver does without probes after it could not listen
+_NOTICES_PER_READ = 64
+
+
+class PlanSource(Protocol):
+    def apply_settings(self, settings: Settings) -> None: ...
+
+    def changed_plan(self) -> io.AddressPlan | None:
+        """Return the current plan, or None if it equals the last one."""
+
+
+class ManagerPlans:
+    """The source of the plans in a running manager."""
+
+    def __init__(self, manager: Manager, settings: Settings) -> None:
+        self._manager, self._planner = manager, AddressPlanner(settings.node)
+        self.apply_settings(settings)
+
+    def apply_settings(self, settings: Settings) -> None:
+        self._ids = {node.name: node.id for node in settings.nodes}
+        self._token_ms = settings.token_ms
+
+    def changed_plan(self) -> io.AddressPlan | None:
+        manager = self._manager
+        return self._planner.changed_plan(manager.state, manager.situation, self._ids, self._token_ms, clock.wall())
+
+
+class _RunningAction(msgspec.Struct):
+    started_at: int  # wall-clock seconds
+    started_ns: int
+    timeout: Timer | None = None
+    has_timed_out: bool = False
+
+
+class AddressDriver:
+    """Executes what the address table decides. Call `wrap` before any other method.
+
+    `log` gets a severity, a code and fields.
+    """
+
+    def __init__(
+        self,
+        loop: Loop,
+        plans: PlanSource,
+        state_dir: Path,
+        log: Callable[[str, str, dict[str, str]], None],
+        guard: OptionalPartGuard,
+    ) -> None:
+        self._loop, self._plans, self._log, self._guard = loop, plans, log, guard
+        self._memory_file = MemoryFile(state_dir, self._warn_of_memory_file)
+        self._memories = self._memory_file.load()
+        self._addresses = LocalAddresses()
+        self._sender = PacketSender(self._addresses)
+        self._listener = PacketListener(loop, self._addresses, partial(self._enter, self._receive_packets))
+        self._notices: socket.socket | None = None
+        self._table: AddressTable | None = None
+        self._plan: io.AddressPlan | None = None
+        self._actions: dict[str, _RunningAction] = {}
+        self._outputs: deque[Callable[[], None]] = deque()  # results and log entries that wait for the loop
+        self._failures: dict[tuple[str, str], str] = {}  # the last logged error, by log code and subject
+        self._plan_timer: Timer | None = None
+        self._tick_timer: Timer | None = None
+        self._tick_timer_at: int | None = None
+        self._planned_at = self._ticked_at = self._retry_at = self._deaf_until = 0
+        self._noticed_tick_at: int | None = None
+        self._is_essential = False  # the cluster has an `ocf:quorate:address`
+        self._is_entered = self._is_in_signal_handler = self._is_closed = False
+
+    def wrap(self, runner: AgentRunnerProtocol, deliver: Callable[[ev.Event], None]) -> AddressDriver:
+        """Pass other actions to `runner`, and events for the manager to `deliver`, which must queue them."""
+        self._runner, self._deliver = runner, deliver
+        return self
+
+    def apply_settings(self, settings: Settings) -> None:
+        self._plans.apply_settings(settings)
+        self._addresses.protected_ips = heartbeat_addresses(settings)
+
+    def perform(self, effect: fx.RunAgent | fx.RunFenceAgent | fx.KillAgent | fx.LoadMetadata) -> None:
+        if isinstance(effect, fx.KillAgent) and effect.key in self._actions:
+            self._enter(self._handle, io.ActionKilled(key=effect.key))
+            return
+        if (
+            isinstance(effect, fx.RunAgent)
+            and f"{effect.agent_class}:{effect.provider}:{effect.agent}" == ADDRESS_AGENT
+        ):
+            self._is_essential = True
+            self._enter(self._replan)
+            if self._table is not None and self._table.executes(effect):
+                self._enter(self._execute, effect)
+                return
+        self._runner.perform(effect)
+
+    def on_state_changed(self) -> None:
+        """Follow the manager's state, now or after a short gap."""
+        if self._plan_timer is not None or self._is_closed:
+            return
+        wait_ns = self._planned_at + GAP_MIN_NS - clock.now()
+        if wait_ns > 0:
+            self._plan_timer = self._loop.call_later(wait_ns / SECOND, self._enter, self._replan)
+        else:
+            self._enter(self._replan)
+
+    def tick_if_overdue(self) -> None:
+        """Keep the addresses alive while the loop is stuck in a long event. A signal handler calls this.
+
+        It may have interrupted any code, so this touches only the kernel. The overdue timer later does the rest.
+        """
+        if self._is_entered or self._is_closed or not self._is_essential:
+            return
+        if (tick_at := self._next_tick_at()) is None or clock.now() < tick_at:
+            return
+        self._is_entered = self._is_in_signal_handler = True
+        try:
+            self._tick()
+        except Exception as error:  # It must not be raised in the interrupted code.
+            self._outputs.append(partial(_raise, error))
+        finally:
+            self._is_entered = self._is_in_signal_handler = False
+
+    def make_permanent(self) -> None:
+        """Let the held addresses outlive this process, and stop working. The services keep running without it."""
+        self._enter(self._make_permanent)
+        self.stop()
+
+    def stop(self) -> None:
+        """Stop working, so that the addresses with a lifetime expire unless the next manager adopts them."""
+        self._is_closed = True
+        self._drop_table()
+        for timer in (self._plan_timer, *(action.timeout for action in self._actions.values())):
+            if timer is not None:
+                timer.cancel()
+
+    def close(self) -> None:
+        self.stop()
+        self._memory_file.close()
+        self._runner.close()
+
+    def _enter(self, step: Callable[..., None], *arguments: object) -> None:
+        """Run a step from the loop. Afterwards pass on its outputs, and set the timer."""
+        if self._is_closed:
+            return
+        self._is_entered = True
+        try:
+            with self._guarded():
+                step(*arguments)
+                self._listen()
+                self._set_tick_timer()
+            while self._outputs:
+                self._outputs.popleft()()
+        finally:
+            self._is_entered = False
+
+    @contextmanager
+    def _guarded(self) -> Iterator[None]:
+        try:
+            yield
+        except Exception as error:
+            if self._is_essential:
+                raise
+            self._guard.disable(error)
+            self._drop_table()
+            for name in self._plan.published if self._plan is not None else ():
+                self._perform(io.Publish(name=name, value=None))
+
+    def _drop_table(self) -> None:
+        self._table = None
+        self._set_tick_timer()
+        self._listener.close()
+        self._sender.close()
+        self._close_notices()
+
+    # Plans and ticks
+
+    def _replan(self) -> None:
+        if self._plan_timer is not None:
+            self._plan_timer.cancel()
+            self._plan_timer = None
+        if self._guard.is_disabled and not self._is_essential:
+            return
+        self._planned_at = clock.now()
+        plan = self._plans.changed_plan() or (self._plan if self._table is None else None)
+        if plan is None:
+            return
+        self._plan = plan
+        own_addresses = tuple(address for address in plan.addresses if not address.is_stock)
+        self._is_essential |= bool(own_addresses)
+        if self._guard.is_disabled:
+            plan = msgspec.structs.replace(plan, addresses=own_addresses)
+        if self._table is not None:
+            self._handle(plan)
+        elif plan.addresses or plan.published:
+            self._table = AddressTable(plan, self._memories, clock.now())
+        else:
+            return
+        self._watch_notices(self._table.watched_addresses)
+        self._tick()
+
+    def _tick(self) -> None:
+        try:
+            self._observe_all()
+        except AddressError as error:
+            self._retry_at = clock.now() + _RETRY_NS
+            self._log_failure("addresses-unread", "", {"error": str(error)})
+
+    def _observe_all(self) -> None:
+        """Pass the packets that have arrived, and then a tick. Raises AddressError."""
+        assert self._table is not None
+        self._read_notices()
+        self._addresses.refresh()
+        self._failures.pop(("addresses-unread", ""), None)
+        # The time is taken first, so a round of probes never ends before its replies have been read.
+        now = self._ticked_at = clock.now()
+        self._noticed_tick_at = None
+        self._receive_packets()
+        self._handle(io.Tick(observations=self._observations()), now)
+
+    def _observations(self) -> dict[str, io.Observation]:
+        assert self._table is not None
+        return {resource: self._observe(parameters) for resource, parameters in self._table.watched_addresses.items()}
+
+    def _observe(self, parameters: AddressParameters) -> io.Observation:
+        observation = self._addresses.observe(parameters)
+        is_deaf = clock.now() < self._deaf_until
+        return msgspec.structs.replace(observation, can_probe=False) if is_deaf else observation
+
+    def _next_tick_at(self) -> int | None:
+        if self._table is None:
+            return None
+        times = [at for at in (self._table.deadline, self._noticed_tick_at) if at is not None]
+        return max(min(times), self._retry_at) if times else None
+
+    def _set_tick_timer(self) -> None:
+        tick_at = self._next_tick_at()
+        if tick_at == self._tick_timer_at:
+            return
+        if self._tick_timer is not None:
+            self._tick_timer.cancel()
+        self._tick_timer, self._tick_timer_at = None, tick_at
+        if tick_at is not None:
+            delay_s = max(0, tick_at - clock.now()) / SECOND
+            self._tick_timer = self._loop.call_later(delay_s, self._enter, self._on_tick_timer)
+
+    def _on_tick_timer(self) -> None:
+        self._tick_timer = self._tick_timer_at = None
+        self._tick()
+
+    def _make_permanent(self) -> None:
+        self._is_closed = True  # A later tick would set the lifetime again.
+        if self._table is None:
+            return
+        try:
+            self._addresses.refresh()
+        except AddressError as error:
+            self._log_failure("addresses-unread", "", {"error": str(error)})
+            return
+        self._perform_all(self._table.make_permanent(self._observations(), clock.now()))
+
+    # The kernel's notices and the network's packets
+
+    def _watch_notices(self, watched: dict[str, AddressParameters]) -> None:
+        if not watched:
+            self._close_notices()
+        elif self._notices is None:
+            self._addresses.forget_interfaces()
+            self._notices = open_netlink_monitor()
+            if self._notices is not None:
+                self._loop.add_reader(self._notices.fileno(), self._enter, self._read_notices)
+
+    def _close_notices(self) -> None:
+        if self._notices is not None:
+            self._loop.remove_reader(self._notices.fileno())
+            self._notices.close()
+            self._notices = None
+
+    def _read_notices(self) -> None:
+        """Ask for a tick if an interface or an address has changed. The renewal of a virtual IP is no change."""
+        if self._notices is None or self._table is None:
+            return
+        watched_ips = {parameters.ip for parameters in self._table.watched_addresses.values()}
+        for _ in range(_NOTICES_PER_READ):
+            try:
+                notices = list(netlink.split_messages(self._notices.recv(netlink.DATAGRAM_BYTES_MAX)))
+            except BlockingIOError:
+                return
+            except OSError:  # The socket has overflowed, so anything may have changed.
+                notices = [(netlink.RTM_NEWLINK, 0, b"")]
+            for kind, _, body in notices:
+                if kind in (netlink.RTM_NEWLINK, netlink.RTM_DELLINK):
+                    self._addresses.forget_interfaces()
+                if kind != netlink.RTM_NEWADDR or netlink.local_address(body) not in watched_ips:
+                    self._noticed_tick_at = self._ticked_at + GAP_MIN_NS
+
+    def _listen(self) -> None:
+        if self._table is None or self._is_in_signal_handler or clock.now() < self._deaf_until:
+            return
+        try:
+            self._listener.listen(self._table.listened_addresses)
+        except OSError as error:  # Silence would look like a free address, so the table is told that it cannot probe.
+            self._listener.close()
+            self._deaf_until = clock.now() + _DEAF_NS
+            self._log_failure("address-packets-unheard", "", {"error": str(error.strerror)})
+
+    def _receive_packets(self) -> None:
+        for packet in self._listener.receive():
+            self._handle(packet)
+
+    # Actions
+
+    def _execute(self, action: fx.RunAgent) -> None:
+        assert self._table is not None
+        running = self._actions[action.key] = _RunningAction(started_at=clock.wall(), started_ns=clock.now())
+        if action.operation == "start":
+            self._addresses.forget_interfaces()  # The kernel may delay its notice of a lost carrier by a second.
+        try:
+            parameters = self._action_parameters(action, self._table.watched_addresses[action.resource])
+            self._observe_all()
+        except (AddressParameterError, AddressError) as error:
+            rc = OCF_NOT_CONFIGURED if isinstance(error, AddressParameterError) else OCF_ERROR
+            self._perform(ev.AgentExited(key=action.key, rc=rc, **reason_fields(error)))
+            return
+        self._handle(io.ActionRequested(action=action, parameters=parameters, observation=self._observe(parameters)))
+        if action.key in self._actions:
+            running.timeout = self._loop.call_later(action.timeout_ms / 1000, self._enter, self._time_out, action.key)
+
+    def _action_parameters(self, action: fx.RunAgent, known_parameters: AddressParameters) -> AddressParameters:
+        """Return an action's parameters. If those of a stop are invalid, it removes the address as it was started."""
+        try:
+            parameters = parse_address_parameters(action.parameters)
+            self._addresses.check_movable(parameters)
+        except AddressParameterError:
+            if action.operation != "stop":
+                raise
+            return known_parameters
+        return parameters
+
+    def _time_out(self, key: str) -> None:
+        if key in self._actions:
+            self._actions[key].has_timed_out = True
+            self._handle(io.ActionKilled(key=key))
+
+    def _finish_action(self, result: ev.AgentExited) -> None:
+        running = self._actions.pop(result.key)
+        if running.timeout is not None:
+            self._outputs.append(running.timeout.cancel)
+        result = msgspec.structs.replace(
+            result,
+            started_at=running.started_at,
+            execution_ms=(clock.now() - running.started_ns) // MILLISECOND,
+            timed_out=running.has_timed_out,
+            killed=result.killed and not running.has_timed_out,
+        )
+        self._outputs.append(partial(self._deliver, result))
+
+    # Effects
+
+    def _handle(self, event: io.AddressEvent, now: int | None = None) -> None:
+        assert self._table is not None
+        self._perform_all(self._table.handle(event, clock.now() if now is None else now))
+
+    def _perform_all(self, effects: Iterable[io.AddressEffect]) -> None:
+        assert self._table is not None
+        pending = deque(effects)
+        while pending:
+            if (answer := self._perform(pending.popleft())) is not None:
+                pending += self._table.handle(answer, clock.now())
+
+    def _perform(self, effect: io.AddressEffect) -> io.ChangeFinished | None:
+        match effect:
+            case io.AddAddress() | io.RemoveAddress():
+                return self._change(effect)
+            case io.SetLifetime():
+                self._set_lifetime(effect)
+            case io.SendPacket():
+                self._send(effect)
+            case io.Publish():
+                self._outputs.append(partial(AttributePublisher(effect.name, self._deliver).publish, effect.value))
+            case io.Remember():
+                self._outputs.append(partial(self._memory_file.store, effect.memories))
+            case ev.AgentExited():
+                self._finish_action(effect)
+            case ev.ServiceStopHint():
+                self._outputs.append(partial(self._deliver, effect))
+            case fx.Report():
+                self._outputs.append(partial(self._log, effect.severity, effect.code, effect.fields))
+            case _:
+                assert_never(effect)
+        return None
+
+    def _change(self, effect: io.AddAddress | io.RemoveAddress) -> io.ChangeFinished:
+        try:
+            if isinstance(effect, io.AddAddress):
+                self._addresses.add(effect.parameters, effect.lifetime_s)
+            else:
+                self._addresses.remove(effect.parameters)
+        except AddressError as error:
+            return io.ChangeFinished(resource=effect.resource, error=str(error))
+        return io.ChangeFinished(resource=effect.resource)
+
+    def _set_lifetime(self, effect: io.SetLifetime) -> None:
+        try:
+            self._addresses.set_lifetime(effect.parameters, effect.lifetime_s)
+        except AddressError as error:
+            self._log_failure(
+                "address-not-renewed", effect.resource, {"resource": effect.resource, "error": str(error)}
+            )
+        else:
+            self._failures.pop(("address-not-renewed", effect.resource), None)
+
+    def _send(self, packet: io.SendPacket) -> None:
+        if packet.kind == "probe":
+            self._listen()
+        try:
+            self._sender.send(packet)
+        except OSError as error:
+            self._log_failure("address-packet-unsent", packet.nic, {"nic": packet.nic, "error": str(error.strerror)})
+
+    def _log_failure(self, code: str, subject: str, fields: dict[str, str]) -> None:
+        """Log a failure, unless it only repeats the last one."""
+        if self._failures.get((code, subject)) != fields["error"]:
+            self._failures[code, subject] = fields["error"]
+            self._outputs.append(partial(self._log, "warning", code, fields))
+
+    def _warn_of_memory_file(self, path: Path, cause: str) -> None:
+        try:
+            self._loop.call_soon_threadsafe(self._log, "warning", "address-file", {"path": str(path), "error": cause})
+        except RuntimeError:
+            return  # The loop is closed.
+
+
+def _raise(error: Exception) -> None:
+    raise error

@@ -1,0 +1,94 @@
+"""The framing of rtnetlink, by which a process reads and changes the kernel's interfaces, addresses and routes.
+
+Source: netlink(7), rtnetlink(7).
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+import socket
+import struct
+from collections.abc import Iterator
+
+RTM_NEWLINK, RTM_DELLINK, RTM_GETLINK, RTM_SETLINK = 16, 17, 18, 19
+RTM_NEWADDR, RTM_DELADDR, RTM_GETADDR = 20, 21, 22
+NLM_F_REPLACE, NLM_F_EXCL, NLM_F_CREATE = 0x100, 0x200, 0x400
+IFA_ADDRESS, IFA_LOCAL = 1, 2
+ADDRESS_HEADER = struct.Struct("=BBBBI")  # struct ifaddrmsg: family, prefix length, flags, scope, interface
+DATAGRAM_BYTES_MAX = 64 * 1024
+_NLMSG_ERROR, _NLMSG_DONE = 2, 3
+_NLM_F_REQUEST, _NLM_F_ACK, _NLM_F_DUMP_INTR, _NLM_F_DUMP = 0x1, 0x4, 0x10, 0x300
+_HEADER, _ATTRIBUTE = struct.Struct("=IHHII"), struct.Struct("=HH")  # struct nlmsghdr and struct rtattr
+_TIMEOUT_S = 2
+_DUMP_ATTEMPTS = 5
+
+
+def split_messages(data: bytes) -> Iterator[tuple[int, int, bytes]]:
+    """Yield the type, the flags and the body of each complete message in a datagram."""
+    offset = 0
+    while offset + _HEADER.size <= len(data):
+        length, kind, flags, _, _ = _HEADER.unpack_from(data, offset)
+        if not _HEADER.size <= length <= len(data) - offset:
+            return
+        yield kind, flags, data[offset + _HEADER.size : offset + length]
+        offset += (length + 3) & ~3
+
+
+def split_attributes(data: bytes) -> dict[int, bytes]:
+    """Return the values of a row of attributes, by type."""
+    attributes, offset = {}, 0
+    while offset + _ATTRIBUTE.size <= len(data):
+        length, kind = _ATTRIBUTE.unpack_from(data, offset)
+        if length < _ATTRIBUTE.size:
+            break
+        attributes[kind] = data[offset + _ATTRIBUTE.size : offset + length]
+        offset += (length + 3) & ~3
+    return attributes
+
+
+def pack_attribute(kind: int, value: bytes) -> bytes:
+    return _ATTRIBUTE.pack(_ATTRIBUTE.size + len(value), kind) + value + bytes(-len(value) % 4)
+
+
+def local_address(body: bytes) -> str:
+    """Return the address that an RTM_NEWADDR or RTM_DELADDR message is about, or "" if it is not IPv4 or IPv6."""
+    attributes = split_attributes(body[ADDRESS_HEADER.size :])
+    address = attributes.get(IFA_LOCAL) or attributes.get(IFA_ADDRESS, b"")
+    if not address or (body[0], len(address)) not in ((socket.AF_INET, 4), (socket.AF_INET6, 16)):
+        return ""
+    return socket.inet_ntop(body[0], address)
+
+
+def change(kind: int, flags: int, body: bytes) -> None:
+    """Send a request, and wait until the kernel has executed it. Raises OSError."""
+    _exchange(kind, flags | _NLM_F_ACK, body)
+
+
+def dump(kind: int, body: bytes) -> list[bytes]:
+    """Return the bodies of all entries of one of the kernel's tables. Raises OSError.
+
+    A dump that a change has interrupted may lack an entry that exists, so it is repeated.
+    """
+    for _ in range(_DUMP_ATTEMPTS):
+        bodies, is_consistent = _exchange(kind, _NLM_F_DUMP, body)
+        if is_consistent:
+            return bodies
+    raise OSError(errno.EAGAIN, os.strerror(errno.EAGAIN))
+
+
+def _exchange(kind: int, flags: int, body: bytes) -> tuple[list[bytes], bool]:
+    bodies: list[bytes] = []
+    is_consistent = True
+    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, socket.NETLINK_ROUTE) as netlink:
+        netlink.settimeout(_TIMEOUT_S)
+        netlink.send(_HEADER.pack(_HEADER.size + len(body), kind, flags | _NLM_F_REQUEST, 1, 0) + body)
+        while True:
+            for reply_kind, reply_flags, reply in split_messages(netlink.recv(DATAGRAM_BYTES_MAX)):
+                is_consistent &= not reply_flags & _NLM_F_DUMP_INTR
+                if reply_kind not in (_NLMSG_ERROR, _NLMSG_DONE):
+                    bodies.append(reply)
+                elif code := -struct.unpack_from("=i", reply)[0]:
+                    raise OSError(code, os.strerror(code))
+                else:
+                    return bodies, is_consistent

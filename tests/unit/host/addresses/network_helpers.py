@@ -1,0 +1,91 @@
+"""Machines for the tests of virtual IPs. Each is a thread with a network namespace and an event loop of its own."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+import subprocess
+import threading
+import time
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+import pytest
+
+from quorate.lab import kernel
+
+T = TypeVar("T")
+NEEDS_ROOT = [pytest.mark.namespaces, pytest.mark.skipif(os.geteuid() != 0, reason="needs root")]
+
+
+def wait_for(condition: Callable[[], T], timeout_s: float = 10.0) -> T:
+    deadline = time.monotonic() + timeout_s
+    while not (result := condition()):
+        assert time.monotonic() < deadline, "the condition has not come true"
+        time.sleep(0.01)
+    return result
+
+
+class Machine:
+    """A network namespace. `call` runs a function inside it."""
+
+    def __init__(self) -> None:
+        self.loop = asyncio.new_event_loop()
+        self.errors: list[dict[str, Any]] = []
+        self.loop.set_exception_handler(lambda _, context: self.errors.append(context))
+        self._thread = threading.Thread(target=self.loop.run_forever, daemon=True)
+        self._thread.start()
+        self.call(kernel.unshare, kernel.CLONE_NEWNET)
+        self.ip("link set lo up")
+
+    def call(self, function: Callable[..., T], *arguments: Any) -> T:
+        async def run() -> T:
+            return function(*arguments)
+
+        return asyncio.run_coroutine_threadsafe(run(), self.loop).result(30)
+
+    def ip(self, *commands: str) -> str:
+        def run() -> str:
+            argv = ["ip", "-json", "-batch", "-"]
+            done = subprocess.run(argv, input="\n".join(commands) + "\n", capture_output=True, text=True, check=False)
+            assert done.returncode == 0, done.stderr
+            return done.stdout
+
+        return self.call(run)
+
+    def entries(self, ip: str) -> list[dict[str, Any]]:
+        """Return what `ip address` shows for an address."""
+        links = json.loads(self.ip("address show"))
+        return [
+            {**entry, "nic": link["ifname"]} for link in links for entry in link["addr_info"] if entry["local"] == ip
+        ]
+
+    def plug(self, switch: Machine, number: int) -> None:
+        """Connect eth0 to the port `pNUMBER` of the switch. Its MAC and its addresses end in the number."""
+        switch.ip(
+            f"link add p{number} type veth peer name eth0 address {mac_of(number)} netns {self._thread.native_id}",
+            f"link set p{number} master br0 up",
+        )
+        self.ip(
+            "link set eth0 up",
+            f"address add 192.0.2.{number}/24 broadcast + dev eth0",
+            f"address add 2001:db8::{number}/64 dev eth0 nodad",
+        )
+        wait_for(lambda: '"operstate":"UP"' in self.ip("link show eth0"))
+        wait_for(lambda: '"state":"forwarding"' in switch.call(_bridge_port, number))
+
+    def close(self) -> None:
+        self.loop.call_soon_threadsafe(self.loop.stop)
+        self._thread.join()
+        self.loop.close()
+        assert self.errors == []
+
+
+def mac_of(number: int) -> str:
+    return f"02:00:00:00:00:{number:02x}"
+
+
+def _bridge_port(number: int) -> str:
+    argv = ["ip", "-json", "-details", "link", "show", f"p{number}"]
+    return subprocess.run(argv, capture_output=True, text=True, check=True).stdout

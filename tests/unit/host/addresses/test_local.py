@@ -1,0 +1,157 @@
+"""Tests of adding, renewing and removing a virtual IP, against the real kernel."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from quorate.core.addresses.interface import Observation
+from quorate.host.addresses.local import AddressError, LocalAddresses
+from quorate.host.addresses.program import run_action
+from quorate.model.addresses.parameters import AddressParameterError, AddressParameters, parse_address_parameters
+
+from .network_helpers import NEEDS_ROOT, Machine, mac_of, wait_for
+
+pytestmark = NEEDS_ROOT
+FOREVER = 2**32 - 1
+
+
+def parameters(ip: str, **values: str) -> AddressParameters:
+    return parse_address_parameters({"ip": ip, **values})
+
+
+def observe(machine: Machine, addresses: LocalAddresses, address: AddressParameters) -> Observation:
+    addresses.forget_interfaces()
+    machine.call(addresses.refresh)
+    return addresses.observe(address)
+
+
+def test_an_address_expires_alone_and_a_late_renewal_does_not_bring_it_back(first: Machine, vip: str) -> None:
+    addresses, address = LocalAddresses(), parameters(vip)
+    routes = first.ip("route show table all")
+    first.call(addresses.add, address, 1)
+    first.call(addresses.set_lifetime, address, 1)
+    (entry,) = first.entries(vip)
+    assert (entry["nic"], entry["prefixlen"]) == ("eth0", 64 if ":" in vip else 24) and "tentative" not in entry
+    wait_for(lambda: not first.entries(vip))
+    first.call(addresses.set_lifetime, address, 1)
+    assert first.entries(vip) == []
+    networks = [route for route in json.loads(first.ip("route show table all")) if "/" in route["dst"]]
+    assert networks == [route for route in json.loads(routes) if "/" in route["dst"]]
+
+
+def test_an_address_gets_its_parameters_and_keeps_them_when_it_is_renewed(first: Machine) -> None:
+    addresses = LocalAddresses()
+    address = parameters("192.0.2.100", iflabel="web", cidr_netmask="255.255.255.128", broadcast="+", metric="77")
+    first.call(addresses.add, address, 3)
+    first.call(addresses.set_lifetime, address, None)
+    (entry,) = first.entries(address.ip)
+    shown = [entry[name] for name in ("label", "prefixlen", "broadcast", "metric", "valid_life_time")]
+    assert shown == ["eth0:web", 25, "192.0.2.127", 77, FOREVER]
+    seen = observe(first, addresses, address)
+    assert seen == Observation(nic="eth0", has_carrier=True, can_probe=True, macs=(mac_of(1),), is_present=True)
+
+
+@pytest.mark.parametrize(
+    "added",
+    [
+        "192.0.2.100/32 label eth0:k metric 5",
+        "192.0.2.100 peer 198.51.100.1/32",
+        "2001:db8::100/128 nodad preferred_lft 0",
+        "2001:db8::100/64 nodad",
+    ],
+)
+def test_a_renewal_changes_the_entry_that_another_program_has_added(first: Machine, added: str) -> None:
+    addresses, address = LocalAddresses(), parameters(added.split()[0].partition("/")[0], cidr_netmask="24")
+    first.ip(f"address add {added} dev eth0")
+    (before,) = first.entries(address.ip)
+    first.call(addresses.set_lifetime, address, 3)
+    (after,) = first.entries(address.ip)
+    assert after["preferred_life_time"] <= after["valid_life_time"] <= 3
+    for name in ("prefixlen", "label", "metric", "address", "deprecated"):
+        assert after.get(name) == before.get(name)
+    (network_route,) = (
+        route for route in json.loads(first.ip("route show table all")) if route["dst"] == "2001:db8::/64"
+    )
+    assert "expires" not in network_route
+    first.call(addresses.remove, address)
+    assert first.entries(address.ip) == [] and "2001:db8::/64" in first.ip("route show table all")
+
+
+def test_the_preferred_lifetime_never_exceeds_the_lifetime(first: Machine, vip: str) -> None:
+    first.call(LocalAddresses().add, parameters(vip, preferred_lft="600"), 3)
+    assert 0 < first.entries(vip)[0]["preferred_life_time"] <= 3
+
+
+@pytest.mark.parametrize("end", ["removal", "expiry"])
+def test_the_first_address_of_a_network_does_not_take_the_others_with_it(first: Machine, end: str) -> None:
+    def reset_promotion() -> None:
+        for name in ("all", "eth0"):
+            with open(f"/proc/sys/net/ipv4/conf/{name}/promote_secondaries", "w") as setting:
+                setting.write("0")
+
+    first.call(reset_promotion)
+    first.ip("address add 198.51.100.1/24 dev eth0", "address add 198.51.100.2/24 dev eth0")
+    if end == "removal":
+        first.call(LocalAddresses().remove, parameters("198.51.100.1"))
+    else:
+        first.call(LocalAddresses().set_lifetime, parameters("198.51.100.1"), 1)
+    wait_for(lambda: not first.entries("198.51.100.1"))
+    assert first.entries("198.51.100.2")
+
+
+def test_a_heartbeat_address_and_an_entry_on_lo_are_left_alone(first: Machine) -> None:
+    addresses = LocalAddresses(frozenset({"192.0.2.1"}))
+    first.ip("address add 192.0.2.100/32 dev lo")
+    for ip in ("192.0.2.1", "192.0.2.100"):
+        seen = observe(first, addresses, parameters(ip))
+        assert (seen.nic, seen.is_present) == ("eth0", False)
+        first.call(addresses.set_lifetime, parameters(ip), 3)
+        first.call(addresses.remove, parameters(ip))
+        assert [entry["valid_life_time"] for entry in first.entries(ip)] == [FOREVER]
+    with pytest.raises(AddressParameterError, match="heartbeat address"):
+        first.call(run_action, "start", {"ip": "192.0.2.1"}, addresses)
+
+
+def test_the_nic_has_the_longest_prefix_and_is_remembered_while_it_is_off(first: Machine, vip: str) -> None:
+    addresses, address = LocalAddresses(), parameters(vip)
+    first.ip(
+        f"link add wide address {mac_of(9)} up type veth peer name spare",
+        "address add 192.0.0.1/16 dev wide",
+        "address add 2001:db8:1::1/32 dev wide nodad",
+    )
+    seen = observe(first, addresses, address)
+    assert (seen.nic, seen.has_carrier, seen.macs) == ("eth0", True, (mac_of(1), mac_of(9)))
+    first.ip("link set eth0 down")
+    seen = observe(first, addresses, address)
+    assert (seen.nic, seen.has_carrier) == ("eth0", False)
+
+
+@pytest.mark.parametrize(
+    ("values", "reason"),
+    [
+        ({"ip": "198.51.100.1"}, "No interface of this node is on the network"),
+        ({"ip": "198.51.100.1", "nic": "eth0"}, "netmask is unknown"),
+        ({"ip": "192.0.2.100", "nic": "eth7"}, "no interface eth7"),
+        ({"ip": "192.0.2.100", "iflabel": "elevenchars"}, "label elevenchars is invalid"),
+    ],
+)
+def test_an_address_that_does_not_fit_the_machine_says_why(first: Machine, values: dict[str, str], reason: str) -> None:
+    with pytest.raises(AddressError, match=reason):
+        first.call(LocalAddresses().add, parse_address_parameters(values), None)
+
+
+def test_the_program_adds_an_address_for_ever_and_updates_the_neighbours(
+    first: Machine, second: Machine, vip: str
+) -> None:
+    def run(action: str, **values: str) -> int:
+        return first.call(run_action, action, {"ip": vip, "arp_count": "2", "arp_interval": "1", **values}, addresses)
+
+    addresses = LocalAddresses()
+    second.ip(f"neighbour add {vip} lladdr {mac_of(7)} dev eth0 nud stale")
+    assert [run(action) for action in ("monitor", "start", "start", "monitor")] == [7, 0, 0, 0]
+    assert [entry["valid_life_time"] for entry in first.entries(vip)] == [FOREVER]
+    wait_for(lambda: mac_of(1) in second.ip(f"neighbour show {vip}"))
+    assert [run("stop", cidr_netmask="wrong", lvs_support="true"), run("stop"), run("monitor")] == [0, 0, 7]
+    assert run("stop", ip="nonsense") == 0
