@@ -49,10 +49,15 @@ _NOTICES_PER_READ = 64
 
 
 class PlanSource(Protocol):
+    """What the driver needs to know about the cluster."""
+
     def apply_settings(self, settings: Settings) -> None: ...
 
     def changed_plan(self) -> io.AddressPlan | None:
         """Return the current plan, or None if it equals the last one."""
+
+    def active_services(self) -> tuple[str, ...]:
+        """Return the resources that the manager counts as running on this node."""
 
 
 class ManagerPlans:
@@ -69,6 +74,9 @@ class ManagerPlans:
     def changed_plan(self) -> io.AddressPlan | None:
         manager = self._manager
         return self._planner.changed_plan(manager.state, manager.situation, self._ids, self._token_ms, clock.wall())
+
+    def active_services(self) -> tuple[str, ...]:
+        return self._manager.executor.active_services()
 
 
 class _RunningAction(msgspec.Struct):
@@ -299,7 +307,13 @@ class AddressDriver:
         except AddressError as error:
             self._log_failure("addresses-unread", "", {"error": str(error)})
             return
-        self._perform_all(self._table.make_permanent(self._observations(), clock.now()))
+        # The node tells its peers that everything else has stopped, so an address that was only adopted must expire.
+        active_services = self._plans.active_services()
+        self._perform_all(
+            effect
+            for effect in self._table.make_permanent(self._observations(), clock.now())
+            if not isinstance(effect, io.SetLifetime) or effect.resource in active_services
+        )
 
     # The kernel's notices and the network's packets
 

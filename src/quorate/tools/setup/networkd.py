@@ -2,7 +2,8 @@
 
 When networkd starts, it deletes all addresses that are not in its own files. That includes the addresses that the
 cluster has added, and it can happen at any time, because needrestart and `netplan apply` restart networkd.
-`KeepConfiguration=static` preserves the addresses.
+`KeepConfiguration=static` preserves the addresses. It does not preserve one with a lifetime, such as a harmless
+`ocf:quorate:address`. That takes `KeepConfiguration=yes`, which is not advised here because it is unsafe with DHCP.
 
 Sources: systemd.network(5), and networkd's state files, which name the network file of each interface.
 """

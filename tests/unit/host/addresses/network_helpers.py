@@ -7,24 +7,16 @@ import json
 import os
 import subprocess
 import threading
-import time
 from collections.abc import Callable
 from typing import Any, TypeVar
 
 import pytest
 
 from quorate.lab import kernel
+from tests.waiting import until
 
 T = TypeVar("T")
 NEEDS_ROOT = [pytest.mark.namespaces, pytest.mark.skipif(os.geteuid() != 0, reason="needs root")]
-
-
-def wait_for(condition: Callable[[], T], timeout_s: float = 10.0) -> T:
-    deadline = time.monotonic() + timeout_s
-    while not (result := condition()):
-        assert time.monotonic() < deadline, "the condition has not come true"
-        time.sleep(0.01)
-    return result
 
 
 class Machine:
@@ -72,8 +64,8 @@ class Machine:
             f"address add 192.0.2.{number}/24 broadcast + dev eth0",
             f"address add 2001:db8::{number}/64 dev eth0 nodad",
         )
-        wait_for(lambda: '"operstate":"UP"' in self.ip("link show eth0"))
-        wait_for(lambda: '"state":"forwarding"' in switch.call(_bridge_port, number))
+        until(lambda: '"operstate":"UP"' in self.ip("link show eth0"))
+        until(lambda: '"state":"forwarding"' in switch.call(_bridge_port, number))
 
     def close(self) -> None:
         self.loop.call_soon_threadsafe(self.loop.stop)

@@ -12,14 +12,17 @@ import pytest
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.addresses.interface import AddressPlan, ClusterNodes, ConfiguredAddress
+from quorate.core.addresses.table import POLL_NS
+from quorate.host import clock
 from quorate.host.addresses.local import LocalAddresses
 from quorate.host.manager.address_driver import AddressDriver
 from quorate.host.optional_parts import OptionalPartGuard
 from quorate.model.addresses.parameters import parse_address_parameters
 from quorate.model.addresses.reports import AddressTrouble, Obstacle, address_trouble
 from quorate.model.state.addresses import parse_memories
+from tests.waiting import until
 
-from .network_helpers import NEEDS_ROOT, Machine, mac_of, wait_for
+from .network_helpers import NEEDS_ROOT, Machine, mac_of
 
 pytestmark = NEEDS_ROOT
 FOREVER = 2**32 - 1
@@ -75,7 +78,7 @@ class Node:
     def run(self, operation: str, **options: object) -> ev.AgentExited:
         action = self.action(operation, **options)
         self.machine.call(self.driver.perform, action)
-        return wait_for(lambda: self.results.get(action.key))
+        return until(lambda: self.results.get(action.key))
 
     @property
     def lifetimes(self) -> list[int]:
@@ -97,6 +100,9 @@ class Node:
     def changed_plan(self) -> AddressPlan | None:
         plan, self._plan = self._plan, None
         return plan
+
+    def active_services(self) -> tuple[str, ...]:
+        return ("vip",)
 
     def perform(self, effect: object) -> None:
         self.forwarded.append(effect)
@@ -132,10 +138,10 @@ def test_a_start_is_refused_while_the_holder_answers(n1: Node, n2: Node, vip: st
     assert n2.run("start").is_refused and n2.lifetimes == []
     assert n2.trouble.obstacle == Obstacle(kind="node", node="n1", mac=mac_of(1))
     assert n1.run("stop").rc == 0 and n1.lifetimes == []
-    wait_for(lambda: n2.trouble is None)
+    until(lambda: n2.trouble is None)
     assert n2.run("start").rc == 0 and n2.lifetimes[0] <= 3
     assert (n1.logged, n2.logged, n1.forwarded) == ([], ["address-free"], [])
-    wait_for((n2.directory / "addresses").exists)
+    until((n2.directory / "addresses").exists)
     assert parse_memories((n2.directory / "addresses").read_bytes())[vip].was_served
 
 
@@ -145,17 +151,19 @@ def test_of_two_holders_one_yields_when_the_network_heals(switch: Machine, n1: N
         node.configure(vip, arp_count="1")
         assert node.run("start").rc == 0
     switch.ip("link set p2 master br0")
-    loser = wait_for(lambda: next((node for node in (n1, n2) if node.trouble), None))
+    loser = until(lambda: next((node for node in (n1, n2) if node.trouble), None))
     assert loser.trouble.has_yielded
     assert [bool(node.lifetimes) for node in (n1, n2)] == [node is not loser for node in (n1, n2)]
 
 
 def test_a_lost_carrier_is_reported_and_so_is_its_return(switch: Machine, n1: Node, vip: str) -> None:
     n1.configure(vip, is_stock=True)
+    began_at = clock.now()
     switch.ip("link set p1 down")
-    assert wait_for(lambda: n1.trouble, 4) == AddressTrouble(ip=vip, nic="eth0", has_carrier=False)
+    assert until(lambda: n1.trouble) == AddressTrouble(ip=vip, nic="eth0", has_carrier=False)
     switch.ip("link set p1 up")
-    wait_for(lambda: n1.trouble is None, 4)
+    until(lambda: n1.trouble is None)
+    assert clock.now() - began_at < POLL_NS
     assert packet_socket_count(n1.machine) == 0
 
 
@@ -170,10 +178,10 @@ def test_an_address_outlives_a_long_event_a_crash_and_an_orderly_exit(n1: Node) 
     n1.machine.call(compute)
     assert n1.run("monitor").rc == 0
     n1.machine.call(n1.driver.close)
-    wait_for(lambda: n1.lifetimes == [2])
+    until(lambda: n1.lifetimes == [2])
     n1.start_manager()
     n1.configure("192.0.2.100")
-    wait_for(lambda: n1.lifetimes == [3], 1)
+    until(lambda: n1.lifetimes == [3])
     n1.machine.call(n1.driver.make_permanent)
     n1.machine.call(n1.driver.tick_if_overdue)
     assert n1.lifetimes == [FOREVER] and packet_socket_count(n1.machine) == 0
@@ -213,7 +221,7 @@ def test_a_damaged_or_unwritable_file_is_only_a_warning(n1: Node) -> None:
     n1.directory.rmdir()
     n1.configure("192.0.2.100", probe="false")
     assert n1.run("start").rc == 0
-    wait_for(lambda: n1.logged == ["address-file"] * 2)
+    until(lambda: n1.logged == ["address-file"] * 2)
 
 
 def test_an_error_in_the_watch_over_ipaddr2_switches_only_that_off(n1: Node, monkeypatch: pytest.MonkeyPatch) -> None:

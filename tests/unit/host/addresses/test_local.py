@@ -10,8 +10,9 @@ from quorate.core.addresses.interface import Observation
 from quorate.host.addresses.local import AddressError, LocalAddresses
 from quorate.host.addresses.program import run_action
 from quorate.model.addresses.parameters import AddressParameterError, AddressParameters, parse_address_parameters
+from tests.waiting import until
 
-from .network_helpers import NEEDS_ROOT, Machine, mac_of, wait_for
+from .network_helpers import NEEDS_ROOT, Machine, mac_of
 
 pytestmark = NEEDS_ROOT
 FOREVER = 2**32 - 1
@@ -34,7 +35,7 @@ def test_an_address_expires_alone_and_a_late_renewal_does_not_bring_it_back(firs
     first.call(addresses.set_lifetime, address, 1)
     (entry,) = first.entries(vip)
     assert (entry["nic"], entry["prefixlen"]) == ("eth0", 64 if ":" in vip else 24) and "tentative" not in entry
-    wait_for(lambda: not first.entries(vip))
+    until(lambda: not first.entries(vip))
     first.call(addresses.set_lifetime, address, 1)
     assert first.entries(vip) == []
     networks = [route for route in json.loads(first.ip("route show table all")) if "/" in route["dst"]]
@@ -97,7 +98,7 @@ def test_the_first_address_of_a_network_does_not_take_the_others_with_it(first: 
         first.call(LocalAddresses().remove, parameters("198.51.100.1"))
     else:
         first.call(LocalAddresses().set_lifetime, parameters("198.51.100.1"), 1)
-    wait_for(lambda: not first.entries("198.51.100.1"))
+    until(lambda: not first.entries("198.51.100.1"))
     assert first.entries("198.51.100.2")
 
 
@@ -152,6 +153,6 @@ def test_the_program_adds_an_address_for_ever_and_updates_the_neighbours(
     second.ip(f"neighbour add {vip} lladdr {mac_of(7)} dev eth0 nud stale")
     assert [run(action) for action in ("monitor", "start", "start", "monitor")] == [7, 0, 0, 0]
     assert [entry["valid_life_time"] for entry in first.entries(vip)] == [FOREVER]
-    wait_for(lambda: mac_of(1) in second.ip(f"neighbour show {vip}"))
+    until(lambda: mac_of(1) in second.ip(f"neighbour show {vip}"))
     assert [run("stop", cidr_netmask="wrong", lvs_support="true"), run("stop"), run("monitor")] == [0, 0, 7]
     assert run("stop", ip="nonsense") == 0

@@ -13,8 +13,9 @@ from quorate.host.addresses.local import LocalAddresses
 from quorate.host.addresses.wire import PacketListener, PacketSender
 from quorate.model import network
 from quorate.model.addresses.packets import announcement_frame
+from tests.waiting import until
 
-from .network_helpers import NEEDS_ROOT, Machine, mac_of, wait_for
+from .network_helpers import NEEDS_ROOT, Machine, mac_of
 
 pytestmark = NEEDS_ROOT
 
@@ -73,12 +74,12 @@ def test_a_holder_answers_a_probe_also_on_a_recreated_interface(switch, first, s
     asker, holder = station(first, vip), station(second, vip)
     second.ip(f"address add {vip} dev eth0 {'nodad' if ':' in vip else ''}")
     asker.send("probe")
-    wait_for(lambda: asker.heard and holder.heard)
+    until(lambda: asker.heard and holder.heard)
     first.ip("link delete eth0")
     asker.send("probe")
     first.plug(switch, 1)
     asker.send("probe")  # The link-local address is still tentative.
-    wait_for(lambda: len(asker.heard) >= 2 and len(holder.heard) >= 2)
+    until(lambda: len(asker.heard) >= 2 and len(holder.heard) >= 2)
     assert asker.heard == [("reply", mac_of(2))] * 2 and holder.heard == [("probe", mac_of(1))] * 2
 
 
@@ -91,7 +92,7 @@ def test_the_answer_to_the_kernels_own_request_is_no_reply(first, second, statio
             client.sendto(b"hello", (vip, 9))
 
     first.call(send_datagram)
-    assert set(wait_for(lambda: asker.heard)) == {("claim", mac_of(2))}
+    assert set(until(lambda: asker.heard)) == {("claim", mac_of(2))}
 
 
 def test_other_vlans_other_local_macs_and_own_packets_do_not_count(first, second, station, vip) -> None:
@@ -101,14 +102,14 @@ def test_other_vlans_other_local_macs_and_own_packets_do_not_count(first, second
     tagged = announcement_frame(raw_mac(5), vip)
     tagged = tagged[:12] + b"\x81\x00\x00\x07" + tagged[12:]
     send_frames(second, tagged, announcement_frame(raw_mac(9), vip), announcement_frame(raw_mac(2), vip))
-    assert wait_for(lambda: listener.heard) == [("announcement", mac_of(2))]
+    assert until(lambda: listener.heard) == [("announcement", mac_of(2))]
 
 
 def test_a_reply_in_the_name_of_the_own_nic_is_passed_on(first, second, station) -> None:
     listener = station(first, "192.0.2.100")
     request = network.arp_request(raw_mac(1), "192.0.2.100", "0.0.0.0")
     send_frames(second, raw_mac(1) + raw_mac(2) + request[12:21] + b"\2" + request[22:])
-    assert wait_for(lambda: listener.heard) == [("reply", mac_of(1))]
+    assert until(lambda: listener.heard) == [("reply", mac_of(1))]
 
 
 def test_other_traffic_does_not_wake_the_listener(first, second, station, vip) -> None:
