@@ -5,13 +5,13 @@ Source: rtnetlink(7); linux/if_addr.h, linux/if_link.h and linux/ip.h for the nu
 
 from __future__ import annotations
 
-import os
 import socket
 import struct
 from ipaddress import IPv4Address, IPv6Address, ip_address
 
 import msgspec
 
+from quorate.base import kernel
 from quorate.host import netlink
 from quorate.host.netlink import pack_attribute
 
@@ -73,7 +73,7 @@ def list_interfaces() -> list[Interface]:
         interfaces.append(
             Interface(
                 index=index,
-                name=os.fsdecode(attributes[_IFLA_IFNAME].rstrip(b"\0")),
+                name=kernel.decode_name(attributes[_IFLA_IFNAME].rstrip(b"\0")),
                 mac=mac,
                 is_up=bool(flags & _IFF_UP),
                 has_carrier=flags & _CARRIER_FLAGS == _CARRIER_FLAGS,
