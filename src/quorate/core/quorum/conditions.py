@@ -14,6 +14,9 @@ from __future__ import annotations
 
 import enum
 
+# Earlier releases defined this function here, and scripts import it by this path.
+from .stop_timeouts import longest_stop_ms as longest_stop_ms
+
 
 class Presence(enum.Enum):
     """The status of a node in the replicated state."""
