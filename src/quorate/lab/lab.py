@@ -452,6 +452,24 @@ class Laboratory:
     def client_stop(self) -> None:
         self.send_command("client_stop")
 
+    def client_fetch(self, url: str) -> str | None:
+        """Request a page once from the running client's network namespace. Return it, or None after a second."""
+        pid = self.send_command("state")["client"]
+        if not pid:
+            raise LaboratoryError("the client does not run")
+        result = subprocess.run(
+            ["nsenter", f"--net=/proc/{pid}/ns/net", "curl", "--silent", "--fail", "--max-time", "1", url],
+            env={"PATH": PATH},
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            timeout=MIN_TIMEOUT_SECONDS,
+            check=False,
+        )
+        if result.stderr:  # curl is silent, so it could not be started
+            raise LaboratoryError(f"the client cannot request {url}: {result.stderr.strip()}")
+        return None if result.returncode else result.stdout.strip()
+
     def client_requests(self) -> list[ClientRequest]:
         try:
             with open(f"{self.directory}/client.log", errors="replace") as file:
@@ -520,6 +538,14 @@ class Laboratory:
             with open(f"{self.directory}/{node}/observations") as file:
                 by_node[node] = holding_periods(node, file.read(), address, power_off_times)
         return by_node
+
+    def address_holders(self, address: str) -> list[str]:
+        """Return the running nodes whose kernel has this IPv4 or IPv6 address now."""
+        return [
+            node
+            for node in self.plan.nodes
+            if self.state(node)["runs"] and self.run(node, ["ip", "-o", "address", "show", "to", address]).stdout
+        ]
 
     def overlapping_holdings(self, address: str) -> list[tuple[AddressHolding, AddressHolding]]:
         """Return the pairs of periods in which two nodes held `address` at the same time."""

@@ -43,7 +43,12 @@ def nvpairs(owner: str, values: Mapping[str, str]) -> str:
 
 
 def primitive(
-    id: str, agent: str, params: Mapping[str, str] | None = None, operations: Sequence[tuple[str, str, str]] = ()
+    id: str,
+    agent: str,
+    params: Mapping[str, str] | None = None,
+    operations: Sequence[tuple[str, str, str]] = (),
+    *,
+    is_harmless: bool = False,
 ) -> str:
     """Return the XML of a primitive. `agent` is class:provider:type or class:type. Each operation is (name, interval,
     timeout).
@@ -53,12 +58,18 @@ def primitive(
     body = ""
     if params:
         body += f'<instance_attributes id="{id}-params">{nvpairs(f"{id}-params", params)}</instance_attributes>'
+    if is_harmless:
+        body += _harmless_meta(id)
     if operations:
         body += "<operations>"
         for name, interval, timeout in operations:
             body += f'<op id="{id}-{name}-{interval}" name="{name}" interval="{interval}" timeout="{timeout}"/>'
         body += "</operations>"
     return f'<primitive id="{id}" class="{parts[0]}"{provider} type="{parts[-1]}">{body}</primitive>'
+
+
+def _harmless_meta(owner: str) -> str:
+    return f'<meta_attributes id="{owner}-meta">{nvpairs(f"{owner}-meta", {"overlap": "harmless"})}</meta_attributes>'
 
 
 class Configuration(msgspec.Struct, frozen=True, kw_only=True):
@@ -105,6 +116,12 @@ def virtual_ip_primitive() -> str:
     return primitive(
         "address", "ocf:heartbeat:IPaddr2", {"ip": VIRTUAL_IP, "cidr_netmask": "24"}, [("monitor", "10s", "20s")]
     )
+
+
+def harmless_address_primitive(id: str, ip: str) -> str:
+    """Return the primitive of a virtual IP that fails over without fencing."""
+    params = {"ip": ip, "cidr_netmask": "64" if ":" in ip else "24"}
+    return primitive(id, "ocf:quorate:address", params, [("monitor", "10s", "20s")], is_harmless=True)
 
 
 def nginx_primitive() -> str:
@@ -166,6 +183,18 @@ def cloned_server_configuration(nodes: Sequence[str]) -> Configuration:
             '<rsc_order id="server-first" first="servers" then="address" kind="Mandatory"/>',
         ),
         defaults={"resource-stickiness": "200"},
+    )
+
+
+def harmless_pair_configuration() -> Configuration:
+    """Return a cloned web server and a virtual IP, both harmless, without a fence device or any cluster property."""
+    return Configuration(
+        properties={},
+        resources=(
+            f'<clone id="servers">{_harmless_meta("servers")}{nginx_primitive()}</clone>',
+            harmless_address_primitive("address", VIRTUAL_IP),
+        ),
+        constraints=('<rsc_colocation id="address-with-server" rsc="address" with-rsc="servers" score="INFINITY"/>',),
     )
 
 
