@@ -13,7 +13,7 @@ from typing import Any
 
 import msgspec
 
-from quorate.lab import Laboratory
+from quorate.lab import Laboratory, LaboratoryError
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, StackError
 from quorate.lab.timeline import parse_requests
@@ -29,6 +29,7 @@ from .steps import Command, Confirm, Fault, Kind, Repair, Setting, SlowStop, Ste
 POLL_S = 0.1
 CLIENT_EVERY_MS = 100
 RECOVERY_S = 150.0
+ADDRESS_TRIES = 5  # a second apart, at the end of an episode: the second copy of the address may just be stopping
 # The promises hold for a cluster at rest. An arbiter needs longer: old leases expire, and a held grant follows the
 # service.
 REST_S, REST_WITH_ARBITER_S = 3.0, 11.0
@@ -67,6 +68,7 @@ class Cluster:
         self._lab = Laboratory(machines.plan_lab(recipe, mutant))
         self._notes: list[tuple[int, str]] = []
         self._faults: Counter[str] = Counter()
+        self._address_answers: list[Answer] = []
         self._administrator = Administrator(self._lab, recipe, self._note)
         self._began = self._whole_since = 0
 
@@ -96,6 +98,7 @@ class Cluster:
             rest_s = REST_WITH_ARBITER_S if self.recipe.voter else REST_S
             time.sleep(max(0.0, rest_s - (boottime_ns() - self._whole_since) / SECOND))
         self._notes, self._faults, self._began = [], Counter(), boottime_ns()
+        self._address_answers = []
         for step in episode.steps:
             self._execute(step)
         repaired = boottime_ns()
@@ -157,8 +160,31 @@ class Cluster:
             case Until.SERVED:
                 request = self._lab.last_request()
                 return request is not None and request.started_at > since and request.answer in wait.nodes
+            case Until.ADDRESS_SERVED:
+                return self._ask_address() in wait.nodes
             case Until.FENCE_ATTEMPT:
                 return [event["event"] for event in self._events()].count("switch-order") >= 2
+
+    def _ask_address(self) -> str | None:
+        """Request a page from the harmless address. Record and return the node that answers."""
+        node = self._lab.client_fetch(f"http://{machines.ADDRESS_IP}:{machines.ADDRESS_PORT}/")
+        if node is not None:
+            self._address_answers.append(Answer(node, boottime_ns()))
+        return node
+
+    def _final_address_holders(self) -> list[str]:
+        """Return the nodes that have the harmless address, as soon as there is one and it answers."""
+        holders: list[str] = []
+        for _ in range(ADDRESS_TRIES):
+            try:
+                holders = self._lab.address_holders(machines.ADDRESS_IP)
+            except LaboratoryError as error:  # a node was reset a moment ago
+                self._note(f"the holders of the harmless address are unknown: {error}")
+                holders = []
+            if [self._ask_address()] == holders:
+                break
+            time.sleep(1.0)
+        return holders
 
     def _recover(self) -> str:
         """Repair everything, and wait until the cluster is whole and serves. Return what went wrong, or ""."""
@@ -182,8 +208,10 @@ class Cluster:
         reset.
         """
 
+        resources = (machines.SERVICE, machines.ADDRESS) if self.recipe.has_address else (machines.SERVICE,)
+
         def is_steady() -> bool:
-            self._stack.wait_until_settled(self._lab, self.recipe.nodes, (machines.SERVICE,), RECOVERY_S)
+            self._stack.wait_until_settled(self._lab, self.recipe.nodes, resources, RECOVERY_S)
             since, boots = boottime_ns(), self._boots()
             time.sleep(1.0)
             request = self._lab.last_request()
@@ -204,6 +232,7 @@ class Cluster:
         return [event for event in self._lab.events() if event["t"] >= self._began]
 
     def _collect(self, repaired: int, trouble: str) -> Played:
+        address_holders = self._final_address_holders() if self.recipe.has_address else None
         ended = boottime_ns()
         lines = (line.split() for line in self._writes.read().splitlines())
         writes = [Write(node, int(started), int(at)) for node, started, at in lines]
@@ -233,5 +262,7 @@ class Cluster:
             answers=answers,
             shots=shots,
             pauses=pauses,
+            address_answers=self._address_answers,
+            address_holders=address_holders,
         )
         return Played(evidence=evidence, faults=self._faults, notes=self._notes, trouble=trouble)

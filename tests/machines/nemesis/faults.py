@@ -23,6 +23,7 @@ _DAEMONS = {
     "feeder": "quorate.host.watchdog.feeder",
     "disk": "quorate.host.disk.service",
 }
+_PULLED_NETWORKS = {Kind.CABLES_PULLED: ("net0", "net1"), Kind.NIC_LOSS: ("net0",)}
 
 
 class Injector:
@@ -47,8 +48,8 @@ class Injector:
                 self._lab.unplug_power(fault.node)
             case Kind.ARBITER_CRASH:
                 self._lab.unplug_power(THIRD)
-            case Kind.CABLES_PULLED:
-                self._lab.cut(fault.node)
+            case Kind.CABLES_PULLED | Kind.NIC_LOSS:
+                self._lab.cut(fault.node, *_PULLED_NETWORKS[fault.kind])
             case Kind.PAUSE:
                 self._lab.pause(fault.node)
             case Kind.KILL | Kind.FREEZE:
@@ -68,8 +69,8 @@ class Injector:
                 self._lab.power_on(fault.node)
             case Kind.ARBITER_CRASH:
                 self._lab.power_on(THIRD)
-            case Kind.CABLES_PULLED:
-                self._lab.heal(fault.node)
+            case Kind.CABLES_PULLED | Kind.NIC_LOSS:
+                self._plug_in(fault)
             case Kind.PAUSE if self._lab.state(fault.node)["runs"]:
                 self._lab.resume(fault.node)
             case Kind.FREEZE:
@@ -88,6 +89,13 @@ class Injector:
         cut_off = {fault.node for fault in self.lasting if fault.kind in (Kind.ARBITER_CUT, Kind.ISOLATION)}
         for node in cut_off:
             self._limit_file_size(node, 0)
+
+    def _plug_in(self, repaired: Fault) -> None:
+        """Plug in the cables of a repaired fault, except those that another fault keeps pulled."""
+        others = [_PULLED_NETWORKS.get(fault.kind, ()) for fault in self.lasting if fault.node == repaired.node]
+        for network in _PULLED_NETWORKS[repaired.kind]:
+            if not any(network in networks for networks in others):
+                self._lab.heal(repaired.node, network)
 
     def _limit_file_size(self, node: str, limit: int) -> None:
         for pid in self._pids(node, "disk"):

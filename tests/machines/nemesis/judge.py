@@ -64,6 +64,8 @@ class Promise(msgspec.Struct, frozen=True, kw_only=True):
     outage_s: float | None = None
     # The nodes do not take turns in fencing each other.
     has_one_loser: bool = False
+    # Each of these nodes serves the harmless address before the final repair, because the other one has lost its NIC.
+    address_servers: tuple[str, ...] = ()
 
 
 class Evidence(msgspec.Struct, frozen=True, kw_only=True):
@@ -76,6 +78,8 @@ class Evidence(msgspec.Struct, frozen=True, kw_only=True):
     answers: Sequence[Answer]
     shots: Sequence[Shot] = ()
     pauses: Sequence[Pause] = ()
+    address_answers: Sequence[Answer] = ()  # from the harmless address
+    address_holders: Sequence[str] | None = None  # the kernels that have it at the end; None: the recipe has none
 
 
 class Rule(enum.Enum):
@@ -87,6 +91,8 @@ class Rule(enum.Enum):
     NOT_RECOVERED = "not-recovered"
     INTERRUPTED = "interrupted"
     LATE = "late"
+    ADDRESS_NOT_RECOVERED = "address-not-recovered"
+    ADDRESS_STUCK = "address-stuck"
 
     @property
     def is_deadline(self) -> bool:
@@ -112,7 +118,7 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
 
 def judge(evidence: Evidence, promise: Promise) -> list[Violation]:
     """Return the violations of an episode, the earliest first."""
-    violations = [*_check_writers(evidence), *_check_recovery(evidence)]
+    violations = [*_check_writers(evidence), *_check_recovery(evidence), *_check_address(evidence, promise)]
     if promise.spared:
         violations += _check_spared(evidence, promise.spared)
     if promise.outage_s is not None:
@@ -169,6 +175,24 @@ def _check_recovery(evidence: Evidence) -> Iterator[Violation]:
     if not any(answer.at >= since for answer in evidence.answers):
         text = f"the client gets no answer {_seconds(evidence.ended - evidence.repaired)} after everything was repaired"
         yield Violation(Rule.NOT_RECOVERED, evidence.ended, text)
+
+
+def _check_address(evidence: Evidence, promise: Promise) -> Iterator[Violation]:
+    holders = evidence.address_holders
+    if holders is None:
+        return
+    servers = {answer.node for answer in evidence.address_answers if answer.at < evidence.repaired}
+    for node in promise.address_servers:
+        if node not in servers:
+            text = f"{node} did not serve the harmless address while the other node had no carrier"
+            yield Violation(Rule.ADDRESS_STUCK, evidence.repaired, text)
+    since = max(evidence.repaired, evidence.ended - RECOVERED_NS)
+    if len(holders) != 1:
+        text = f"after the repair, the harmless address is on {' and '.join(holders) or 'no node'}"
+        yield Violation(Rule.ADDRESS_NOT_RECOVERED, evidence.ended, text)
+    elif not any(answer.at >= since and answer.node in holders for answer in evidence.address_answers):
+        text = f"after the repair, the client gets no answer at the harmless address, which is on {holders[0]}"
+        yield Violation(Rule.ADDRESS_NOT_RECOVERED, evidence.ended, text)
 
 
 def _check_spared(evidence: Evidence, node: str) -> Iterator[Violation]:

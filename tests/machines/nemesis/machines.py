@@ -19,7 +19,7 @@ from quorate.core.arbitration import disk_format
 from quorate.host.disk.setup import create_disk
 from quorate.lab import Laboratory, LabPlan
 from quorate.lab.stacks import VIRTUAL_IP, Configuration, QuorateStack
-from quorate.lab.stacks.configuration import fence_device_primitive, primitive
+from quorate.lab.stacks.configuration import NGINX_CONF, fence_device_primitive, harmless_address_primitive, primitive
 from quorate.lab.stacks.quorate import BIN
 from quorate.model import python
 from quorate.model.arbiters import Arbiter
@@ -31,6 +31,8 @@ from .recipes import Recipe
 
 INSIDE = Path(__file__).parent / "inside"
 SERVICE = "service"
+# The harmless address. Behind it is a web server that each node starts at boot. The service has port 80.
+ADDRESS, ADDRESS_IP, ADDRESS_PORT = "address", "10.77.0.101", 8080
 SHARED_FILE, STOP_DELAY = "/var/lib/shared-file", "/var/lib/stop-delay"
 SETTINGS = "/etc/quorate/quorate.toml"
 WATCHDOG, WATCHDOG_MS = "/dev/watchdog", 5_000
@@ -72,12 +74,16 @@ def plan_lab(recipe: Recipe, mutant: str = "") -> LabPlan:
         _, node_files = third_party.witness_files()
         third_boot.append(python.module("quorate.cli.quorate_witness", "run"))
     quorate = (f"{BIN}/python", "-EP", str(INSIDE / "mutated.py"), mutant) if mutant else (f"{BIN}/quorate",)
+    boot: list[tuple[str, ...]] = [(*quorate, "run", "--config", SETTINGS)]
+    if recipe.has_address:
+        files["/etc/nginx/nginx.conf"] = (NGINX_CONF.replace("listen 80;", f"listen {ADDRESS_PORT};"), 0o644)
+        boot.append(("nginx",))
     return dataclasses.replace(
         plan,
         nodes=(*recipe.nodes, THIRD) if recipe.has_third_machine else recipe.nodes,
         files=files,
         node_files=node_files,
-        boot=((*quorate, "run", "--config", SETTINGS),),
+        boot=tuple(boot),
         node_boot={THIRD: tuple(tuple(argv) for argv in third_boot)},
         watchdog=WATCHDOG if defence.has_watchdog else "",
         reboots=True,
@@ -113,6 +119,8 @@ def configuration(recipe: Recipe) -> Configuration:
         resources.append(third_party.with_witness_switches().resources[0])
     elif recipe.defence.stonith:
         resources.append(fence_device_primitive(recipe.nodes))
+    if recipe.has_address:
+        resources.append(harmless_address_primitive(ADDRESS, ADDRESS_IP))
     if recipe.has_dead_switch:
         properties["failover-time"] = "10s"  # with a fence device, the default leaves time for the longest stop
     return Configuration(properties=properties, resources=tuple(resources), defaults={"resource-stickiness": "200"})

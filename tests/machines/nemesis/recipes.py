@@ -36,6 +36,8 @@ class Recipe(msgspec.Struct, frozen=True, kw_only=True):
     isolation_s: float | None
     # Whether the fence device never answers.
     has_dead_switch: bool = False
+    # Whether a harmless address runs beside the service, which stands for a database.
+    has_address: bool = False
 
     @property
     def nodes(self) -> tuple[str, ...]:
@@ -97,12 +99,17 @@ def _waiting(defence: Defence, seconds: float = WATCHDOG_FAILOVER_S) -> Recipe:
     )
 
 
+def _with_address(recipe: Recipe) -> Recipe:
+    return msgspec.structs.replace(recipe, name=f"{recipe.name}-address", has_address=True)
+
+
 # Those with the longest episodes come first, so that the end of a run does not wait for them.
 RECIPES = {
     recipe.name: recipe
     for recipe in (
         _waiting(SIMULATED["disk-lapse"], DISK_FAILOVER_S),
         _waiting(SIMULATED["lock-lapse"]),
+        _with_address(_waiting(SIMULATED["lock-lapse"])),
         _waiting(SIMULATED["lock-eager"]),
         _waiting(
             Defence(
@@ -136,6 +143,7 @@ RECIPES = {
         _fenced("reference"),
         _fenced("reference-reboot"),
         _fenced("fencing"),
+        _with_address(_fenced("fencing")),
         _fenced("manual"),
         _fenced("tie-breaker"),
     )

@@ -22,6 +22,7 @@ from .steps import Command, Confirm, Fault, Kind, Repair, Setting, SlowStop, Ste
 COMMAND_S = 20.0  # how long a command that prepares an episode may take
 OVERTIME_S = 3.0  # a fault outlasts the promised failover by this time, so that its repair cannot hide a late one
 LONG_FAILOVER_S = 18  # a failover-time with which a node outlives its lease of 8 s by several seconds
+ADDRESS_MOVE_S = 30.0  # a harmless address that has not left a dead NIC after this time is stuck
 POLICIES = ("freeze", "ignore", "demote")  # with these, a node does not stop its services without quorum
 
 
@@ -325,6 +326,29 @@ def hung_and_cut(episode: Episode) -> None:
     episode.await_failover()
 
 
+@scenario(lambda recipe: recipe.has_address, times=2)
+def nic_loss(episode: Episode) -> None:
+    """Each node in turn loses the NIC toward the client. The harmless address moves, and the service stays."""
+    nodes = tuple(episode.rng.sample((episode.active, episode.standby), 2))
+    for victim, survivor in (nodes, nodes[::-1]):
+        fault = episode.inject(Kind.NIC_LOSS, victim)
+        episode.steps.append(Wait(ADDRESS_MOVE_S, Until.ADDRESS_SERVED, (survivor,)))
+        episode.wait(0, 3)
+        episode.repair(fault)
+        episode.wait(0, 3)
+    episode.promise = Promise(spared=episode.active, address_servers=nodes)
+
+
+@scenario(lambda recipe: recipe.has_address)
+def nic_loss_and_cut(episode: Episode) -> None:
+    """The heartbeats are cut while the harmless address leaves a dead NIC."""
+    episode.maybe_slow_stop()
+    episode.inject(Kind.NIC_LOSS, episode.rng.choice(episode.recipe.nodes))
+    episode.wait(0, 2)
+    episode.inject(Kind.HEARTBEAT_CUT, episode.active)
+    episode.await_failover()
+
+
 @scenario(times=3)
 def storm(episode: Episode) -> None:
     """Several faults overlap, some are repaired early, and the administrator types commands meanwhile."""
@@ -371,6 +395,8 @@ def _random_fault(episode: Episode) -> Fault:
         faults.append(Fault(Kind.ARBITER_CRASH))
     if recipe.has_switch:
         faults += [Fault(Kind.FENCE_FAILURE, value=rng.choice(("fail", "hang", "slow")))] * 2
+    if recipe.has_address:
+        faults += [Fault(Kind.NIC_LOSS, node)] * 2
     return rng.choice(faults)
 
 

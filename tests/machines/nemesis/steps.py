@@ -12,6 +12,7 @@ class Kind(enum.Enum):
 
     POWER_CUT = "power-cut"
     CABLES_PULLED = "cables-pulled"  # all interfaces lose their carrier
+    NIC_LOSS = "nic-loss"  # the interface toward the client loses its carrier, and the heartbeats go on
     ISOLATION = (
         "isolation"  # all networks drop everything, the carrier stays, and a quorum disk refuses the node's writes
     )
@@ -74,6 +75,7 @@ class Until(enum.Enum):
 
     TIME = "time"
     SERVED = "served"  # the client gets answers from one of the nodes of the wait
+    ADDRESS_SERVED = "address-served"  # the same at the harmless address
     COMMANDS_ENDED = "commands-ended"
     QUESTION = "question"  # `quorate arbiter change` has made its checks
     FENCE_ATTEMPT = "fence-attempt"  # the fence device has received two requests in this episode: a failing attempt calls the agent twice

@@ -128,3 +128,28 @@ def test_the_loser_must_not_fence_the_winner(second: Shot, rules: list[Rule]) ->
 
 def test_only_times_are_deadlines() -> None:
     assert {rule for rule in Rule if rule.is_deadline} == {Rule.LATE, Rule.INTERRUPTED}
+
+
+@pytest.mark.parametrize(
+    ("answers", "holders", "expected"),
+    [
+        ([("n2", 5), ("n1", ENDED)], ["n1"], []),
+        ([("n1", 5), ("n2", ENDED)], ["n2"], [Rule.ADDRESS_STUCK]),
+        ([("n2", 5), ("n1", ENDED)], ["n1", "n2"], [Rule.ADDRESS_NOT_RECOVERED]),
+        ([("n2", 5), ("n1", ENDED)], [], [Rule.ADDRESS_NOT_RECOVERED]),
+        ([("n2", 5)], ["n2"], [Rule.ADDRESS_NOT_RECOVERED]),
+    ],
+)
+def test_a_harmless_address_must_move_and_end_with_one_holder_that_answers(
+    answers: list[tuple[str, float]], holders: list[str], expected: list[Rule]
+) -> None:
+    evidence = Evidence(
+        began=0,
+        repaired=ns(REPAIRED),
+        ended=ns(ENDED),
+        writes=(),
+        answers=[Answer("n1", ns(ENDED))],
+        address_answers=[Answer(node, ns(at)) for node, at in answers],
+        address_holders=holders,
+    )
+    assert [violation.rule for violation in judge(evidence, Promise(address_servers=("n2",)))] == expected

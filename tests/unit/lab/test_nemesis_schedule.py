@@ -30,7 +30,12 @@ def test_each_recipe_of_the_manual_is_run() -> None:
 
 def test_the_limits_with_a_fence_device_are_read_from_the_manual() -> None:
     assert [name for name, recipe in RECIPES.items() if recipe.power_cut_s is None] == ["manual"]
-    assert [name for name, recipe in RECIPES.items() if recipe.isolation_s is None] == ["delay", "fencing", "manual"]
+    assert [name for name, recipe in RECIPES.items() if recipe.isolation_s is None] == [
+        "delay",
+        "fencing",
+        "fencing-address",
+        "manual",
+    ]
     assert 20 < RECIPES["delay"].wait_s < 30
 
 
