@@ -3,6 +3,7 @@
 # packages.sh managers: ensure that it has the real dnf and zypper, for the tests of `quorate update`.
 # packages.sh ansible: ensure that it has ansible-core.
 # packages.sh machines: ensure that it can build the virtual machines of `make demo-confinement`.
+# packages.sh keepalived: ensure that it has keepalived, besides what the lab's nodes need.
 # packages.sh [--optional] [ENGINE]: ensure that it has what the lab's nodes need: the stock resource agents, the demo's
 # web server, and the tools that the agents and the lab call.
 #
@@ -64,6 +65,7 @@ else
     need nsenter util-linux util-linux util-linux util-linux
     [ "$(id -u)" = 0 ] || need newuidmap uidmap shadow-utils shadow shadow
     [ "$engine" != corosync ] || need corosync corosync corosync corosync -
+    [ "$engine" != keepalived ] || need keepalived keepalived keepalived keepalived keepalived
     if [ "$engine" = patroni ]; then
         need /usr/lib/postgresql postgresql postgresql-server postgresql-server postgresql
         need patroni patroni patroni patroni patroni
@@ -130,7 +132,7 @@ fi
 rm -f "$log"
 unpack_dnf_plugins
 # These services are for the nodes, and must not start when this host boots.
-for service in nginx corosync prometheus apache2 redis-server mariadb haproxy; do
+for service in nginx corosync prometheus apache2 redis-server mariadb haproxy keepalived; do
     case $missing in
     *$service*) [ -d /run/systemd/system ] && systemctl disable --quiet $service 2>/dev/null ;;
     esac
