@@ -53,12 +53,14 @@ help-all:
 	@echo "make bench-size-live  the same on three live nodes, with their memory; needs root (PRIMITIVES=1000)"
 	@echo "make bench-growth     large changes and long scripts, each at two sizes"
 	@echo "make bench-services   killed services of eight stock agents and a systemd unit, beside Pacemaker (WITH=\"--only nginx --alone\")"
+	@echo "make bench-keepalived the outages of a pair without a fence device, beside keepalived's (REPEAT=5 ONLY=power,link)"
 	@echo "make differential     restarts, crashes and full disks must end no worse with events than with polling (ONLY=nginx,package THRESHOLD=1)"
 	@echo "make bench-idle       CPU time of idle nodes, beside those of another checkout (OTHER=DIR)"
 	@echo "make drills      twenty drills, planned and hard, with prediction and measurement; then drills that are stopped in each step"
 	@echo "make defects     put 28 defects on a standby node: quorate drill --check must name each"
 	@echo "make soak        the cluster tests ROUNDS=20 times, the heartbeats of S2, S5 and S7 cut CUTS=100 times"
 	@echo "make soak-pair   two nodes with fencing: all links are cut CUTS=100 times, and exactly one node must survive"
+	@echo "make soak-address  a pair without a fence device: all live tests of its virtual IP, also on misleading networks"
 	@echo "make soak-reload the processes of a node are replaced RELOADS=100 times under a client's requests (ENGINE=corosync)"
 	@echo "make nemesis     FAULTS=1000 random faults on live clusters of each recipe, judged from outside (RECIPES=lock-lapse,fencing SEED=1 JOBS=9 MUTANT=name)"
 	@echo "make truth       checks the predictions of quorate prove for five clusters on live nodes (CLUSTER=web, lock, disk, database or unstoppable: one)"
@@ -257,6 +259,14 @@ bench-growth: .venv/.ready
 bench-services: .venv/.ready
 	@sh tests/machines/packages.sh services
 	@$(PYTHON) -m bench.services $(if $(REPEAT),--repeat $(REPEAT)) $(WITH)
+
+.PHONY: bench-keepalived soak-address
+bench-keepalived: .venv/.ready
+	@sh tests/machines/packages.sh keepalived
+	@$(PYTHON) -m bench.keepalived $(if $(REPEAT),--repeat $(REPEAT)) $(if $(ONLY),--only "$(ONLY)")
+
+soak-address: .venv/.ready packages
+	@$(BIN)/pytest -m "soak or not soak" tests/cluster/test_pair.py
 
 differential: .venv/.ready
 	@sh tests/machines/packages.sh services
