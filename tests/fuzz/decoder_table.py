@@ -56,6 +56,10 @@ def _words(case: Any) -> list[str]:
     return as_text(case).split(" ")
 
 
+def _pairs(case: Any) -> dict[str, str]:
+    return dict(word.partition("=")[::2] for word in _words(case))
+
+
 def _mount_table(case: Any) -> bytes:
     """Return the line that the kernel writes for a mount with this name."""
     name = re.sub(rb"[ \t\n\\]", lambda found: b"\\%03o" % ord(found[0]), as_bytes(case))
@@ -110,6 +114,12 @@ CALLS: dict[str, Callable[[Any, Any], object]] = {
     "host.engine.adapters.serial:CobsDecoder.feed": lambda module, case: module.CobsDecoder(4096).feed(
         as_bytes(case) + b"\0"
     ),
+    "model.addresses.parameters:parse_address_parameters": lambda module, case: module.parse_address_parameters(
+        _pairs(case)
+    ),
+    "model.addresses.parameters:parse_stock_parameters": lambda module, case: module.parse_stock_parameters(
+        _pairs(case)
+    ),
     "model.untrusted:decode_attribute": lambda module, case: module.decode_attribute(as_text(case), dict),
     "model.untrusted:decode_bounded": lambda module, case: module.decode_bounded(
         msgspec.msgpack.Decoder(), as_bytes(case)
@@ -147,6 +157,7 @@ REFUSALS: dict[str, str] = {
     "model.agents:parse_metadata": "AgentError",
     "model.cib.document:Cib.parse": "CibError",
     "model.cib.document:parse_fragment": "CibError",
+    "model.addresses.parameters:parse_address_parameters": "AddressParameterError",
     "model.fencing.devices:parse_agent_capabilities": "AgentError",
     "model.files.authkey:parse_key_file": "AuthKeyError",
     "model.messages.peer_requests:decode_request": "DecodeError",
@@ -392,6 +403,14 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     "model.cib.patch_paths:_parse_steps": ("/cib/configuration/nodes/node[@id='1']",),
     "model.cib.paths:_parse_segments": ("//nodes/node[@id='1']/@uname",),
     "model.untrusted:decode_attribute": ('{"a":["b",1]}',),
+    "model.addresses.parameters:parse_address_parameters": (
+        "ip=192.0.2.10 nic=eth0:a cidr_netmask=24 arp_count=3",
+        "ip=2001:db8::1",
+    ),
+    "model.addresses.parameters:parse_stock_parameters": (
+        "ip=192.0.2.10 nic=eth0:a cidr_netmask=24 arp_count=3",
+        "ip=2001:db8::1",
+    ),
     "model.fencing.devices:parse_agent_capabilities": (_METADATA,),
     "model.files.authkey:parse_key_file": (authkey.format_key_file(_KEYS),),
     "model.files.keepalived:parse": (
