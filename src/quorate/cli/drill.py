@@ -415,9 +415,9 @@ def _virtual_ips(cib: Cib, service: DrilledService) -> list[str]:
     """Return the virtual (floating) IP addresses of the service."""
     addresses = []
     for primitive in cib.root.iter("primitive"):
-        if primitive.get("id") in service.primitive_ids and (primitive.get("type") or "").startswith(
-            ("IPaddr", "SharedAddress")
-        ):
+        agent = primitive.get("type") or ""
+        is_address = agent == "address" or agent.startswith(("IPaddr", "SharedAddress"))
+        if is_address and primitive.get("id") in service.primitive_ids:
             pairs = {pair.get("name"): pair.get("value") for pair in primitive.iterfind("instance_attributes/nvpair")}
             if pairs.get("ip"):
                 addresses.append(str(pairs["ip"]))

@@ -32,12 +32,8 @@ RAID_AGENT, VOLUME_FRONT_AGENT, PORT_AGENT, ETHMONITOR_AGENT, DRBD_AGENT = (
     "drbd",
 )
 # More agent types. `NFS_STATE_AGENT` carries the NFS clients' open files and locks across a failover.
-FILESYSTEM_AGENT, NFS_EXPORT_AGENT, NFS_STATE_AGENT, VIRTUAL_IP_AGENT = (
-    "Filesystem",
-    "exportfs",
-    "NfsClients",
-    "IPaddr2",
-)
+FILESYSTEM_AGENT, NFS_EXPORT_AGENT, NFS_STATE_AGENT = "Filesystem", "exportfs", "NfsClients"
+VIRTUAL_IP_AGENTS = ("IPaddr2", "address")
 MOVE_CONSTRAINT_PREFIX = "cli-"  # the id prefix of constraints from `crm resource move` and `ban`
 _PROVIDERS = {
     RAID_AGENT: "heartbeat",
@@ -212,7 +208,7 @@ def _shares(root: Element, set_name: str) -> Iterator[NfsShare]:
             for id, kind, parameters in members
             if kind == NFS_EXPORT_AGENT
         }
-        addresses = tuple(id for id, kind, _ in members if kind == VIRTUAL_IP_AGENT)
+        addresses = tuple(id for id, kind, _ in members if kind in VIRTUAL_IP_AGENTS)
         nfs_state_resource = next((id for id, kind, _ in members if kind == NFS_STATE_AGENT), "")
         for id, kind, parameters in members:
             device, directory = parameters.get("device", ""), parameters.get("directory", "")

@@ -9,7 +9,14 @@ such as Patroni use for leader election.
 
 from __future__ import annotations
 
-from quorate.core.doctor import TRANSITIONAL_STATES, failed_resource_ids, is_serving, state_of, summarize_health
+from quorate.core.doctor import (
+    TRANSITIONAL_STATES,
+    failed_resource_ids,
+    is_serving,
+    state_of,
+    summarize_health,
+    unreachable_resources,
+)
 from quorate.core.scheduler import WorkingSet
 from quorate.core.scheduler.outcome import primitives
 from quorate.model.arbiters import Verdict
@@ -178,10 +185,10 @@ def _add_usage_samples(samples: MetricSamples, reply: StatusReply) -> None:
 
 
 def add_resource_samples(samples: MetricSamples, cluster: str, status: ClusterStatus) -> None:
-    failures = failed_resource_ids(status.ws)
+    failures, unreachable = failed_resource_ids(status.ws), unreachable_resources(status.ws)
     for rsc in status.ws.resources:
         if rsc.managed and not (rsc.maintenance or rsc.removed or is_disabled(rsc)):
-            samples.put(RESOURCE_UP, is_serving(rsc), cluster=cluster, resource=rsc.id)
+            samples.put(RESOURCE_UP, is_serving(rsc) and rsc.id not in unreachable, cluster=cluster, resource=rsc.id)
             is_in_transition = state_of(rsc, failures) in TRANSITIONAL_STATES and not any(
                 primitive.history_id in failures for primitive in primitives(rsc)
             )

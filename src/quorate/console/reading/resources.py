@@ -10,15 +10,16 @@ possible change that would move the resource to another node.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Literal
 
-from quorate.core.doctor import OverallState, failed_resource_ids, state_of
+from quorate.core.doctor import OverallState, failed_resource_ids, state_of, unreachable_notes, unreachable_resources
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.working_set import Resource as ScheduledResource
 from quorate.core.scheduler.working_set import ResourceVariant
 from quorate.model.sentences import Sentence
+from quorate.model.words import in_words
 from quorate.tools.explain import causes, drbd, text, trials
 from quorate.tools.explain.command import is_start_delayed_by_wait
 from quorate.tools.monitor.formatting import rc_text, result_message, status_text
@@ -47,9 +48,10 @@ def is_service(resource: Resource) -> bool:
 def top_level_resources(snapshot: ClusterSnapshot) -> Iterator[Resource]:
     """Yield the top-level resources in configuration order, followed by removed resources that are still running."""
     recorded_failures, failed_names = all_failures(snapshot), failed_resource_ids(snapshot.ws)
+    unreachable = unreachable_resources(snapshot.ws)
     for rsc in snapshot.ws.resources:
         if not rsc.removed or rsc.running_on:
-            yield _resource(rsc, recorded_failures, failed_names)
+            yield _resource(rsc, recorded_failures, failed_names, unreachable)
 
 
 def all_failures(snapshot: ClusterSnapshot) -> list[Failure]:
@@ -74,11 +76,18 @@ def _failure(failed_operation: ShownFailure) -> Failure:
     )
 
 
-def _resource(rsc: ScheduledResource, recorded_failures: list[Failure], failed_names: Collection[str]) -> Resource:
+def _resource(
+    rsc: ScheduledResource,
+    recorded_failures: list[Failure],
+    failed_names: Collection[str],
+    unreachable: Mapping[str, Sentence],
+) -> Resource:
     """Convert a resource of the scheduler to the console's value."""
     parts = list(bundle_parts(rsc)) if rsc.kind is ResourceVariant.BUNDLE else rsc.children
     children = tuple(
-        _resource(part, recorded_failures, failed_names) for part in parts if not is_bundle_connection(part)
+        _resource(part, recorded_failures, failed_names, unreachable)
+        for part in parts
+        if not is_bundle_connection(part)
     )
     name = display_id(rsc)
     own_failures = (
@@ -88,7 +97,8 @@ def _resource(rsc: ScheduledResource, recorded_failures: list[Failure], failed_n
     )
     child_places = (place for child in children for place in child.places)
     places = tuple(_places(rsc)) if rsc.kind is ResourceVariant.PRIMITIVE else tuple(dict.fromkeys(child_places))
-    state = state_of(rsc, failed_names)
+    state, reason = state_of(rsc, failed_names), unreachable.get(rsc.id)
+    unreachable_text = None if reason is None else manager_text(in_words(reason), reason, "error")
     return Resource(
         id=rsc.id if rsc.unique else name,
         kind=_KINDS[rsc.kind],
@@ -99,7 +109,7 @@ def _resource(rsc: ScheduledResource, recorded_failures: list[Failure], failed_n
         places=places,
         children=_without_idle_instances(rsc, children),
         failures=own_failures,
-        text=_problem_text(rsc, state, own_failures, children),
+        text=_problem_text(rsc, state, own_failures, children) or unreachable_text,
     )
 
 
@@ -181,7 +191,7 @@ def explain_placement(snapshot: ClusterSnapshot, name: str) -> Why | None:
     explanations = [causes.explain_placement(schedule_result, part) for part in primitives(rsc)]
     move_trials = trials.find_moves(schedule_result, rsc, explanations, snapshot.now)
     for explanation in explanations:
-        if is_start_delayed_by_wait(explanation, wait_reasons):
+        if is_start_delayed_by_wait(ws, explanation, wait_reasons):
             explanation.not_running.append(causes.ExplainedCause(kind="waiting", resource=explanation.resource))
     obstacles = [
         cause
@@ -194,6 +204,7 @@ def explain_placement(snapshot: ClusterSnapshot, name: str) -> Why | None:
         nodes=tuple(_node_reasons(node.name, explanations, move_trials) for node in ws.ordered_nodes),
         reasons=(
             *_reasons_from_causes(obstacles),
+            *(Reason(kind="address", text=explanation_text(note)) for note in unreachable_notes(ws, rsc)),
             *(
                 Reason(kind="drbd-advice", text=explanation_text(advice))
                 for advice in drbd.ways_out(ws, rsc)

@@ -119,7 +119,7 @@ def fencing_history(reply: StatusReply) -> tuple[Fencing, ...]:
 
 
 # For verdict points with these codes, the reason is not shown separately: the manager's own messages already give it.
-_CODES_EXPLAINED_BY_MANAGER = ("no-quorum", "stands-still", "warned")
+_CODES_EXPLAINED_BY_MANAGER = ("no-quorum", "no-quorum-harmless", "stands-still", "waits-harmless", "warned")
 # A point's next step is shown as a separate text only if its message code has this prefix. Other next steps come from
 # the manager, whose messages are shown anyway.
 _OWN_CODE_PREFIX = "cluster."

@@ -12,13 +12,16 @@ from __future__ import annotations
 
 import msgspec
 
+from quorate.model.cib.fencing_needs import FencingNeeds, fencing_needs
 from quorate.model.sentences import Sentence, say
 
 from . import (
+    addresses,
     dependencies,
     dlm,
     drbd,
     fencing,
+    harmless,
     live,
     operation_timeouts,
     outages,
@@ -28,6 +31,7 @@ from . import (
     storage,
     timing,
 )
+from .address_states import unreachable_notes, unreachable_resources
 from .cluster_states import NodeState, pending_fencings, state_of_node, state_of_remote_node
 from .departure import impact_of_leaving, objection_to_reload, services_lost_by_standby
 from .dependencies import databases_with_local_data
@@ -41,13 +45,21 @@ from .facts import (
     RunningClusterFacts,
     split_brain_protection,
 )
-from .findings import Finding, Severity, VerdictPoint, VerdictRank, format_point, format_point_with_command
+from .findings import (
+    NO_QUORUM_CODES,
+    Finding,
+    Severity,
+    VerdictPoint,
+    VerdictRank,
+    format_point,
+    format_point_with_command,
+)
 from .live import disk_space_problem, run_directory_problem
 from .next_loss import MemoryShortage, memory_shortages, peak_memory_by_service
 from .promises import unarmed_nodes
 from .resource_state import TRANSITIONAL_STATES, OverallState, failed_resource_ids, is_serving, state_of
 from .services import unmonitored_ids
-from .summary import summarize_health
+from .summary import holds_harmless_services, summarize_health
 
 __all__ = [
     "unarmed_nodes",
@@ -89,6 +101,10 @@ __all__ = [
     "state_of_remote_node",
     "unmonitored_ids",
     "summarize_health",
+    "NO_QUORUM_CODES",
+    "holds_harmless_services",
+    "unreachable_notes",
+    "unreachable_resources",
 ]
 
 FINDING_CODES = (
@@ -140,6 +156,8 @@ FINDING_CODES = (
     "no-monitor",
     *operation_timeouts.CODES,
     "address-twice",
+    *addresses.CODES,
+    harmless.REFUSED_CODE,
     *dlm.CODES,
     *dependencies.CODES,
     dependencies.LOCAL_DATA_CODE,
@@ -178,6 +196,7 @@ class DoctorDiagnosis(msgspec.Struct, frozen=True, kw_only=True):
     findings: tuple[Finding, ...]
     # the findings that the operator has accepted, each with the reason
     accepted_findings: tuple[tuple[Finding, str], ...] = ()
+    harmless_services: tuple[str, ...] = ()  # all primitives, if the cluster is safe only because all are harmless
 
     @property
     def worst_severity(self) -> Severity | None:
@@ -201,6 +220,8 @@ def examine_cluster(facts: DoctorFacts) -> DoctorDiagnosis:
         *quorum.store_findings(facts, protection),
         *timing.findings(facts, protection),
         *services.findings(facts),
+        *harmless.refusal_findings(facts),
+        *addresses.findings(facts),
         *operation_timeouts.timeout_findings(facts),
         *dependencies.dependency_findings(facts),
         *dependencies.local_data_findings(facts),
@@ -214,6 +235,9 @@ def examine_cluster(facts: DoctorFacts) -> DoctorDiagnosis:
         *live.time_zone_findings(facts),
         *promises.findings(facts, protection),
     ]
+    needs = FencingNeeds() if facts.cib is None else fencing_needs(facts.cib)
+    if needs.are_all_exempt:
+        all_findings = harmless.without_needless(all_findings)
     acceptance_reasons = facts.settings.accepted_findings
     accepted_findings = [
         finding for finding in all_findings if finding.code in acceptance_reasons and finding.severity < Severity.BROKEN
@@ -236,4 +260,5 @@ def examine_cluster(facts: DoctorFacts) -> DoctorDiagnosis:
         # The sort is stable, so equal findings keep the order of the rules.
         findings=tuple(sorted(open_findings, key=lambda finding: (not finding.is_down, -finding.severity))),
         accepted_findings=tuple((finding, acceptance_reasons[finding.code]) for finding in accepted_findings),
+        harmless_services=tuple(sorted(needs.exempt_ids)) if needs.are_all_exempt and not protection.can_fence else (),
     )

@@ -23,11 +23,13 @@ from quorate.core.scheduler.working_set import Node, Operation, Resource, Role
 from quorate.core.scheduler.working_set.reasons import Cause
 from quorate.core.scheduler.working_set.terms import MultipleActive
 from quorate.model.cib import Cib
+from quorate.model.cib.fencing_needs import fencing_needs
 from quorate.model.cib.status_marks import exit_reason
 from quorate.model.messages.protocol import FenceRecord, NodeInfo, StatusReply
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.values import INFINITY
 
+from .address_states import address_states, obstacle_reason
 from .findings import VerdictPoint, make_point
 from .next_loss import UnfenceableServiceNode, constrained_working_set, find_unfenceable_service_nodes
 from .resource_state import (
@@ -79,6 +81,7 @@ class ClusterStates:
     def __init__(self, cib: Cib, now: int, reply: StatusReply) -> None:
         self.cib, self.reply = cib, reply
         self.ws: WorkingSet = constrained_working_set(cib, now)
+        self.needs, self.addresses = fencing_needs(cib), address_states(self.ws)
         fence_targets = pending_fencings(reply)
         self.nodes = {node.name: state_of_node(node, fence_targets) for node in reply.nodes}
         remote_nodes = [node for node in self.ws.ordered_nodes if node.is_remote_or_guest and not node.is_bundle_node]
@@ -180,6 +183,8 @@ def down_reason(cluster: ClusterStates, rsc: Resource) -> LocalizedText:
     ]
     if failures:
         return _failure_message(failures)
+    if obstacle := obstacle_reason(cluster.addresses, rsc):
+        return obstacle
     if not any(is_node_available(node) for node in cluster.ws.nodes):
         all_standby = all(node.online and node.standby for node in cluster.ws.nodes)
         return say("cluster.all-standby") if all_standby else say("cluster.no-node")
@@ -253,6 +258,8 @@ def _pending_start_message(cluster: ClusterStates, rsc: Resource) -> LocalizedTe
     """Return a message if the cluster is about to start this service, or else "". The caller has checked that some node
     may run it.
     """
+    if cluster.needs.exempt_ids and any(wait.code == "takeover" for wait in cluster.reply.wait_reasons):
+        return ""  # The failover is postponed. The status does not show that, so the plan would be wrong.
     parts = [
         cluster.planned_working_set.resource_by_id.get(part.id) for part in primitives_of(rsc) if not part.running_on
     ]
@@ -337,8 +344,17 @@ def multiple_active_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
     for rsc, _ in cluster.services:
         for primitive in primitives_of(rsc):
             nodes = tuple(node.name for node in primitive.running_on if node.online)
-            if len(nodes) > 1 and primitive.partial_migration_source is None and primitive.pending_task != "Migrating":
-                # The resource is active on more than one node.
+            if (
+                len(nodes) < 2
+                or primitive.partial_migration_source is not None
+                or primitive.pending_task == "Migrating"
+            ):
+                continue
+            if primitive.is_harmless:
+                step = say("cluster.keeps-one") if primitive.managed else say("cluster.keeps-all", name=primitive.id)
+                point = make_point("notice", "overlap", name=primitive.id, nodes=nodes)
+                yield replace(point, services=(rsc.id,), next_step=step)
+            else:
                 point = make_point("error", "found-twice", name=primitive.id, nodes=nodes)
                 yield replace(
                     point,
@@ -372,7 +388,10 @@ def possibly_active_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
     suspects = [
         suspect
         for suspect in unseen_resources_of(cluster.ws)
-        if suspect.is_active_elsewhere and suspect.has_failed_reprobe and suspect.node.online
+        if suspect.is_active_elsewhere
+        and suspect.has_failed_reprobe
+        and suspect.node.online
+        and not suspect.rsc.is_harmless
     ]
     if not suspects:
         return

@@ -21,7 +21,9 @@ from quorate.core.fencing.watchdog_fencing import WATCHDOG_DEVICE
 from quorate.core.replication.apply import SELF_FENCING_DEVICE
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.scheduler.constraints.defence import ACCEPTED, REFUSED, TWO_NODE_DEFENCE_OPTION
+from quorate.model.arbiters import Nature
 from quorate.model.cib import Cib, effective_option_name
+from quorate.model.cib.fencing_needs import fencing_needs
 from quorate.model.fencing.advice import UnfenceableNode, option_findings, unfenceable_nodes, ways_to_fence
 from quorate.model.fencing.agents import can_stop_node
 from quorate.model.fencing.devices import (
@@ -39,6 +41,7 @@ from quorate.model.values import is_true
 
 from .facts import DoctorFacts, SplitBrainProtection
 from .findings import CONFIGURATION_LOCATION, Finding, Severity, as_sentence, location_in_configuration
+from .primitives import agent_spec_of, all_primitives
 from .quorum import LOCK_ARBITER_EXAMPLE_LINES, SET_POLICY_STOP_COMMAND
 
 FENCING_TEST_AGE_DAYS_MAX = 180
@@ -48,6 +51,10 @@ _PSEUDO_DEVICES = (MANUAL_DEVICE, WATCHDOG_DEVICE, SELF_FENCING_DEVICE)
 # most this far apart are the same event.
 _SAME_EVENT_S = 60
 WATCHDOG_SETTINGS_LINES = ("[watchdog]", 'device = "/dev/watchdog"')
+_ADD_LOCK_ARBITER_COMMAND = (
+    "quorate arbiter add office lock url=https://HOST:5480 server_ca=/etc/quorate/arbiter.crt "
+    "token_file=/etc/quorate/lock-token"
+)
 ASSUMED_POWER_OFF_S = 5  # the time that a BMC is assumed to need to power off, if it was never measured
 _DAY_S = 86_400
 _SHOW_FAILURES_COMMAND = "crm_mon -1"
@@ -139,13 +146,40 @@ def _check_no_device(facts: DoctorFacts, protection: SplitBrainProtection) -> It
         if not facts.settings.watchdog.device:
             remedy = say("doctor.name-and-say-have-watchdog")
             lines = (*WATCHDOG_SETTINGS_LINES, *lines)
+    elif not protection.has_promises:
+        remedy, lines = say("harmless.or-without-device", remedy=remedy), (*lines, *_lines_without_device(facts))
+    names = _services_beside_harmless(facts)
     yield Finding(
         code="no-fencing",
         severity=Severity.UNSAFE,
-        problem=say("doctor.no-fencing"),
+        problem=say("harmless.no-fencing", names=names) if names else say("doctor.no-fencing"),
         location=CONFIGURATION_LOCATION,
         remedy=remedy,
         remedy_lines=lines,
+    )
+
+
+def _services_beside_harmless(facts: DoctorFacts) -> tuple[str, ...]:
+    """Return the services that need fencing, if there are also some that do not. Otherwise return nothing."""
+    cib = facts.cib
+    if cib is None or not (exempt_ids := fencing_needs(cib).exempt_ids):
+        return ()
+    names = (each.get("id", "") for each in all_primitives(cib) if agent_spec_of(cib, each)[0] != "stonith")
+    return tuple(name for name in names if name not in exempt_ids)
+
+
+def _lines_without_device(facts: DoctorFacts) -> tuple[str, ...]:
+    """Return the lines for the two ways to fail over without a fence device."""
+    settings = facts.settings
+    needs_arbiter = len(settings.nodes) == 2 and all(arbiter.nature is not Nature.VOTE for arbiter in settings.arbiters)
+    disable_command = f"crm configure property {effective_option_name(facts.cib, 'stonith-enabled')}=false"
+    return (
+        "# or, for a service without data (add `meta overlap=harmless` when you create one):",
+        "crm resource meta SERVICE set overlap harmless",
+        "# or, for data:",
+        *(() if settings.watchdog.device else ("# in quorate.toml, then restart each node", *WATCHDOG_SETTINGS_LINES)),
+        *((_ADD_LOCK_ARBITER_COMMAND,) if needs_arbiter else ()),
+        *((disable_command,) if facts.options.stonith_enabled else ()),
     )
 
 
@@ -187,9 +221,11 @@ def _check_disabled(facts: DoctorFacts, protection: SplitBrainProtection) -> Ite
             )
     else:
         remedy, lines = (
-            say("doctor.configure-and-switch-on", accept=accept_hint),
-            (*example_device_commands(facts.settings), enable_command),
+            say("harmless.or-without-device", remedy=say("doctor.configure-and-switch-on", accept=accept_hint)),
+            (*example_device_commands(facts.settings), enable_command, *_lines_without_device(facts)),
         )
+    if names := _services_beside_harmless(facts):
+        description = say("harmless.only-concerns", problem=description, names=names)
     yield Finding(
         code="fencing-disabled",
         severity=Severity.UNSAFE,

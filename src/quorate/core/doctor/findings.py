@@ -37,6 +37,7 @@ class Finding(msgspec.Struct, frozen=True, kw_only=True):
     is_down: bool = False  # a service is down now
     is_transient: bool = False  # it will clear soon without intervention
     is_intended: bool = False  # it is intended, and reported only to avoid confusion
+    is_suggestion: bool = False  # it is an offer for an intended state, and the one-line summary does not count it
 
 
 CONFIGURATION_LOCATION = say("doctor.configuration")  # a value for `Finding.location`
@@ -71,7 +72,8 @@ def split_remedy(text: str, names: Collection[str] = (), separators: str = ";:")
 
 
 # The message codes of a `VerdictPoint.next_step` that says when or where to run the point's commands.
-_CONDITIONAL_STEP_CODES = ("cluster.if-over", "cluster.if-unwanted", "cluster.on-other-site")
+_CONDITIONAL_STEP_CODES = ("cluster.if-over", "cluster.if-unwanted", "cluster.on-other-site", "cluster.stock-stays")
+NO_QUORUM_CODES = ("no-quorum", "no-quorum-harmless")  # the codes of the points about a partition without quorum
 Level = Literal["ok", "notice", "warning", "error"]
 
 

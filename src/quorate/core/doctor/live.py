@@ -29,7 +29,7 @@ from quorate.model.words import LANGUAGES, can_localize, in_words, problem_and_r
 
 from .cluster_states import pending_fencings
 from .facts import DoctorFacts, MachineProblem, RunningClusterFacts
-from .findings import Finding, Severity, VerdictPoint, as_sentence, split_remedy
+from .findings import NO_QUORUM_CODES, Finding, Severity, VerdictPoint, as_sentence, split_remedy
 
 # the tolerated clock difference between nodes, in addition to the error of the measurement
 CLOCK_SKEW_MS_MAX = 2_000
@@ -57,6 +57,8 @@ _LINK_FAULT_CODES = {
     "manager.link-not-open": _LINK_NOT_OPEN_CODE,
 }  # message code -> finding code
 _OPERATOR_WAIT_CODES = ("fencing", "takeover")  # these waits last until an operator steps in
+# The messages about an absent node for which no service waits.
+_HARMLESS_WAIT_MESSAGES = ("harmless.lost", "harmless.unseen", "harmless.alive", "harmless.being-fenced")
 # `Presence` values of a node that left cleanly, without or with running services. Its machine is presumably still on.
 _LEFT_PRESENCES = ("left", "holding")
 _NO_ANSWER_CODES = ("cause-peer-missing", "cause-no-answer")  # no answer, which is expected from a node that is off
@@ -192,6 +194,8 @@ def _blocks_services(wait: protocol.WaitReason, points: Sequence[VerdictPoint]) 
     """Return whether a service stays down until this wait is over."""
     if wait.localized_text is None:  # from a manager that sends no message codes
         return wait.code in _OPERATOR_WAIT_CODES
+    if wait.localized_text.code in _HARMLESS_WAIT_MESSAGES:
+        return False
     node = wait.localized_text.fields.get("node")
     lost_node_groups = [
         point.message.fields["nodes"]
@@ -252,7 +256,7 @@ def _absent_nodes(
     absent_nodes = tuple(node.name for node in status.nodes if not (node.in_view and node.has_manager))
     if not absent_nodes:
         return
-    is_outvoted = any(point.code == "no-quorum" for point in points) and any(
+    is_outvoted = any(point.code in NO_QUORUM_CODES for point in points) and any(
         node.presence == "lost" for node in status.nodes
     )
     description, remedy = say("doctor.node-absent", nodes=absent_nodes), say("doctor.power-node", nodes=absent_nodes)

@@ -249,7 +249,9 @@ def find_unfenceable_service_nodes(cib: Cib, ws: WorkingSet, reply: StatusReply)
     boot_ids = {node_info.name: node_info.boot_id for node_info in reply.nodes}
     last_fencings = {fence.target: fence for fence in reply.fences if fence.action != "on"}  # in the order of the log
     for node in ws.ordered_nodes:
-        if not node.online or node.is_remote_or_guest or all(rsc.is_fencing_device for rsc in node.running_resources):
+        if not node.online or node.is_remote_or_guest:
+            continue
+        if all(rsc.is_fencing_device or rsc.skips_fencing for rsc in node.running_resources):
             continue
         if node.name in self_fencing:
             continue  # its services fail over once its self-fencing time has passed

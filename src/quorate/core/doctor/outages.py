@@ -52,6 +52,11 @@ _FINDING_CODE_BY_POINT: Mapping[str, str] = {
     "failed-before": "failure-left",  # an earlier failure has not been cleaned up
     "at-work": "not-settled",  # services are being started, stopped or probed
     "not-joined": "not-joined",
+    "unreachable": "address-unreachable",
+    "next-carrier": "address-no-standby",
+    "served-there": "address-awaited",
+    "address-conflict": "address-conflict",
+    "overlap": "overlap-now",
 }
 _REMEDIES_BY_FINDING: Mapping[str, str] = {  # The message code of the remedy, by finding code.
     "service-down": "doctor.mend-service",
@@ -64,6 +69,7 @@ _REMEDIES_BY_FINDING: Mapping[str, str] = {  # The message code of the remedy, b
     "ticket-elsewhere": "doctor.see-ticket",
     "failure-left": "doctor.clean-up-later",
     "not-settled": "doctor.look-again",
+    "address-awaited": "harmless.mend-heartbeats",
 }
 # The message code of the remedy, by the point's code. It takes precedence over `_REMEDIES_BY_FINDING`.
 _REMEDIES_BY_POINT: Mapping[str, str] = {
@@ -74,6 +80,8 @@ _REMEDIES_BY_POINT: Mapping[str, str] = {
     "next-configured": "doctor.allow-another",
     "next-resting": "doctor.bring-nodes-back",
 }
+# The findings whose remedy is the next step of their point.
+_CODES_WITH_OWN_STEP = ("service-twice", "address-unreachable", "address-no-standby", "address-conflict", "overlap-now")
 _INCIDENT_COMMAND = "quorate explain --incident"
 CODES = tuple(dict.fromkeys(_FINDING_CODE_BY_POINT.values()))
 _SEVERITIES: Mapping[str, Severity] = {"notice": Severity.ADVICE, "warning": Severity.WARNING, "error": Severity.UNSAFE}
@@ -94,8 +102,8 @@ def outage_findings(facts: DoctorFacts, points: Sequence[VerdictPoint]) -> Itera
                 code=code,
                 severity=_SEVERITIES[point.level],
                 is_down=point.rank is VerdictRank.OUTAGE and point.level != "notice" and code != "not-joined",
-                is_transient=code == "not-settled",
-                is_intended=code == "ticket-elsewhere",
+                is_transient=code in ("not-settled", "overlap-now"),
+                is_intended=code in ("ticket-elsewhere", "address-awaited"),
                 problem=format_point(
                     point if _is_step_informational(point) else replace(point, next_step=""), facts.now
                 ),
@@ -139,7 +147,7 @@ def _awaits_fencing(point: VerdictPoint, fence_targets: Collection[str]) -> bool
 
 
 def _remedy(code: str, point: VerdictPoint) -> LocalizedText:
-    if code == "service-twice":
+    if code in _CODES_WITH_OWN_STEP:
         return point.next_step
     if point.code == "next-failed":
         return say("doctor.mend-there", command=point.command_line)

@@ -16,6 +16,7 @@ from quorate.model.arbiters.lease import LeasePlan, timing_problems
 from quorate.model.cib import Cib
 from quorate.model.cib.document import Element
 from quorate.model.cib.nvpairs import ordered_sets, pair_value
+from quorate.model.cib.overlap import overlap_declarations
 from quorate.model.options import invalid_value_messages
 from quorate.model.sentences import say
 from quorate.model.time import parse_interval_ms
@@ -24,7 +25,7 @@ from quorate.model.values import is_true, parse_digits
 from .facts import DoctorFacts
 from .findings import CONFIGURATION_LOCATION, SHOWN_NAMES_MAX, Finding, Severity, as_sentence, location_in_configuration
 
-_ADDRESS_AGENTS = ("IPaddr", "IPaddr2", "IPv6addr")
+_ADDRESS_AGENTS = ("IPaddr", "IPaddr2", "IPv6addr", "address")
 _CLONE_AND_BUNDLE_TAGS = ("clone", "master", "bundle")
 # defaults of ocf:quorate:lock
 DEFAULT_LEASE_PLAN = LeasePlan(
@@ -332,10 +333,12 @@ def _clone_id(cib: Cib, name: str) -> str:
 
 
 def _check_stickiness(cib: Cib) -> Iterator[Finding]:
+    harmless_ids = overlap_declarations(cib.root).harmless_ids  # these are sticky by default
     names = [
         primitive.get("id", "")
         for primitive in all_primitives(cib)
         if primitive.get("class") != "stonith"
+        and primitive.get("id") not in harmless_ids
         and next(primitive.iterancestors(*_CLONE_TAGS, "bundle"), None) is None  # clone instances are sticky by default
         and _meta_value(cib, primitive, "resource-stickiness") is None
     ]

@@ -22,10 +22,11 @@ from quorate.core.scheduler.working_set import Resource, ResourceVariant
 from quorate.model.arbiters import POWER_BY_KIND, Nature, Verdict
 from quorate.model.cib import Cib, options_at
 from quorate.model.fencing.devices import read_devices
-from quorate.model.messages.protocol import LinkState, StatusReply
+from quorate.model.messages.protocol import LinkState, StatusReply, WaitReason
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import problem_and_remedy
 
+from . import address_states
 from .cluster_states import (
     NO_NODE_REASONS,
     ClusterStates,
@@ -79,12 +80,13 @@ def summarize_health(cib: Cib, now: int, reply: StatusReply) -> tuple[VerdictPoi
 def _outage_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
     """Yield the points about what is down now."""
     reply, lost_nodes = cluster.reply, cluster.nodes_in_states("absent", "fencing")
-    yield from multiple_active_points(cluster)
+    duplicate_points = list(multiple_active_points(cluster))
+    yield from (point for point in duplicate_points if point.level == "error")
     # `blocks_all_starts`: no resource is started during this wait
     if not _is_ignoring_quorum(reply) and (
-        not reply.quorate or any(waiting.blocks_all_starts for waiting in reply.wait_reasons)
+        not _may_start(cluster) or any(waiting.blocks_all_starts for waiting in reply.wait_reasons)
     ):
-        yield _cluster_blocked_point(reply)
+        yield _cluster_blocked_point(cluster)
     if cluster.ws.stop_all:
         yield replace(
             make_point("error", "stopped-all"),
@@ -103,7 +105,10 @@ def _outage_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
         for rsc in down_services
         if lacks_promoted_instance(rsc) and any(part.running_on for part in primitives_of(rsc))
     ]
-    stopped_services = [rsc for rsc in down_services if rsc not in unpromoted_services]
+    awaited_ids = address_states.awaited_service_ids(cluster.addresses)
+    stopped_services = [rsc for rsc in down_services if rsc not in unpromoted_services and rsc.id not in awaited_ids]
+    address_points = list(address_states.outage_points(cluster.ws, cluster.addresses))
+    yield from (point for point in address_points if point.level == "error")
     unknown_services = [rsc for rsc, state in cluster.services if state == "unknown"]
     transitioning_names = tuple(
         rsc.id for rsc, state in cluster.services if state in TRANSITIONAL_STATES and not is_serving(rsc)
@@ -112,7 +117,7 @@ def _outage_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
         base_point = _stopped_point(cluster, stopped_services, lost_nodes)
         yield (
             _with_details(cluster, stopped_services, base_point)
-            if reply.quorate
+            if _may_start(cluster)
             else replace(base_point, services=tuple(rsc.id for rsc in stopped_services))
         )
     if unpromoted_services:
@@ -158,29 +163,41 @@ def _outage_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
             next_step=_lost_node_step(reply, unclean_nodes),
             commands=_lost_node_commands(reply, unclean_nodes),
         )
+    yield from (point for point in (*address_points, *duplicate_points) if point.level != "error")
     if transitioning_names:
         yield _transition_point(cluster, transitioning_names)
     if fence_targets := tuple(name for name in cluster.nodes_in_states("fencing") if name not in unclean_nodes):
-        yield replace(make_point("warning", "being-fenced", nodes=fence_targets), since=cluster.lost_since)
+        point = (
+            make_point("warning", "lost", nodes=fence_targets, runs="")
+            if cluster.needs.are_all_exempt  # no service waits for the fencing
+            else make_point("warning", "being-fenced", nodes=fence_targets)
+        )
+        yield replace(point, since=cluster.lost_since)
     elif (other_lost_nodes := tuple(name for name in lost_nodes if name not in unclean_nodes)) and not (
-        stopped_services and reply.quorate
+        stopped_services and _may_start(cluster)
     ):
         commands = _lost_node_commands(reply, other_lost_nodes)
         all_run_note: LocalizedText = (
             ""
-            if down_services or blocked_services or unknown_services or transitioning_names
+            if down_services or blocked_services or unknown_services or transitioning_names or address_points
             else say("cluster.and-all-run")
         )
         # Every start has to wait until these nodes are fenced.
         is_fencing_awaited = any(node.name in other_lost_nodes for node in reply.nodes) and cluster.ws.fencing_enabled
-        if all_run_note and reply.quorate and cluster.services and is_fencing_awaited:
-            all_run_note = say("cluster.and-all-run-once")
+        needs = cluster.needs
+        if all_run_note and reply.quorate and cluster.services and is_fencing_awaited and not needs.are_all_exempt:
+            all_run_note = say("cluster.and-all-run-harmless" if needs.exempt_ids else "cluster.and-all-run-once")
         point = replace(
             make_point("warning", "lost", nodes=other_lost_nodes, runs=all_run_note),
             since=cluster.lost_since,
             next_step=_lost_node_step(reply, other_lost_nodes),
         )
         yield replace(point, commands=commands)
+
+
+def _may_start(cluster: ClusterStates) -> bool:
+    """Return whether this partition has the quorum that its services need. Harmless services need none."""
+    return cluster.reply.quorate or cluster.needs.are_all_exempt
 
 
 def _transition_point(cluster: ClusterStates, names: tuple[str, ...]) -> VerdictPoint:
@@ -248,15 +265,24 @@ def _lost_node_step(reply: StatusReply, nodes: Collection[str]) -> LocalizedText
     return next((step for message in messages if (step := problem_and_remedy(message)[1])), "")
 
 
+def holds_harmless_services(wait: WaitReason) -> bool:
+    """Return whether a wait holds up even harmless services, which need neither quorum nor fencing."""
+    return wait.code in ("scheduler", "files", "takeover")
+
+
 def _is_ignoring_quorum(reply: StatusReply) -> bool:
     """Return whether this partition continues without quorum, because it is configured to."""
     return not reply.quorate and "fence" in reply.rights  # `rights` names the partition's permissions
 
 
-def _cluster_blocked_point(reply: StatusReply) -> VerdictPoint:
+def _cluster_blocked_point(cluster: ClusterStates) -> VerdictPoint:
     """Return the point that the cluster cannot act, with what the manager is waiting for."""
+    reply = cluster.reply
     blocking_wait = next((wait for wait in reply.wait_reasons if wait.blocks_all_starts), None)
-    point = make_point("error", "stands-still" if reply.quorate else "no-quorum")
+    if cluster.needs.exempt_ids and (blocking_wait is None or not holds_harmless_services(blocking_wait)):
+        point = make_point("error", "waits-harmless" if reply.quorate else "no-quorum-harmless")
+    else:
+        point = make_point("error", "stands-still" if reply.quorate else "no-quorum")
     if blocking_wait is None:
         return point
     reason, step = (
@@ -280,7 +306,7 @@ def _stopped_point(
     cluster: ClusterStates, down_services: Sequence[Resource], lost_nodes: tuple[str, ...]
 ) -> VerdictPoint:
     names = tuple(rsc.id for rsc in down_services)
-    if lost_nodes and not cluster.reply.quorate:
+    if lost_nodes and not _may_start(cluster):
         return make_point("error", "down-here", names=names)
     if lost_nodes:
         return make_point("error", "down-lost", names=names, nodes=lost_nodes)
@@ -347,7 +373,7 @@ def _risk_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
             commands=("crm configure property maintenance-mode=false",),
         )
         return
-    if not reply.quorate and "fence" not in reply.rights:  # with no-quorum-policy=ignore, everything continues
+    if not _may_start(cluster) and "fence" not in reply.rights:  # with no-quorum-policy=ignore, everything continues
         return
     yield from possibly_active_points(cluster)
     # Nodes that cannot be fenced come before the quorum risk, because they remain a risk when all nodes are back.
@@ -356,8 +382,10 @@ def _risk_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
     if missing_nodes := _absent_nodes_risking_quorum(reply):
         yield replace(
             make_point("warning", "next-quorum", nodes=missing_nodes),
+            reason=say("harmless.keep-running") if cluster.needs.exempt_ids else "",
             next_step=_bring_back_step(cluster, missing_nodes),
         )
+    yield from address_states.standby_points(cluster.addresses)
     yield from _drbd_points(cluster)
     running_services = [rsc for rsc, state in cluster.services if is_serving(rsc) and state != "unknown"]
     yield from _pinned_points(
@@ -377,7 +405,7 @@ def _risk_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
             next_step=_UNDO_STEP,
             commands=(_manage_command(unmanaged_services[0]),),
         )
-    if _is_ignoring_quorum(reply):
+    if _is_ignoring_quorum(reply) and not cluster.needs.are_all_exempt:
         yield make_point("warning", "quorum-ignored")
 
 
@@ -559,7 +587,7 @@ def _other_points(cluster: ClusterStates, earlier_points: Sequence[VerdictPoint]
     reply = cluster.reply
     all_run_note: LocalizedText = "" if earlier_points else say("cluster.all-run")
     online_nodes = cluster.nodes_in_states("online")
-    points = []
+    points = list(address_states.conflict_points(cluster.addresses))
     if partly_running_services := [rsc for rsc, state in cluster.services if state == "partly" and is_serving(rsc)]:
         points.append(
             _with_details(
@@ -648,6 +676,8 @@ def _needs_arbiter(cluster: ClusterStates, *, can_veto: bool) -> bool:
     """
     reply = cluster.reply
     if not reply.quorate or _absent_nodes_risking_quorum(reply):
+        return False
+    if cluster.needs.are_all_exempt:
         return False
     if can_veto or not reply.expected_votes:
         return can_veto

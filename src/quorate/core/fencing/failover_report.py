@@ -26,7 +26,7 @@ FAILOVER_TIMER = "fencing-takeover:"
 # Counted from power-off. After it, the report is sent and lists the resources that are missing.
 REPORT_TIMEOUT_NS = 120 * SECOND
 # These agents send a gratuitous ARP at the end of their start.
-ADDRESS_AGENTS = frozenset({"IPaddr", "IPaddr2", "IPv6addr", "SharedAddress"})
+ADDRESS_AGENTS = frozenset({"IPaddr", "IPaddr2", "IPv6addr", "SharedAddress", "address"})
 TRACKED_FAILOVERS_MAX = 64  # The most failovers that are tracked at once.
 
 

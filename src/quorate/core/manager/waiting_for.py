@@ -36,6 +36,7 @@ from quorate.core.replication.state import ReplicatedState
 from quorate.model.agents.error_output import shorten
 from quorate.model.arbiters import Verdict
 from quorate.model.cib.failures import describe_failure, failed_resource
+from quorate.model.cib.fencing_needs import FencingNeeds, fencing_needs
 from quorate.model.cib.holdings import possibly_active_resources
 from quorate.model.cib.private import get_any_attribute
 from quorate.model.ids import SECOND
@@ -47,6 +48,7 @@ from quorate.model.words import in_words
 
 from .cluster import ClusterKnowledge
 from .engine_restarts import EngineRestarts
+from .harmless_waits import PEER_WAIT_CODE, format_absence, format_consequences, with_exception
 from .signs_of_life import SignOfLife, SignsOfLife
 
 
@@ -58,7 +60,7 @@ class ClusterWait(msgspec.Struct, frozen=True, kw_only=True):
     command: str = ""  # the command that ends the wait, if there is one
     blocks_all_starts: bool = msgspec.field(
         default=False, name="stops_all"
-    )  # nothing at all is started in this partition meanwhile
+    )  # nothing is started in this partition meanwhile, except perhaps harmless services
 
     @property
     def for_client(self) -> WaitReason:
@@ -104,14 +106,17 @@ def lost_node_wait(
     `sign` is a sign that the node is alive, if there is one. A manual confirmation does not help then; the operator has
     to fix what keeps the node out of the cluster.
     """
-    running_elsewhere = {resource for member in online for resource in possibly_active_resources(state.cib, member)}
+    needs, running_elsewhere = fencing_needs(state.cib), _active_resources(state, online)
     waiting_services = tuple(
-        resource for resource in possibly_active_resources(state.cib, node) if resource not in running_elsewhere
+        resource
+        for resource in possibly_active_resources(state.cib, node)
+        if resource not in running_elsewhere and not needs.is_exempt(resource)
     )
     last_failure = fencer.last_failure(node, state)
     # The operator is asked only after all devices have failed.
     if last_failure is None and (devices := fencer.devices_in_use(node, state)):
-        return ClusterWait(code="device", localized_message=say("manager.being-fenced", node=node, devices=devices))
+        wait = ClusterWait(code="device", localized_message=say("manager.being-fenced", node=node, devices=devices))
+        return _except_harmless(wait, needs)
     hint = _fencing_hint(state, fencer, node, last_failure[1] if last_failure else "")
     if sign is not None:
         services = (
@@ -122,7 +127,7 @@ def lost_node_wait(
         message = say(
             "manager.alive-lost", node=node, sign=sign.description, services=services, look=hint, remedy=sign.remedy
         )
-        return ClusterWait(code="fencing", localized_message=message)
+        return _except_harmless(ClusterWait(code="fencing", localized_message=message), needs)
     # The lost node may hold keys in quorate's key-value store: leader keys (such as Patroni's), or claims made with
     # `quorate claim`. The hint then mentions them.
     store_holdings = won.parse_attribute(get_any_attribute(state.cib, node, won.ATTRIBUTE))
@@ -139,9 +144,22 @@ def lost_node_wait(
             look=hint,
             command=command,
         )
+    elif needs.exempt_ids:
+        message = say("harmless.unfenced-idle", node=node, look=hint, command=command)
     else:
         message = say("manager.unfenced-idle", node=node, look=hint, command=command)
     return ClusterWait(code="fencing", localized_message=message, command=command)
+
+
+def _active_resources(state: ReplicatedState, nodes: Collection[str]) -> set[str]:
+    return {resource for node in nodes for resource in possibly_active_resources(state.cib, node)}
+
+
+def _except_harmless(wait: ClusterWait, needs: FencingNeeds) -> ClusterWait:
+    """Return the wait with a note that harmless services do not wait, if there are any."""
+    if not needs.exempt_ids:
+        return wait
+    return msgspec.structs.replace(wait, localized_message=with_exception(wait.localized_message))
 
 
 def member_fencing_waits(state: ReplicatedState, fencer: Fencer) -> Iterator[ClusterWait]:
@@ -182,6 +200,8 @@ def _shorten_reason(reason: LocalizedText) -> LocalizedText:
 WAIT_REPORT_TIMER = "node-standstill"
 REPORT_AFTER_NS = 10 * SECOND  # how long a wait lasts before it is logged and alerted
 MAX_DIFFERENCES_SHOWN = 4  # the most differences between two settings files that a message lists
+# The waits for a lost node that end by themselves or need its promise. `lost_node_wait` words the others.
+_SELF_FENCING_WAIT_CODES = ("engine", "lapse", "unproven")
 # `IN_GRACE_PERIOD`: the node is up, but its manager is gone and within its grace period
 _PRESENT_STATES = (Presence.ONLINE, Presence.JOINING, Presence.IN_GRACE_PERIOD)
 
@@ -233,14 +253,11 @@ class WaitReporter(ManagerPart):
         # `is_decision_pending`: a decision is pending, such as an arbiter's
         if not situation.synced or situation.rights.is_decision_pending:
             return ()
-        member_waits = member_fencing_waits(self._cluster.state, self._fencer)
-        lost_waits, holding_waits = self._lost_node_waits(now), self._left_with_services_waits()
         return (
             *self._scheduler_waits(),
-            *self._quorum_waits(now),
-            *lost_waits,
-            *member_waits,
-            *holding_waits,
+            *self._absence_waits(now),
+            *member_fencing_waits(self._cluster.state, self._fencer),
+            *self._left_with_services_waits(),
             *self._unjoined_node_waits(),
         )
 
@@ -320,6 +337,56 @@ class WaitReporter(ManagerPart):
             command="quorate stop",
             blocks_all_starts=True,
         )
+
+    def _absence_waits(self, now: int) -> Iterator[ClusterWait]:
+        """Yield the waits for quorum and for lost nodes."""
+        cluster = self._cluster
+        if cluster.situation.rights.may_fence and Presence.LOST not in cluster.state.presences.values():
+            return
+        needs = fencing_needs(cluster.state.cib)
+        if needs.are_all_exempt:
+            yield from self._peer_waits(now)
+            return
+        for wait in self._quorum_waits(now):
+            message = wait.localized_message
+            if needs.exempt_ids and message.code == "manager.waiting-for-nodes":
+                message = say("harmless.waiting-for-nodes", nodes=message.fields["nodes"], command=wait.command)
+                yield msgspec.structs.replace(wait, localized_message=message)
+            else:
+                yield _except_harmless(wait, needs)
+        for wait in self._lost_node_waits(now):
+            yield _except_harmless(wait, needs) if wait.code in _SELF_FENCING_WAIT_CODES else wait
+
+    def _peer_waits(self, now: int) -> Iterator[ClusterWait]:
+        """Yield a wait for each absent node of a cluster whose services are all harmless.
+
+        Only a postponed failover holds such services up.
+        """
+        state, situation = self._cluster.state, self._cluster.situation
+        running_elsewhere = _active_resources(state, situation.online)
+        for name in self._cluster.electorate.votes:
+            presence = state.presence(name)
+            if presence not in (Presence.LOST, Presence.UNSEEN):
+                continue
+            sign, last_failure = self._signs_of_life.best_sign(name), self._fencer.last_failure(name, state)
+            if presence is Presence.LOST and name in situation.postponed_nodes:
+                yield self._postponed_wait(name, sign, now)
+            elif last_failure is None and (devices := self._fencer.devices_in_use(name, state)):
+                message = say("harmless.being-fenced", node=name, devices=devices)
+                yield ClusterWait(code="device", localized_message=message)
+            else:
+                services = possibly_active_resources(state.cib, name)
+                moved = [service for service in services if service in running_elsewhere]
+                pending = [service for service in services if service not in running_elsewhere]
+                consequences = format_consequences(
+                    format_with_commas(moved, LISTED_SERVICES_MAX) if moved else None,
+                    format_with_commas(pending, LISTED_SERVICES_MAX) if pending else None,
+                    may_write=situation.rights.may_write,
+                )
+                hint = _fencing_hint(state, self._fencer, name, last_failure[1]) if last_failure else ""
+                command = f"{CONFIRM_COMMAND} {name}" if sign is None else ""
+                message = format_absence(name, sign, consequences, hint, command, was_seen=presence is Presence.LOST)
+                yield ClusterWait(code=PEER_WAIT_CODE, localized_message=message, command=command)
 
     def _quorum_waits(self, now: int) -> Iterator[ClusterWait]:
         """Yield the waits that explain why this partition may not fence."""
@@ -448,11 +515,7 @@ class WaitReporter(ManagerPart):
             elif is_outvoted:
                 continue  # without the votes, no confirmation would start anything
             elif name in situation.postponed_nodes:
-                if sign is not None:
-                    message = say("manager.alive-postponed", node=name, sign=sign.description, remedy=sign.remedy)
-                    yield ClusterWait(code="takeover", localized_message=message)
-                    continue
-                yield self._postponed_failover_wait(name, now)
+                yield self._postponed_wait(name, sign, now)
             elif promise_expiries.get(name, 0) > now and not {*self._fencer.device_ids(cluster.state, name)} - {
                 SELF_FENCING_DEVICE
             }:
@@ -482,8 +545,11 @@ class WaitReporter(ManagerPart):
             else:
                 yield lost_node_wait(cluster.state, situation.online, self._fencer, name, sign)
 
-    def _postponed_failover_wait(self, name: str, now: int) -> ClusterWait:
+    def _postponed_wait(self, name: str, sign: SignOfLife | None, now: int) -> ClusterWait:
         """Describe a failover that is postponed or that an operator has denied."""
+        if sign is not None:
+            message = say("manager.alive-postponed", node=name, sign=sign.description, remedy=sign.remedy)
+            return ClusterWait(code="takeover", localized_message=message)
         command = f"quorate takeover now {name}"
         lost_node = next((node for node in self._arbitration.facts.lost_nodes if node.name == name), None)
         until = NEVER if lost_node is None else self._arbitration.postponed_until(lost_node)

@@ -23,7 +23,7 @@ _SOCKET_OWNER = re.compile(r'\("([^"]+)",pid=(\d+)')
 # An interpreter does not identify a service, because unrelated scripts that it runs may listen on ports too.
 _INTERPRETERS = re.compile(r"/(?:python|perl|ruby|php|node|java|bash|dash|sh)[\d.]*$")
 _COMMAND_LINES_MAX = 20
-ADDRESS_AGENTS = ("IPaddr2", "IPaddr", "SharedAddress", "IPsrcaddr")
+ADDRESS_AGENTS = ("IPaddr2", "IPaddr", "SharedAddress", "IPsrcaddr", "address")
 HOSTS_FILE = "/etc/hosts"
 
 

@@ -196,6 +196,7 @@ CHECK_TIMEOUT_SECONDS = 20
 _AGENTS_NEEDING_NETWORK = (
     "IPaddr2", "IPaddr", "IPsrcaddr", "IPv6addr", "SharedAddress", "Route", "ethmonitor", "ping", "pingd", "SendArp", "iface-vlan",
     "iface-bridge", "iface-macvlan", "iface-bonding", "LVM-activate", "drbd", "iSCSILogicalUnit", "iSCSITarget", "nfsserver", "exportfs",
+    "address",
 )  # fmt: skip
 _EXIT_REASON = re.compile(r"ocf-exit-reason:\s*(.*)")
 _LOG_PREFIX = re.compile(r"^\S*\d{4}[-/]\d\d[-/]\d\d\S*\s+(?:[\d:.]+\s+)?|\[\w+\]\s+\d+#\d+:\s*|\(\w+\)\[\d+\]:?\s*")

@@ -8,6 +8,7 @@ from typing import Any
 
 from quorate.core.doctor import DoctorDiagnosis, Finding, Severity
 from quorate.model.words import in_words
+from quorate.model.words.english import format_short_list
 
 from ..terminal import BOLD, BOLD_RED, GREEN, YELLOW, make_colour_rule, wrap_paragraph
 from .gathering import GatheredFacts
@@ -70,7 +71,7 @@ def format_verdict(diagnosis: DoctorDiagnosis, gathered: GatheredFacts) -> str:
             *([] if parts else ["nothing is missing"]),
             _format_count(transient_count, "thing is under way", "things are under way"),
         ]
-    if intended_count := sum(finding.is_intended for finding in diagnosis.findings):
+    if intended_count := sum(finding.is_intended and not finding.is_suggestion for finding in diagnosis.findings):
         parts += [
             *([] if parts else ["nothing is missing"]),
             _format_count(intended_count, "thing to know", "things to know"),
@@ -79,10 +80,12 @@ def format_verdict(diagnosis: DoctorDiagnosis, gathered: GatheredFacts) -> str:
         parts.append(f"{len(diagnosis.accepted_findings)} accepted")
     if gathered.uninspected:
         parts.append("not everything could be inspected")
-    heading = {EXIT_SOUND: "SOUND", EXIT_WARNING: "USABLE", EXIT_UNSAFE: "NOT SAFE", EXIT_UNKNOWN: "UNKNOWN"}[
-        exit_code(diagnosis, gathered)
-    ]
-    return f"{heading}: {', '.join(parts) or 'nothing is missing'}"
+    code = exit_code(diagnosis, gathered)
+    heading = {EXIT_SOUND: "SOUND", EXIT_WARNING: "USABLE", EXIT_UNSAFE: "NOT SAFE", EXIT_UNKNOWN: "UNKNOWN"}[code]
+    verdict = f"{heading}: {', '.join(parts) or 'nothing is missing'}"
+    if diagnosis.harmless_services and code in (EXIT_SOUND, EXIT_WARNING):
+        verdict += f"; safe for these services (overlap=harmless): {format_short_list(diagnosis.harmless_services)}"
+    return verdict
 
 
 def _format_count(count: int, singular: str, plural: str) -> str:

@@ -17,6 +17,7 @@ from quorate.core.scheduler.pipeline import Schedule
 from quorate.core.scheduler.placement.colocations import is_node_available
 from quorate.core.scheduler.working_set import Colocation, Node, Resource, Role, WorkingSet
 from quorate.core.scheduler.working_set.reasons import Cause, Reason
+from quorate.model.addresses.reports import AddressTrouble
 from quorate.model.values import INFINITY
 
 from . import drbd, explanation, stopped
@@ -248,6 +249,8 @@ def _to_causes(ws: WorkingSet, rsc: Resource, reason: Reason) -> Iterator[Explai
         )
     elif isinstance(subject, Resource):
         yield ExplainedCause(kind=kind, subject=subject.id, resource=subject.id, node=node, score=score)
+    elif isinstance(subject, AddressTrouble) and node is not None:
+        yield explanation.address_cause(rsc, node, subject)
     elif reason.cause is Cause.STICKINESS:
         yield ExplainedCause(kind=kind, subject="resource-stickiness", resource=rsc.id, node=node, score=score)
     elif reason.cause is Cause.FAIL_COUNT:

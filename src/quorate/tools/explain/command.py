@@ -8,8 +8,11 @@ from contextlib import closing
 import msgspec
 from lxml import etree
 
+from quorate.core.doctor import holds_harmless_services, unreachable_notes
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.outcome import primitives
+from quorate.core.scheduler.working_set import WorkingSet
+from quorate.core.scheduler.working_set.terms import Requires
 from quorate.model.escaping import escape_one_line
 from quorate.model.messages import protocol
 from quorate.model.time import clamp_to_calendar
@@ -108,9 +111,10 @@ def format_explanation(
     explanations = [causes.explain_placement(plan, part) for part in primitives(rsc)]
     moves = trials.find_moves(plan, rsc, explanations, now, node)
     for explanation in explanations:
-        if is_start_delayed_by_wait(explanation, wait_reasons):
+        if is_start_delayed_by_wait(ws, explanation, wait_reasons):
             explanation.not_running.append(causes.ExplainedCause(kind="waiting", resource=explanation.resource))
     advice = [in_words(message) for message in drbd.ways_out(ws, rsc, inspect_drbd)]
+    address_notes = [in_words(message) for message in unreachable_notes(ws, rsc)]
     if as_json:
         explanation_dicts = [msgspec.to_builtins(explanation) for explanation in explanations]
         if node is not None:
@@ -126,7 +130,8 @@ def format_explanation(
                 "messages": [f"{message.level}: {message.text}" for message in plan.messages],
                 "waiting": _wait_reasons_as_json(wait_reasons),
             }
-            | ({"advice": [line.strip() for line in advice]} if advice else {}),
+            | ({"advice": [line.strip() for line in advice]} if advice else {})
+            | ({"unreachable": address_notes} if address_notes else {}),
             indent=2,
         )
     advice_lines = ["", "What to do about DRBD:", *(f"  {line}" for line in advice)] if advice else []
@@ -136,6 +141,7 @@ def format_explanation(
             [
                 *text.format_lines(name, explanations, moves, node),
                 *advice_lines,
+                *(f"! {note}" for note in address_notes),
                 *(f"! {wait.text}" for wait in wait_reasons),
             ],
         )
@@ -146,13 +152,18 @@ def _wait_reasons_as_json(wait_reasons: tuple[protocol.WaitReason, ...]) -> list
     return [msgspec.to_builtins(wait) for wait in wait_reasons]
 
 
-def is_start_delayed_by_wait(explanation: causes.Explanation, wait_reasons: tuple[protocol.WaitReason, ...]) -> bool:
+def is_start_delayed_by_wait(
+    ws: WorkingSet, explanation: causes.Explanation, wait_reasons: tuple[protocol.WaitReason, ...]
+) -> bool:
     """Return whether a planned start is held up because the cluster is waiting.
 
     The wait either blocks all resources, or concerns a lost node on which this resource may still run.
     """
     if explanation.node is None or explanation.node in explanation.running_on or explanation.not_running:
         return False
+    rsc = ws.resource_by_id.get(explanation.resource)
+    if rsc is not None and rsc.is_harmless and rsc.requires is Requires.NOTHING:
+        return any(map(holds_harmless_services, wait_reasons))
     relevant_nodes = {*explanation.running_on, *(cause.node for cause in explanation.prerequisites if cause.node)}
     return any(wait.blocks_all_starts or _lost_node(wait) in relevant_nodes for wait in wait_reasons)
 

@@ -20,10 +20,12 @@ from quorate.core.scheduler.placement.promotable import promotion_score_on
 from quorate.core.scheduler.placement.utilization import colocated_resources
 from quorate.core.scheduler.working_set import Node, Operation, Resource, ResourceVariant, WorkingSet
 from quorate.core.scheduler.working_set.reasons import Cause
+from quorate.model.addresses.reports import AddressTrouble
+from quorate.model.addresses.trouble_messages import format_trouble
 from quorate.model.cib.status_marks import exit_reason
 from quorate.model.rules import RuleInput, evaluate_condition, evaluate_rule
 from quorate.model.sentences import LocalizedText, Sentence, say
-from quorate.model.values import format_score
+from quorate.model.values import INFINITY, format_score
 from quorate.model.words import in_words
 
 
@@ -148,6 +150,14 @@ def failure_cause(rsc: Resource, operation: Operation) -> ExplainedCause:
         is_permanent=operation.xml.get("rc-code") in PERMANENT_FAILURE_CODES,
     )
     return with_detail(cause, exit_message(operation))
+
+
+def address_cause(rsc: Resource, node: str, trouble: AddressTrouble) -> ExplainedCause:
+    """Build the cause that says why `node` cannot serve a virtual IP."""
+    cause = ExplainedCause(
+        kind=cause_kind(Cause.ADDRESS), subject=trouble.ip, resource=rsc.id, node=node, score=-INFINITY
+    )
+    return with_detail(cause, format_trouble(node, trouble))
 
 
 def with_detail(cause: ExplainedCause, message: Sentence) -> ExplainedCause:

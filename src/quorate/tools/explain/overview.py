@@ -20,6 +20,7 @@ from quorate.core.doctor import (
     is_serving,
     state_of,
     summarize_health,
+    unreachable_resources,
 )
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.outcome import primitives
@@ -96,6 +97,13 @@ def overview_lines(plan: Schedule) -> Iterator[OverviewLine]:
         _overview_line(plan, rsc, state_of(rsc, failed_ids))
         for rsc in ws.resources
         if not rsc.removed or rsc.running_on
+    ]
+    unreachable = unreachable_resources(ws)
+    lines = [
+        msgspec.structs.replace(line, is_serving=False, cause=in_words(unreachable[line.resource]))
+        if line.resource in unreachable
+        else line
+        for line in lines
     ]
     yield from sorted(
         lines, key=lambda line: (line.is_serving or line.state == "disabled", _STATE_ORDER.index(line.state))

@@ -15,7 +15,8 @@ from quorate.core.scheduler.facts.bundles import is_unsupported_connection
 from quorate.core.scheduler.working_set import Resource, ResourceVariant, Role, TicketConstraint, WorkingSet
 from quorate.core.scheduler.working_set.actions import find_actions, op_key
 from quorate.core.scheduler.working_set.reasons import Cause
-from quorate.core.scheduler.working_set.terms import OPTIONAL, RUNNABLE
+from quorate.core.scheduler.working_set.terms import OPTIONAL, RUNNABLE, Requires
+from quorate.model.addresses.reports import AddressTrouble
 from quorate.model.values import INFINITY, is_true
 from quorate.model.words import in_words
 
@@ -64,7 +65,10 @@ def why_stopped(ws: WorkingSet, rsc: Resource, placement: Explanation) -> Iterat
             if not constraint.ticket.granted or constraint.ticket.standby:
                 yield _ticket_cause(constraint)
                 is_explained = True
-    if not is_explained and (quorum_cause := _quorum_cause(ws)) is not None:
+    if not is_explained and (obstacle_causes := list(_address_obstacles(ws, rsc))):
+        yield from obstacle_causes
+        is_explained = True
+    if not is_explained and (quorum_cause := _quorum_cause(ws, rsc)) is not None:
         yield quorum_cause
         is_explained = True
     if rsc.removed and rsc.parent is None:
@@ -86,7 +90,7 @@ def why_stopped(ws: WorkingSet, rsc: Resource, placement: Explanation) -> Iterat
         )
         is_explained = True
     if not is_explained or rsc.assigned_node is None:
-        if ws.fencing_enabled and not ws.have_fencing_device:
+        if _lacks_fence_device(ws, rsc):
             yield ExplainedCause(
                 kind=cause_kind(Cause.FENCING), subject="fencing-enabled", detail="no fencing device is configured"
             )
@@ -100,8 +104,19 @@ def why_stopped(ws: WorkingSet, rsc: Resource, placement: Explanation) -> Iterat
                     yield from why_not_promoted(ws, colocation.primary)
 
 
-def _quorum_cause(ws: WorkingSet) -> ExplainedCause | None:
-    if ws.has_quorum or ws.quorum_policy.value == "ignore":
+def _lacks_fence_device(ws: WorkingSet, rsc: Resource) -> bool:
+    return ws.fencing_enabled and not ws.have_fencing_device and not rsc.skips_fencing
+
+
+def _address_obstacles(ws: WorkingSet, rsc: Resource) -> Iterator[ExplainedCause]:
+    """Yield what the nodes have met when they tried to start this virtual IP."""
+    for reason in rsc.reasons:
+        if isinstance(reason.subject, AddressTrouble) and reason.subject.obstacle is not None:
+            yield explanation.address_cause(rsc, ws.nodes[reason.node].name, reason.subject)
+
+
+def _quorum_cause(ws: WorkingSet, rsc: Resource) -> ExplainedCause | None:
+    if ws.has_quorum or ws.quorum_policy.value == "ignore" or (rsc.is_harmless and rsc.requires is Requires.NOTHING):
         return None
     return ExplainedCause(kind=cause_kind(Cause.QUORUM), subject="no-quorum-policy", detail=ws.quorum_policy.value)
 
@@ -239,10 +254,10 @@ def why_not_started(ws: WorkingSet, rsc: Resource) -> Iterator[ExplainedCause]:
             kind=cause_kind(Cause.UNDEFENDED), subject=TWO_NODE_DEFENCE_OPTION, resource=rsc.id, detail=REFUSED
         )
         is_explained = True
-    if (quorum_cause := _quorum_cause(ws)) is not None:
+    if (quorum_cause := _quorum_cause(ws, rsc)) is not None:
         yield quorum_cause
         is_explained = True
-    if ws.fencing_enabled and not ws.have_fencing_device:
+    if _lacks_fence_device(ws, rsc):
         yield ExplainedCause(
             kind=cause_kind(Cause.FENCING), subject="fencing-enabled", detail="no fencing device is configured"
         )

@@ -127,7 +127,7 @@ def cause_message(cause: ExplainedCause) -> Sentence:
         cause.localized_detail if isinstance(cause.localized_detail, Sentence) else cause.detail or ""
     )
     detail: LocalizedText = say("reasons.detail", text=detail_text) if detail_text else ""
-    if cause.kind.startswith(drbd.CAUSE_KIND_PREFIX) and isinstance(detail_text, Sentence):
+    if (cause.kind == "address" or cause.kind.startswith(drbd.CAUSE_KIND_PREFIX)) and isinstance(detail_text, Sentence):
         return detail_text
     match cause.kind:
         case "location" if detail_text:

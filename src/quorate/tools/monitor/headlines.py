@@ -35,13 +35,16 @@ _COVERED_BY_MANAGER = (
     "down-unseen",  # it is unknown whether services still run on a lost node
     "lost",
     "no-quorum",
+    "no-quorum-harmless",
     "not-joined",
     "question",  # a question to the operator is unanswered
     "quorum-ignored",
     "stands-still",  # the cluster starts, moves and recovers nothing
     "update",  # a rolling update
+    "waits-harmless",  # only harmless services are started
     "warned",  # all services run, but there are warnings
 )
+_SHOWN_NOTICES = ("served-there",)  # This one says why a service is shown as stopped.
 
 
 def headlines(cib: etree._Element, now: int, reply: StatusReply, *, outages_only: bool = False) -> tuple[str, ...]:
@@ -93,13 +96,13 @@ def top_lines(cib: etree._Element, now: int, reply: StatusReply, extra_lines: It
 
 def format_points(points: Iterable[VerdictPoint], now: int, *, outages_only: bool = False) -> tuple[str, ...]:
     """Return a line for each warning or error among `points` that the manager does not report itself."""
-    from quorate.core.doctor import VerdictRank, format_point_with_command
+    from quorate.core.doctor import NO_QUORUM_CODES, VerdictRank, format_point_with_command
 
     points = tuple(points)
     lines, ranks = [], (VerdictRank.OUTAGE,) if outages_only else tuple(VerdictRank)
     # A banner normally reports the services that ran on a lost node ("down-unseen"). Without quorum the manager does
     # not report them, so they need a headline.
-    lacks_quorum = any(point.code == "no-quorum" for point in points)
+    lacks_quorum = any(point.code in NO_QUORUM_CODES for point in points)
     for point in points:
         # The manager's banner says only that the arbiter (the quorum tie-breaker) does not answer. The point is
         # therefore kept if it also names a risk.
@@ -107,6 +110,7 @@ def format_points(points: Iterable[VerdictPoint], now: int, *, outages_only: boo
         is_covered = (
             point.code in _COVERED_BY_MANAGER and not (lacks_quorum and point.code == "down-unseen") and not adds_detail
         )
-        if point.rank in ranks and point.level in ("warning", "error") and not is_covered:
+        is_important = point.level in ("warning", "error") or point.code in _SHOWN_NOTICES
+        if point.rank in ranks and is_important and not is_covered:
             lines.append(in_words(format_point_with_command(point, now)))
     return tuple(lines)

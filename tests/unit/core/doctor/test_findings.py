@@ -14,10 +14,12 @@ from quorate.core.doctor import (
     PeerFacts,
     RunningClusterFacts,
     Severity,
+    addresses,
     dependencies,
     disk_space_problem,
     drbd,
     examine_cluster,
+    harmless,
     live,
     operation_timeouts,
     outages,
@@ -373,6 +375,7 @@ def test_every_finding_has_a_case() -> None:
     }  # these have their own test files
     elsewhere |= {"old-stack", "port-closed", "unconfined", "denied", *promises.CODES, *drbd.CODES}
     elsewhere |= {"no-service-groups", *operation_timeouts.CODES, live.NODE_UNHEALTHY_CODE, storage.NFS_CLIENTS_CODE}
+    elsewhere |= {*addresses.CODES, harmless.REFUSED_CODE}
     assert {code for code, _, _ in BITES} == set(FINDING_CODES) - elsewhere
 
 

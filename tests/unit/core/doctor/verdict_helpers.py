@@ -10,6 +10,7 @@ from quorate.model.sentences import say
 from quorate.model.words import in_words
 from tests.unit.core.manager.arbitration_inputs_helpers import LOCK, PERSON
 
+from .pairs import ADDRESS_UP, ANSWERS, CANNOT_ASK, CONFLICT, FOREIGN, MIXED, NO_CARRIER, STOCK, STOCK_UP, pair
 from .states import (
     APP,
     DB,
@@ -272,5 +273,46 @@ MATRIX: dict[str, Row] = {
         cluster(up("ip", "server"), fails={"power": EVERYWHERE}, away={3: "down"}),
         {},
         "next-none-fenced next-quorum",
+    ),
+    "a harmless pair without a fence device": (pair(ADDRESS_UP), {}, "well"),
+    "a harmless pair with fencing disabled": (pair(ADDRESS_UP, stonith_enabled="false"), {}, "well"),
+    "a harmless pair has failed over": (pair(ADDRESS_UP, ADDRESS_UP, away={2: "lost"}), {}, "lost"),
+    "a harmless service runs on two nodes": (pair(ADDRESS_UP, ADDRESS_UP), {}, "overlap"),
+    "a lost node had a harmless address and a database": (
+        pair(ADDRESS_UP, ADDRESS_UP + up("db"), resources=MIXED, away={2: "lost"}),
+        {},
+        "down-unseen",
+    ),
+    "a lost node had nothing, beside a harmless address and a database": (
+        pair(ADDRESS_UP + up("db"), resources=MIXED, away={2: "lost"}),
+        {},
+        "lost",
+    ),
+    "a stock address is on a NIC without a carrier": (
+        pair(STOCK_UP + up("power"), resources=STOCK + POWER, attributes={1: NO_CARRIER}),
+        {},
+        "unreachable",
+    ),
+    "no node of an address has a carrier": (
+        pair(ADDRESS_UP, attributes={1: NO_CARRIER, 2: NO_CARRIER}),
+        {},
+        "unreachable next-carrier",
+    ),
+    "the standby of an address has no carrier": (pair(ADDRESS_UP, attributes={2: NO_CARRIER}), {}, "next-carrier"),
+    "a lost node still answers for an address": (
+        pair("", ADDRESS_UP, away={2: "lost"}, attributes={1: ANSWERS}),
+        {},
+        "served-there lost",
+    ),
+    "a foreign machine has an address": (pair(attributes={1: FOREIGN, 2: FOREIGN}), {}, "down"),
+    "the last node of an address has no carrier": (
+        pair("", ADDRESS_UP, away={2: "lost"}, attributes={1: CANNOT_ASK}),
+        {},
+        "down-lost",
+    ),
+    "a foreign machine answers for a running address": (
+        pair(ADDRESS_UP, attributes={2: CONFLICT}),
+        {},
+        "address-conflict",
     ),
 }

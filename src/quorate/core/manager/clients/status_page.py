@@ -27,6 +27,7 @@ from quorate.core.replication.refuted import is_refuted, refuted_devices, result
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.arbiters import Verdict
 from quorate.model.cib import Cib, status
+from quorate.model.cib.fencing_needs import fencing_needs
 from quorate.model.cib.private import get_any_attribute
 from quorate.model.cib.recovery import has_event_option, is_monitored_on_event
 from quorate.model.cib.remotes import min_rules_version_for_remotes
@@ -196,11 +197,13 @@ class StatusReplyBuilder:
             ClusterWait(code="slowed-down", localized_message=message) for message in self._controller.delay_messages()
         ]
         waits = (*self._waiting_for.current_waits(now), *backoff_waits)
-        quorum_warning = quorum_at_risk_banner(cluster, self._arbitration, now)
+        # The warnings about fencing and quorum do not concern harmless services.
+        needs_protection = not fencing_needs(cluster.state.cib).are_all_exempt
+        quorum_warning = quorum_at_risk_banner(cluster, self._arbitration, now) if needs_protection else None
         # The banners about services that are down come first.
         banners = (
             *(wait.localized_message for wait in waits),
-            *self._banners(),
+            *self._banners(needs_protection=needs_protection),
             *([quorum_warning] if quorum_warning is not None else []),
         )
         banners += tuple(message for _, message in self._executor.describe_delays()[:SLOW_ACTION_BANNERS_MAX])
@@ -358,14 +361,14 @@ class StatusReplyBuilder:
         keys = self._link_facts.key_state
         return tuple(map(self._cluster.configuration.name_of, keys.lagging_nodes)) if keys is not None else ()
 
-    def _banners(self) -> Iterator[Sentence]:
+    def _banners(self, *, needs_protection: bool) -> Iterator[Sentence]:
         """Yield the warnings about the configuration, the arbiters, the members and this node."""
         cluster, situation, options = self._cluster, self._cluster.situation, self._cluster.options
         if (update := cluster.optional_parts.call("updates", None, self._updating.banner)) is not None:
             yield update
-        if not options.stonith_enabled:
+        if needs_protection and not options.stonith_enabled:
             yield fencing_off_banner(cluster)
-        if options.effective_no_quorum_policy == "ignore":
+        if needs_protection and options.effective_no_quorum_policy == "ignore":
             yield say("manager.quorum-ignored")
         if cluster.state.fork_name:
             # the configuration has diverged from the cluster's
@@ -373,7 +376,7 @@ class StatusReplyBuilder:
         # vetoed: Corosync's own quorum service reports no quorum
         if situation.view is not None and situation.view.is_quorum_vetoed:
             yield say("manager.vetoed")
-        if safety_banner := self._safety.banner(is_fencing_enabled=options.stonith_enabled):
+        if needs_protection and (safety_banner := self._safety.banner(is_fencing_enabled=options.stonith_enabled)):
             yield safety_banner
         if options.stonith_enabled:
             yield from untrusted_device_banners(cluster.state)

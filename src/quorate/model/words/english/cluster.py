@@ -268,4 +268,27 @@ SENTENCES: Mapping[str, str] = {
         "{name} was on {nodes:listed}, and it is unknown whether it still runs there. When that is resolved, it "
         "starts on {others:listed}"
     ),
+    # Harmless services (overlap=harmless) and virtual IPs.
+    "no-quorum-harmless": "This partition has no quorum and starts only services with overlap=harmless",
+    "waits-harmless": "The cluster starts, moves and recovers only services with overlap=harmless",
+    "and-all-run-harmless": (
+        ". All services are running, but only those with overlap=harmless can fail over until that is resolved"
+    ),
+    "overlap": "{name} runs on {nodes:listed} at once, which is harmless",
+    "keeps-one": "The cluster keeps one copy running and stops the others",
+    "keeps-all": "The cluster stops no copy while {name} is not managed",
+    "unreachable": "{ip} ({name}) cannot be reached",
+    "check-cable": "Check the cable and the switch port",
+    "stock-stays": (
+        "Check the cable and the switch port. IPaddr2 does not move the address. To move it now and in future, "
+        "change its agent:"
+    ),
+    "served-there": (
+        "{ip} ({name}) is still served by {holder}, which answers for it. {node} takes over when it falls silent"
+    ),
+    "next-carrier": "{node} could not serve {ip} ({name}) after a failover",
+    "address-conflict": (
+        "A machine that is not a node ({macs:row}) also answers for {ip} ({name}), so clients may reach the wrong one"
+    ),
+    "remove-foreign": "Remove the address from that machine, or choose another one",
 }

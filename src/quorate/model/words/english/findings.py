@@ -155,4 +155,17 @@ SENTENCES: Mapping[str, str] = {
     "zones-differ": "the nodes have different time zones",
     "accepted-unknown": "[doctor.accepted] in quorate.toml has a code that does not exist",
     "old-stack": "commands or systemd units of a node still lead to Pacemaker or Corosync, although quorate runs there",
+    "address-unreachable": "a virtual IP is on a NIC that has no carrier",
+    "address-no-standby": "a node could not serve a virtual IP, because its NIC has no carrier",
+    "address-awaited": ("a node that is not in the cluster still answers for a virtual IP, so it is not started here"),
+    "address-conflict": "a machine that is not a node also answers for a virtual IP",
+    "address-stays": "an IPaddr2 resource would stay on a NIC that has lost its carrier",
+    "address-no-lifetime": (
+        "a harmless virtual IP is in maintenance, so it does not expire when the cluster software stops"
+    ),
+    "probe-undecided": ("probes cannot find the holder of a virtual IP on this network, so a split gives two holders"),
+    "probe-untested": "it is not known yet whether probes find the holder of a virtual IP",
+    "probe-missing": "a harmless virtual IP uses IPaddr2 or probe=false, so a split gives two holders",
+    "overlap-now": "a harmless service runs on several nodes",
+    "overlap-refused": "overlap=harmless is set where it has no effect",
 }

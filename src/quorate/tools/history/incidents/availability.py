@@ -129,6 +129,7 @@ class AvailabilityTracker:
         if (
             self._configuration is None
             or name not in self._configuration.single_instance
+            or name in self._configuration.harmless
             or fact.resource in self._migration_sent_at
         ):
             return ()

@@ -17,6 +17,8 @@ from lxml import etree
 from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.working_set import ResourceVariant, Role, WorkingSet
 from quorate.model import entries
+from quorate.model.addresses.reports import TROUBLE_ATTRIBUTE_PREFIX, address_trouble
+from quorate.model.addresses.trouble_messages import format_trouble
 from quorate.model.cib import CibError
 from quorate.model.cib.document import parse_fragment
 from quorate.model.cib.status import COMPLETE, TIMEOUT, effective_rc, is_failed_result
@@ -25,7 +27,7 @@ from quorate.model.masked_urls import mask_urls
 from quorate.model.options import CLUSTER_OPTIONS_BY_NAME
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.state.fencings import SELF_FENCING_DEVICE
-from quorate.model.words import message_or_fallback
+from quorate.model.words import in_words, message_or_fallback
 from quorate.tools.monitor.formatting import RC_TEXT, result_message
 
 
@@ -49,6 +51,7 @@ class ConfigurationSummary(msgspec.Struct, frozen=True, kw_only=True):
     enabled_primitives: frozenset[str] = msgspec.field(default=frozenset(), name="wanted")
     # Primitives that may run on only one node.
     single_instance: frozenset[str] = msgspec.field(default=frozenset(), name="lonely")
+    harmless: frozenset[str] = frozenset()  # Those of them of which a second copy does no harm.
     promotable: frozenset[str] = frozenset()
     # (primitive, operation) pairs with on-fail=ignore.
     ignored_failures: frozenset[tuple[str, str]] = msgspec.field(default=frozenset(), name="ignored")
@@ -79,6 +82,7 @@ def summarize_configuration(ws: WorkingSet, *, with_placements: bool = True) -> 
     return ConfigurationSummary(
         enabled_primitives=frozenset(enabled),
         single_instance=frozenset(single_instance),
+        harmless=ws.overlaps.harmless_ids,
         promotable=frozenset(promotable),
         ignored_failures=frozenset(ignored),
         placements=frozenset(placements) if with_placements else None,
@@ -264,6 +268,8 @@ def facts_of_entry(at: int, message: entries.Message, node_names: Mapping[str, s
             )
         case entries.Change() if not message.changes_only_status and (message.command or message.user):
             yield from _change_facts(at, message, node_names or {})
+        case entries.AttributeUpdate() if message.name.startswith(TROUBLE_ATTRIBUTE_PREFIX):
+            yield from _address_facts(at, message)
         case entries.AttributeUpdate() if not message.name.startswith(_DERIVED_ATTRIBUTE_PREFIXES):
             yield Fact(
                 at=at,
@@ -276,6 +282,16 @@ def facts_of_entry(at: int, message: entries.Message, node_names: Mapping[str, s
             )
         case _:
             return
+
+
+def _address_facts(at: int, update: entries.AttributeUpdate) -> Iterator[Fact]:
+    """Yield the fact that a node cannot serve a virtual IP. It explains why the address then moves or stays stopped."""
+    resource = update.name.removeprefix(TROUBLE_ATTRIBUTE_PREFIX)
+    if (trouble := address_trouble({update.name: update.value or ""}, resource)) is not None:
+        text = f"{update.name} is set ({in_words(format_trouble(update.node, trouble))})"
+        yield Fact(
+            at=at, kind=FactKind.ATTRIBUTE, node=update.node, reason_text=text, operation=update.name, change=update
+        )
 
 
 def is_operator_request(fact: Fact) -> bool:

@@ -1,0 +1,214 @@
+"""What the nodes of a running cluster report about its virtual IPs, and the points of the health summary about that.
+
+A report counts only if its node is online and it is about the IP that is configured now. `ws` is the scheduler's
+working set.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from ipaddress import ip_address
+
+import msgspec
+from msgspec.structs import replace
+
+from quorate.core.scheduler.facts.resource_options import parameters
+from quorate.core.scheduler.working_set import Node, Resource, WorkingSet
+from quorate.model.addresses.parameters import AddressParameterError, parse_address_parameters
+from quorate.model.addresses.remedies import agent_change_command
+from quorate.model.addresses.reports import (
+    ADDRESS_AGENT,
+    STOCK_ADDRESS_AGENTS,
+    AddressTrouble,
+    ProbeReport,
+    address_trouble,
+    probe_report,
+)
+from quorate.model.addresses.trouble_messages import format_no_carrier, format_trouble
+from quorate.model.sentences import LocalizedText, Sentence, say
+from quorate.model.values import INFINITY
+
+from .findings import VerdictPoint, format_point, format_point_with_command, make_point
+
+
+class AddressState(msgspec.Struct, frozen=True, kw_only=True):
+    """One virtual IP with the current reports about it, by node."""
+
+    rsc: Resource
+    ip: str
+    troubles: Mapping[str, AddressTrouble]
+    probes: Mapping[str, ProbeReport]
+    # For a stock IPaddr2: the command that makes it follow the carrier. It is "" if the other agent would refuse the
+    # parameters.
+    agent_change: str = ""
+
+    @property
+    def is_stock(self) -> bool:
+        return self.rsc.agent != ADDRESS_AGENT
+
+    @property
+    def holders(self) -> tuple[str, ...]:
+        return tuple(node.name for node in self.rsc.running_on if node.online)
+
+    @property
+    def nodes_without_carrier(self) -> tuple[str, ...]:
+        return tuple(node for node, trouble in self.troubles.items() if not trouble.has_carrier)
+
+    @property
+    def is_unreachable(self) -> bool:
+        """Whether the address is started, but only on NICs without a carrier."""
+        return bool(self.holders) and {*self.holders} <= {*self.nodes_without_carrier}
+
+    @property
+    def waiting_node(self) -> str:
+        """The node that does not start the address because another node still answers for it, or ""."""
+        waiting_nodes = (
+            node for node, trouble in self.troubles.items() if trouble.obstacle and trouble.obstacle.kind == "node"
+        )
+        return "" if self.rsc.running_on else next(waiting_nodes, "")
+
+
+def address_states(ws: WorkingSet) -> tuple[AddressState, ...]:
+    """Return the state of each virtual IP that the nodes report on. Clones and invalid addresses are left out."""
+    return tuple(
+        _address_state(ws, rsc, ip)
+        for rsc in ws.all_resources
+        if (rsc.agent == ADDRESS_AGENT or rsc.agent in STOCK_ADDRESS_AGENTS)
+        and not rsc.removed
+        and rsc.top_with_bundle.bundle is None
+        and rsc.enclosing_clone is None
+        and (ip := next(filter(None, (_configured_ip(ws, rsc, node) for node in (*rsc.running_on, *ws.nodes))), ""))
+    )
+
+
+def _address_state(ws: WorkingSet, rsc: Resource, ip: str) -> AddressState:
+    troubles, probes = {}, {}
+    for node in (node for node in ws.ordered_nodes if node.online):
+        node_ip = _configured_ip(ws, rsc, node)
+        if (trouble := address_trouble(node.attributes, rsc.id)) is not None and trouble.ip == node_ip:
+            troubles[node.name] = trouble
+        if (report := probe_report(node.attributes, rsc.id)) is not None and report.ip == node_ip:
+            probes[node.name] = report
+    return AddressState(rsc=rsc, ip=ip, troubles=troubles, probes=probes, agent_change=_agent_change(ws, rsc))
+
+
+def _configured_ip(ws: WorkingSet, rsc: Resource, node: Node) -> str:
+    """Return the canonical form of the resource's IP on this node, or "" if it is invalid."""
+    try:
+        return str(ip_address(parameters(ws, rsc, node).get("ip", "")))
+    except ValueError:
+        return ""
+
+
+def _agent_change(ws: WorkingSet, rsc: Resource) -> str:
+    if rsc.agent == ADDRESS_AGENT:
+        return ""
+    try:
+        for node in ws.nodes:
+            parse_address_parameters(parameters(ws, rsc, node))
+    except AddressParameterError:
+        return ""
+    # The working set has a copy into which the template is merged.
+    primitives = ws.cib.iterfind("configuration/resources//primitive")
+    return next((agent_change_command(primitive) for primitive in primitives if primitive.get("id") == rsc.id), "")
+
+
+def unreachable_resources(ws: WorkingSet) -> dict[str, Sentence]:
+    """Return the addresses that run but cannot be reached, and their groups: the reason, by resource ID."""
+    return {
+        rsc.id: format_point(replace(_unreachable_point(ws, address), next_step=""), ws.now)
+        for address in address_states(ws)
+        if address.is_unreachable
+        for rsc in (address.rsc, address.rsc.top)
+    }
+
+
+def unreachable_notes(ws: WorkingSet, rsc: Resource) -> Iterator[Sentence]:
+    """Yield a message for each address of the resource that cannot be reached, with the command that moves it."""
+    for address in address_states(ws):
+        if address.is_unreachable and rsc in (address.rsc, address.rsc.top):
+            point = _unreachable_point(ws, address)
+            yield format_point_with_command(point, ws.now) if point.has_condition else format_point(point, ws.now)
+
+
+def awaited_service_ids(addresses: Sequence[AddressState]) -> frozenset[str]:
+    """Return the top-level resources that are stopped here only because an absent node still serves their address.
+
+    These are the address's own service and the harmless ones that must run with it.
+    """
+    services = {address.rsc.top.id for address in addresses if address.waiting_node}
+    pending = [part for address in addresses if address.waiting_node for part in (address.rsc, address.rsc.top)]
+    while pending:
+        for colocation in pending.pop().with_this:
+            dependent = colocation.dependent.top
+            is_harmless = all(part.skips_fencing for part in dependent.children or [dependent])
+            if colocation.score >= INFINITY and is_harmless and dependent.id not in services:
+                services.add(dependent.id)
+                pending += [dependent, *dependent.children]
+    return frozenset(services)
+
+
+def obstacle_reason(addresses: Sequence[AddressState], rsc: Resource) -> LocalizedText:
+    """Return what keeps a stopped address of this resource from starting, or ""."""
+    reasons = (
+        format_trouble(node, trouble)
+        for address in addresses
+        if address.rsc.top is rsc.top and not address.rsc.running_on
+        for node, trouble in address.troubles.items()
+        if trouble.obstacle is not None
+    )
+    return next(reasons, "")
+
+
+def outage_points(ws: WorkingSet, addresses: Sequence[AddressState]) -> Iterator[VerdictPoint]:
+    """Yield a point for each address that cannot be reached, and for each that an absent node still serves."""
+    for address in addresses:
+        if address.is_unreachable:
+            yield _unreachable_point(ws, address)
+        elif node := address.waiting_node:
+            obstacle = address.troubles[node].obstacle
+            assert obstacle is not None
+            point = make_point(
+                "notice", "served-there", name=address.rsc.id, ip=address.ip, holder=obstacle.node, node=node
+            )
+            yield replace(point, services=(address.rsc.top.id,))
+
+
+def _unreachable_point(ws: WorkingSet, address: AddressState) -> VerdictPoint:
+    rsc, holder = address.rsc, address.holders[0]
+    point = replace(
+        make_point("error", "unreachable", name=rsc.id, ip=address.ip),
+        services=(rsc.top.id,),
+        reason=format_no_carrier(holder, address.troubles[holder]),
+    )
+    has_other_node = any(
+        node.online and not node.is_remote_or_guest and node.name not in address.troubles for node in ws.nodes
+    )
+    if address.agent_change and has_other_node:
+        return replace(point, next_step=say("cluster.stock-stays"), commands=(address.agent_change,))
+    return replace(point, next_step=say("cluster.check-cable"), commands=(f"quorate explain {rsc.id}",))
+
+
+def standby_points(addresses: Sequence[AddressState]) -> Iterator[VerdictPoint]:
+    """Yield a point for each node that could not serve a running address, because its NIC has no carrier."""
+    for address in addresses:
+        for node in address.nodes_without_carrier if address.holders else ():
+            if node not in address.holders:
+                yield replace(
+                    make_point("warning", "next-carrier", name=address.rsc.id, ip=address.ip, node=node),
+                    services=(address.rsc.top.id,),
+                    reason=format_no_carrier(node, address.troubles[node]),
+                    next_step=say("cluster.check-cable"),
+                )
+
+
+def conflict_points(addresses: Sequence[AddressState]) -> Iterator[VerdictPoint]:
+    """Yield a point for each running address for which a machine outside the cluster answers too."""
+    for address in addresses:
+        macs = tuple(sorted({report.foreign_mac for report in address.probes.values()} - {""}))
+        if macs and address.holders:
+            yield replace(
+                make_point("warning", "address-conflict", name=address.rsc.id, ip=address.ip, macs=macs),
+                services=(address.rsc.top.id,),
+                next_step=say("cluster.remove-foreign"),
+            )

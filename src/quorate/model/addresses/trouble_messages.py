@@ -1,0 +1,25 @@
+"""Puts an `AddressTrouble` into words, for the status and for `quorate explain`."""
+
+from __future__ import annotations
+
+from quorate.model.sentences import Sentence, say
+
+from .reports import AddressTrouble
+
+
+def format_trouble(node: str, trouble: AddressTrouble) -> Sentence:
+    """Return why `node` cannot serve the address."""
+    obstacle = trouble.obstacle
+    if obstacle is None:
+        return format_no_carrier(node, trouble)
+    if obstacle.kind == "node":
+        return say("harmless.node-answers", holder=obstacle.node, ip=trouble.ip, node=node)
+    if obstacle.kind == "foreign":
+        return say("harmless.foreign-answers", mac=obstacle.mac, ip=trouble.ip)
+    return say("harmless.cannot-ask", why=format_no_carrier(node, trouble), ip=trouble.ip)
+
+
+def format_no_carrier(node: str, trouble: AddressTrouble) -> Sentence:
+    if trouble.nic:
+        return say("harmless.no-carrier", nic=trouble.nic, node=node)
+    return say("harmless.no-interface", ip=trouble.ip, node=node)
