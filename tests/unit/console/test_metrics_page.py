@@ -19,6 +19,7 @@ from starlette.applications import Starlette
 
 from quorate.console.cluster import RequestRefused
 from quorate.console.metrics import drbd, own, pacemaker, page, quorum
+from quorate.console.metrics.own import RESOURCE_UP
 from quorate.console.metrics.routes import routes
 from quorate.console.metrics.samples import MetricFamily, MetricSamples
 from quorate.host import clock
@@ -421,3 +422,11 @@ def test_the_page_in_the_manual_has_each_alert_with_its_severity() -> None:
 def test_the_dashboard_is_json_with_different_panels() -> None:
     panels = json.loads(DASHBOARD.read_text())["panels"]
     assert len({panel["id"] for panel in panels}) == len(panels) > 10
+
+
+@pytest.mark.parametrize(
+    ("name", "value"), [("a harmless pair without a fence device", 1), ("no node of an address has a carrier", 0)]
+)
+def test_an_address_without_a_carrier_is_not_up(name: str, value: int) -> None:
+    state, more, _ = MATRIX[name]
+    assert list(rows(state.reply(**more), now=AT)[RESOURCE_UP.name].values()) == [value]

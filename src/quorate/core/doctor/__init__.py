@@ -31,7 +31,7 @@ from . import (
     storage,
     timing,
 )
-from .address_states import unreachable_notes, unreachable_resources
+from .address_states import address_notes, unreachable_notes, unreachable_resources
 from .cluster_states import NodeState, pending_fencings, state_of_node, state_of_remote_node
 from .departure import impact_of_leaving, objection_to_reload, services_lost_by_standby
 from .dependencies import databases_with_local_data
@@ -103,6 +103,7 @@ __all__ = [
     "summarize_health",
     "NO_QUORUM_CODES",
     "holds_harmless_services",
+    "address_notes",
     "unreachable_notes",
     "unreachable_resources",
 ]

@@ -131,6 +131,13 @@ def unreachable_notes(ws: WorkingSet, rsc: Resource) -> Iterator[Sentence]:
             yield format_point_with_command(point, ws.now) if point.has_condition else format_point(point, ws.now)
 
 
+def address_notes(ws: WorkingSet, rsc: Resource) -> Iterator[LocalizedText]:
+    """Yield why an address of the resource cannot be reached, or what keeps it from starting."""
+    yield from unreachable_notes(ws, rsc)
+    if reason := obstacle_reason(address_states(ws), rsc):
+        yield reason
+
+
 def awaited_service_ids(addresses: Sequence[AddressState]) -> frozenset[str]:
     """Return the top-level resources that are stopped here only because an absent node still serves their address.
 
@@ -160,12 +167,15 @@ def obstacle_reason(addresses: Sequence[AddressState], rsc: Resource) -> Localiz
     return next(reasons, "")
 
 
-def outage_points(ws: WorkingSet, addresses: Sequence[AddressState]) -> Iterator[VerdictPoint]:
-    """Yield a point for each address that cannot be reached, and for each that an absent node still serves."""
+def unreachable_points(ws: WorkingSet, addresses: Sequence[AddressState]) -> Iterator[VerdictPoint]:
+    """Yield a point for each address that is started and cannot be reached."""
+    return (_unreachable_point(ws, address) for address in addresses if address.is_unreachable)
+
+
+def awaited_points(addresses: Sequence[AddressState]) -> Iterator[VerdictPoint]:
+    """Yield a point for each address that an absent node still serves. That is no outage."""
     for address in addresses:
-        if address.is_unreachable:
-            yield _unreachable_point(ws, address)
-        elif node := address.waiting_node:
+        if node := address.waiting_node:
             obstacle = address.troubles[node].obstacle
             assert obstacle is not None
             point = make_point(

@@ -337,31 +337,36 @@ def _is_retried(rsc: Resource) -> bool:
 # data.
 
 
-def multiple_active_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
-    """Yield a point for each primitive or clone instance that runs on more than one node, except during a live
-    migration.
+def _duplicates(cluster: ClusterStates) -> Iterator[tuple[Resource, Resource, tuple[str, ...]]]:
+    """Yield (service, primitive, nodes) for each primitive or clone instance that runs on more than one node, except
+    during a live migration.
     """
     for rsc, _ in cluster.services:
         for primitive in primitives_of(rsc):
             nodes = tuple(node.name for node in primitive.running_on if node.online)
-            if (
-                len(nodes) < 2
-                or primitive.partial_migration_source is not None
-                or primitive.pending_task == "Migrating"
-            ):
-                continue
-            if primitive.is_harmless:
-                step = say("cluster.keeps-one") if primitive.managed else say("cluster.keeps-all", name=primitive.id)
-                point = make_point("notice", "overlap", name=primitive.id, nodes=nodes)
-                yield replace(point, services=(rsc.id,), next_step=step)
-            else:
-                point = make_point("error", "found-twice", name=primitive.id, nodes=nodes)
-                yield replace(
-                    point,
-                    services=(rsc.id,),
-                    next_step=_multiple_active_step(rsc, primitive),
-                    commands=(f"quorate explain {primitive.id}",),
-                )
+            if len(nodes) > 1 and primitive.partial_migration_source is None and primitive.pending_task != "Migrating":
+                yield rsc, primitive, nodes
+
+
+def multiple_active_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
+    """Yield a point for each primitive that runs on several nodes and is not harmless."""
+    for rsc, primitive, nodes in _duplicates(cluster):
+        if not primitive.is_harmless:
+            yield replace(
+                make_point("error", "found-twice", name=primitive.id, nodes=nodes),
+                services=(rsc.id,),
+                next_step=_multiple_active_step(rsc, primitive),
+                commands=(f"quorate explain {primitive.id}",),
+            )
+
+
+def overlap_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
+    """Yield a notice for each harmless primitive that runs on several nodes."""
+    for rsc, primitive, nodes in _duplicates(cluster):
+        if primitive.is_harmless:
+            step = say("cluster.keeps-one") if primitive.managed else say("cluster.keeps-all", name=primitive.id)
+            point = make_point("notice", "overlap", name=primitive.id, nodes=nodes)
+            yield replace(point, services=(rsc.id,), next_step=step)
 
 
 def _multiple_active_step(rsc: Resource, primitive: Resource) -> Sentence:

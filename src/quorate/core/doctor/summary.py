@@ -33,6 +33,7 @@ from .cluster_states import (
     down_reason,
     incident_start,
     multiple_active_points,
+    overlap_points,
     possibly_active_points,
     primitives_of,
     timeout_advice,
@@ -80,8 +81,7 @@ def summarize_health(cib: Cib, now: int, reply: StatusReply) -> tuple[VerdictPoi
 def _outage_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
     """Yield the points about what is down now."""
     reply, lost_nodes = cluster.reply, cluster.nodes_in_states("absent", "fencing")
-    duplicate_points = list(multiple_active_points(cluster))
-    yield from (point for point in duplicate_points if point.level == "error")
+    yield from multiple_active_points(cluster)
     # `blocks_all_starts`: no resource is started during this wait
     if not _is_ignoring_quorum(reply) and (
         not _may_start(cluster) or any(waiting.blocks_all_starts for waiting in reply.wait_reasons)
@@ -107,8 +107,8 @@ def _outage_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
     ]
     awaited_ids = address_states.awaited_service_ids(cluster.addresses)
     stopped_services = [rsc for rsc in down_services if rsc not in unpromoted_services and rsc.id not in awaited_ids]
-    address_points = list(address_states.outage_points(cluster.ws, cluster.addresses))
-    yield from (point for point in address_points if point.level == "error")
+    address_points = list(address_states.unreachable_points(cluster.ws, cluster.addresses))
+    yield from address_points
     unknown_services = [rsc for rsc, state in cluster.services if state == "unknown"]
     transitioning_names = tuple(
         rsc.id for rsc, state in cluster.services if state in TRANSITIONAL_STATES and not is_serving(rsc)
@@ -163,7 +163,6 @@ def _outage_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
             next_step=_lost_node_step(reply, unclean_nodes),
             commands=_lost_node_commands(reply, unclean_nodes),
         )
-    yield from (point for point in (*address_points, *duplicate_points) if point.level != "error")
     if transitioning_names:
         yield _transition_point(cluster, transitioning_names)
     if fence_targets := tuple(name for name in cluster.nodes_in_states("fencing") if name not in unclean_nodes):
@@ -585,9 +584,10 @@ def _service_names(pinned_services: Sequence[PinnedService]) -> tuple[str, ...]:
 def _other_points(cluster: ClusterStates, earlier_points: Sequence[VerdictPoint]) -> Iterator[VerdictPoint]:
     """Yield the remaining points, or an overall statement if there are none at all."""
     reply = cluster.reply
-    all_run_note: LocalizedText = "" if earlier_points else say("cluster.all-run")
+    points = list(address_states.awaited_points(cluster.addresses))
+    all_run_note: LocalizedText = "" if earlier_points or points else say("cluster.all-run")
     online_nodes = cluster.nodes_in_states("online")
-    points = list(address_states.conflict_points(cluster.addresses))
+    points += (*address_states.conflict_points(cluster.addresses), *overlap_points(cluster))
     if partly_running_services := [rsc for rsc, state in cluster.services if state == "partly" and is_serving(rsc)]:
         points.append(
             _with_details(

@@ -45,5 +45,5 @@ def format_absence(
     if sign is not None:
         return say("harmless.alive", node=node, sign=sign.description, effects=consequences, remedy=sign.remedy)
     if was_seen:
-        return say("harmless.lost", node=node, effects=consequences, look=hint, command=command)
+        return say("harmless.node-lost", node=node, effects=consequences, look=hint, command=command)
     return say("harmless.unseen", node=node, effects=consequences, command=command)

@@ -13,6 +13,7 @@ from quorate.core.scheduler.working_set import Requires, Resource, ResourceVaria
 from quorate.core.scheduler.working_set.parts import replicas_of
 from quorate.model.cib import parse_fragment
 from quorate.model.values import is_true
+from quorate.model.words import in_words
 from quorate.tools.monitor.formatting import ListWriter, format_ctime, status_text
 
 from ..backends import Backend
@@ -403,7 +404,17 @@ def show_state_reasons(output: CommandOutput, ws: WorkingSet, name: str, node: s
                 # name the cluster option that controls this refusal
                 f"({TWO_NODE_DEFENCE_OPTION}={REFUSED}; `quorate explain {rsc.id}` gives details)"
             )
+        for note in _address_notes(ws, rsc):
+            output.print_line(note)
     return 0
+
+
+def _address_notes(ws: WorkingSet, rsc: Resource) -> list[str]:
+    """Return why a virtual IP of the resource is not started, or cannot be reached."""
+    # imported late: it loads much of the core, and only --why needs it
+    from quorate.core.doctor import address_notes
+
+    return [f"'{rsc.id}': {in_words(note)}" for note in address_notes(ws, rsc)]
 
 
 def _state_reasons(ws: WorkingSet, rsc: Resource, node: str | None) -> list[tuple[str, str]]:

@@ -302,7 +302,7 @@ MATRIX: dict[str, Row] = {
     "a lost node still answers for an address": (
         pair("", ADDRESS_UP, away={2: "lost"}, attributes={1: ANSWERS}),
         {},
-        "served-there lost",
+        "lost served-there",
     ),
     "a foreign machine has an address": (pair(attributes={1: FOREIGN, 2: FOREIGN}), {}, "down"),
     "the last node of an address has no carrier": (

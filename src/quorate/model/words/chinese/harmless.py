@@ -11,7 +11,7 @@ SENTENCES: Mapping[str, str] = {
     "moved": "。以下服务已完成故障转移：{services}",
     "pending": "。以下服务无需等待隔离即可故障转移：{services}",
     "frozen": "。在该节点恢复或被确认断电之前，不能修改配置",
-    "lost": ("{node} 失联{effects}。\n{look}请恢复 {node}；如果确定它已断电，请确认：`{command}`"),
+    "node-lost": ("{node} 失联{effects}。\n{look}请恢复 {node}；如果确定它已断电，请确认：`{command}`"),
     "unseen": (
         "{node} 不在集群中。服务不等待它即可启动{effects}。\n请启动 {node}；如果确定它已断电，请确认：`{command}`"
     ),

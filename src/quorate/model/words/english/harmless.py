@@ -12,7 +12,7 @@ SENTENCES: Mapping[str, str] = {
     "moved": ". These have failed over: {services}",
     "pending": ". These fail over without waiting for fencing: {services}",
     "frozen": ". The configuration cannot be changed until that node is back or confirmed off",
-    "lost": (
+    "node-lost": (
         "{node} was lost{effects}. \n{look}Bring {node} back; or, if it is definitely powered off, confirm that: "
         "{command}"
     ),

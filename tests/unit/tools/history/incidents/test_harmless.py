@@ -1,0 +1,36 @@
+"""Tests how incidents tell of harmless services and virtual IPs."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from quorate.analysis.incidents.text import format_incident
+from quorate.core.scheduler import unpack
+from quorate.model import entries
+from quorate.model.addresses.reports import TROUBLE_ATTRIBUTE_PREFIX, AddressTrouble, attribute_value
+from quorate.tools.history.incidents.entries import FactKind, facts_of_entry, summarize_configuration
+from quorate.tools.history.incidents.grouping import IncidentCause, group_into_incidents
+from tests.unit.core.doctor.states import NOW, cluster, resource, up
+
+from .told import done, fact, runs
+
+
+@pytest.mark.parametrize(("meta", "causes"), [({}, [IncidentCause.MULTIPLE_ACTIVE]), ({"overlap": "harmless"}, [])])
+def test_a_second_copy_is_an_incident_only_if_it_can_do_harm(meta: dict[str, str], causes: list[IncidentCause]) -> None:
+    ws = unpack(cluster(up("web"), resources=resource("web", **meta)).cib.root, NOW)
+    configured = replace(runs(), configuration=summarize_configuration(ws))
+    found = fact(0, FactKind.MONITOR_RESULT, node="n2", resource="web", operation="monitor", rc=0)
+    incidents = group_into_incidents([configured, found, *done(1, "stop", "n2")])
+    assert [incident.cause for incident in incidents] == causes
+
+
+def test_a_lost_carrier_is_the_cause_of_the_move() -> None:
+    value = attribute_value(AddressTrouble(ip="192.0.2.10", nic="eth0", has_carrier=False))
+    update = entries.AttributeUpdate(request_id="1", node="n1", name=f"{TROUBLE_ATTRIBUTE_PREFIX}web", value=value)
+    reported = facts_of_entry(fact(0, FactKind.ATTRIBUTE).at, update)
+    (incident,) = group_into_incidents(
+        [runs(("web", "n1")), *reported, *done(1, "stop", "n1"), *done(3, "start", "n2")]
+    )
+    assert incident.cause is IncidentCause.ATTRIBUTE_CHANGED
+    assert "the interface eth0 of n1 has no carrier" in " ".join(" ".join(format_incident(incident, "n1")).split())
