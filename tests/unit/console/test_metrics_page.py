@@ -19,7 +19,6 @@ from starlette.applications import Starlette
 
 from quorate.console.cluster import RequestRefused
 from quorate.console.metrics import drbd, own, pacemaker, page, quorum
-from quorate.console.metrics.own import RESOURCE_UP
 from quorate.console.metrics.routes import routes
 from quorate.console.metrics.samples import MetricFamily, MetricSamples
 from quorate.host import clock
@@ -429,4 +428,4 @@ def test_the_dashboard_is_json_with_different_panels() -> None:
 )
 def test_an_address_without_a_carrier_is_not_up(name: str, value: int) -> None:
     state, more, _ = MATRIX[name]
-    assert list(rows(state.reply(**more), now=AT)[RESOURCE_UP.name].values()) == [value]
+    assert list(rows(state.reply(**more), now=AT)[own.RESOURCE_UP.name].values()) == [value]

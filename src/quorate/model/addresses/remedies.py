@@ -15,5 +15,5 @@ def agent_change_command(primitive: Element) -> str:
     The address then follows the carrier of its NIC. Parameters, operations and constraints stay, and the address is
     restarted once. If the agent comes from a template, the command changes the template.
     """
-    owner_id = primitive.get("template") or primitive.get("id", "")
+    owner_id = primitive.get("template") or primitive.get("id") or ""
     return f"crm configure filter \"sed -E 's/ IPaddr2?( |$)/ {ADDRESS_AGENT} /'\" {shlex.quote(owner_id)}"
