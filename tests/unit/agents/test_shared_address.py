@@ -151,3 +151,30 @@ def test_metadata_names_its_actions() -> None:
         "validate-all",
     }
     assert run("nonsense").returncode == 3
+
+
+def test_a_start_waits_for_the_stop_of_the_former_agent_and_then_announces(
+    agent: ModuleType, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """The scheduler does not order the stop of an IPaddr2 before the start of the clone that replaces it."""
+    events: list[str] = []
+    former_holdings = iter([[("eth0", 24)]] * 2)
+
+    def holders(configuration: object) -> list[tuple[str, int]]:
+        return next(former_holdings, [("eth0", 24)] if "address add" in events else [])
+
+    def run(argv: list[str], data: str | None = None, may_fail: bool = False) -> subprocess.CompletedProcess[str]:
+        events.append(" ".join(argv[1:3]))
+        return subprocess.CompletedProcess(argv, 0, "", "")
+
+    monkeypatch.setenv("HA_RSCTMP", str(tmp_path))
+    for name, value in (CLONE | {"ip": "10.0.0.3", "nic": "eth0"}).items():
+        monkeypatch.setenv(f"OCF_RESKEY_{name}", value)
+    state = agent.State(agent.Configuration())
+    monkeypatch.setattr(agent, "State", lambda configuration: state)
+    monkeypatch.setattr(agent, "holders", holders)
+    monkeypatch.setattr(agent, "run", run)
+    monkeypatch.setattr(agent, "announce", lambda configuration, nic: events.append(f"announce {nic}"))
+    with state.file:
+        assert agent.start(agent.Configuration()) == 0
+    assert events.index("address add") < events.index("announce eth0")

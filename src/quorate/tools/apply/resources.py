@@ -203,6 +203,7 @@ def _stage_table(session: _ApplySession, table: ResourcesTable) -> tuple[tuple[s
         )
         if table.prune:
             _prune_options(staged, lines)
+        session.notes += staged.convert_addresses()
     original_elements = {(item.keyword, item.id): item.element for item in objects(staged.original.configuration)}
     element_pairs = [
         (original_elements[item.keyword, item.id], item.element)

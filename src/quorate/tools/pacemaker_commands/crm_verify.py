@@ -18,6 +18,7 @@ from quorate.model.words import in_words
 
 from ..backends import open_backend
 from ..commands.retired import find_obsolete_settings
+from ..commands.shared_addresses import SHARED_AGENT, cloned_addresses, format_problem
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
@@ -129,6 +130,7 @@ def verify_cib(data: bytes, now: float) -> tuple[list[str], list[str], list[str]
                 same_level_texts.append(text)
         notices += dict.fromkeys(in_words(notice) for notice in truncation_warnings(cib.configuration))
         notices += _invisible_character_notices(cib)
+        notices += (f"{format_problem(address)}; use {SHARED_AGENT}" for address in cloned_addresses(cib.configuration))
         notices += map(in_words, fencing_findings(cib, int(now)))
         # without a status section, the nodes' state is unknown
         if etree.fromstring(data).find("status") is not None:

@@ -12,9 +12,7 @@ from collections.abc import Collection, Iterator, Sequence
 from quorate.model.options import RESOURCE_OPTIONS_BY_NAME
 from quorate.model.values import boolean
 
-from .language.kinds import ConfigObject, Element, members
-
-_ADDRESS_AGENTS = ("IPaddr", "IPaddr2")
+from .language.kinds import ConfigObject, Element
 
 
 def deprecation_notes(tokens: Sequence[str]) -> Iterator[str]:
@@ -53,8 +51,6 @@ def risk_notes(obj: ConfigObject, tokens: Sequence[str]) -> Iterator[str]:
     match obj.keyword:
         case "property":
             yield from _property_notes(element, {word.partition("=")[0] for word in tokens})
-        case "clone" | "ms":
-            yield from _cloned_address_notes(obj)
         case "colocation":
             yield from _trivial_colocation_notes(obj)
         case "order":
@@ -77,16 +73,6 @@ def _property_notes(element: Element, names_in_line: Collection[str]) -> Iterato
                 "without fencing a node that does not answer is assumed to be dead while it may still write: data can be "
                 "lost. Configure a fence device before there is data"
             )
-
-
-def _cloned_address_notes(obj: ConfigObject) -> Iterator[str]:
-    for member in members(obj.element):
-        for primitive in member.iter("primitive"):
-            if primitive.get("type") in _ADDRESS_AGENTS:
-                yield (
-                    f"{obj.id} puts the address of {primitive.get('id')} on every node at once, which the kernel cannot "
-                    "share by itself (CLUSTERIP was removed from Linux); use ocf:quorate:SharedAddress, or do not clone it"
-                )
 
 
 def _trivial_colocation_notes(obj: ConfigObject) -> Iterator[str]:

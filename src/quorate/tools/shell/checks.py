@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from quorate.model.agents.programs import is_unsafe_variable
-from quorate.model.cib import Cib, bundles, options_at, unsupported, validate
+from quorate.model.cib import Cib, bundles, unsupported, validate
 from quorate.model.cib.remotes import remote_and_guest_names
 from quorate.model.dlm import DAEMON_AGENT as DLM_AGENT
 from quorate.model.fencing.advice import fencing_findings
@@ -34,7 +34,7 @@ from quorate.model.posix import PatternError, compile_pattern
 from quorate.model.reports import Diagnostic, Severity
 from quorate.model.rules import rule_problems
 from quorate.model.sentences import say
-from quorate.model.values import INFINITY, is_true
+from quorate.model.values import INFINITY
 from quorate.model.words import in_words
 
 from ..commands.retired import find_obsolete_settings, is_promotable
@@ -49,6 +49,7 @@ from .agent_checks import (
     warning_finding,
 )
 from .agents import AgentRegistry
+from .fencing_advice import format_missing_device
 from .language.constraints import ROLES
 from .language.kinds import CLONE_TAGS, ConfigObject, Element, id_of, kind_of, objects
 from .language.others import PROPERTY_SET_ID
@@ -82,8 +83,7 @@ def check_configuration(
     if configuration.find("resources//primitive") is None:
         return findings
     if not any(finding.is_error for finding in findings):
-        findings += _check_with_scheduler(cib, changed_objects, now)
-        findings += _check_fence_device_exists(cib, now)
+        findings += _check_with_scheduler(cib, changed_objects, registry, now)
         findings += _check_split_brain_protection(cib, now)
         findings += (
             ConfigFinding(is_error=False, text=in_words(message), is_note=True)
@@ -151,13 +151,17 @@ def _schema_finding(cib: Cib, report: Diagnostic) -> ConfigFinding:
     return ConfigFinding(is_error=True, text=str(report), source_id=source_id_of(element))
 
 
-def _check_with_scheduler(cib: Cib, changed_objects: Collection[ConfigObject], now: float) -> Iterator[ConfigFinding]:
+def _check_with_scheduler(
+    cib: Cib, changed_objects: Collection[ConfigObject], registry: AgentRegistry, now: float
+) -> Iterator[ConfigFinding]:
     from quorate.core.scheduler import unpack
 
     ws = unpack(cib.copy().root, int(now))
     yield from _check_banned_everywhere(ws, {obj.id for obj in changed_objects if obj.element.tag == "rsc_location"})
     for message in ws.messages:
-        if message.level == "error" and message.code != "option-value":  # option values are checked separately
+        if message.code == "no-fencing-device":
+            yield error_finding(format_missing_device(cib, ws, {obj.id for obj in changed_objects}, registry, int(now)))
+        elif message.level == "error" and message.code != "option-value":  # option values are checked separately
             prefix = f"{message.object_id}: " if message.object_id and message.object_id not in message.text else ""
             yield error_finding(f"{prefix}{message.text}")
 
@@ -231,17 +235,6 @@ def _check_overruled_options(cib: Cib) -> Iterator[ConfigFinding]:
             text=report.message,
             source_id=(report.location.id or "") if report.location is not None else "",
         )
-
-
-def _check_fence_device_exists(cib: Cib, now: float) -> Iterator[ConfigFinding]:
-    options = options_at(cib, int(now))
-    if options.stonith_enabled and cib.configuration.find("resources//primitive") is not None:
-        devices = [p for p in cib.configuration.iter("primitive", "template") if p.get("class") == "stonith"]
-        if not devices and not options.have_watchdog:
-            yield error_finding(
-                "resources would not be started: fencing is on and there is no fence device; configure one, or "
-                "set stonith-enabled=false where no data can be lost"
-            )
 
 
 def _check_split_brain_protection(cib: Cib, now: float) -> Iterator[ConfigFinding]:
@@ -373,7 +366,6 @@ def _check_object(
     if obj.keyword in ("primitive", "rsc_template", "group", "clone", "ms", "bundle"):
         yield from _check_meta_attributes(obj)
         yield from _check_misplaced_meta(obj)
-        yield from _check_cloned_address(obj)
         for text in missing_capability_messages(
             obj, is_promotable(obj.element) and obj.element.tag != "bundle", objects_by_id, registry
         ):
@@ -444,23 +436,6 @@ def _check_control_port(bundle: Element) -> Iterator[ConfigFinding]:
         yield warning_finding(
             f"{bundle_id}: replicas on the same node cannot share control-port={port}; give them addresses with ip-range-start"
         )
-
-
-def _check_cloned_address(obj: ConfigObject) -> Iterator[ConfigFinding]:
-    """Warn about a globally unique clone of IPaddr2.
-
-    The agent shares an address through the iptables target CLUSTERIP, which kernels no longer have, so it would fail to
-    start.
-    """
-    unique_pair = obj.element.find("meta_attributes/nvpair[@name='globally-unique']")
-    if obj.keyword != "clone" or unique_pair is None or not is_true(unique_pair.get("value")):
-        return
-    for primitive in obj.element.iter("primitive"):
-        if primitive.get("type") == "IPaddr2":
-            yield warning_finding(
-                f"{obj.id}: {primitive.get('id')} cannot be shared by several nodes: IPaddr2 needs CLUSTERIP, "
-                "which kernels no longer have; use ocf:quorate:SharedAddress instead"
-            )
 
 
 def _check_meta_attributes(obj: ConfigObject) -> Iterator[ConfigFinding]:

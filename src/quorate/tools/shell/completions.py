@@ -187,6 +187,11 @@ def complete_object_line(keyword: str, session: Session, args: list[str]) -> Ite
     match keyword:
         case "primitive" | "rsc_template":
             return _complete_primitive(session, args)
+        case "group" | "clone" | "ms" | "promotable" if "meta" in args[1:-1]:
+            return [
+                *_complete_option_values(args, RESOURCE_OPTIONS_BY_NAME),
+                *(f"{name}=" for name in RESOURCE_OPTIONS_BY_NAME),
+            ]
         case "group":
             return [*top_level_resources(session, args), "meta", "description="] if len(args) > 1 else ()
         case "clone" | "ms" | "promotable":

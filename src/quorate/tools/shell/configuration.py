@@ -29,6 +29,7 @@ from ..invocation import Invocation
 from .agent_checks import ConfigFinding
 from .agents import AgentRegistry
 from .checks import check_configuration
+from .cloned_addresses import check_addresses, convert_addresses
 from .insertion import find_existing, insert, merge, name_mismatch_notes, replace
 from .language.kinds import ConfigObject, Element, ObjectKind, objects, sort_for_listing
 from .language.parse import keyword_of, parse, parsed_object_kind
@@ -293,12 +294,31 @@ class StagedCib:
         return "\n".join(text for element, text in texts if xml_elements.isdisjoint(element.iterancestors()))
 
     def findings(self, *, all_objects: bool = False) -> list[ConfigFinding]:
-        return check_configuration(
-            self.cib,
-            self.objects() if all_objects else self.changed_objects(),
-            self.agent_registry,
-            self._session.call.wall_clock(),
-        )
+        checked_objects = self.objects() if all_objects else self.changed_objects()
+        return self._check(self.cib, checked_objects)
+
+    def _check(self, cib: Cib, checked_objects: list[ConfigObject]) -> list[ConfigFinding]:
+        call = self._session.call
+        return [
+            *check_configuration(cib, checked_objects, self.agent_registry, call.wall_clock()),
+            *check_addresses(self.original, cib, call.environ, int(call.wall_clock())),
+        ]
+
+    def convert_addresses(self) -> list[str]:
+        """Change the agent of each virtual IP that enters or leaves a load-sharing clone, and return what was done."""
+        return convert_addresses(self.original, self.cib, self._session.call.environ)
+
+    @contextmanager
+    def converted_addresses(self) -> Iterator[list[str]]:
+        """Convert as `convert_addresses` does, and undo that unless the block commits."""
+        typed_cib = self.cib
+        has_clones = any(cib.configuration.find("resources/clone") is not None for cib in (typed_cib, self.original))
+        self._working = typed_cib.copy() if has_clones else typed_cib
+        try:
+            yield self.convert_addresses()
+        finally:
+            if self._original is not None:  # A commit discards it.
+                self._working = typed_cib
 
     def new_findings(self) -> list[ConfigFinding]:
         """Check the changed objects, and return the errors, warnings and notes. Notes that applied before are left out.
@@ -312,13 +332,7 @@ class StagedCib:
         original_objects = [
             obj for obj in objects(self.original.configuration) if (obj.keyword, obj.id) in changed_keys
         ]
-        old_notes = {
-            finding.text
-            for finding in check_configuration(
-                self.original, original_objects, self.agent_registry, self._session.call.wall_clock()
-            )
-            if finding.is_note
-        }
+        old_notes = {finding.text for finding in self._check(self.original, original_objects) if finding.is_note}
         return [finding for finding in all_findings if not finding.is_note or finding.text not in old_notes]
 
     def commit(self, *, replace_all: bool = False, forced: bool = False) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import stat
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 import msgspec
@@ -57,8 +58,19 @@ _AGENTS = {
 }
 
 
-def install_agents(root: Path) -> None:
-    for (provider, name), parameters in _AGENTS.items():
+ADDRESS_AGENTS = {
+    ("heartbeat", "IPaddr2"): tuple(
+        (name, name == "ip")
+        for name in "ip nic cidr_netmask mac clusterip_hash arp_count lvs_support unique_clone_address".split()
+    ),
+    ("heartbeat", "Filesystem"): (("device", False),),
+    ("quorate", "address"): (("ip", True), ("nic", False), ("cidr_netmask", False)),
+    ("quorate", "SharedAddress"): tuple((name, name == "ip") for name in "ip nic cidr_netmask mac hash".split()),
+}
+
+
+def install_agents(root: Path, agents: Mapping[tuple[str, str], Sequence[tuple[str, bool]]] = _AGENTS) -> None:
+    for (provider, name), parameters in agents.items():
         directory = root / "resource.d" / provider
         directory.mkdir(parents=True, exist_ok=True)
         rows = "".join(

@@ -59,9 +59,9 @@ def test_a_global_note_is_shown_only_by_the_commit_that_causes_it(shell: Shell) 
     assert old in shell.run("configure", "verify").err
 
 
-def test_an_address_that_would_not_start_is_reported_at_the_commit(shell: Shell) -> None:
-    done = shell.configure("primitive v IPaddr2 ip=1.2.3.4", "clone c v meta globally-unique=true clone-max=2")
-    assert done.code == 0 and "WARNING: c: v cannot be shared" in done.out
+def test_an_address_that_would_not_start_is_refused_at_the_commit(shell: Shell) -> None:
+    done = shell.configure("primitive v IPaddr2 ip=2001:db8::4", "clone c v meta globally-unique=true clone-max=2")
+    assert done.code == 1 and "c: v cannot be shared" in done.err
 
 
 def test_an_unmonitored_service_is_reported_once(shell: Shell) -> None:

@@ -60,7 +60,18 @@ def commit(session: Session, *, force: bool = False, replace_all: bool = False) 
     if not staged.has_changes:
         session.info("there is nothing to commit")
         return 0
-    is_forced = force or session.options.force
+    with staged.converted_addresses() as conversions:
+        code = _check_and_commit(session, is_forced=force or session.options.force, replace_all=replace_all)
+    for text in conversions if code == 0 else ():
+        session.info(text)
+    return code
+
+
+def _check_and_commit(session: Session, *, is_forced: bool, replace_all: bool) -> int:
+    staged = session.staged
+    if not staged.has_changes:  # The changes differed only in the agent of a shared address.
+        staged.refresh()
+        return 0
     findings = staged.new_findings()
     if not report_findings(session, findings):
         if not is_forced:

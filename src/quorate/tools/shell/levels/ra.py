@@ -9,7 +9,10 @@ import re
 import textwrap
 from collections.abc import Iterable
 
+from quorate.model.addresses.reports import ADDRESS_AGENT
 from quorate.model.agents import AgentAction, AgentMetadata, AgentParameter
+from quorate.model.cib.overlap import HARMLESS, OVERLAP_META
+from quorate.model.options import RESOURCE_OPTIONS_BY_NAME
 from quorate.model.time import format_interval
 
 from ...commands import agent_actions, agents
@@ -139,6 +142,9 @@ def format_agent_info(spec: str, metadata: AgentMetadata) -> list[str]:
     if metadata.actions:
         lines += ["Operations' defaults (advisory minimum):", ""]
         lines += [line for line in map(_format_action, metadata.actions) if line]
+    if spec == ADDRESS_AGENT:
+        option = RESOURCE_OPTIONS_BY_NAME[OVERLAP_META]
+        lines += ["", f"Meta attribute {OVERLAP_META}={HARMLESS}:", "", *_wrap_paragraphs(option.description, "    ")]
     return lines
 
 

@@ -10,11 +10,17 @@ from collections.abc import Callable
 
 from lxml import etree
 
+from quorate.model.cib import apply
+from quorate.model.cib.nvpairs import resource_location, set_pair
+from quorate.model.cib.overlap import OVERLAP_META, overlap_declarations
 from quorate.model.node_names import is_same_name
+from quorate.model.options import RESOURCE_OPTIONS_BY_NAME
 from quorate.model.patterns import lazy_pattern
 from quorate.model.values import boolean, is_true
+from quorate.model.words import in_words
 
 from ...commands import parameters, resources
+from ...commands.shared_addresses import cloned_addresses, format_problem
 from ...failure import CommandFailed, Exit
 from .. import completions
 from ..language.kinds import CLONE_TAGS, RESOURCE_TAGS, ConfigObject, Element, assign_ids, ids_in_use
@@ -24,6 +30,7 @@ from ..structure import did_you_mean, find_object
 from . import Command, Level
 
 META_ATTRIBUTES = "meta_attributes"
+_CHECKED_META_ATTRIBUTES = (OVERLAP_META, "promotable", "remote-node", "clone-max")
 _LIFETIME = lazy_pattern(r"P\S+", re.IGNORECASE)  # An ISO 8601 duration, such as PT1H.
 TRACE_DIRECTORY = "/var/lib/heartbeat/trace_ra"
 _DEFAULT_TRACED_OPERATIONS = ("start", "stop")
@@ -90,6 +97,10 @@ def _make_attribute_handler(option: str | None, command_name: str) -> Callable[[
         argv = [option] if option else []
         argv += ["--resource", name]
         if action == "set":
+            if option == "--meta" and not session.options.force and (refusals := _meta_refusals(session, args)):
+                for text in refusals:
+                    session.error(text)
+                return session.error("nothing was changed")
             argv += ["--set-parameter", attribute, "--parameter-value", args[3]]
             session.has_pending_change = True
         else:
@@ -99,6 +110,33 @@ def _make_attribute_handler(option: str | None, command_name: str) -> Callable[[
         return code
 
     return run
+
+
+def _meta_refusals(session: Session, args: list[str]) -> list[str]:
+    """Return why `meta RESOURCE set NAME VALUE` is refused: it declares data harmless, or clones a served address."""
+    name, _, attribute, value = args
+    if attribute not in _CHECKED_META_ATTRIBUTES:
+        return []
+    cib = session.cib()
+    element = cib.find_configured(name)
+    if element is None or element.tag not in (*RESOURCE_TAGS, "template"):
+        return []  # crm_resource reports this
+    trial = cib.copy()
+    apply(trial, set_pair(trial, resource_location(trial, name, META_ATTRIBUTES), attribute, value))
+    known_refusals = overlap_declarations(cib.root).refusals
+    known_ids = {address.primitive_id for address in cloned_addresses(cib.configuration)}
+    return [
+        *(
+            in_words(refusal.message)
+            for refusal in overlap_declarations(trial.root).refusals
+            if refusal not in known_refusals
+        ),
+        *(
+            f"{format_problem(address)}; change the clone with `crm configure edit {address.clone_id}`"
+            for address in cloned_addresses(trial.configuration)
+            if address.primitive_id not in known_ids
+        ),
+    ]
 
 
 def _make_role_setter(role: str) -> Callable[[Session, list[str]], int]:
@@ -537,7 +575,12 @@ LEVEL = Level(
             summary="Meta attributes of a resource",
             example="resource meta web set priority 10",
             run=_make_attribute_handler("--meta", "meta"),
-            complete=_COMPLETE_ATTRIBUTE_COMMAND,
+            complete=completions.source_by_position(
+                completions.resources,
+                completions.fixed_choices("show", "set", "delete"),
+                completions.fixed_choices(*RESOURCE_OPTIONS_BY_NAME),
+                completions.fixed_choices(),
+            ),
         ),
         Command(
             name="param",

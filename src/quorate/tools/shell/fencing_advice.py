@@ -1,0 +1,104 @@
+"""The refusal of a resource that cannot start because the cluster has no fence device, with the ways out.
+
+`overlap=harmless` is offered only for resources that the scheduler would then start.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Collection
+from typing import TYPE_CHECKING
+
+from quorate.model.addresses.reports import ADDRESS_AGENT, STOCK_ADDRESS_AGENTS
+from quorate.model.cib import Cib, apply
+from quorate.model.cib.nvpairs import literal_parameters, resource_location, set_pair
+from quorate.model.cib.overlap import HARMLESS, OVERLAP_META
+from quorate.model.secrets import names_a_secret
+from quorate.model.words.english import format_short_list
+
+from ..commands.shared_addresses import agent_of, has_plain_parameters, set_agent
+from .agents import AgentRegistry
+from .language.kinds import Element
+from .language.lexer import split_line
+from .language.render import is_rendered_as_xml, render
+from .language.render_sets import RenderOptions
+from .structure import find_object
+
+if TYPE_CHECKING:
+    from quorate.core.scheduler import WorkingSet
+
+_COMMANDS_MAX = 6
+_WAYS_FOR_DATA = (
+    "A service with data needs proof that a lost node is off. Configure one of these first:",
+    "    a fence device (`crm ra list stonith`, docs/fencing.md)",
+    '    a watchdog and, for two nodes, a lock service (docs/split-brain.md, "Failover without a fence device")',
+)
+
+
+def format_missing_device(
+    cib: Cib, ws: WorkingSet, changed_ids: Collection[str], registry: AgentRegistry, now: int
+) -> str:
+    """Return the refusal, in several lines. `changed_ids` are the objects that the refused commit defines."""
+    from quorate.core.scheduler import unpack
+
+    waiting_ids = _waiting_ids(ws)
+    trial = cib.copy()
+    configured_ids = [name for name in waiting_ids if trial.find_configured(name) is not None]
+    for name in configured_ids:
+        apply(trial, set_pair(trial, resource_location(trial, name, "meta_attributes"), OVERLAP_META, HARMLESS))
+    still_waiting_ids = _waiting_ids(unpack(trial.copy().root, now))
+    eligible_ids = [name for name in configured_ids if name not in still_waiting_ids]
+    names = format_short_list(waiting_ids) if waiting_ids else "resources"
+    lines = [f"{names} would not be started: fencing is on and there is no fence device"]
+    if eligible_ids:
+        lines.append(
+            "A service without data, such as a virtual IP or nginx, needs none if two copies of it do no harm "
+            "(docs/keepalived.md):"
+        )
+        lines += (
+            f"    {_format_command(trial, name, registry, is_staged=name in changed_ids)}"
+            for name in eligible_ids[:_COMMANDS_MAX]
+        )
+        if len(eligible_ids) > _COMMANDS_MAX:
+            lines.append(f"    and the same for {format_short_list(eligible_ids[_COMMANDS_MAX:])}")
+    return "\n".join([*lines, *_WAYS_FOR_DATA])
+
+
+def _waiting_ids(ws: WorkingSet) -> list[str]:
+    from quorate.core.scheduler.working_set import ResourceVariant
+
+    return list(
+        dict.fromkeys(
+            rsc.id.partition(":")[0]
+            for rsc in ws.all_resources
+            if rsc.kind is ResourceVariant.PRIMITIVE and not rsc.skips_fencing and not rsc.removed
+        )
+    )
+
+
+def _format_command(trial: Cib, name: str, registry: AgentRegistry, *, is_staged: bool) -> str:
+    """Return the command that makes a primitive harmless. In `trial`, it is harmless already."""
+    if not is_staged:
+        return shlex.join(["crm", "resource", "meta", name, "set", OVERLAP_META, HARMLESS])
+    obj = find_object(trial.configuration, name)
+    assert obj is not None
+    if _can_use_own_agent(obj.element, registry):
+        set_agent(obj.element, ADDRESS_AGENT)
+    text = render(obj, RenderOptions())
+    # A command with a secret in it would end up in logs.
+    if is_rendered_as_xml(text) or text != render(obj, RenderOptions(is_hidden=names_a_secret, masks_urls=True)):
+        return f"add `meta {OVERLAP_META}={HARMLESS}` to {name}"
+    definition = "\n".join(line for line in text.splitlines() if not line.startswith("#"))
+    return shlex.join(["crm", "configure", *split_line(definition.replace("\\\n", " "))])
+
+
+def _can_use_own_agent(primitive: Element, registry: AgentRegistry) -> bool:
+    """Return whether the primitive is an IPaddr2 that `ocf:quorate:address` can replace as it is."""
+    if agent_of(primitive) not in STOCK_ADDRESS_AGENTS or not has_plain_parameters(primitive):
+        return False
+    metadata = registry.metadata(ADDRESS_AGENT)
+    return (
+        metadata is not None
+        and next(primitive.iterancestors("clone"), None) is None
+        and all(metadata.parameter(name) is not None for name in literal_parameters(primitive))
+    )
