@@ -6,20 +6,26 @@ The *engine* is the membership and messaging layer: quorate's own ("heartbeat"),
 from __future__ import annotations
 
 import os
+import secrets
 from collections.abc import Iterator, Sequence
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import click
 
 from quorate.base.locations import config_path
+from quorate.model.files import authkey
 from quorate.model.files.toml import quote_toml_string
 from quorate.model.settings import BAUD_RATES, SerialLink, Settings, SettingsError, UdpLink
 from quorate.model.words import in_words
-from quorate.tools.failure import Exit, print_error_and_return
+from quorate.tools.failure import CommandFailed, Exit, print_error_and_return
 from quorate.tools.installation.layout import start_command
-from quorate.tools.node_files import write_atomically
+from quorate.tools.node_files import is_manager_running, read_keys, write_atomically
 from quorate.tools.setup import corosync
 from quorate.tools.setup.check import examine_address
+
+if TYPE_CHECKING:
+    from quorate.model.cib import Cib
 
 USAGE_EXAMPLE = "quorate init --cluster web --node n1=10.0.0.1 --node n2=10.0.0.2"
 
@@ -67,6 +73,21 @@ USAGE_EXAMPLE = "quorate init --cluster web --node n1=10.0.0.1 --node n2=10.0.0.
     metavar="PATH",
     help="The quorate.toml to write. Default: $QUORATE_CONFIG, else the file in /etc/quorate.",
 )
+@click.option(
+    "--virtual-ip",
+    "virtual_ips",
+    multiple=True,
+    metavar="ADDRESS[/PREFIX]",
+    help="An IPv4 or IPv6 address that the cluster serves, without a fence device. Repeat the option for several "
+    "addresses, which then move together.",
+)
+@click.option(
+    "--service",
+    metavar="UNIT",
+    help="With --virtual-ip: a systemd service without data, such as nginx. It runs on all nodes, and the address goes "
+    "only where it runs.",
+)
+@click.option("--start", is_flag=True, help="Also create the key, and start this node now and at boot.")
 @click.option("--force", is_flag=True, help="Replace an existing file.")
 def init(
     cluster: str | None,
@@ -82,16 +103,31 @@ def init(
     state_dir: str | None,
     run_dir: str | None,
     config: str | None,
+    virtual_ips: tuple[str, ...],
+    service: str | None,
+    start: bool,
     force: bool,
 ) -> int:
     """Write the first quorate.toml of a cluster.
+
+    With --virtual-ip and --start, this node serves the address when the command ends (docs/keepalived.md).
 
     With --engine corosync, it also writes Corosync's file and key."""
     if not cluster or not nodes:
         return print_error_and_return(
             Exit.USAGE, f"name the cluster and each node with its address, as in: {USAGE_EXAMPLE}"
         )
+    if service is not None and not virtual_ips:
+        return print_error_and_return(
+            Exit.USAGE, "--service names what a virtual IP stands in front of; add --virtual-ip"
+        )
     settings_path = config_path(config)
+    if settings_path.exists() and not force and (start or virtual_ips):
+        return print_error_and_return(
+            Exit.EXISTS,
+            f"{settings_path} exists, so this node is set up already; to go on: `{start_command()}` if it does not run, "
+            "then `quorate invite`; to add an address, see docs/keepalived.md",
+        )
     if settings_path.exists() and not force:
         return print_error_and_return(
             Exit.EXISTS, f"{settings_path} exists; use --force to replace it, or --config to write another"
@@ -128,11 +164,21 @@ def init(
         for settings_error in error.problems:
             click.echo(f"error: {settings_error.key}: {in_words(settings_error.problem_and_remedy)}", err=True)
         return Exit.CONFIG
+    try:
+        first_cib = _check_new_cluster(settings, settings_path, virtual_ips, service, start=start)
+    except CommandFailed as failure:
+        return print_error_and_return(failure.code, failure.message)
     if engine == "corosync":
         code = corosync.write_corosync_files(settings, Path(corosync_conf) if corosync_conf else None, force)
         if code:
             return code
     try:
+        _write_key_and_cib(settings, first_cib, needs_key=start)
+    except OSError as error:
+        return print_error_and_return(
+            Exit.CANTCREAT, f"{error.filename} cannot be written ({error.strerror}); fix that, and type this again"
+        )
+    try:  # This file comes last, so that an interrupted command can be typed again.
         write_atomically(settings_path, text, mode=0o644)
     except OSError as error:
         return print_error_and_return(
@@ -141,9 +187,68 @@ def init(
     click.echo(f"{settings_path}: written for node {this} of cluster {cluster}.")
     for warning in (*settings.warnings(), *_nonlocal_address_warnings(settings)):
         click.echo(f"warning: {warning}")
+    if start:
+        return _start(settings)
+    if first_cib is not None:
+        click.echo("Start this node before the others: only it has the virtual IP in its configuration.")
     click.echo("Next, in this order:")
     for number, step in enumerate(_next_steps(settings), start=1):
         click.echo(f"  {number}. {step}")
+    return Exit.OK
+
+
+def _check_new_cluster(
+    settings: Settings, settings_path: Path, virtual_ips: Sequence[str], service: str | None, *, start: bool
+) -> Cib | None:
+    """Check what --virtual-ip and --start need, and return the first CIB if there are addresses. Raises CommandFailed."""
+    if not start and not virtual_ips:
+        return None
+    from quorate.tools.enrolment.start import check_can_start
+    from quorate.tools.migration import steps
+
+    from .init_addresses import build_first_cib, check_addresses
+
+    if is_manager_running(settings):
+        raise CommandFailed(Exit.EXISTS, "quorate runs on this node already; `quorate stop` it first")
+    steps.check_writable(settings, settings_path)
+    # Whether quorate.toml may be replaced is decided already, so only the state directory is compared.
+    old_text = settings_path.read_text(errors="replace") if settings_path.exists() else ""
+    if conflict := next(steps.find_conflicts(settings, settings_path, old_text, None), None):
+        raise CommandFailed(
+            Exit.EXISTS, f"{conflict}; to begin again: mv {settings.state_dir} {settings.state_dir}.old"
+        )
+    if start:
+        check_can_start(settings_path)
+        if problem := next(_nonlocal_address_warnings(settings), None):
+            raise CommandFailed(Exit.CONFIG, problem)
+        if settings.engine == "heartbeat" and os.path.lexists(settings.key_file):
+            try:
+                read_keys(Path(settings.key_file))
+            except authkey.AuthKeyError as error:
+                raise CommandFailed(Exit.CONFIG, str(error)) from None
+    return build_first_cib(settings, check_addresses(virtual_ips, settings), service) if virtual_ips else None
+
+
+def _write_key_and_cib(settings: Settings, first_cib: Cib | None, *, needs_key: bool) -> None:
+    """Write the files that a node needs before quorate.toml. An existing key is kept. Raises OSError."""
+    if needs_key and settings.engine == "heartbeat" and not os.path.lexists(settings.key_file):
+        key = authkey.AuthKey(epoch=1, secret=secrets.token_bytes(authkey.SECRET_BYTES))
+        write_atomically(Path(settings.key_file), authkey.format_key_file([key]), mode=0o600)
+    if first_cib is not None:
+        from .init_addresses import write_first_cib
+
+        write_first_cib(settings, first_cib)
+
+
+def _start(settings: Settings) -> int:
+    from quorate.tools.enrolment.start import start_node
+
+    try:
+        start_node(settings, click.echo, awaits_peer=False)
+    except CommandFailed as failure:
+        return print_error_and_return(failure.code, failure.message)
+    if len(settings.nodes) > 1:
+        click.echo("Next, on this node: quorate invite")
     return Exit.OK
 
 

@@ -4,7 +4,7 @@ The inviting node shows a one-time *code*, which authenticates the connection. I
 *offer*. From the offer, `plan_join` works out which node this machine is and what its own quorate.toml will contain.
 This machine reports its node name, and only then does the inviting node send the cluster key.
 
-A file that is replaced is kept as NAME.old. The command does not start the cluster stack.
+A file that is replaced is kept as NAME.old. The command starts the cluster stack only with --start.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from quorate.model.settings import Settings, SettingsError
 from quorate.tools.clock_skew import CLOCK_SKEW_MS_MAX, format_duration
 from quorate.tools.enrolment.channel import TIMEOUT_SECONDS, ChannelError, EnrolmentChannel, VersionMismatchError
 from quorate.tools.enrolment.keys import engine_files, installed_fingerprints, key_path
-from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.failure import CommandFailed, Exit, print_error_and_return
 from quorate.tools.installation.layout import start_command
 from quorate.tools.node_files import is_local_address, is_manager_running, read_settings, write_atomically
 
@@ -51,6 +51,7 @@ class JoinOptions(msgspec.Struct, frozen=True, kw_only=True):
     # Overrides for key_file, state_dir and run_dir; otherwise they are as on the inviting node.
     path_overrides: Mapping[str, str]
     force: bool = False
+    start: bool = False
 
 
 def plan_join(
@@ -94,6 +95,11 @@ def plan_join(
     conflicts = list(_conflicting_files(settings, options.settings_path, existing_settings, offer.key_fingerprints))
     if conflicts and not options.force:
         raise CommandFailed(Exit.EXISTS, f"{'; '.join(conflicts)}: --force replaces that (and keeps it as *.old)")
+    if options.start and conflicts and os.path.isdir(settings.state_dir) and os.listdir(settings.state_dir):
+        raise CommandFailed(
+            Exit.EXISTS,
+            f"the state of another cluster must not be reused; before --start: mv {settings.state_dir} {settings.state_dir}.old",
+        )
     return JoinPlan(
         settings=settings,
         text=text,
@@ -333,6 +339,9 @@ async def _try_send(channel: EnrolmentChannel, message: enrolment.Message) -> No
     metavar="PATH",
     help="The quorate.toml to write. Default: $QUORATE_CONFIG, else the file in /etc/quorate.",
 )
+@click.option(
+    "--start", is_flag=True, help="Also start this node, now and at boot, and show where virtual IPs are served."
+)
 @click.option("--force", is_flag=True, help="Replace the files of another cluster.")
 def join(
     address: str | None,
@@ -343,6 +352,7 @@ def join(
     state_dir: str | None,
     run_dir: str | None,
     config: str | None,
+    start: bool,
     force: bool,
 ) -> int:
     """Get quorate.toml and the key from a node where `quorate invite` runs.
@@ -351,12 +361,14 @@ def join(
     standard input. Do not give it as an argument: every user of this machine could see it."""
     path_options = {"key_file": key_file, "state_dir": state_dir, "run_dir": run_dir}
     paths = {name: os.path.abspath(value) for name, value in path_options.items() if value}
-    options = JoinOptions(settings_path=config_path(config), node=node, path_overrides=paths, force=force)
+    options = JoinOptions(settings_path=config_path(config), node=node, path_overrides=paths, force=force, start=start)
     try:
         if not address:
             raise CommandFailed(
                 Exit.USAGE, "`quorate invite`, on a node that is already set up, prints the line to type here"
             )
+        if start:
+            _check_start(options.settings_path)
         if code:
             click.echo(
                 "warning: every user of this machine can see a code in a command line; leave it out, and it is asked for",
@@ -378,9 +390,33 @@ def join(
     click.echo(
         f"{options.settings_path} and {key_path(plan.settings)}: written for node {plan.settings.node} of cluster {plan.settings.cluster}."
     )
+    if start:
+        return _start(plan.settings)
     click.echo("Next, in this order:")
     for number, step in enumerate(_next_steps(plan), start=1):
         click.echo(f"  {number}. {step}")
+    return Exit.OK
+
+
+def _check_start(settings_path: Path) -> None:
+    """Raise CommandFailed if --start cannot work. This is checked first, because a code can be used only once."""
+    from quorate.tools.enrolment.start import check_can_start
+
+    settings = _existing_settings(settings_path)
+    if settings is not None and is_manager_running(settings):
+        raise CommandFailed(
+            Exit.EXISTS, f"this node runs in cluster {settings.cluster} already; `crm status` shows its services"
+        )
+    check_can_start(settings_path)
+
+
+def _start(settings: Settings) -> int:
+    from quorate.tools.enrolment.start import start_node
+
+    try:
+        start_node(settings, click.echo, awaits_peer=True)
+    except CommandFailed as failure:
+        return print_error_and_return(failure.code, failure.message)
     return Exit.OK
 
 

@@ -264,8 +264,10 @@ def run_invitation(
         for name, code in codes.items()
     ]
 
+    start_option = "--start " if status is not None and _needs_no_preparation(settings) else ""
+
     def print_instructions(address: str) -> None:
-        join_arguments = address if port == enrolment.PORT else f"--port {port} {address}"
+        join_arguments = start_option + (address if port == enrolment.PORT else f"--port {port} {address}")
         for name, code in codes.items():
             click.echo(f"Type this within {minutes} min on {name}, as root:\n")
             if sys.stdout.isatty():
@@ -294,6 +296,17 @@ def run_invitation(
         raise CommandFailed(outcome[0], f"{outcome[1]}{missing_text}; `quorate invite` makes a new one")
     click.echo("All invited nodes have fetched their files.")
     return Exit.OK
+
+
+def _needs_no_preparation(settings: Settings) -> bool:
+    """Return whether a new node can start at once, because the cluster runs only services without data."""
+    from quorate.model.cib import Cib
+    from quorate.model.cib.overlap import has_only_harmless_services
+
+    from .start import query_full_status
+
+    status = query_full_status(settings)
+    return status is not None and has_only_harmless_services(Cib.parse(status.cib or b"").root)
 
 
 def nodes_to_invite(settings: Settings, names: Sequence[str], online_nodes: Collection[str]) -> list[str]:

@@ -433,7 +433,7 @@ LEVEL = Level(
             summary="Write the first files of this node",
             example="cluster init --cluster web --node a=10.0.0.1 --node b=10.0.0.2",
             run=_init,
-            details="The same as `quorate init`, which also prints the next steps. Nothing is started.",
+            details="The same as `quorate init`, which also prints the next steps. Nothing is started without --start.",
         ),
         Command(
             name="invite",
@@ -449,7 +449,7 @@ LEVEL = Level(
             summary="Fetch quorate.toml and the key from an inviting node",
             example="cluster join 10.0.0.1",
             run=_join,
-            details="Asks for the code that `crm cluster invite` shows on the other node. Nothing is started.",
+            details="Asks for the code that `crm cluster invite` shows on the other node. Nothing is started without --start.",
         ),
         Command(
             name="restart",
