@@ -134,9 +134,16 @@ def _membership_obstacle(status: protocol.StatusReply | None, *, awaits_peer: bo
             f"{status.node} runs, but hears no other node; start them (`{START_AT_BOOT_COMMAND}`), and check that no "
             "firewall drops the heartbeats (`quorate doctor`)"
         )
-    if awaits_peer and not status.configuration_synced:
+    if awaits_peer and not (status.configuration_synced and _has_joined(status)):
         return f"{status.node} runs, but has not received the configuration yet; `quorate status` shows why"
     return ""
+
+
+def _has_joined(status: protocol.StatusReply) -> bool:
+    """Return whether the CIB shows this node and another one online. Until then, it may be this node's empty one."""
+    ws = unpack(Cib.parse(status.cib or b"").root, int(time.time()))
+    online_nodes = {node.name for node in ws.nodes if node.online}
+    return status.node in online_nodes and len(online_nodes) > 1
 
 
 def _problems(ws: WorkingSet, rsc: Resource) -> Iterator[str]:

@@ -39,6 +39,7 @@ class Machine:
         self.root = home / "machine"
         self.commands: list[str] = []
         self.trouble: AddressTrouble | None = None
+        self.peers: tuple[protocol.NodeInfo, ...] = ()
         self._scratch = home / "cib.xml"
         install_agents(home / "ocf", ADDRESS_AGENTS)
         monkeypatch.setenv("OCF_ROOT", str(home / "ocf"))
@@ -94,7 +95,9 @@ class Machine:
             assert (
                 pacemaker_commands.execute(capturing_invocation("crm_simulate", "-S", "-x", path, "-O", path)[0]) == 0
             )
-        return protocol.StatusReply(serial=1, node="n1", cib=self._scratch.read_bytes())
+        return protocol.StatusReply(
+            serial=1, node="n1", cib=self._scratch.read_bytes(), nodes=self.peers, configuration_synced=True
+        )
 
 
 def run(*words: str) -> Result:
@@ -196,7 +199,16 @@ def test_an_address_that_is_not_served_is_reported_with_the_reason(machine: Mach
     assert not start.address_states(machine.first_cib(), int(time.time()))[0].nodes
 
 
-def test_a_joining_node_that_hears_nobody_says_so(machine: Machine) -> None:
+def test_a_joining_node_reports_only_once_it_has_met_another(machine: Machine) -> None:
     machine.init("--virtual-ip=10.0.0.100")
     with pytest.raises(CommandFailed, match="hears no other node"):
         start.start_node(read_settings(machine.root / "quorate.toml"), print, awaits_peer=True)
+    machine.peers = tuple(
+        protocol.NodeInfo(
+            name=f"n{id}", id=id, votes=1, in_view=True, has_manager=True, synced=True, boot_id="", feature_set=""
+        )
+        for id in (1, 2)
+    )
+    lines: list[str] = []
+    start.start_node(read_settings(machine.root / "quorate.toml"), lines.append, awaits_peer=True)
+    assert lines[1:] == ["In the cluster: n1, n2.", "10.0.0.100 is served by n1."]
