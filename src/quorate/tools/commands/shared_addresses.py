@@ -32,7 +32,8 @@ _SHARED_HASH_BY_STOCK_HASH = {
 _DISPENSABLE_PARAMETERS = frozenset(
     {
         *("arp_interval", "arp_count", "arp_count_refresh", "arp_bg", "arp_sender", "send_arp_opts", "run_arping"),
-        *("broadcast", "iflabel", "flush_routes", "nodad", "probe", "trace_ra", "trace_file", "trace_dir"),
+        *("broadcast", "iflabel", "flush_routes", "nodad", "probe", "monitor_retries"),
+        *("trace_ra", "trace_file", "trace_dir"),
     }
 )
 _FLAGS_WITHOUT_EQUIVALENT = ("lvs_support", "lvs_ipv6_addrlabel", "noprefixroute", "unique_clone_address")

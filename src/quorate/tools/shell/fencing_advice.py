@@ -9,6 +9,7 @@ import shlex
 from collections.abc import Collection
 from typing import TYPE_CHECKING
 
+from quorate.model.addresses.parameters import AddressParameterError, parse_address_parameters
 from quorate.model.addresses.reports import ADDRESS_AGENT, STOCK_ADDRESS_AGENTS
 from quorate.model.cib import Cib, apply
 from quorate.model.cib.nvpairs import literal_parameters, resource_location, set_pair
@@ -95,6 +96,10 @@ def _format_command(trial: Cib, name: str, registry: AgentRegistry, *, is_staged
 def _can_use_own_agent(primitive: Element, registry: AgentRegistry) -> bool:
     """Return whether the primitive is an IPaddr2 that `ocf:quorate:address` can replace as it is."""
     if agent_of(primitive) not in STOCK_ADDRESS_AGENTS or not has_plain_parameters(primitive):
+        return False
+    try:
+        parse_address_parameters(literal_parameters(primitive))
+    except AddressParameterError:
         return False
     metadata = registry.metadata(ADDRESS_AGENT)
     return (
