@@ -70,6 +70,7 @@ from .safety import SplitBrainGuard
 from .settings import SettingsTracker
 from .signs_of_life import SignsOfLife
 from .situation import OptionChangeTimer, current_situation
+from .split_risk import SplitRiskReporter
 from .updating import RollingUpdateCoordinator
 from .waiting_for import WaitReporter
 from .watchdog_waits import WatchdogWaits
@@ -182,6 +183,7 @@ class Manager:
         self.no_view = NoViewTimeout(  # stops the services if the node has no membership for too long
             cluster, outputs, departure=self.departure, executor=self.executor, settings=self.settings
         )
+        self.split_risk = SplitRiskReporter(cluster, self.executor, self.fencer)  # shortens the links' probation
         self.log_input = LogInput(
             cluster, departure=self.departure, executor=self.executor, restart_facts=self.restart_facts
         )

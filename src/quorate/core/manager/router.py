@@ -37,6 +37,7 @@ from .restart_facts import RestartFacts
 from .safety import SplitBrainGuard
 from .settings import SettingsTracker
 from .situation import OptionChangeTimer
+from .split_risk import SplitRiskReporter
 from .updating import RollingUpdateCoordinator
 from .waiting_for import WaitReporter
 from .watchdog_waits import WatchdogWaits
@@ -67,6 +68,7 @@ PARTS: Mapping[str, type[ManagerPart]] = {  # the keys are attribute names of `M
     "restart_facts": RestartFacts,  # after all parts whose facts it saves
     "option_dates": OptionChangeTimer,
     "no_view": NoViewTimeout,
+    "split_risk": SplitRiskReporter,
     "log_input": LogInput,  # last, because on a membership change the other parts still need the old membership
 }
 

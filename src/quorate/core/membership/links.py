@@ -8,6 +8,8 @@ packet, the token is the failure detection timeout, and a run is one incarnation
   peer restarts. A peer is heard while any link to it is up.
 * After a link was lost, it is on probation: beats must arrive without interruption for `probation_ns` before it is up
   again. That time doubles (up to 32 s) with each loss of a link that was up for less than sixty token timeouts.
+* The probation is not doubled while it keeps apart two nodes that both report a risk of split brain. Each beat carries
+  its sender's report, so both ends of a link reach the same conclusion.
 * A loss counts against the link only if the peer comes back with the same run. A new run means that the peer restarted
   and the link was not at fault. So a restarted peer needs no probation, and all nodes readmit it after three beats.
 * When the settings change, links and peers are added and removed in place. Those that remain keep their state.
@@ -64,6 +66,7 @@ class PeerLink(msgspec.Struct):
         default=0, name="proving_since"
     )  # the start of the probation; -1 if the link needs none
     probation_beats: int = msgspec.field(default=0, name="beats")  # the heartbeats counted during the probation
+    is_probation_shortened: bool = False  # the present probation is not doubled, because it prolongs a split brain
     flaps: int = 0  # the number of losses in quick succession
     flaps_before_last_loss: int = msgspec.field(
         default=0, name="flaps_before"
@@ -103,6 +106,7 @@ class Peer(msgspec.Struct):
     token_ms: int = 0  # the silence after which it declares this node lost; 0 if not announced recently
     goodbye_run: int = 0  # the run that sent a good-bye
     is_heard: bool = False
+    has_split_risk: bool = False  # its last beat said that it may run the same services as an absent node
 
 
 class FailureDetector:
@@ -115,6 +119,7 @@ class FailureDetector:
         self.version = 0
         self.check_timeouts_after = 0  # no timeout is checked before this time
         self.awake_since = 0  # when this node's last stall ended
+        self.has_split_risk = False  # this node may run the same services as an absent node
         self._no_carrier_since: dict[str, int] = {}  # links whose local NIC has no carrier
         self.apply_configuration(configuration)
 
@@ -188,7 +193,7 @@ class FailureDetector:
                 now - link.heard_at, self._configuration.token_min_ns, self._configuration.token_ns, now
             )
         if not link.up:
-            if is_beat and self._count_probation_beat(link, now):
+            if is_beat and self._count_probation_beat(peer, link, now):
                 link.up, link.up_since = True, now
                 self._update_adaptive_timeout(link, now)
                 changes.append(LinkChange(node, link_name, True, "beats heard"))
@@ -197,7 +202,7 @@ class FailureDetector:
         link.is_suspect = False
         return changes
 
-    def _count_probation_beat(self, link: PeerLink, now: int) -> bool:
+    def _count_probation_beat(self, peer: Peer, link: PeerLink, now: int) -> bool:
         """Count a beat on a link that is down, and return whether the link has passed its probation."""
         if link.probation_beats and now - link.heard_at > self._configuration.token_ns // 2:
             link.probation_beats = 0
@@ -205,14 +210,24 @@ class FailureDetector:
                 link.probation_since = now
         if link.probation_beats == 0 and link.probation_since != -1:
             link.probation_since = now
+        # The first beat is not evaluated yet, so what is known of the peer's risk is out of date. Once shortened, a
+        # probation stays so: links that have healed together then come up together, at both ends.
+        link.is_probation_shortened = link.probation_beats > 0 and (
+            link.is_probation_shortened or self._is_split_from(peer)
+        )
         link.probation_beats += 1
         if link.probation_beats < PROBATION_BEATS:
             return False
         return link.probation_since == -1 or now - link.probation_since >= self.probation_ns(link)
 
+    def _is_split_from(self, peer: Peer) -> bool:
+        """Return whether this node and the peer are apart, and may be running the same services."""
+        return self.has_split_risk and peer.has_split_risk and not peer.is_heard
+
     def probation_ns(self, link: PeerLink) -> int:
-        """Return the length of the link's probation, which doubles with each flap."""
-        doubled_ns = self._configuration.link_probation_ns << min(max(link.flaps - 1, 0), 10)
+        """Return the length of the link's probation, which doubles with each flap unless it is shortened."""
+        doublings = 0 if link.is_probation_shortened else min(max(link.flaps - 1, 0), 10)
+        doubled_ns = self._configuration.link_probation_ns << doublings
         return min(doubled_ns, self._configuration.link_probation_ns_max)
 
     def remaining_probation_ns(self, link: PeerLink, now: int) -> int:

@@ -165,6 +165,7 @@ class HeartbeatEngine:
             case ManagerGone(cause=cause):
                 self._outbox.report("manager-gone", cause=cause)
                 self._delivery.leave(notify=False)
+                self.detector.has_split_risk = False
             case ManagerRevived():
                 if not self._delivery.manager_incarnation:
                     self._outbox.to_manager(group.EngineDied(cause="the manager stalled and was taken out; join again"))
@@ -350,6 +351,7 @@ class HeartbeatEngine:
             | (wire.FLAG_NEW_ROUND_REQUESTED if self._view_changes.wants_new_round else 0)
             | (wire.FLAG_SLOW_LINKS if delivery.uses_slow_link else 0)
             | (wire.FLAG_FROZEN if delivery.is_frozen else 0)  # this node is in the middle of a view change
+            | (wire.FLAG_SPLIT_RISK if self.detector.has_split_risk else 0)
         )
 
     def _echoes(self, link: LinkConfiguration, now: int) -> tuple[tuple[int, int, int], ...]:
@@ -445,6 +447,7 @@ class HeartbeatEngine:
             beat.settings_epoch,
             beat.token_ms,
         )
+        peer_state.has_split_risk = bool(beat.flags & wire.FLAG_SPLIT_RISK)
         if beat.token_ms and beat.settings_epoch < self._changeover.target.epoch:
             self._send_settings(peer, now)
         link_kind_code = beat.flags >> wire.METHOD_SHIFT & 7
@@ -524,6 +527,8 @@ class HeartbeatEngine:
                 self._outbox.to_manager(self._status())
             case group.ReconfigureRequest(settings=agreed):
                 self._reconfigure(agreed, now)
+            case group.SplitRiskRequest(has_split_risk=has_split_risk):
+                self.detector.has_split_risk = has_split_risk
             case _:
                 assert_never(request)
 
@@ -549,6 +554,7 @@ class HeartbeatEngine:
             links=links,
             counters=counters,
             epoch=self._changeover.target.epoch,
+            has_split_risk=self.detector.has_split_risk,
         )
 
     @staticmethod

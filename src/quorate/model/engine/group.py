@@ -17,6 +17,7 @@ membership. The contract, tested by one suite for all engines:
 * Each `ReconfigureRequest` ends in a `ReconfigureReply`, unless a newer one supersedes it. It does not end a view by
   itself: only nodes that are added or removed change the view, as if they joined or left. Nodes may be reconfigured at
   different times and in any order.
+* A `SplitRiskRequest` may be sent only to an engine whose `EngineStatus.has_split_risk` is not None. It has no reply.
 """
 
 from __future__ import annotations
@@ -126,6 +127,8 @@ class EngineStatus(msgspec.Struct, frozen=True, kw_only=True, tag="status"):
     # The version number of the cluster settings that the engine uses. It is -1 for an old engine that does not support
     # `ReconfigureRequest`.
     epoch: int = -1
+    # What the last `SplitRiskRequest` said. It is None for Corosync and for an old engine, which need no such request.
+    has_split_risk: bool | None = None
 
 
 class KeyState(msgspec.Struct, frozen=True, kw_only=True, tag="keys"):
@@ -215,7 +218,19 @@ class ReconfigureRequest(msgspec.Struct, frozen=True, kw_only=True, tag="reconfi
     settings: AgreedSettings = msgspec.field(name="agreed")
 
 
-EngineRequest = Union[JoinRequest, LeaveRequest, SubmitRequest, EngineStatusRequest, ReconfigureRequest]
+class SplitRiskRequest(msgspec.Struct, frozen=True, kw_only=True, tag="split-risk"):
+    """Says whether this node may be running the same services as a node that is absent.
+
+    Two nodes that both say so need only the shortest link probation to meet again. The engine forgets the risk when the
+    manager is gone.
+    """
+
+    has_split_risk: bool
+
+
+EngineRequest = Union[
+    JoinRequest, LeaveRequest, SubmitRequest, EngineStatusRequest, ReconfigureRequest, SplitRiskRequest
+]
 
 _encoder = msgspec.msgpack.Encoder()
 _event_decoder: msgspec.msgpack.Decoder[EngineEvent] = msgspec.msgpack.Decoder(EngineEvent)

@@ -180,9 +180,11 @@ FLAG_STARTING: Final = 1  # This run has no view yet, so peers should answer wit
 FLAG_NEW_ROUND_REQUESTED: Final = 2
 FLAG_SLOW_LINKS: Final = 4  # The sender reaches some member of its view only over slow links.
 FLAG_FROZEN: Final = 8  # The sender is taking part in a round.
-NODE_FLAGS_MASK: Final = 15  # The mask of the flags above. The remaining bits describe the link.
+NODE_FLAGS_MASK: Final = 15  # The mask of the flags above. The next four bits describe the link.
 METHOD_SHIFT: Final = 4  # Three bits: 0 if unspecified, else the position in `LINK_METHODS`, counted from 1.
 FLAG_LARGE_LOST: Final = 128  # The sender does not receive the large heartbeats of some peer on this link.
+# The sender may be running the same services as a node that is absent. Earlier releases ignore this bit.
+FLAG_SPLIT_RISK: Final = 256
 LINK_METHODS: Final = ("udp", "multicast", "broadcast", "serial")
 
 

@@ -182,6 +182,8 @@ class HeartbeatNode(SimulatedNode):
                 self._execute_engine_effects(self.engine.handle(event, self.now))
 
         self._run_in_process(self.engine_process, handle_event)
+        if isinstance(event, engine_ev.ManagerRequest) and isinstance(event.request, group.JoinRequest):
+            self._send_to_engine(engine_ev.ManagerRequest(request=group.EngineStatusRequest()))  # as `EngineClient`
 
     def receive(self, event: engine_ev.PacketReceived) -> None:
         """Accept an authenticated packet from the network."""

@@ -36,6 +36,7 @@ from quorate.model.engine import wire
 from .changes import run_settings_changes
 from .mtu import run_mtu
 from .run import GroupSeedResult, run_group_seed
+from .split import run_split
 from .token import run_adaptive_token_seed
 
 TOLERATED_FLAPS = 2  # the number of link flaps that are tolerated before a link must prove that it is stable
@@ -54,6 +55,7 @@ class GroupMutant(msgspec.Struct, frozen=True):
     needs_settings_change: bool = False  # the bug only shows when the settings change
     needs_adaptive_token: bool = False  # the bug only shows when the token timeout adapts
     needs_small_mtu: bool = False  # the bug only shows when a path has a small MTU
+    needs_split_risk: bool = False  # the bug only shows when a manager reports a risk of split brain
 
     def run_seed(self, seed: int, nodes: int) -> GroupSeedResult:
         """Run one seed of the simulation that can expose this bug. The caller must have applied the mutant."""
@@ -61,6 +63,8 @@ class GroupMutant(msgspec.Struct, frozen=True):
             return GroupSeedResult(seed, nodes, run_settings_changes(seed).violation)
         if self.needs_small_mtu:
             return run_mtu(seed)
+        if self.needs_split_risk:
+            return run_split(seed)
         if self.needs_adaptive_token:
             return GroupSeedResult(seed, nodes, run_adaptive_token_seed(seed).violation)
         return run_group_seed(seed, nodes, kinds=self.fault_kinds)
@@ -459,6 +463,22 @@ MUTANTS: tuple[GroupMutant, ...] = (
         "on_packet",
         _count_restart_as_flap(FailureDetector.on_packet),
         fault_kinds=("restart",),
+    ),
+    GroupMutant(
+        "split-waits",
+        "two nodes that may run the same services wait for the whole probation of their links",
+        FailureDetector,
+        "_is_split_from",
+        lambda self, peer: False,
+        needs_split_risk=True,
+    ),
+    GroupMutant(
+        "one-side-hurries",
+        "a node shortens the probation of its links although the peer has no risk of split brain",
+        FailureDetector,
+        "_is_split_from",
+        lambda self, peer: self.has_split_risk and not peer.is_heard,
+        needs_split_risk=True,
     ),
     GroupMutant(
         "newest-of-any",

@@ -1,0 +1,142 @@
+"""Test how a partition ends in whole simulated nodes whose links have failed repeatedly."""
+
+from __future__ import annotations
+
+import msgspec
+import pytest
+
+from quorate.core.messaging.engine import HeartbeatEngine
+from quorate.model.engine import group
+from quorate.model.ids import MILLISECOND, SECOND
+from quorate.simulation.campaigns.daily.configuration import (
+    format_primitive,
+)
+from quorate.simulation.campaigns.group.split import run_split
+from quorate.simulation.cluster import SimulatedCluster
+from quorate.simulation.engines.heartbeat import HeartbeatEngines
+from quorate.simulation.world import World
+from tests.build import cib_xml, settings
+
+UNFENCED = {"stonith-enabled": "false", "two-nodes-without-defence": "accepted"}
+SERVICE = format_primitive("web", "Service")
+HARMLESS = format_primitive("web", "Service", meta={"overlap": "harmless"})
+DEVICE = '<primitive id="power" class="stonith" type="fence_sim"/>'
+
+
+def formed(resources: str, options: dict[str, str], nodes: int = 2) -> SimulatedCluster:
+    cib = cib_xml(resources, options=options, nodes=nodes).encode()
+    quorum = "[quorum]\ntwo_node = true\n" if nodes == 2 else ""
+    cluster = SimulatedCluster.from_settings(World(1), settings(quorum, nodes=nodes), cib, HeartbeatEngines)
+    for node in cluster.nodes.values():
+        node.boot()
+    run(cluster, 10)
+    assert len(cluster.owners("web")) == 1
+    return cluster
+
+
+def run(cluster: SimulatedCluster, seconds: float) -> None:
+    cluster.world.run_until(cluster.world.now + int(seconds * SECOND))
+
+
+def cut(cluster: SimulatedCluster) -> None:
+    cluster.network.partition([1], range(2, len(cluster.nodes) + 1))
+    run(cluster, 6)
+
+
+def heal(cluster: SimulatedCluster) -> float:
+    """Heal the network, and return the seconds until all nodes are in one view."""
+    cluster.network.heal()
+    healed_at = cluster.world.now
+    while any(len(node.manager.situation.online) < len(cluster.nodes) for node in cluster.nodes.values()):
+        assert cluster.world.now < healed_at + 40 * SECOND
+        cluster.world.run_until(cluster.world.now + 100 * MILLISECOND)
+    return (cluster.world.now - healed_at) / SECOND
+
+
+def flap(cluster: SimulatedCluster) -> None:
+    """Cut n1 off three times. After the next cut, the links' probation is eight seconds."""
+    for _ in range(3):
+        cut(cluster)
+        heal(cluster)
+        run(cluster, 3)
+
+
+@pytest.mark.parametrize(
+    ("resources", "options", "nodes"),
+    [
+        (SERVICE, UNFENCED, 2),
+        (HARMLESS, {}, 2),
+        (HARMLESS, {}, 3),
+        (SERVICE, UNFENCED | {"no-quorum-policy": "freeze"}, 3),
+    ],
+    ids=["no fencing", "harmless", "harmless minority", "frozen minority"],
+)
+def test_two_owners_do_not_wait_for_the_probation(resources: str, options: dict[str, str], nodes: int) -> None:
+    cluster = formed(resources, options, nodes)
+    flap(cluster)
+    cut(cluster)
+    assert len(cluster.owners("web")) == 2
+    assert heal(cluster) < 2
+    run(cluster, 2)
+    assert len(cluster.owners("web")) == 1
+
+
+def test_a_node_that_only_tries_to_start_a_harmless_service_does_not_wait_either() -> None:
+    cluster = formed(HARMLESS, {})
+    cluster.agents.failing_actions.add(("n2", "web", "start"))
+    flap(cluster)
+    cut(cluster)
+    assert cluster.owners("web") == ["n1"]
+    assert heal(cluster) < 2
+
+
+@pytest.mark.parametrize("restart", ["kill_engine", "replace_engine", "replace_manager"])
+def test_the_engine_is_told_again_after_a_restart(restart: str) -> None:
+    cluster = formed(SERVICE, UNFENCED)
+    cut(cluster)
+    node = cluster.nodes["n2"]
+    assert node.engine.detector.has_split_risk
+    getattr(node, restart)()
+    run(cluster, 10)
+    assert node.engine.detector.has_split_risk
+    heal(cluster)
+    assert not node.engine.detector.has_split_risk
+
+
+@pytest.mark.parametrize(
+    ("resources", "options", "nodes"),
+    [(SERVICE, UNFENCED, 3), (SERVICE + DEVICE, {}, 2), (HARMLESS + DEVICE, {}, 2)],
+    ids=["stopped minority", "fencing", "fencing and harmless"],
+)
+def test_the_probation_stays_where_it_protects(resources: str, options: dict[str, str], nodes: int) -> None:
+    cluster = formed(resources, options, nodes)
+    cluster.fence_device.fail_probability = 1.0  # A node that is fenced comes back without any probation.
+    flap(cluster)
+    cut(cluster)
+    assert heal(cluster) >= 8
+
+
+def test_an_engine_of_an_earlier_release_is_not_sent_the_request(monkeypatch: pytest.MonkeyPatch) -> None:
+    """It would end the manager's connection."""
+    status, on_request = HeartbeatEngine._status, HeartbeatEngine._on_request
+
+    def refuse_unknown(engine: HeartbeatEngine, request: group.EngineRequest, now: int) -> None:
+        assert engine.configuration.node == 1 or not isinstance(request, group.SplitRiskRequest)
+        on_request(engine, request, now)
+
+    def earlier_status(engine: HeartbeatEngine) -> group.EngineStatus:
+        reply = status(engine)
+        return reply if engine.configuration.node == 1 else msgspec.structs.replace(reply, has_split_risk=None)
+
+    monkeypatch.setattr(HeartbeatEngine, "_status", earlier_status)
+    monkeypatch.setattr(HeartbeatEngine, "_on_request", refuse_unknown)
+    cluster = formed(SERVICE, UNFENCED)
+    flap(cluster)
+    cut(cluster)
+    assert heal(cluster) >= 8
+    assert not any("wire-one-way" in line for line in cluster.world.trace)
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_the_engines_shorten_the_probation_only_if_both_sides_report_a_risk(seed: int) -> None:
+    assert run_split(seed).violation is None
