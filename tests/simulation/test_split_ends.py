@@ -12,6 +12,8 @@ from quorate.simulation.campaigns.daily.configuration import (
     format_primitive,
 )
 from quorate.simulation.campaigns.group.split import run_split
+from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
+from quorate.simulation.campaigns.random_faults.pairs import plan_for_script
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.engines.heartbeat import HeartbeatEngines
 from quorate.simulation.world import World
@@ -114,6 +116,17 @@ def test_the_probation_stays_where_it_protects(resources: str, options: dict[str
     flap(cluster)
     cut(cluster)
     assert heal(cluster) >= 8
+
+
+@pytest.mark.parametrize("recipe", ["lock-lapse", "disk-lapse", "watchdog"])
+def test_two_sides_that_an_arbiter_or_a_watchdog_protects_never_both_report_a_risk(recipe: str) -> None:
+    cluster = PlannedCluster(1, msgspec.structs.replace(plan_for_script((recipe, ())), engine="heartbeat"))
+    cluster.form()
+    cluster.allow_fencing()
+    cluster.network.partition([1], [2])
+    for _ in range(600):
+        run(cluster, 0.1)
+        assert not all(node.engine and node.engine.detector.has_split_risk for node in cluster.nodes.values())
 
 
 def test_an_engine_of_an_earlier_release_is_not_sent_the_request(monkeypatch: pytest.MonkeyPatch) -> None:

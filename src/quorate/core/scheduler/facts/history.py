@@ -6,7 +6,8 @@ role, and a failed one may escalate the on-fail recovery (ban, stop, fencing, ..
 outcome in the working set.
 
 A resource is "unseen" on a node if its agent has failed every call there since the node booted (`unseen.py`). Its
-history is unpacked last, because the outcome depends on whether the resource runs elsewhere.
+history is unpacked last, because the outcome depends on whether the resource runs elsewhere. The same holds for the
+start of a lock that has not succeeded (`lock_waits.py`).
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from quorate.model.cib import status_marks
 from quorate.model.cib.holdings import FIRST_PROBE_ATTRIBUTE, NEVER_STARTED_ATTRIBUTE
 
 from ..working_set import Node, OnFail, Operation, Resource, ResourceVariant, Role, WorkingSet
-from . import in_flight, resource_options, unseen
+from . import in_flight, lock_waits, resource_options, unseen
 from .activity import (
     apply_history,
     ban_everywhere,
@@ -86,8 +87,8 @@ _PENDING_TEXT = {
 
 
 def unpack_node_history(ws: WorkingSet, node: Node, state: etree._Element) -> None:
-    """Unpack the history of every resource on `node`. Those of unseen resources are deferred to
-    `unpack_unseen_histories`.
+    """Unpack the history of every resource on `node`. Those of unseen resources and of unfinished starts of locks are
+    deferred to `unpack_unseen_histories`.
     """
     lrm = state.find("lrm")
     resources = lrm.find("lrm_resources") if lrm is not None else None
@@ -114,13 +115,17 @@ def unpack_node_history(ws: WorkingSet, node: Node, state: etree._Element) -> No
         if unseen.is_unseen(operations):
             # "doubts" holds the deferred histories
             ws.stage_cache.setdefault("doubts", []).append((node, element, identifier, operations))
-            continue
-        _unpack_lrm_resource(ws, node, element, identifier, operations)
+        elif lock_waits.is_unfinished_lock_start(element, operations):
+            ws.stage_cache.setdefault("lock_starts", []).append((node, element, identifier, operations))
+        else:
+            _unpack_lrm_resource(ws, node, element, identifier, operations)
     _link_removed_fillers(ws)
 
 
 def unpack_unseen_histories(ws: WorkingSet) -> None:
-    """Unpack the deferred histories of unseen resources. All other histories must have been unpacked."""
+    """Unpack the deferred histories of locks and unseen resources. All other histories must have been unpacked."""
+    for history in ws.stage_cache.pop("lock_starts", []):
+        _unpack_lrm_resource(ws, *history)
     deferred_histories = ws.stage_cache.pop("doubts", [])
     unseen_resources = [unseen.record_unseen(ws, *history) for history in deferred_histories]
     for history, unseen_rsc in zip(deferred_histories, unseen_resources, strict=True):
@@ -181,6 +186,7 @@ def _unpack_resource_history(
         ws.stage_cache.setdefault("doubted", set()).add((node.index, identifier))
         if rsc.removed:
             require_removed_resource_probe(ws, rsc, node)
+    only_waits = lock_waits.has_healthy_holder(ws, rsc) and lock_waits.is_unfinished_lock_start(element, operations)
     previous_role = rsc.role
     rsc.role = Role.UNKNOWN
     sorted_operations = sorted_by_time(operations)
@@ -200,7 +206,8 @@ def _unpack_resource_history(
             and all(FIRST_PROBE_ATTRIBUTE not in op.xml.attrib for op in sorted_operations)
         ):
             set_active_role(rsc)  # It was being probed when the node left.
-        apply_history(ws, rsc, node, reader.on_fail)
+        is_set_aside = only_waits and lock_waits.set_aside(rsc, node, reader.on_fail)
+        apply_history(ws, rsc, node, OnFail.IGNORE if is_set_aside else reader.on_fail)
     target_role = resource_options.target_role(rsc)
     if target_role is not None and (rsc.next_role is Role.UNKNOWN or target_role < rsc.next_role):
         set_next_role(rsc, target_role, "target-role")
