@@ -26,7 +26,7 @@ def test_the_holder_serves_on_when_the_cut_heals_during_the_standbys_start() -> 
             serving, other = cluster.settle()
 
             def is_standby_asking() -> bool:
-                return stack.status(lab, other).find(".//resource[@id='lock'][@pending='Starting']") is not None
+                return stack.status(lab, other).find(".//resource[@id='lock'][@role='Starting']") is not None
 
             cut_at = boottime_ns()
             lab.cut(serving, "net1")

@@ -15,7 +15,7 @@ from quorate.core.effects import ManagerOutput
 from quorate.core.executor import Executor
 from quorate.core.fencing import Fencer
 from quorate.core.parts import ClusterEventContext, ManagerPart
-from quorate.model.cib.overlap import overlap_declarations
+from quorate.model.cib.start_requirements import has_harmless_services
 from quorate.model.engine import group
 
 from .cluster import ClusterKnowledge
@@ -68,4 +68,4 @@ class SplitRiskReporter(ManagerPart):
         self._can_fence = options.stonith_enabled and bool(
             options.watchdog_wait_ms or self._fencer.device_ids(cluster.state)
         )
-        self._has_harmless_services = bool(overlap_declarations(cluster.state.cib.root).harmless_ids)
+        self._has_harmless_services = has_harmless_services(cluster.state.cib)
