@@ -1,4 +1,4 @@
-"""Schedules the stops of surplus copies, which `facts/overlaps` has chosen.
+"""Schedules the stops of surplus copies, which `facts/overlaps` and `facts/lock_waits` have chosen.
 
 These stops are created after the orderings have been applied. An ordering would make a stop imply the restart of the
 surviving copy and of its dependents, and the whole point is to leave those alone.
@@ -20,7 +20,7 @@ def schedule_surplus_stops(ws: WorkingSet) -> None:
     for rsc in reversed(ws.all_resources):
         for node in rsc.surplus_nodes:
             stop = stop_action(ws, rsc, node, False)
-            stop.reason = "being multiply active"
+            stop.reason = "being multiply active" if rsc.is_harmless else "another node holding the lock"
             if rsc.is_harmless and rsc.running_on:
                 stop.meta[SURVIVOR_META] = rsc.running_on[0].name
             for start in find_actions(rsc, op_key(rsc.id, "start"), node):

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 from quorate.model.values import INFINITY
 
+from ..facts.lock_waits import LOCK_AGENT
 from ..working_set import Resource, ResourceVariant, WorkingSet
 from ..working_set.actions import split_key
 from ..working_set.parts import is_colocated, is_ordered
@@ -22,7 +23,6 @@ from ..working_set.terms import FIRST_IMPLIES_THEN, UNRUNNABLE_FIRST_BLOCKS
 
 TWO_NODE_DEFENCE_OPTION = "two-nodes-without-defence"
 REFUSED, ACCEPTED = "refused", "accepted"
-LOCK_AGENT = "ocf:quorate:lock"
 _MANDATORY_ORDER_FLAGS = FIRST_IMPLIES_THEN | UNRUNNABLE_FIRST_BLOCKS
 
 

@@ -108,7 +108,7 @@ def _timeline(session: Session, args: list[str]) -> int:
 
 
 # These agents send gratuitous ARP at the end of their start.
-ADDRESS_AGENTS = frozenset({"IPaddr", "IPaddr2", "IPv6addr", "SharedAddress"})
+ADDRESS_AGENTS = frozenset({"IPaddr", "IPaddr2", "IPv6addr", "SharedAddress", "address"})
 # A start on another node within this time after the fencing completed counts as part of the failover.
 FAILOVER_WINDOW_S = 120
 
