@@ -77,6 +77,11 @@ def _keep_only(ws: WorkingSet, unit: Resource, members: list[Resource], survivor
     for member in members:
         member.surplus_nodes = [node for node in _online_hosts(member) if node is not survivor]
         member.running_on = [node for node in member.running_on if node not in member.surplus_nodes]
+        if not member.blocked and all(failure.node is not survivor for failure in member.failures):
+            member.failed = member.stop_on_failure = False  # The failure of a surplus copy restarts nothing.
+            ws.early_actions[:] = [
+                entry for entry in ws.early_actions if entry[1] is not member or entry[2] not in member.surplus_nodes
+            ]
         member.start_pending &= _is_changing(ws, member, survivor)
     if unit.children:
         unit.running_on = [node for node in unit.running_on if any(node in rsc.running_on for rsc in unit.children)]
