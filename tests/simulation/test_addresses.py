@@ -168,6 +168,14 @@ def test_what_is_ordered_after_the_surviving_copy_is_not_restarted(layout):
     assert cluster.owners("cache") == [cluster.serving_node]
 
 
+def test_a_failure_of_the_other_copy_does_not_restart_the_survivor():
+    cluster = formed(is_blind=True)  # The address expires, and no probe shows that the other node has it.
+    old_node = inject(cluster, "hang")
+    cluster.start_measuring()
+    cluster.wait(5)
+    assert {node for node, _, _ in cluster.actions} == {old_node}
+
+
 def test_in_maintenance_the_address_outlives_the_software():
     cluster = formed()
     crm(cluster, "-F configure property maintenance-mode=true")
@@ -267,7 +275,7 @@ def test_ipaddr2_is_announced_after_the_other_copy_has_gone(meta):
     assert cluster.outage_ns <= SECOND // 2
 
 
-@pytest.mark.parametrize("seed", [1, 2, 3])
+@pytest.mark.parametrize("seed", [1, 112, 118, 169])
 def test_random_faults_break_no_rule(seed):
     assert run_seed(seed).violation == ""
 

@@ -402,6 +402,8 @@ class VirtualAddress:
             self.evidence.judge_release_test(probes, self._seen)
         elif probes.purpose is self._next_purpose() is Purpose.HOLDER_TEST:
             self.evidence.judge_holder_test(probes, self._seen, self.address, self._nodes, now)
+            if self.evidence.is_proxied and self._may_yield and not self._announcer.remaining_count:
+                self._announce(now)  # A switch that has missed an announcement would name the wrong node for ever.
         elif probes.purpose is self._next_purpose() is Purpose.STANDBY_TEST:
             self.evidence.judge_standby_test(probes, self._seen, self.address, self._nodes)
         if probes.purpose in (Purpose.RECONNECTED, Purpose.RELEASE_TEST):

@@ -55,7 +55,8 @@ class AddressChecker(Observer):
             raise Violation("needless-fencing", f"{target} was fenced although no node was lost")
 
     def on_self_fenced(self, node: str, cause: str) -> None:
-        if not self._cluster.plan.database:
+        # The watchdog of a paused machine fires whatever runs there.
+        if not self._cluster.plan.database and not self._cluster.nodes[node].is_paused:
             raise Violation("harmless-reset", f"{node} was reset although all services are harmless: {cause}")
 
     def on_self_shutdown(self, node: str, cause: str) -> None:
