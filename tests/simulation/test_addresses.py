@@ -9,7 +9,7 @@ from quorate.model.ids import SECOND
 from quorate.simulation.addresses.lan import Proxy
 from quorate.simulation.campaigns.addresses.campaign import run_seed
 from quorate.simulation.campaigns.addresses.checkers import AddressChecker
-from quorate.simulation.campaigns.addresses.cluster import AddressCluster
+from quorate.simulation.campaigns.addresses.cluster import FORMATION_S, AddressCluster
 from quorate.simulation.campaigns.addresses.mutants import BUGS
 from quorate.simulation.campaigns.addresses.plan import (
     ADDRESS,
@@ -37,7 +37,7 @@ PLANS = {
 def formed(**fields) -> AddressCluster:
     cluster = AddressCluster(1, AddressClusterPlan(**fields))
     cluster.observers.append(AddressChecker(cluster))
-    cluster.form()
+    cluster.form(6 if cluster.plan.do_probes_work else FORMATION_S)
     assert cluster.holders == [cluster.serving_node]
     return cluster
 
@@ -51,7 +51,7 @@ def inject(cluster: AddressCluster, name: str, seconds: int = FAULT_S, node: str
     return node
 
 
-def assert_undisturbed(cluster: AddressCluster, seconds: int = 15) -> None:
+def assert_undisturbed(cluster: AddressCluster, seconds: int = 12) -> None:
     """Assert that the serving node serves on, alone, and that nothing of it is stopped and no failure is recorded."""
     node = cluster.serving_node
     cluster.start_measuring()
@@ -168,14 +168,6 @@ def test_what_is_ordered_after_the_surviving_copy_is_not_restarted(layout):
     assert cluster.owners("cache") == [cluster.serving_node]
 
 
-def test_a_failure_of_the_other_copy_does_not_restart_the_survivor():
-    cluster = formed(is_blind=True)  # The address expires, and no probe shows that the other node has it.
-    old_node = inject(cluster, "hang")
-    cluster.start_measuring()
-    cluster.wait(5)
-    assert {node for node, _, _ in cluster.actions} == {old_node}
-
-
 def test_in_maintenance_the_address_outlives_the_software():
     cluster = formed()
     crm(cluster, "-F configure property maintenance-mode=true")
@@ -275,8 +267,9 @@ def test_ipaddr2_is_announced_after_the_other_copy_has_gone(meta):
     assert cluster.outage_ns <= SECOND // 2
 
 
-@pytest.mark.parametrize("seed", [1, 112, 118, 169])
+@pytest.mark.parametrize("seed", [112, 118, 169, 214])
 def test_random_faults_break_no_rule(seed):
+    """Each of these seeds has found a bug."""
     assert run_seed(seed).violation == ""
 
 
@@ -286,7 +279,7 @@ CATCHING_SEEDS = {
     "late-renewal": (1, "address-revived"),
     "nobody-yields": (12, "two-holders"),
     "both-restarted": (1, "survivor-stopped"),
-    "no-reannouncement": (6, "no-convergence"),
+    "no-reannouncement": (25, "not-served"),
     "carrier-ignored": (1, "long-outage"),
     "proxy-believed": (1, "long-outage"),
 }

@@ -80,7 +80,9 @@ def _keep_only(ws: WorkingSet, unit: Resource, members: list[Resource], survivor
         if not member.blocked and all(failure.node is not survivor for failure in member.failures):
             member.failed = member.stop_on_failure = False  # The failure of a surplus copy restarts nothing.
             ws.early_actions[:] = [
-                entry for entry in ws.early_actions if entry[1] is not member or entry[2] not in member.surplus_nodes
+                (task, rsc, node, text)
+                for task, rsc, node, text in ws.early_actions
+                if not (task == "stop" and rsc is member and node in member.surplus_nodes)
             ]
         member.start_pending &= _is_changing(ws, member, survivor)
     if unit.children:

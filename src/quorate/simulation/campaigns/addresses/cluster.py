@@ -42,10 +42,10 @@ class AddressCluster(SimulatedCluster, Observer):
         self.report_codes: set[str] = set()
         self.reset_nodes: list[str] = []  # those that were fenced, or have fenced themselves
 
-    def form(self) -> None:
+    def form(self, seconds: int = FORMATION_S) -> None:
         for node in self.nodes.values():
             node.boot()
-        self.wait(FORMATION_S)
+        self.wait(seconds)
         self.start_measuring()
 
     def wait(self, seconds: float) -> None:
