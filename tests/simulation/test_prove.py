@@ -360,7 +360,7 @@ def test_without_any_fencing_the_cluster_does_not_start_and_devices_help() -> No
     proof = played(inputs)
     verdict = proof.find_verdict(NO_FAULT_KEY)
     assert verdict is not None and verdict.affected_services == ("web",)
-    first, _ = find_remedies(inputs, proof)[verdict.id].lines
+    first, _ = (line for line in find_remedies(inputs, proof)[verdict.id].lines if not line.startswith("#"))
     assert first.startswith("crm configure primitive fence-db1 stonith:")
 
 

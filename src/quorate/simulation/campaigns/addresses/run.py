@@ -77,7 +77,7 @@ class AddressRun:
             repaired_at = max(repaired_at, cluster.world.now + duration_ns)
         self._outcome.scenario_counts.update(names)
         cluster.world.run_until(repaired_at - 1)
-        undisturbed_node = self._undisturbed_node() if len(names) == 1 else ""
+        new_holders = self._new_holders()
         actions_before = Counter(cluster.actions)
         cluster.wait(SERVED_AFTER_REPAIR_S)
         self._check_served(names)
@@ -85,14 +85,13 @@ class AddressRun:
         cluster.wait(REST_S)
         self._await_recovery()
         if len(names) == 1 and not self._plan.database and not cluster.reset_nodes:
-            self._check_single_fault(names[0], undisturbed_node, cluster.actions - actions_before)
+            self._check_single_fault(names[0], new_holders, cluster.actions - actions_before)
 
-    def _undisturbed_node(self) -> str:
-        """Return the node that has taken the address over and serves it, or ""."""
+    def _new_holders(self) -> list[str]:
+        """Return the nodes that have taken the address over with its server. On a blind LAN there may be two."""
         cluster = self._cluster
-        node = cluster.serving_node
-        has_server = self._plan.layout == "alone" or node in cluster.owners(SERVER)
-        return node if cluster.actions[node, ADDRESS, "start"] and has_server else ""
+        servers = cluster.nodes if self._plan.layout == "alone" else cluster.owners(SERVER)
+        return [node for node in cluster.holders if cluster.actions[node, ADDRESS, "start"] and node in servers]
 
     def _check_served(self, names: list[str]) -> None:
         cluster = self._cluster
@@ -107,13 +106,13 @@ class AddressRun:
                 f"served by {cluster.serving_node or 'nobody'}",
             )
 
-    def _check_single_fault(self, name: str, undisturbed_node: str, actions: Counter[tuple[str, str, str]]) -> None:
+    def _check_single_fault(self, name: str, new_holders: list[str], actions: Counter[tuple[str, str, str]]) -> None:
         cluster = self._cluster
         if cluster.outage_ns > OUTAGE_S_MAX.get(name, DEFAULT_OUTAGE_S_MAX) * SECOND:
             raise Violation("long-outage", f"{name} has cost the client {cluster.outage_ns / SECOND} s")
-        stopped = [resource for node, resource, operation in actions if (node, operation) == (undisturbed_node, "stop")]
-        if stopped:
-            raise Violation("survivor-stopped", f"after {name}, {' and '.join(stopped)} stopped on {undisturbed_node}")
+        stopped_nodes = {node for node, _, operation in actions if operation == "stop"}
+        if new_holders and stopped_nodes.issuperset(new_holders):
+            raise Violation("survivor-stopped", f"after {name}, a service was stopped on {' and '.join(new_holders)}")
 
     def _await_recovery(self) -> None:
         for _ in range(RECOVERY_S_MAX):
