@@ -1,5 +1,7 @@
 """The command `quorate import [STEP]`, which migrates a Corosync and Pacemaker cluster to quorate.
 
+With `--from keepalived`, the module `import_keepalived` does the work instead.
+
 This module implements the first step: it derives quorate's files from those of the old cluster, and reports what will
 differ. The later steps are in the modules `steps` and `switch`. The *engine* is the membership and messaging layer: quorate's own
 ("heartbeat"), or Corosync.
@@ -45,6 +47,7 @@ from quorate.tools.migration.sbd import SbdDisk, load_sbd_settings, save_disks
 from quorate.tools.node_files import is_local_address
 from quorate.tools.pacemaker_commands.crm_verify import verify_cib
 
+from . import import_keepalived
 from .import_disks import SbdDiskHandover, inspect_sbd_disks, uninspected_disks, with_disk_arbiters
 
 STEPS = {  # the steps of a migration, in order, each with its help text
@@ -73,9 +76,17 @@ class ImportPlan(msgspec.Struct, frozen=True, kw_only=True):
     context_settings={"help_option_names": ["-h", "--help"]},
     epilog="\b\nSteps:\n"
     + "\n".join(f"  {name:<7} {text}" for name, text in STEPS.items())
-    + "\n\nSee docs/migration.md.",
+    + "\n\nSee docs/migration.md. With --from keepalived there is no step hold; see docs/keepalived-import.md.",
 )
 @click.argument("step", type=click.Choice(list(STEPS)), default="files")
+@click.option(
+    "--from",
+    "origin",
+    type=click.Choice(["pacemaker", "keepalived"]),
+    default="pacemaker",
+    show_default=True,
+    help="What runs on the nodes now. Give it with every step.",
+)
 @click.option("--undo", is_flag=True, help="Undo the step.")
 @click.option("--dry-run", is_flag=True, help="Only show the differences, the files and all steps.")
 @click.option("--corosync-conf", metavar="PATH", help="Corosync's file. Default: /etc/corosync/corosync.conf.")
@@ -85,10 +96,18 @@ class ImportPlan(msgspec.Struct, frozen=True, kw_only=True):
     help="Pacemaker's configuration (.bz2 is allowed). Default: that of the running Pacemaker, else the saved one.",
 )
 @click.option(
+    "--keepalived-conf", metavar="PATH", help="This node's keepalived.conf. Default: the one in /etc/keepalived."
+)
+@click.option("--peer", default="", metavar="NAME[=ADDRESS]", help="With --from keepalived: the other node.")
+@click.option(
+    "--peer-conf", metavar="PATH", help="A copy of the other node's /etc/keepalived, or of its keepalived.conf."
+)
+@click.option(
     "--node",
     default="",
     metavar="NAME",
-    help="The name of this node. Default: found by the name or an address of this machine.",
+    help="The name of this node. Default: found by the name or an address of this machine. "
+    "With --from keepalived, NAME=ADDRESS also sets its address.",
 )
 @click.option(
     "--engine",
@@ -112,10 +131,14 @@ class ImportPlan(msgspec.Struct, frozen=True, kw_only=True):
 )
 def import_(
     step: str,
+    origin: str,
     undo: bool,
     dry_run: bool,
     corosync_conf: str | None,
     cib: str | None,
+    keepalived_conf: str | None,
+    peer: str,
+    peer_conf: str | None,
     node: str,
     engine: str,
     config: str | None,
@@ -124,13 +147,28 @@ def import_(
     run_dir: str | None,
     force: bool,
 ) -> int:
-    """Migrate a cluster from Corosync and Pacemaker to quorate while its services run.
+    """Migrate a cluster from Corosync and Pacemaker, or from keepalived, to quorate while its services run.
 
     Without a step, the command writes the files of this node.
     """
     settings_path = config_path(config)
     try:
-        if step == "files" or dry_run:
+        if origin == "keepalived":
+            if corosync_conf or cib or engine != "heartbeat":
+                raise CommandFailed(Exit.USAGE, "--corosync-conf, --cib and --engine do not go with --from keepalived")
+            paths = {"key_file": key_file, "state_dir": state_dir, "run_dir": run_dir}
+            request = import_keepalived.ImportRequest(
+                settings_path=settings_path,
+                node=node,
+                peer=peer,
+                conf=keepalived_conf,
+                peer_conf=peer_conf,
+                paths={name: value for name, value in paths.items() if value},
+            )
+            lines = import_keepalived.run_step(step, request, undo=undo, is_dry_run=dry_run, force=force)
+        elif keepalived_conf or peer or peer_conf:
+            raise CommandFailed(Exit.USAGE, "--keepalived-conf, --peer and --peer-conf need --from keepalived")
+        elif step == "files" or dry_run:
             if undo and not dry_run:
                 settings = steps.read_local_settings(settings_path)
                 SbdDiskHandover(settings_path, settings).check_given_back()

@@ -1,7 +1,7 @@
 """Parse the VRRP instances of a keepalived.conf, which say which node may hold which address.
 
 The file is parsed as keepalived does it, so that a script's text or a comment has the same effect here as there.
-Anything unrelated to VRRP is skipped. The supported syntax is:
+`parse` skips anything unrelated to VRRP, and `statement_tree` keeps everything for the import. The supported syntax is:
 
 - comments (`#` and `!`, anywhere outside double quotes, unless preceded by a backslash) and blocks;
 - definitions (`$NAME=value`, also over several lines) and their uses;
@@ -38,6 +38,9 @@ _CONDITIONAL_LINE = lazy_pattern(r"@(\^?)(\S*)\s*(.*)")
 _WORD = lazy_pattern(r'"([^"]*)"|([{}"])|([^\s{}"]+)', re.ASCII)
 _REPEAT_DIRECTIVE = lazy_pattern(r"~(SEQx?|LST)\(([^)]*)\)\s*(.*)", re.DOTALL)
 _LIST_ITEM = lazy_pattern(r"\{([^{}]*)\}|([^,\s{}]+)")
+# What template engines fill in. `{{.` is left out, because it begins a format of `docker inspect` in a check script.
+_PLACEHOLDER = lazy_pattern(r"\{\{(?! ?\.)|\{%|<%|<[A-Za-z_][\w.-]{0,64}>")
+_SHELL_COMMAND = lazy_pattern(r"sh +-c ")
 _SUBSTITUTION_DEPTH_MAX = 16  # The nesting limit for definitions within definitions.
 _BOM = "\ufeff"
 _ADDRESS_BLOCKS = ("virtual_ipaddress", "virtual_ipaddress_excluded")
@@ -78,16 +81,29 @@ class KeepalivedConf(msgspec.Struct, frozen=True, kw_only=True):
     problems: tuple[ParseProblem, ...] = ()
 
 
-class _Line(msgspec.Struct, frozen=True):
+class SourceLine(msgspec.Struct, frozen=True):
+    """A line without its comment, and with its variables replaced."""
+
     file: str
     number: int
     text: str = ""
 
 
-class _Statement(msgspec.Struct):
-    line: _Line
+class Statement(msgspec.Struct):
+    """A keyword with its arguments, and the block in braces that follows it."""
+
+    line: SourceLine
     words: list[str]
-    block: list[_Statement] | None = None
+    block: list[Statement] | None = None
+
+
+class StatementTree(msgspec.Struct, frozen=True, kw_only=True):
+    """All statements of a keepalived.conf and of the files that it includes."""
+
+    statements: tuple[Statement, ...]
+    conf: KeepalivedConf
+    placeholder: SourceLine | None  # The first line with a template's placeholder or an undefined variable.
+    conditions: tuple[tuple[str, SourceLine], ...]  # Each ID that follows an `@`, with its first line.
 
 
 class _ParserState(msgspec.Struct):
@@ -95,9 +111,10 @@ class _ParserState(msgspec.Struct):
     read_include: IncludeReader | None
     definitions: dict[str, str] = msgspec.field(default_factory=dict)
     problems: list[ParseProblem] = msgspec.field(default_factory=list)
+    conditions: dict[str, SourceLine] = msgspec.field(default_factory=dict)
     total_size: int = 0  # The total size of everything that was read.
 
-    def add_problem(self, line: _Line, message: Sentence) -> None:
+    def add_problem(self, line: SourceLine, message: Sentence) -> None:
         if len(self.problems) < 64:
             self.problems.append(ParseProblem(file=line.file, line=line.number, message=message))
 
@@ -111,7 +128,28 @@ def parse(
     text.
     """
     parser = _ParserState(configuration_id, include, {"_INSTANCE": configuration_id})
-    statements = _parse_statements(_expanded_lines(text, file, 0, parser), parser)
+    return _build_conf(_parse_statements(_expanded_lines(text, file, 0, parser), parser), parser)
+
+
+def statement_tree(text: str, configuration_id: str, *, file: str, include: IncludeReader | None) -> StatementTree:
+    """Return all statements of a keepalived.conf, together with the result of `parse`."""
+    parser = _ParserState(configuration_id, include, {"_INSTANCE": configuration_id})
+    lines = list(_expanded_lines(text, file, 0, parser))
+    statements = _parse_statements(iter(lines), parser)
+    return StatementTree(
+        statements=tuple(statements),
+        conf=_build_conf(statements, parser),
+        placeholder=next(filter(_has_placeholder, lines), None),
+        conditions=tuple(parser.conditions.items()),
+    )
+
+
+def _has_placeholder(line: SourceLine) -> bool:
+    has_variable = _VARIABLE_USE.search(line.text) is not None and not line.text.startswith("auth_pass")
+    return _PLACEHOLDER.search(line.text) is not None or (has_variable and not _SHELL_COMMAND.search(line.text))
+
+
+def _build_conf(statements: list[Statement], parser: _ParserState) -> KeepalivedConf:
     version = 2  # The default for all instances, wherever in the file it is set.
     for statement in statements:
         if statement.words[0] == "global_defs":
@@ -129,7 +167,7 @@ def parse(
     return KeepalivedConf(instances=tuple(instances), problems=tuple(parser.problems))
 
 
-def _expanded_lines(text: str, file: str, depth: int, parser: _ParserState) -> Iterator[_Line]:
+def _expanded_lines(text: str, file: str, depth: int, parser: _ParserState) -> Iterator[SourceLine]:
     """Yield the lines for this configuration ID, without comments, and with definitions and includes expanded."""
     parser.total_size += len(text)
     for line in _applicable_lines(text, file, parser):
@@ -142,13 +180,13 @@ def _expanded_lines(text: str, file: str, depth: int, parser: _ParserState) -> I
             for part in expanded.split("\n"):
                 words = part.split(None, 1)
                 if len(words) == 2 and words[0] in _INCLUDES:
-                    yield from _included_lines(words[1].strip('"'), _Line(file, line.number), depth + 1, parser)
+                    yield from _included_lines(words[1].strip('"'), SourceLine(file, line.number), depth + 1, parser)
                 elif words:
-                    yield _Line(file, line.number, part)
+                    yield SourceLine(file, line.number, part)
 
 
 def _expand_repeats(
-    line: _Line, text: str, definitions: dict[str, str], parser: _ParserState, depth: int = 0
+    line: SourceLine, text: str, definitions: dict[str, str], parser: _ParserState, depth: int = 0
 ) -> Iterator[tuple[str, dict[str, str]]]:
     """Yield the text after `~SEQ(...)` or `~LST(...)` once per value of its variable, with the definitions. Yield any
     other line once.
@@ -203,10 +241,10 @@ def _list_values(arguments: str) -> Iterator[dict[str, str]]:
     return (dict(zip(names, row, strict=True)) for row in rows)
 
 
-def _applicable_lines(text: str, file: str, parser: _ParserState) -> Iterator[_Line]:
+def _applicable_lines(text: str, file: str, parser: _ParserState) -> Iterator[SourceLine]:
     """Yield the lines of one file that apply to this configuration ID. Definitions are recorded, not yielded."""
     if "\0" in text:
-        parser.add_problem(_Line(file, 1), say("vrrp.no-utf8"))
+        parser.add_problem(SourceLine(file, 1), say("vrrp.no-utf8"))
         return
     definitions = parser.definitions
     continued_name = ""  # The name of a definition whose value continues on the next line.
@@ -214,23 +252,24 @@ def _applicable_lines(text: str, file: str, parser: _ParserState) -> Iterator[_L
         content = _without_comment(raw_line)
         if number == 1 and content and text.startswith(_BOM):
             message = say("vrrp.marked")  # the file begins with a byte order mark
-            parser.add_problem(_Line(file, 1), message)
+            parser.add_problem(SourceLine(file, 1), message)
             content = _BOM + content
         elif characters := invisible_character_names(content):
             # the line has invisible characters
-            parser.add_problem(_Line(file, number), say("vrrp.unseen", characters=characters))
+            parser.add_problem(SourceLine(file, number), say("vrrp.unseen", characters=characters))
         if continued_name:
             definitions[continued_name] = f"{definitions[continued_name]}\n{_definition_value(content)}"[:_LINE_MAX]
             continued_name = continued_name if content.endswith("\\") else ""
             continue
         if condition := _CONDITIONAL_LINE.match(content):
+            parser.conditions.setdefault(condition[2], SourceLine(file, number))
             content = condition[3] if (condition[2] == parser.configuration_id) != bool(condition[1]) else ""
         if definition := _DEFINITION.match(content):
             if len(definitions) < _WORDS_MAX:
                 definitions[definition[1]] = _definition_value(definition[2])
                 continued_name = definition[1] if content.endswith("\\") else ""
         elif content:
-            yield _Line(file, number, content)
+            yield SourceLine(file, number, content)
 
 
 def _without_comment(raw: str) -> str:
@@ -259,7 +298,7 @@ def _definition_value(text: str) -> str:
     return text.removesuffix("\\").strip()
 
 
-def _included_lines(pattern: str, line: _Line, depth: int, parser: _ParserState) -> Iterator[_Line]:
+def _included_lines(pattern: str, line: SourceLine, depth: int, parser: _ParserState) -> Iterator[SourceLine]:
     if depth > _DEPTH_MAX:
         parser.add_problem(line, say("vrrp.includes-itself", file=pattern))
         return
@@ -288,9 +327,9 @@ def _substitute(text: str, definitions: dict[str, str]) -> str:
     return text
 
 
-def _parse_statements(lines: Iterator[_Line], parser: _ParserState) -> list[_Statement]:
-    top: list[_Statement] = []
-    open_blocks: list[tuple[_Line, list[_Statement]]] = [(_Line("", 0), top)]
+def _parse_statements(lines: Iterator[SourceLine], parser: _ParserState) -> list[Statement]:
+    top: list[Statement] = []
+    open_blocks: list[tuple[SourceLine, list[Statement]]] = [(SourceLine("", 0), top)]
     for line in lines:
         words: list[str] = []
         for match in islice(_WORD.finditer(line.text), _WORDS_MAX):
@@ -299,10 +338,10 @@ def _parse_statements(lines: Iterator[_Line], parser: _ParserState) -> list[_Sta
                 parser.add_problem(line, say("vrrp.lone-quote"))
                 break
             if punctuation == "{":
-                new_block: list[_Statement] = []
+                new_block: list[Statement] = []
                 current_block = open_blocks[-1][1]
                 if words:
-                    current_block.append(_Statement(line, words, new_block))
+                    current_block.append(Statement(line, words, new_block))
                 elif current_block and current_block[-1].block is None:
                     current_block[-1].block = new_block  # The brace is on a line of its own.
                 else:
@@ -327,19 +366,19 @@ def _parse_statements(lines: Iterator[_Line], parser: _ParserState) -> list[_Sta
     return top
 
 
-def _end_statement(words: list[str], line: _Line, block: list[_Statement]) -> None:
+def _end_statement(words: list[str], line: SourceLine, block: list[Statement]) -> None:
     if words:
-        block.append(_Statement(line, words))
+        block.append(Statement(line, words))
 
 
-def _vrrp_version(statement: _Statement, version: int) -> int:
+def _vrrp_version(statement: Statement, version: int) -> int:
     for child in statement.block or ():
         if child.words[0] == "vrrp_version" and child.words[1:2] in (["2"], ["3"]):
             version = int(child.words[1])
     return version
 
 
-def _parse_instance(statement: _Statement, version: int, parser: _ParserState) -> VrrpInstance:
+def _parse_instance(statement: Statement, version: int, parser: _ParserState) -> VrrpInstance:
     name = statement.words[1] if len(statement.words) > 1 else ""
     if not name or statement.block is None:
         parser.add_problem(statement.line, say("vrrp.nameless-instance"))
@@ -392,7 +431,7 @@ def _parse_instance(statement: _Statement, version: int, parser: _ParserState) -
     )
 
 
-def _parse_state(value: str, previous: str, statement: _Statement, parser: _ParserState) -> str:
+def _parse_state(value: str, previous: str, statement: Statement, parser: _ParserState) -> str:
     if value == "BACKUP" and previous == "MASTER":
         parser.add_problem(statement.line, say("vrrp.two-states"))
         return previous
@@ -402,7 +441,7 @@ def _parse_state(value: str, previous: str, statement: _Statement, parser: _Pars
     return value
 
 
-def _parse_number(value: str, lowest: int, highest: int, statement: _Statement, parser: _ParserState) -> int | None:
+def _parse_number(value: str, lowest: int, highest: int, statement: Statement, parser: _ParserState) -> int | None:
     if value.isascii() and value.isdecimal() and lowest <= parse_digits(value) <= highest:
         return parse_digits(value)
     parser.add_problem(
@@ -411,14 +450,14 @@ def _parse_number(value: str, lowest: int, highest: int, statement: _Statement, 
     return None
 
 
-def _parse_seconds(value: str, statement: _Statement, parser: _ParserState) -> float | None:
+def _parse_seconds(value: str, statement: Statement, parser: _ParserState) -> float | None:
     if re.fullmatch(r"[0-9]{1,4}(\.[0-9]{1,6})?", value):
         return float(value)
     parser.add_problem(statement.line, say("vrrp.no-seconds", name=statement.words[0], value=value))
     return None
 
 
-def _parse_addresses(statement: _Statement, parser: _ParserState) -> list[str]:
+def _parse_addresses(statement: Statement, parser: _ParserState) -> list[str]:
     addresses = []
     for entry in statement.block or ():
         try:

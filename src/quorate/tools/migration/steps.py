@@ -119,11 +119,16 @@ def write_settings(settings: Settings, settings_path: Path, settings_text: str, 
 
 def write_state(settings: Settings, pacemaker_cib: Cib, initial_cib: Cib) -> None:
     """Write the initial state directory. The state of another cluster is kept under a different name."""
+    write_initial_state(settings, initial_cib, IMPORTED_CIB_FILE, pacemaker_cib.serialize(pretty=True).decode())
+
+
+def write_initial_state(settings: Settings, initial_cib: Cib, origin_file: str, origin_text: str) -> None:
+    """Write the first CIB, and a file that records what it was imported from."""
     state_dir = Path(settings.state_dir)
     _archive_cluster_state(state_dir)
     directories.own(state_dir, 0o750)
     directories.own(state_dir / "cib", 0o700)
-    write_atomically(state_dir / IMPORTED_CIB_FILE, pacemaker_cib.serialize(pretty=True).decode(), 0o600)
+    write_atomically(state_dir / origin_file, origin_text, 0o600)
     write_atomically(
         state_dir / "cib" / "cib-1.xml",
         encode_generation(1, 0, INITIAL_POSITION, initial_cib.serialize()).decode(),
@@ -135,16 +140,21 @@ def undo_import(settings: Settings, settings_path: Path) -> list[str]:
     """Undo the writing of this node's files, and return what was done. The files are kept as NAME.undone. Raises
     CommandFailed.
     """
-    state_dir = Path(settings.state_dir)
     if is_manager_running(settings):
         raise CommandFailed(
             Exit.EXISTS, "quorate runs on this node; go back to Pacemaker first: quorate import switch --undo"
         )
-    if not (state_dir / IMPORTED_CIB_FILE).exists():
+    return retire_imported_files(settings, settings_path, IMPORTED_CIB_FILE)
+
+
+def retire_imported_files(settings: Settings, settings_path: Path, origin_file: str) -> list[str]:
+    """Move the files of a stopped node aside, and return what was done. Raises CommandFailed."""
+    state_dir = Path(settings.state_dir)
+    if not (state_dir / origin_file).exists():
         raise CommandFailed(Exit.NOSUCH, f"{settings_path} was not imported, so there is nothing to undo")
     _archive_cluster_state(state_dir)
     save_disks(settings, ())
-    (state_dir / IMPORTED_CIB_FILE).unlink()
+    (state_dir / origin_file).unlink()
     lines = []
     for path in (settings_path, Path(settings.key_file)):
         if path.exists():
@@ -233,9 +243,9 @@ def start_managing_services(config: Path, undo: bool, force: bool, disks: DiskHa
     call, pacemaker_cib = local_invocation(settings), imported_cib(settings)
     replaces_sbd = has_sbd_watchdog(settings, pacemaker_cib)
     if undo:
-        _set_option(call, "maintenance-mode", "true")
+        set_cluster_option(call, "maintenance-mode", "true")
         if replaces_sbd:
-            _set_option(call, "have-watchdog", "false")
+            set_cluster_option(call, "have-watchdog", "false")
         return [
             *disks.give_back(),
             "quorate leaves the services alone (maintenance-mode=true). They keep running, unmonitored.",
@@ -268,7 +278,7 @@ def start_managing_services(config: Path, undo: bool, force: bool, disks: DiskHa
             "have armed their watchdogs"
         ]
     if replaces_sbd:
-        _set_option(call, "have-watchdog", "true")
+        set_cluster_option(call, "have-watchdog", "true")
     _end_maintenance(call, pacemaker_cib)
     return [*lines, "quorate manages the services."]
 
@@ -386,11 +396,11 @@ def _end_maintenance(call: Invocation, pacemaker_cib: Cib | None) -> None:
     startup_fencing = (
         "true" if pacemaker_cib is None else next(iter(literal_option_values(pacemaker_cib, "startup-fencing")), "true")
     )
-    _set_option(call, "startup-fencing", startup_fencing)
-    _set_option(call, "maintenance-mode", "false")
+    set_cluster_option(call, "startup-fencing", startup_fencing)
+    set_cluster_option(call, "maintenance-mode", "false")
 
 
-def _set_option(call: Invocation, name: str, value: str) -> None:
+def set_cluster_option(call: Invocation, name: str, value: str) -> None:
     code = execute(call.for_command("crm_attribute", ["--name", name, "--update", value]))
     if code:
         raise CommandFailed(code, f"{name}={value} could not be set")

@@ -279,12 +279,17 @@ def _check_no_dlm() -> None:
         )
 
 
-def _check_readiness(settings: Settings) -> None:
-    """Check that quorate can start, before anything is stopped here. Raises CommandFailed."""
+def check_machine_is_ready(settings: Settings) -> None:
+    """Check that this machine has what quorate needs to start. Raises CommandFailed."""
     for problem in examine_machine(settings):
         if problem.is_fatal and problem.message_code != PORT_IN_USE_CODE:  # Corosync still holds the port
             message = in_words(say("flaws.at", place=problem.place, problem=problem.full_message))
             raise CommandFailed(Exit.CONFIG, f"quorate could not start here: {message}")
+
+
+def _check_readiness(settings: Settings) -> None:
+    """Check that quorate can start, before anything is stopped here. Raises CommandFailed."""
+    check_machine_is_ready(settings)
     if has_systemd():
         _check_old_stack_can_be_retired(settings)
         try:

@@ -337,7 +337,7 @@ def test_force_takes_no_disk_while_sbd_may_hold_a_watchdog(node, cluster, monkey
     state = cib.status.find("node_state[@uname='n2']")
     state[:] = [parse_fragment(f'<transient_attributes id="2">{attribute}</transient_attributes>'.encode())]
     serve(monkeypatch, steps, Cib(cib.root))
-    monkeypatch.setattr(steps, "_set_option", lambda *arguments: None)
+    monkeypatch.setattr(steps, "set_cluster_option", lambda *arguments: None)
     assert "left alone" in node.run("manage", "--force").output
     assert all(disk.read_bytes() == sbd_disk() for disk in node.disks)
 

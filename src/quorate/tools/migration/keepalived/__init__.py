@@ -1,0 +1,1 @@
+"""The parts of `quorate import --from keepalived` that touch the machine and the running cluster."""

@@ -1,0 +1,250 @@
+"""The step `quorate import --from keepalived switch`, which hands one machine from keepalived to quorate, or back.
+
+The command may be typed on the two nodes in any order. Nothing is ended until quorate runs on both. A node that holds
+an address ends its keepalived only when the other's has ended too, or is about to, because that one would take the
+address after three seconds of silence. Each part can be repeated, so running the command again resumes it.
+"""
+
+from __future__ import annotations
+
+import itertools
+import os
+import subprocess
+import time
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+import msgspec
+
+from quorate.base import directories
+from quorate.model.cib.status import get_attribute
+from quorate.model.migration.configuration import active_nodes_by_resource
+from quorate.model.settings import Settings
+from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.installation.layout import has_systemd
+from quorate.tools.migration.steps import WAIT_SECONDS
+from quorate.tools.migration.switch import check_machine_is_ready
+from quorate.tools.node_files import is_manager_running, query_manager_status, write_atomically
+
+from . import addresses, daemon, manage
+from .manage import ENDED, SWITCH_ATTRIBUTE, ImportedGroup, command_of
+
+_RECORD_FILE = "keepalived-switch.json"
+_POLL_SECONDS = 0.3
+
+
+class SwitchRecord(msgspec.Struct, frozen=True, kw_only=True):
+    """What `--undo` needs to know. It is written before anything is changed, and exists until the undo is complete."""
+
+    startup: daemon.Startup
+    ips: tuple[str, ...]
+    is_returning: bool = False  # The undo has passed its checks, and may have stopped quorate.
+
+
+def switch_to_quorate(settings: Settings, report: Callable[[str], None]) -> list[str]:
+    """Start quorate and end keepalived. `report` prints progress. Raises CommandFailed."""
+    try:
+        return _switch(settings, report)
+    except (OSError, subprocess.TimeoutExpired) as error:
+        raise CommandFailed(Exit.ERROR, f"{error}; correct that, then run `{command_of('switch')}` again") from None
+    except KeyboardInterrupt:
+        raise CommandFailed(Exit.ERROR, "interrupted; run this again to go on, or with --undo to go back") from None
+
+
+def switch_back(settings: Settings, force: bool, stop_quorate: Callable[[], None]) -> list[str]:
+    """Stop quorate and give the addresses back to keepalived. Raises CommandFailed."""
+    try:
+        return _switch_back(settings, force, stop_quorate)
+    except OSError as error:
+        raise CommandFailed(Exit.ERROR, f"{error}; correct that, then run this again") from None
+    except KeyboardInterrupt:
+        raise CommandFailed(Exit.ERROR, "interrupted; run this again to go on") from None
+
+
+def _switch(settings: Settings, report: Callable[[str], None]) -> list[str]:
+    _check_is_root()
+    peer, earlier_record = _peer_name(settings), _load_record(settings)
+    startup = daemon.inspect_startup()
+    if has_systemd():
+        if not is_manager_running(settings):
+            check_machine_is_ready(settings)
+        daemon.systemctl("enable", "--now", "--no-block", "quorate")
+    elif not is_manager_running(settings):
+        raise CommandFailed(
+            Exit.DISCONNECT,
+            "systemd does not run here; start `quorate run` with your service manager, and run this again",
+        )
+    _wait_until(lambda: _is_pair_formed(settings), f"quorate to run here and on {peer}", report)
+    groups = manage.imported_groups(manage.cluster_cib(settings))
+    ips = tuple(ip for group in groups for ip in group.ips.values())
+    if earlier_record is not None and (earlier_record.startup.has_unit or not startup.program):
+        startup = earlier_record.startup  # The first attempt saw the unit before it was masked.
+    _save_record(settings, SwitchRecord(startup=startup, ips=ips))
+    lines = daemon.mask_unit(startup)
+    if daemon.find_processes() and addresses.held_addresses(ips):
+        _wait_until(_peer_readiness(settings, peer), f"keepalived to end on {peer}", report)
+    if daemon.kill_processes(startup):
+        lines.append("Done: keepalived has ended")
+    lines += daemon.remove_firewall_rules(ips)
+    held_ips = [address.ip for address in addresses.held_addresses(ips)]
+    _adopt_notifications(groups, held_ips)
+    _publish(settings, ENDED)
+    if startup.program and not startup.is_unit_active:
+        lines.append(
+            "warning: systemd did not start this keepalived; make sure that it does not start at the next boot"
+        )
+    lines.append(f"{settings.node} holds {' '.join(held_ips) or 'no virtual IP'}.")
+    if any(group.is_in_maintenance for group in groups):
+        lines.append(f"Nothing fails over until both nodes have switched and you run: {command_of('manage')}")
+    return lines
+
+
+def _wait_until(condition: Callable[[], bool], subject: str, report: Callable[[str], None]) -> None:
+    deadline = time.clock_gettime(time.CLOCK_BOOTTIME) + WAIT_SECONDS
+    for attempt in itertools.count():
+        if condition():
+            return
+        if attempt == 0:
+            report(f"Waiting for {subject}. Run this command there too.")
+        if time.clock_gettime(time.CLOCK_BOOTTIME) > deadline:
+            raise CommandFailed(
+                Exit.TIMEOUT,
+                f"waited {WAIT_SECONDS} s for {subject}, and keepalived still serves here; see `quorate doctor` on both "
+                "nodes, and run this again",
+            )
+        time.sleep(_POLL_SECONDS)
+
+
+def _is_pair_formed(settings: Settings) -> bool:
+    status = query_manager_status(settings)
+    joined = {node.name for node in status.nodes if node.has_manager and node.synced} if status else set()
+    return all(node.name in joined for node in settings.nodes)
+
+
+def _peer_readiness(settings: Settings, peer: str) -> Callable[[], bool]:
+    """Return a poll for whether the peer's keepalived has ended, or its switch is waiting for this node's.
+
+    A waiting node counts up in its attribute, so that the last value of an interrupted command is not taken for one.
+    """
+    counter, peer_values = itertools.count(), set[str | None]()
+
+    def is_ready() -> bool:
+        _publish(settings, f"waiting-{next(counter)}")
+        value = get_attribute(manage.cluster_cib(settings), peer, SWITCH_ATTRIBUTE)
+        peer_values.add(value)
+        return value == ENDED or (value is not None and len(peer_values) > 1)
+
+    return is_ready
+
+
+def _publish(settings: Settings, value: str) -> None:
+    manage.run_cluster_command(settings, "attrd_updater", "--name", SWITCH_ATTRIBUTE, "--update", value)
+
+
+def _adopt_notifications(groups: Sequence[ImportedGroup], held_ips: Sequence[str]) -> None:
+    """Make ocf:quorate:notify count as running where keepalived was master, and so has called the scripts already."""
+    directory = Path(os.environ.get("HA_RSCTMP") or "/run/resource-agents")
+    for group in groups:
+        for resource in group.notify_ids if group.is_in_maintenance else ():
+            marker = directory / f"notify-{resource}"
+            if any(ip in held_ips for ip in group.ips.values()):
+                directories.make(directory, 0o755)
+                write_atomically(marker, "", 0o644)
+            else:
+                marker.unlink(missing_ok=True)
+
+
+def _switch_back(settings: Settings, force: bool, stop_quorate: Callable[[], None]) -> list[str]:
+    _check_is_root()
+    record, is_running = _load_record(settings), is_manager_running(settings)
+    if record is None and not is_running:
+        return ["This node has not switched; nothing was changed."]
+    if is_running:
+        _check_can_leave(settings, force)
+    elif record is not None and not record.is_returning and not force:
+        raise CommandFailed(
+            Exit.UNSAFE,
+            f"quorate does not run here, so {_peer_name(settings)} may still manage the addresses; start it and run this "
+            "again, or use --force",
+        )
+    if record is not None:
+        daemon.check_can_start(record.startup)
+        _save_record(settings, msgspec.structs.replace(record, is_returning=True))
+    if is_running:  # A node that starts again in the same boot would get its attributes back.
+        manage.run_cluster_command(settings, "attrd_updater", "--name", SWITCH_ATTRIBUTE, "--delete")
+    if has_systemd():
+        daemon.systemctl("disable", "--now", "quorate")
+    if is_manager_running(settings):
+        stop_quorate()
+    lines = ["Done: quorate has stopped"]
+    if record is not None:
+        lines += _return_addresses(record)
+        _record_path(settings).unlink()
+    return lines
+
+
+def _check_can_leave(settings: Settings, force: bool) -> None:
+    cib, peer = manage.cluster_cib(settings), _peer_name(settings)
+    resources = {resource: ip for group in manage.imported_groups(cib) for resource, ip in group.ips.items()}
+    if not manage.is_released(cib):
+        raise CommandFailed(
+            Exit.UNSAFE,
+            f"quorate manages the services and would stop them when it stops; run `{command_of('manage')} --undo` first",
+        )
+    if force or daemon.find_processes() or addresses.held_addresses(resources.values()):
+        return
+    active_nodes = active_nodes_by_resource(cib)
+    has_peer_switched = _is_pair_formed(settings) and get_attribute(cib, peer, SWITCH_ATTRIBUTE) == ENDED
+    if has_peer_switched and any(peer in active_nodes.get(resource, ()) for resource in resources):
+        raise CommandFailed(
+            Exit.UNSAFE, f"{peer} holds the addresses, and keepalived would add them here too; run this on {peer} first"
+        )
+
+
+def _return_addresses(record: SwitchRecord) -> list[str]:
+    startup = record.startup
+    lines = daemon.restore_unit(startup)
+    if not startup.program:
+        return [*lines, "warning: keepalived did not run here before the switch, and was not started"]
+    if not daemon.find_processes():
+        addresses.park_while_starting(record.ips, lambda: daemon.start(startup))
+    if missing_ips := addresses.wait_for_election(record.ips):
+        lines.append(
+            f"warning: keepalived has not taken {' '.join(missing_ips)} here within {addresses.ELECTION_SECONDS} s; "
+            "check that the other node's has, or see its log"
+        )
+    return [*lines, "Done: keepalived runs again"]
+
+
+def _check_is_root() -> None:
+    if os.geteuid() != 0:
+        raise CommandFailed(Exit.INSUFFICIENT_PRIV, "only root can end or start keepalived; run this as root")
+
+
+def _peer_name(settings: Settings) -> str:
+    peers = [node.name for node in settings.nodes if node.name != settings.node]
+    if len(peers) != 1:
+        raise CommandFailed(
+            Exit.CONFIG, f"cluster {settings.cluster} is not a pair, so it was not imported from keepalived"
+        )
+    return peers[0]
+
+
+def _record_path(settings: Settings) -> Path:
+    return Path(settings.state_dir) / _RECORD_FILE
+
+
+def _load_record(settings: Settings) -> SwitchRecord | None:
+    path = _record_path(settings)
+    try:
+        return msgspec.json.decode(path.read_bytes(), type=SwitchRecord)
+    except FileNotFoundError:
+        return None
+    except msgspec.DecodeError as error:
+        raise CommandFailed(
+            Exit.DATAERR, f"{path} is damaged ({error}); delete it, and after an undo start keepalived yourself"
+        ) from None
+
+
+def _save_record(settings: Settings, record: SwitchRecord) -> None:
+    write_atomically(_record_path(settings), msgspec.json.encode(record), 0o600)

@@ -1,0 +1,185 @@
+"""What `quorate import --from keepalived` makes of the files of a pair, and which ones it refuses."""
+
+from __future__ import annotations
+
+import time
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from quorate.cli.import_ import import_
+from quorate.model.cib.overlap import has_only_harmless_services
+from quorate.model.migration import MigrationError
+from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.migration.keepalived import addresses
+from quorate.tools.pacemaker_commands.crm_verify import verify_cib
+from tests.messages import has_message
+
+from .keepalived_pairs import IP, instance, parameters_of, plan_of, script, write_pair
+
+BACKUP = instance(90)
+TRACK = "track_script { alive }"
+
+
+def test_a_pair_with_all_features_becomes_a_valid_harmless_configuration(tmp_path: Path) -> None:
+    def conf(priority: int, nic: str) -> str:
+        return (
+            "global_defs {\nscript_user nobody\nenable_script_security\n}\n"
+            + script("alive", "interval 2", "rise 3", "fall 4", "user daemon adm", command="/bin/test 'a b' = \\\"c d\\\"")
+            + "vrrp_track_process proxy { process haproxy }\n"
+            + 'vrrp_sync_group both {\ngroup { web inner }\nnotify "/bin/echo x" root\n}\n'
+            + instance(priority, TRACK, "notify_master /bin/true", address=f"{IP} label {nic}:1", nic=nic)
+            + instance(priority, "track_process { proxy }", name="inner", address="2001:db8::1 dev eth7")
+        )
+
+    cib = plan_of(tmp_path, conf(100, "eth0"), conf(90, "ens3")).initial_cib
+    assert verify_cib(cib.serialize(), time.time())[0] == []
+    assert has_only_harmless_services(cib.root)
+    members = [member.get("id") for member in cib.configuration.iterfind("resources/group/primitive")]
+    assert members == [f"ip-{IP}", "ip-2001_db8__1", "notify-both", "notify-both-2"]
+    assert parameters_of(cib, f"ip-{IP}", "n1") == {"ip": IP, "cidr_netmask": "32", "nic": "eth0", "iflabel": "1"}
+    assert parameters_of(cib, f"ip-{IP}", "n2")["nic"] == "ens3"
+    assert parameters_of(cib, "ip-2001_db8__1", "n2")["cidr_netmask"] == "128"
+    assert parameters_of(cib, "check-alive", "n1") == {
+        **{"name": "check-alive", "script": "/bin/test 'a b' = 'c d'", "user": "daemon:adm"},
+        **{"timeout": "2", "rise": "3", "fall": "4", "secure": "true"},
+    }
+    assert parameters_of(cib, "check-proxy", "n1")["process"] == "haproxy"
+    assert parameters_of(cib, "link-eth0", "n1")["interface"] == "eth0"  # VRRP ran there, and the address is elsewhere.
+    assert parameters_of(cib, "notify-both", "n1")["notify_master_user"] == "nobody"
+    group_call = parameters_of(cib, "notify-both-2", "n2")
+    assert [group_call[name] for name in ("kind", "notify", "notify_user", "priority")] == [
+        *("GROUP", "/bin/echo x", "root", "90")
+    ]
+
+
+@pytest.mark.parametrize("line_end", ["\n", "\r\n", "\r"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "gbk", "latin-1"])
+def test_encodings_and_glued_comments_change_nothing(tmp_path: Path, encoding: str, line_end: str) -> None:
+    glued = instance(100).replace("web {", "web{").replace("100\n", "100#主é\n").replace("eth0", '"eth0"!é')
+    data = glued.replace("\n", line_end).encode(encoding, "replace")
+    expected = plan_of(tmp_path, instance(100), BACKUP).initial_cib.serialize()
+    assert plan_of(tmp_path, data, BACKUP).initial_cib.serialize() == expected
+
+
+def test_variables_conditions_and_the_includes_of_a_copy_are_resolved(tmp_path: Path) -> None:
+    for node in ("n1", "n2"):
+        (tmp_path / node / "conf.d").mkdir(parents=True)
+        (tmp_path / node / "conf.d/web.conf").write_text("include values\n" + instance(7).replace("7", "${RANK}"))
+        (tmp_path / node / "conf.d/values").write_text("@n1 $RANK=100\n@^n1 $RANK=90\n")
+    cib = plan_of(tmp_path, "include conf.d/*.conf\n", "include /etc/keepalived/conf.d/*.conf\n").initial_cib
+    assert cib.serialize() == plan_of(tmp_path, instance(100), BACKUP).initial_cib.serialize()
+
+
+@pytest.mark.parametrize(
+    ("text", "line", "code"),
+    [
+        *((instance(100, nic=nic), 2, "conversion.template") for nic in ("{{ nic }}", "${NIC}", "<%= @nic %>", "<nic>")),
+        ("virtual_server 192.0.2.100 80 {\n}\n" + BACKUP, 1, "conversion.ipvs"),
+        (instance(100, "use_vmac"), 6, "conversion.virtual-mac"),
+        (instance(100, address=f"{IP} use_vmac"), 5, "conversion.virtual-mac"),
+        (instance(100, "virtual_routes { 10.0.0.0/8 dev eth0 }"), 6, "conversion.routing"),
+        (instance(100, "track_file { state }"), 6, "conversion.track-file"),
+        (instance(100, "no_accept"), 6, "conversion.unsupported"),
+        (instance(100, "track_scripts { alive }"), 6, "conversion.unknown-block"),
+        (instance(100, address=""), 1, "conversion.no-address"),
+        (instance(100, address=f"{IP} scope link"), 5, "conversion.address-option"),
+        (instance(100, address="192.0.2.101"), 1, "conversion.no-counterpart"),
+        (instance(100, "unicast_peer {\n192.0.2.2\n192.0.2.3\n}"), 6, "conversion.many-peers"),
+        (instance(100, "@n3 nopreempt"), 6, "conversion.other-host"),
+        (instance(100, "track_script { a b }") + script("a"), 6, "conversion.bad-weight"),
+        (script("alive", command="ss -l | grep 80") + instance(100, TRACK), 2, "conversion.shell"),
+        (script("alive", command="/bin/test 'a") + instance(100, TRACK), 2, "conversion.bad-command"),
+        (script("alive", "interval soon") + instance(100, TRACK), 3, "vrrp.out-of-range"),
+        (instance(100) + instance(100, name="again"), 1, "conversion.twice"),
+        (instance(100).removesuffix("}\n"), 1, "vrrp.lone-begin"),
+        ("include keepalived.conf\n", 1, "vrrp.includes-itself"),
+        ("include missing.conf\n", 1, "vrrp.not-here"),
+    ],
+)
+def test_a_refusal_names_the_place_and_the_reason(tmp_path: Path, text: str, line: int, code: str) -> None:
+    with pytest.raises(MigrationError) as refusal:
+        plan_of(tmp_path, text, BACKUP)
+    assert str(refusal.value).startswith(f"{tmp_path}/n1/keepalived.conf:{line}: ")
+    assert has_message(str(refusal.value), code)
+
+
+@pytest.mark.parametrize(
+    ("text", "reason"),
+    [("include *\n" * 3, "includes itself"), ("include /srv/more.conf\n", "on the other node"), ("a\0b\0", "UTF-")],
+)
+def test_a_copy_that_cannot_be_read_is_refused(tmp_path: Path, text: str, reason: str) -> None:
+    with pytest.raises(CommandFailed, match=reason):
+        plan_of(tmp_path, BACKUP, text)
+
+
+@pytest.mark.parametrize(
+    ("text", "code"),
+    [
+        (script("alive", "weight -5") + instance(100, TRACK), "weight-too-small"),
+        (script("alive", "weight -50") + instance(255, TRACK), "weight-ignored"),
+        (instance(100, TRACK), "undefined-check"),
+        (instance(100, "state MASTER", "nopreempt"), "nopreempt-ignored"),
+        (script("alive", "weight -50") + instance(100, TRACK, "nopreempt"), "mixed-preemption"),
+        (instance(100, "preempt_delay 30"), "no-delay"),
+        (instance(100, "smtp_alert"), "mail"),
+        (instance(100, "nopremt"), "unknown"),
+        ("global_defs { vrrp_strict }\n" + instance(100), "strict"),
+    ],
+)
+def test_a_difference_is_reported(tmp_path: Path, text: str, code: str) -> None:
+    (difference,) = plan_of(tmp_path, text, BACKUP).differences
+    assert has_message(str(difference), f"conversion.{code}")
+
+
+def test_a_script_that_stops_keepalived_is_reported(tmp_path: Path) -> None:
+    program = tmp_path / "check.sh"
+    program.touch(0o755)
+    text = script("alive", command=str(program)) + instance(100, TRACK)
+    program.write_text("# for keepalived\ncat /etc/keepalived/state\n")
+    assert plan_of(tmp_path, text, BACKUP).differences == ()
+    program.write_text("pidof nginx || systemctl stop keepalived\n")
+    assert "exit with 1 instead" in str(plan_of(tmp_path, text, BACKUP).differences[0])
+
+
+class Command:
+    """Runs the command on n1, with all its files in one directory."""
+
+    def __init__(self, directory: Path) -> None:
+        self._options = ["--from", "keepalived", "--node", "n1"]
+        names = {"keepalived-conf": "n1", "peer-conf": "n2", "config": "quorate.toml", "key-file": "key"}
+        for option, name in {**names, "state-dir": "state", "run-dir": "run"}.items():
+            self._options += [f"--{option}", str(directory / name)]
+
+    def __call__(self, *arguments: str) -> tuple[int, str]:
+        result = CliRunner().invoke(import_, [*self._options, *arguments], standalone_mode=False, catch_exceptions=False)
+        return result.return_value, result.output
+
+
+@pytest.fixture
+def command(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Command:
+    monkeypatch.setattr(addresses, "machine_addresses", list)
+    return Command(tmp_path)
+
+
+def test_multicast_needs_the_address_of_the_peer(tmp_path: Path, command: Command) -> None:
+    write_pair(tmp_path, instance(100), BACKUP)
+    code, output = command("--peer", "n2")
+    assert code == Exit.USAGE and "--peer n2=ADDRESS" in output and "5405" in output
+    assert "is a virtual IP" in command("--peer", f"n2={IP}", "--node", "n1=192.0.2.1")[1]
+
+
+def test_the_files_are_written_kept_on_a_second_run_and_undone(tmp_path: Path, command: Command) -> None:
+    write_pair(tmp_path, instance(100, "unicast_peer { 192.0.2.2 }"), instance(90, "unicast_peer { 192.0.2.1 }"))
+    code, output = command("--peer", "n2", "--dry-run")
+    assert code == 0 and '{ "n1" = "192.0.2.1", "n2" = "192.0.2.2" }' in output
+    assert "n1 does not hold it now, although n1 is preferred" in output
+    assert sorted(path.name for path in tmp_path.iterdir()) == ["n1", "n2"]
+    assert command("--peer", "n2")[0] == 0 and (tmp_path / "state/cib/cib-1.xml").exists()
+    key = (tmp_path / "key").read_text()
+    assert command("--peer", "n2")[0] == 0 and (tmp_path / "key").read_text() == key
+    assert command("--peer", "n2=192.0.2.3")[0] == Exit.EXISTS
+    assert command("manage")[0] == Exit.DISCONNECT
+    assert command("--undo")[0] == 0
+    assert not any((tmp_path / name).exists() for name in ("quorate.toml", "key", "state/cib/cib-1.xml"))
