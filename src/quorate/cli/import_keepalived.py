@@ -19,7 +19,8 @@ import msgspec
 
 from quorate import __version__
 from quorate.core.replication.guard import two_node_refusal_element
-from quorate.model.cib import Cib
+from quorate.model.cib import Cib, apply
+from quorate.model.cib.nvpairs import cluster_options_location, set_pair
 from quorate.model.files import authkey
 from quorate.model.migration import BehaviourDifference
 from quorate.model.migration.configuration import build_first_cib
@@ -27,6 +28,7 @@ from quorate.model.migration.keepalived.node import NodeConfiguration
 from quorate.model.migration.keepalived.pair import Service, election_differences, match_services, priority_cases
 from quorate.model.migration.keepalived.resources import add_services
 from quorate.model.migration.members import ImportedNode
+from quorate.model.promises import AUTO, FAILOVER_TIME
 from quorate.model.settings import Settings, SettingsError
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.migration import steps
@@ -186,6 +188,7 @@ def _build_cib(settings: Settings, services: Sequence[Service]) -> Cib:
     # As in a new cluster, a service with data that is added later must not run without split-brain protection.
     empty_cib.configuration.findall("crm_config/cluster_property_set")[0].extend(two_node_refusal_element())
     cib = build_first_cib(empty_cib, members, cluster=settings.cluster, version=__version__, engine=settings.engine)
+    apply(cib, set_pair(cib, cluster_options_location(), FAILOVER_TIME, AUTO))  # As in a new cluster.
     add_services(cib, services)
     return cib
 

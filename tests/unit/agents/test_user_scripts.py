@@ -38,7 +38,9 @@ class Node:
         environment = {f"OCF_RESKEY_{name}": value for name, value in {"name": "web", **parameters}.items()}
         environment |= {"PATH": f"{self.directory}:/usr/bin:/bin", "HA_RSCTMP": str(self.directory)}
         argv = [sys.executable, "-IBS", str(REPO_ROOT / "agents/resource/quorate" / agent), action]
-        result = subprocess.run(argv, env={**environment, "OCF_RESOURCE_INSTANCE": "web"}, capture_output=True, text=True)
+        result = subprocess.run(
+            argv, env={**environment, "OCF_RESOURCE_INSTANCE": "web"}, capture_output=True, text=True
+        )
         self.log = result.stderr
         return result.returncode
 
@@ -89,11 +91,18 @@ def test_a_script_runs_as_its_user_and_root_runs_only_secure_ones(node: Node) ->
     ("attribute", "value", "state", "priority"),
     [("soft", "0", "BACKUP", 80), ("hard", "0", "FAULT", 100), ("shutdown", "1700000000", "STOP", 100)],
 )
-def test_notify_calls_the_scripts_of_each_state_once(node: Node, attribute: str, value: str, state: str, priority: int) -> None:
+def test_notify_calls_the_scripts_of_each_state_once(
+    node: Node, attribute: str, value: str, state: str, priority: int
+) -> None:
     program = node.script("record", f'#!/bin/sh\necho "$@" >>{node.directory}/calls\nexit 1\n')
     parameters = {f"notify_{name}": f"{program} {name}" for name in ("master", "backup", "fault", "stop")}
     parameters |= {"notify": f"{program} any", "checks": "soft:-20 hard:0", "patience": "30"}
-    assert [node.run("notify", action, **parameters) for action in ("monitor", "start", "start", "monitor")] == [7, 0, 0, 0]
+    assert [node.run("notify", action, **parameters) for action in ("monitor", "start", "start", "monitor")] == [
+        7,
+        0,
+        0,
+        0,
+    ]
     (node.directory / f"attribute-{attribute}").write_text(value)
     assert [node.run("notify", action, **parameters) for action in ("stop", "stop", "monitor")] == [0, 0, 7]
     assert (node.directory / "calls").read_text().splitlines() == [

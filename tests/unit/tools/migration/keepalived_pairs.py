@@ -4,10 +4,14 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from lxml import etree
+
 from quorate.cli.import_keepalived import ImportRequest, KeepalivedPlan, plan_import
 from quorate.model.cib import Cib
+from quorate.model.cib.status import ensure_node_state, set_attribute
 
 IP = "192.0.2.100"
+NODES = ("n1", "n2")
 
 
 def instance(priority: int, *lines: str, name: str = "web", address: str = f"{IP}/24", nic: str = "eth0") -> str:
@@ -46,3 +50,26 @@ def parameters_of(cib: Cib, resource: str, node: str) -> dict[str, str]:
         if all(expression.get("value") == node for expression in pairs.iter("expression"))
         for pair in pairs.iterchildren("nvpair")
     }
+
+
+def with_status(cib: Cib, holder: str, results: dict[str, tuple[bool, ...]]) -> Cib:
+    """Return the CIB as `manage` sees it: both nodes are online, the checks have run, and the group is in maintenance."""
+    cib = cib.copy()
+    cib.root.set("have-quorum", "1")
+    cib.configuration.findall(".//nvpair[@name='maintenance-mode']")[0].set("value", "false")
+    for node in NODES:
+        state = ensure_node_state(cib, node)
+        for name, value in {"in_ccm": "true", "crmd": "online", "join": "member", "expected": "member"}.items():
+            state.set(name, value)
+        for number, passes in enumerate(results[node]):
+            for name in (f"check-c{number}", f"check-c{number}-{node}"):
+                set_attribute(cib, node, name, str(int(passes)))
+        rc = 0 if node == holder else 7
+        state.append(
+            etree.fromstring(
+                f'<lrm id="{node}"><lrm_resources><lrm_resource id="ip-{IP}" class="ocf" provider="quorate" type="address">'
+                f'<lrm_rsc_op id="ip-{IP}_last_0" operation="monitor" call-id="1" rc-code="{rc}" op-status="0" interval="0" '
+                f'transition-key="1:1:{rc}:x"/></lrm_resource></lrm_resources></lrm>'
+            )
+        )
+    return Cib.parse(cib.serialize())

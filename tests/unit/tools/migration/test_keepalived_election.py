@@ -7,15 +7,12 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
-from lxml import etree
 
-from quorate.model.cib import Cib
-from quorate.model.cib.status import ensure_node_state, set_attribute
 from quorate.tools.migration.keepalived.manage import expected_moves, failed_checks
 
-from .keepalived_pairs import IP, instance, plan_of, script
+from .keepalived_pairs import IP, NODES, instance, plan_of, script, with_status
 
-NODES = ("n1", "n2")
+NOW = 1_800_000_000
 
 
 class Router(NamedTuple):
@@ -40,29 +37,6 @@ class Router(NamedTuple):
             if (weight > 0 and passes) or (weight < 0 and not passes):
                 total += sign * weight
         return 255 if self.priority == 255 else max(1, min(254, total))
-
-
-def with_status(cib: Cib, holder: str, results: dict[str, tuple[bool, ...]]) -> Cib:
-    """Return the CIB as `manage` sees it: both nodes are online, the checks have run, and the group is in maintenance."""
-    cib = cib.copy()
-    cib.root.set("have-quorum", "1")
-    cib.configuration.findall(".//nvpair[@name='maintenance-mode']")[0].set("value", "false")
-    for node in NODES:
-        state = ensure_node_state(cib, node)
-        for name, value in {"in_ccm": "true", "crmd": "online", "join": "member", "expected": "member"}.items():
-            state.set(name, value)
-        for number, passes in enumerate(results[node]):
-            for name in (f"check-c{number}", f"check-c{number}-{node}"):
-                set_attribute(cib, node, name, str(int(passes)))
-        rc = 0 if node == holder else 7
-        state.append(
-            etree.fromstring(
-                f'<lrm id="{node}"><lrm_resources><lrm_resource id="ip-{IP}" class="ocf" provider="quorate" type="address">'
-                f'<lrm_rsc_op id="ip-{IP}_last_0" operation="monitor" call-id="1" rc-code="{rc}" op-status="0" interval="0" '
-                f'transition-key="1:1:{rc}:x"/></lrm_resource></lrm_resources></lrm>'
-            )
-        )
-    return Cib.parse(cib.serialize())
 
 
 @pytest.mark.parametrize(
@@ -95,11 +69,11 @@ def test_the_master_is_the_same_as_under_keepalived(tmp_path: Path, routers: tup
         else:
             expected = []
         status = with_status(cib, NODES[holder], dict(zip(NODES, results, strict=True)))
-        assert list(expected_moves(status, 0)) == expected, (results, priorities)
+        assert list(expected_moves(status, NOW)) == expected, (results, priorities)
 
 
 @pytest.mark.parametrize("weight", ["0", "-20", "20"])
 def test_a_node_does_not_preempt_before_its_checks_have_run(tmp_path: Path, weight: str) -> None:
     cib = plan_of(tmp_path, Router(100, (weight,)).conf(), Router(90, (weight,)).conf()).initial_cib
-    assert list(expected_moves(with_status(cib, "n2", {"n1": (), "n2": (True,)}), 0)) == []
+    assert list(expected_moves(with_status(cib, "n2", {"n1": (), "n2": (True,)}), NOW)) == []
     assert list(failed_checks(with_status(cib, "n2", {"n1": (False,), "n2": (True,)}))) == ["check-c0 fails on n1"]

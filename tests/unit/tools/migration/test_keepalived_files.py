@@ -26,7 +26,9 @@ def test_a_pair_with_all_features_becomes_a_valid_harmless_configuration(tmp_pat
     def conf(priority: int, nic: str) -> str:
         return (
             "global_defs {\nscript_user nobody\nenable_script_security\n}\n"
-            + script("alive", "interval 2", "rise 3", "fall 4", "user daemon adm", command="/bin/test 'a b' = \\\"c d\\\"")
+            + script(
+                "alive", "interval 2", "rise 3", "fall 4", "user daemon adm", command="/bin/test 'a b' = \\\"c d\\\""
+            )
             + "vrrp_track_process proxy { process haproxy }\n"
             + 'vrrp_sync_group both {\ngroup { web inner }\nnotify "/bin/echo x" root\n}\n'
             + instance(priority, TRACK, "notify_master /bin/true", address=f"{IP} label {nic}:1", nic=nic)
@@ -75,7 +77,10 @@ def test_variables_conditions_and_the_includes_of_a_copy_are_resolved(tmp_path: 
 @pytest.mark.parametrize(
     ("text", "line", "code"),
     [
-        *((instance(100, nic=nic), 2, "conversion.template") for nic in ("{{ nic }}", "${NIC}", "<%= @nic %>", "<nic>")),
+        *(
+            (instance(100, nic=nic), 2, "conversion.template")
+            for nic in ("{{ nic }}", "${NIC}", "<%= @nic %>", "<nic>")
+        ),
         ("virtual_server 192.0.2.100 80 {\n}\n" + BACKUP, 1, "conversion.ipvs"),
         (instance(100, "use_vmac"), 6, "conversion.virtual-mac"),
         (instance(100, address=f"{IP} use_vmac"), 5, "conversion.virtual-mac"),
@@ -153,7 +158,9 @@ class Command:
             self._options += [f"--{option}", str(directory / name)]
 
     def __call__(self, *arguments: str) -> tuple[int, str]:
-        result = CliRunner().invoke(import_, [*self._options, *arguments], standalone_mode=False, catch_exceptions=False)
+        result = CliRunner().invoke(
+            import_, [*self._options, *arguments], standalone_mode=False, catch_exceptions=False
+        )
         return result.return_value, result.output
 
 

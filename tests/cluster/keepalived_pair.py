@@ -1,0 +1,75 @@
+"""Two lab nodes that run a real keepalived and nginx, and the commands of docs/keepalived-import.md on them."""
+
+from __future__ import annotations
+
+import dataclasses
+import re
+import shlex
+import subprocess
+from collections.abc import Mapping
+
+from quorate.lab import Laboratory, LabPlan
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import QuorateStack, web_server_files
+from quorate.lab.stacks.quorate import BIN
+from tests import REPO_ROOT
+
+NODES = ("lb1", "lb2")
+COPY = "/var/lib/lb2-keepalived"
+GAP_NS_MAX = 300_000_000
+
+
+def pair_plan(confs: Mapping[str, str], ips: list[str], scripts: Mapping[str, str]) -> LabPlan:
+    """Return a lab in which quorate is installed, but neither configured nor running."""
+    plan = QuorateStack().plan(NODES, observe=ips, files=web_server_files(), like_production=True)
+    files = {path: content for path, content in plan.files.items() if not path.startswith("/etc/quorate/")}
+    files |= {path: (text, 0o755) for path, text in scripts.items()}
+    node_files = {node: {"/etc/keepalived/keepalived.conf": (confs[node], 0o644)} for node in NODES}
+    node_files["lb1"][f"{COPY}/keepalived.conf"] = (confs["lb2"], 0o644)
+    boot = (("/usr/sbin/nginx",), ("/usr/sbin/keepalived", "--dont-fork", "--log-console"))
+    return dataclasses.replace(plan, files=files, node_files=node_files, boot=boot)
+
+
+def documented_commands(heading: str) -> list[tuple[str, list[str]]]:
+    """Return the node and the words of each command in a section of the page, with the lab's addresses."""
+    section = (REPO_ROOT / "docs/keepalived-import.md").read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
+    section = section.replace("10.0.0.", "10.77.0.").replace(" lb2-keepalived", f" {COPY}")
+    return [
+        (node, [f"{BIN}/quorate", *shlex.split(rest)])
+        for node, rest in re.findall(r"(?m)^(lb\d)# quorate (.*)", section)
+    ]
+
+
+def switch_to_quorate(lab: Laboratory) -> str:
+    """Type the commands of the section "Switch", and return the output of the first."""
+    first, invite, join, switch_one, switch_other, manage = documented_commands("Switch")
+    summary = lab.run(*first).stdout
+    inviting = lab.popen(*invite, stdout=subprocess.PIPE, text=True)
+    assert inviting.stdout is not None
+    code = next(line.split(join[1][-1])[1] for line in inviting.stdout if "quorate join" in line)
+    lab.run(*join, input=code)
+    assert inviting.wait(60) == 0
+    for node in NODES:  # The page says so for machines without systemd.
+        lab.popen(node, ["systemctl", "enable", "--now", "quorate"])
+    for node in NODES:
+        QuorateStack().wait_until("quorate runs", lambda name=node: lab.run(name, ["crm_mon", "-1"]))  # type: ignore[misc]
+    switching = lab.popen(*switch_one, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    lab.run(*switch_other)
+    output = switching.communicate(timeout=120)[0]
+    assert switching.returncode == 0, output
+    lab.run(*manage)
+    lab.run("lb1", ["crm_resource", "--wait"])
+    return summary
+
+
+def holders(lab: Laboratory, ip: str) -> list[str]:
+    return [
+        node for node in NODES if lab.is_on(node) and lab.run(node, ["ip", "-o", "address", "show", "to", ip]).stdout
+    ]
+
+
+def longest_gap_ns(lab: Laboratory, since: int) -> int:
+    lab.await_answer(boottime_ns(), 30)
+    outage = lab.outage(since)
+    assert outage is not None
+    return outage.duration_ns

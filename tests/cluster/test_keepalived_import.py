@@ -1,0 +1,103 @@
+"""Migrate a real keepalived pair with the commands of docs/keepalived-import.md, while a client uses its address."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Iterator
+
+import pytest
+
+from quorate.lab import Laboratory
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.lab import PATH
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
+
+from .keepalived_pair import (
+    GAP_NS_MAX,
+    NODES,
+    documented_commands,
+    holders,
+    longest_gap_ns,
+    pair_plan,
+    switch_to_quorate,
+)
+
+pytestmark = pytest.mark.namespaces
+CONF = f"""
+vrrp_script healthy {{
+    script "/usr/bin/test ! -e /var/lib/sick"
+    weight -20
+}}
+vrrp_instance web {{
+    interface eth0
+    virtual_router_id 51
+    priority PRIORITY
+    virtual_ipaddress {{
+        {VIRTUAL_IP} label eth0:web
+    }}
+    track_script {{
+        healthy
+    }}
+    notify /etc/keepalived/record root
+}}
+"""
+RECORD = '#!/bin/sh\necho "$@" >>/var/log/transitions\n'
+
+
+@pytest.fixture
+def lab() -> Iterator[Laboratory]:
+    if not all(shutil.which(program, path=PATH) for program in ("keepalived", "nginx")):
+        pytest.skip("keepalived or nginx is not installed")
+    if problem := QuorateStack().missing_prerequisite():
+        pytest.skip(problem)
+    confs = {"lb1": CONF.replace("PRIORITY", "100"), "lb2": CONF.replace("PRIORITY", "90")}
+    with Laboratory(pair_plan(confs, [VIRTUAL_IP], {"/etc/keepalived/record": RECORD})) as lab:
+        lab.power_on()
+        lab.client_start(VIRTUAL_IP)
+        wait_for_holder(lab, "lb1")
+        QuorateStack().wait_until("keepalived has notified", lambda: "MASTER" in transitions(lab, "lb1")[-1])
+        yield lab
+
+
+def wait_for_holder(lab: Laboratory, node: str) -> None:
+    QuorateStack().wait_until(f"only {node} holds the address", lambda: holders(lab, VIRTUAL_IP) == [node])
+    lab.await_answer(boottime_ns(), 30, [node])
+
+
+def transitions(lab: Laboratory, node: str) -> list[str]:
+    return lab.run(node, ["cat", "/var/log/transitions"]).stdout.splitlines()
+
+
+def test_the_address_is_served_during_the_switch_and_fails_over_afterwards(lab: Laboratory) -> None:
+    started_at, calls = boottime_ns(), [transitions(lab, node) for node in NODES]
+    switch_to_quorate(lab)
+    assert longest_gap_ns(lab, started_at) < GAP_NS_MAX
+    assert holders(lab, VIRTUAL_IP) == ["lb1"] and not any(
+        lab.pids(node, "keepalived", "--dont-fork") for node in NODES
+    )
+    assert [transitions(lab, node) for node in NODES] == calls
+    assert "Failed" not in lab.run("lb1", ["crm_mon", "-1"]).stdout
+
+    lab.run("lb1", ["touch", "/var/lib/sick"])
+    wait_for_holder(lab, "lb2")
+    lab.run("lb1", ["crm_resource", "--wait"])
+    assert [transitions(lab, node)[-1] for node in NODES] == ["INSTANCE web BACKUP 80", "INSTANCE web MASTER 90"]
+    lab.run("lb1", ["rm", "/var/lib/sick"])
+    wait_for_holder(lab, "lb1")
+    lab.power_off("lb1")
+    wait_for_holder(lab, "lb2")
+
+
+def test_the_undo_gives_the_address_back_to_keepalived(lab: Laboratory) -> None:
+    started_at = boottime_ns()
+    switch_to_quorate(lab)
+    release, on_holder, on_backup = documented_commands("Go back")
+    assert "manage --undo" in lab.run(*on_holder, check=False).stderr
+    lab.run(*release)
+    assert "on lb1 first" in lab.run(*on_backup, check=False).stderr
+    for command in (on_holder, on_backup):
+        assert "keepalived runs again" in lab.run(*command).stdout
+    assert longest_gap_ns(lab, started_at) < GAP_NS_MAX
+    assert holders(lab, VIRTUAL_IP) == ["lb1"] and not any(lab.pids(node, "quorated") for node in NODES)
+    lab.power_off("lb1")
+    wait_for_holder(lab, "lb2")

@@ -1,0 +1,155 @@
+"""The order in which `quorate import --from keepalived` ends keepalived and starts it again, on a simulated machine."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from quorate.model.cib.status import delete_attributes, get_attribute, set_attribute
+from quorate.model.settings import Settings
+from quorate.tools.failure import CommandFailed
+from quorate.tools.migration.keepalived import addresses, daemon, manage, switch
+
+from .keepalived_pairs import IP, instance, plan_of, with_status
+
+
+class Machine:
+    """The node n1, with systemd. `actions` lists what was done to it, and `peer_states` what n2 reports at each poll."""
+
+    def __init__(self, directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+        plan = plan_of(directory, instance(100, "notify /bin/true"), instance(90, "notify /bin/true"))
+        self.settings = msgspec.structs.replace(plan.settings, state_dir=str(directory))
+        self.cib = plan.initial_cib
+        self.actions: list[str] = []
+        self.peer_states: list[str] = []
+        self.holds = self.has_keepalived = self.has_quorate = True
+        self.unit = {"LoadState": "loaded", "UnitFileState": "enabled", "ActiveState": "active"}
+        self.marker = directory / "notify-notify-web"
+        startup = daemon.Startup(program="/bin/true", arguments=("-f", str(directory / "n1/keepalived.conf")))
+        inspect_unit = daemon.inspect_startup
+        held = [addresses.MachineAddress(ip=IP, prefix_length=24, nic="eth0")]
+        replacements: dict[object, dict[str, Callable[..., object]]] = {
+            os: {"geteuid": lambda: 0},
+            time: {"sleep": self._advance_peer},
+            switch: {
+                "has_systemd": lambda: True,
+                "is_manager_running": lambda _: self.has_quorate,
+                "_is_pair_formed": lambda _: True,
+            },
+            manage: {"cluster_cib": lambda _: self.cib, "run_cluster_command": self._run_cluster_command},
+            addresses: {
+                "machine_addresses": lambda: held if self.holds else [],
+                "park_while_starting": lambda _, start: start(),
+            },
+            daemon: {
+                "has_systemd": lambda: True,
+                "systemctl": self._systemctl,
+                "find_processes": lambda: [daemon.Process(pid=0, parent_pid=0)] if self.has_keepalived else [],
+                "kill_processes": self._kill,
+                "remove_firewall_rules": lambda _: [],
+            },
+        }
+        for module, functions in replacements.items():
+            for name, function in functions.items():
+                monkeypatch.setattr(module, name, function)
+
+        def inspect_startup() -> daemon.Startup:
+            with monkeypatch.context() as patch:
+                patch.setattr(daemon, "find_processes", list)
+                return msgspec.structs.replace(inspect_unit(), program=startup.program, arguments=startup.arguments)
+
+        monkeypatch.setattr(daemon, "inspect_startup", inspect_startup)
+        monkeypatch.setenv("HA_RSCTMP", str(directory))
+
+    def _advance_peer(self, _: float) -> None:
+        if not self.peer_states:
+            raise KeyboardInterrupt
+        set_attribute(self.cib, "n2", "keepalived", self.peer_states.pop(0))
+
+    def _run_cluster_command(self, _: Settings, *words: str) -> None:
+        if words[-1] == "--delete":
+            delete_attributes(self.cib, "n1", "keepalived")
+        else:
+            set_attribute(self.cib, "n1", "keepalived", words[-1])
+
+    def _systemctl(self, *words: str) -> str:
+        if words[0] == "show":
+            return "\n".join(f"{name}={value}" for name, value in self.unit.items())
+        self.actions.append(f"{words[0]} {words[-1].removesuffix('.service')}")
+        if words[0] == "mask":
+            self.unit |= {"LoadState": "masked", "UnitFileState": "masked"}
+        self.has_quorate &= self.actions[-1] != "disable quorate"
+        return ""
+
+    def _kill(self, _: daemon.Startup) -> bool:
+        self.actions.append("kill")
+        self.has_keepalived = False
+        return True
+
+    def switch(self) -> None:
+        switch.switch_to_quorate(self.settings, lambda _: None)
+
+    def undo(self) -> None:
+        self.actions.clear()
+        switch.switch_back(self.settings, False, pytest.fail)
+
+
+@pytest.fixture
+def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Machine:
+    return Machine(tmp_path, monkeypatch)
+
+
+def test_a_backup_ends_its_keepalived_without_waiting(machine: Machine) -> None:
+    machine.holds = False
+    machine.marker.touch()
+    machine.switch()
+    assert machine.actions == ["enable quorate", "disable keepalived", "mask keepalived", "kill"]
+    assert get_attribute(machine.cib, "n1", "keepalived") == "ended" and not machine.marker.exists()
+
+
+@pytest.mark.parametrize("peer_state", ["ended", "waiting-8"])
+def test_a_master_waits_for_its_peer_and_resumes_after_an_interruption(machine: Machine, peer_state: str) -> None:
+    set_attribute(machine.cib, "n2", "keepalived", "waiting-7")  # An interrupted command has left this.
+    machine.peer_states = ["waiting-7"] * 3
+    with pytest.raises(CommandFailed, match="run this again"):
+        machine.switch()
+    assert "kill" not in machine.actions
+    machine.peer_states = [peer_state]
+    machine.switch()
+    assert machine.actions[-1] == "kill" and machine.marker.exists()
+    machine.undo()
+    assert machine.actions == ["disable quorate", "unmask keepalived", "enable keepalived", "start keepalived"]
+    assert get_attribute(machine.cib, "n1", "keepalived") is None
+
+
+def test_the_undo_checks_before_it_stops_anything(machine: Machine, tmp_path: Path) -> None:
+    machine.holds = False
+    machine.switch()
+    machine.cib = with_status(machine.cib, "n2", {"n1": (), "n2": ()})
+    set_attribute(machine.cib, "n2", "keepalived", "ended")
+    with pytest.raises(CommandFailed, match="manage --undo"):
+        machine.undo()
+    machine.cib.configuration.findall(".//nvpair[@name='maintenance-mode']")[0].set("value", "true")
+    machine.cib = type(machine.cib).parse(machine.cib.serialize())
+    with pytest.raises(CommandFailed, match="run this on n2 first"):
+        machine.undo()
+    machine.holds = True
+    (tmp_path / "n1/keepalived.conf").unlink()
+    with pytest.raises(CommandFailed, match="restore .*keepalived.conf first"):
+        machine.undo()
+    machine.has_quorate = False
+    with pytest.raises(CommandFailed, match="may still manage"):
+        machine.undo()
+    assert machine.actions == []
+
+
+def test_manage_refuses_while_a_keepalived_may_run(machine: Machine) -> None:
+    machine.holds = False
+    machine.switch()
+    with pytest.raises(CommandFailed, match="keepalived may still run on n2;"):
+        manage.manage_services(machine.settings, force=False)
