@@ -106,7 +106,7 @@ SUBCOMMANDS: dict[str, tuple[str, str, str]] = {
     "import": (
         "quorate.cli.import_",
         "import_",
-        "Change a running cluster from Corosync and Pacemaker to quorate.",
+        "Change a running cluster from Pacemaker or keepalived to quorate.",
     ),
     "setup": (
         "quorate.cli.setup",

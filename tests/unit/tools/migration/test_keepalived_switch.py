@@ -153,3 +153,18 @@ def test_manage_refuses_while_a_keepalived_may_run(machine: Machine) -> None:
     machine.switch()
     with pytest.raises(CommandFailed, match="keepalived may still run on n2;"):
         manage.manage_services(machine.settings, force=False)
+
+
+def test_a_daemon_that_would_end_with_the_unit_is_found(tmp_path: Path) -> None:
+    processes = [
+        ("keepalived", 1, "keepalived"),
+        ("nginx", 1, "keepalived"),
+        ("sh", 10, "keepalived"),
+        ("sshd", 1, "ssh"),
+    ]
+    for pid, (name, parent, unit) in enumerate(processes, start=10):
+        (tmp_path / str(pid)).mkdir()
+        (tmp_path / f"{pid}/cgroup").write_text(f"0::/system.slice/{unit}.service\n")
+        (tmp_path / f"{pid}/status").write_text(f"Name:\t{name}\nPPid:\t{parent}\n")
+        (tmp_path / f"{pid}/exe").symlink_to(f"/usr/sbin/{name}")
+    assert list(daemon.adopted_daemons(tmp_path)) == ["nginx (PID 11)"]

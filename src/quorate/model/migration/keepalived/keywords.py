@@ -12,7 +12,7 @@ _ROUTING = ("virtual_routes", "virtual_rules", "static_routes", "static_rules", 
 _OTHER_FEATURES = (
     *("track_bfd", "bfd_instance", "net_namespace", "vrf", "no_accept", "sync_group_tracking_weight"),
     *("notify_fifo", "notify_fifo_script", "vrrp_notify_fifo", "vrrp_notify_fifo_script"),
-    *("startup_script", "shutdown_script", "vrrp_iptables"),
+    *("startup_script", "shutdown_script"),
     *("param_match", "full_command", "quorum_max"),
 )
 # They tune VRRP on the wire, keepalived's own process, or IPVS. None of these exists after the import.
@@ -25,7 +25,7 @@ _WITHOUT_MEANING = frozenset(
         *("vrrp_lower_prio_no_advert", "vrrp_higher_prio_send_advert", "vrrp_down_timer_adverts", "vmac_xmit_base"),
         *("max_auto_priority", "min_auto_priority_delay", "vrrp_priority", "vrrp_no_swap", "vrrp_rt_priority"),
         *("checker_priority", "checker_no_swap", "process_names", "dynamic_interfaces", "kernel_rx_buf_size"),
-        *("lvs_id", "lvs_sync_daemon", "lvs_sync_daemon_interface", "lvs_flush"),
+        *("lvs_id", "lvs_sync_daemon", "lvs_sync_daemon_interface", "lvs_flush", "vrrp_iptables"),
     )
 )
 

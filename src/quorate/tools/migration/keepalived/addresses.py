@@ -7,13 +7,13 @@ accepts packets for any of its addresses on any interface.
 
 from __future__ import annotations
 
-import json
 import time
 from collections.abc import Callable, Collection
 from ipaddress import ip_address
 
 import msgspec
 
+from quorate.model.untrusted import decode_json
 from quorate.tools.migration.old_cluster import COMMAND_TIMEOUT_SECONDS, run_command
 
 ELECTION_SECONDS = 30  # Enough for an advert_int of 7 s.
@@ -43,7 +43,7 @@ def machine_addresses() -> list[MachineAddress]:
             nic=link["ifname"],
             is_parked=link["ifname"] == _LOOPBACK and entry.get("dynamic", False),
         )
-        for link in json.loads(_run_ip("-json", "address", "show"))
+        for link in decode_json(_run_ip("-json", "address", "show"))
         for entry in link.get("addr_info", ())
         if "local" in entry
     ]

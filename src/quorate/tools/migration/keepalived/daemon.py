@@ -11,13 +11,13 @@ import contextlib
 import os
 import shutil
 import signal
-import subprocess
 import time
 from collections.abc import Collection, Iterator
 from pathlib import Path
 
 import msgspec
 
+from quorate.checks import programs
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.installation.layout import LOCAL_UNIT_DIR, has_systemd
 from quorate.tools.migration.old_cluster import COMMAND_TIMEOUT_SECONDS, run_command
@@ -61,11 +61,16 @@ def _scan_processes() -> Iterator[Process]:
         try:
             if not entry.name.isdecimal() or Path(_program_of(entry)).name != PROGRAM:
                 continue
-            status = dict(line.split(":", 1) for line in (entry / "status").read_text(errors="replace").splitlines())
+            status = _status_of(entry)
             if int(status["Uid"].split()[0]) == os.getuid() and os.readlink(entry / "ns/net") == own_network:
                 yield Process(pid=int(entry.name), parent_pid=int(status["PPid"]))
         except OSError:
             continue  # It has exited, is a kernel thread, or belongs to another user.
+
+
+def _status_of(process_directory: Path) -> dict[str, str]:
+    lines = (process_directory / "status").read_text(errors="replace").splitlines()
+    return dict(line.split(":", 1) for line in lines if ":" in line)
 
 
 def _program_of(process_directory: Path) -> str:
@@ -86,6 +91,12 @@ def inspect_startup() -> Startup:
             f"{LOCAL_UNIT_DIR / UNIT} keeps this unit from being masked; move it to /usr/local/lib/systemd/system, and "
             "run `systemctl daemon-reload` and `systemctl reenable keepalived`",
         )
+    if daemons := list(adopted_daemons(Path("/proc"))):
+        raise CommandFailed(
+            Exit.UNSAFE,
+            f"a script of keepalived has started {', '.join(daemons)}, which systemd would end with {UNIT}; start it from "
+            "a unit of its own, and run this again",
+        )
     processes = find_processes()
     pids = {process.pid for process in processes}
     parents = [Path(f"/proc/{process.pid}") for process in processes if process.parent_pid not in pids]
@@ -104,6 +115,21 @@ def inspect_startup() -> Startup:
         arguments=tuple(map(os.fsdecode, arguments)),
         directory=os.readlink(parents[0] / "cwd"),
     )
+
+
+def adopted_daemons(proc: Path) -> Iterator[str]:
+    """Yield the other programs in keepalived's unit that have detached from the script that started them."""
+    for entry in sorted(proc.glob("[0-9]*")):
+        try:
+            if not any(
+                line.endswith(f"/{UNIT}") for line in (entry / "cgroup").read_text(errors="replace").splitlines()
+            ):
+                continue
+            status = _status_of(entry)
+            if int(status["PPid"]) == 1 and Path(_program_of(entry)).name != PROGRAM:
+                yield f"{status['Name'].strip()} (PID {entry.name})"
+        except OSError:
+            continue  # It has exited.
 
 
 def _unit_properties() -> dict[str, str]:
@@ -165,10 +191,10 @@ def remove_firewall_rules(ips: Collection[str]) -> Iterator[str]:
 
 def _query_firewall(*command: str) -> list[str]:
     """Return the lines of a listing. It fails if the kernel lacks that firewall, which then has no rules."""
-    result = subprocess.run(
-        command, capture_output=True, text=True, errors="replace", timeout=COMMAND_TIMEOUT_SECONDS, check=False
-    )
-    return result.stdout.splitlines()
+    try:
+        return programs.output(command).splitlines()
+    except programs.NotChecked as error:
+        raise OSError(f"the firewall could not be checked for keepalived's rules: {error}") from None
 
 
 def check_can_start(startup: Startup) -> None:
@@ -209,14 +235,9 @@ def start(startup: Startup) -> None:
         systemctl("start", UNIT)
         return
     # The shell leaves it to init, whether it stays in the foreground or not.
-    subprocess.run(
-        ["/bin/sh", "-c", '"$@" &', "sh", startup.program, *startup.arguments],
-        cwd=startup.directory,
-        stdin=subprocess.DEVNULL,
-        stdout=subprocess.DEVNULL,
-        stderr=subprocess.DEVNULL,
-        start_new_session=True,
-        check=False,
+    launcher = 'cd "$0" && { setsid "$@" >/dev/null 2>&1 & }'
+    run_command(
+        ["/bin/sh", "-c", launcher, startup.directory, startup.program, *startup.arguments], COMMAND_TIMEOUT_SECONDS
     )
     deadline = time.clock_gettime(time.CLOCK_BOOTTIME) + _EXIT_SECONDS
     while len(find_processes()) < 2:  # It runs once it has a child.

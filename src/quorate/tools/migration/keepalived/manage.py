@@ -7,7 +7,6 @@ groups are released only if every address would stay where it is.
 from __future__ import annotations
 
 import io
-import os
 import time
 from collections.abc import Iterator
 from contextlib import closing
@@ -18,6 +17,7 @@ from quorate.core.scheduler import schedule
 from quorate.model.addresses.reports import ADDRESS_AGENT
 from quorate.model.cib import Cib, options_at
 from quorate.model.cib.document import Element
+from quorate.model.cib.nvpairs import literal_parameters
 from quorate.model.cib.status import get_attribute
 from quorate.model.migration.configuration import active_nodes_by_resource
 from quorate.model.migration.keepalived.resources import IMPORTED_META, IMPORTED_VALUE, NOTIFY_AGENT
@@ -25,7 +25,6 @@ from quorate.model.settings import Settings
 from quorate.model.values import is_true
 from quorate.tools.backends import open_backend
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.invocation import Invocation
 from quorate.tools.migration.steps import WAIT_SECONDS, local_invocation, set_cluster_option
 from quorate.tools.node_files import is_manager_running
 from quorate.tools.pacemaker_commands import execute
@@ -54,7 +53,10 @@ def imported_groups(cib: Cib) -> list[ImportedGroup]:
     groups = [
         ImportedGroup(
             id=group.get("id", ""),
-            ips={member.get("id", ""): _parameter(member, "ip") for member in _members(group, ADDRESS_AGENT)},
+            ips={
+                member.get("id", ""): literal_parameters(member).get("ip", "")
+                for member in _members(group, ADDRESS_AGENT)
+            },
             notify_ids=tuple(member.get("id", "") for member in _members(group, NOTIFY_AGENT)),
             is_in_maintenance=any(is_true(pair.get("value"), False) for pair in group.iterfind(_MAINTENANCE_PAIR)),
         )
@@ -78,11 +80,8 @@ def cluster_cib(settings: Settings) -> Cib:
 def run_cluster_command(settings: Settings, name: str, *arguments: str) -> None:
     """Run one of Pacemaker's commands against the cluster, without its output. Raises CommandFailed."""
     output = io.StringIO()
-    environ = local_invocation(settings).environ
-    code = execute(
-        Invocation(name=name, args=list(arguments), out=output, err=output, cwd=os.getcwd(), environ=environ)
-    )
-    if code:
+    call = msgspec.structs.replace(local_invocation(settings), name=name, args=list(arguments), out=output, err=output)
+    if code := execute(call):
         raise CommandFailed(code, f"`{name} {' '.join(arguments)}` failed: {' '.join(output.getvalue().split())}")
 
 
@@ -154,7 +153,7 @@ def failed_checks(cib: Cib) -> Iterator[str]:
     for clone in _imported(cib, "clone"):
         for primitive in clone.iterchildren("primitive"):
             for node in cib.configuration.iterfind("nodes/node"):
-                if get_attribute(cib, node.get("uname", ""), _parameter(primitive, "name")) == "0":
+                if get_attribute(cib, node.get("uname", ""), literal_parameters(primitive).get("name", "")) == "0":
                     yield f"{primitive.get('id')} fails on {node.get('uname')}"
 
 
@@ -168,9 +167,3 @@ def _members(group: Element, agent: str) -> list[Element]:
         for member in group.iterchildren("primitive")
         if ":".join(member.get(name, "") for name in ("class", "provider", "type")) == agent
     ]
-
-
-def _parameter(primitive: Element, name: str) -> str:
-    return next(
-        (pair.get("value", "") for pair in primitive.iterfind(f"instance_attributes/nvpair[@name='{name}']")), ""
-    )

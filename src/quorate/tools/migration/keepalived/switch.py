@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import itertools
 import os
-import subprocess
 import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -20,6 +19,7 @@ from quorate.base import directories
 from quorate.model.cib.status import get_attribute
 from quorate.model.migration.configuration import active_nodes_by_resource
 from quorate.model.settings import Settings
+from quorate.model.untrusted import decode_json
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.installation.layout import has_systemd
 from quorate.tools.migration.steps import WAIT_SECONDS
@@ -45,7 +45,7 @@ def switch_to_quorate(settings: Settings, report: Callable[[str], None]) -> list
     """Start quorate and end keepalived. `report` prints progress. Raises CommandFailed."""
     try:
         return _switch(settings, report)
-    except (OSError, subprocess.TimeoutExpired) as error:
+    except OSError as error:
         raise CommandFailed(Exit.ERROR, f"{error}; correct that, then run `{command_of('switch')}` again") from None
     except KeyboardInterrupt:
         raise CommandFailed(Exit.ERROR, "interrupted; run this again to go on, or with --undo to go back") from None
@@ -237,7 +237,7 @@ def _record_path(settings: Settings) -> Path:
 def _load_record(settings: Settings) -> SwitchRecord | None:
     path = _record_path(settings)
     try:
-        return msgspec.json.decode(path.read_bytes(), type=SwitchRecord)
+        return decode_json(path.read_bytes(), SwitchRecord)
     except FileNotFoundError:
         return None
     except msgspec.DecodeError as error:
