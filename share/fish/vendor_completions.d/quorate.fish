@@ -29,7 +29,7 @@ complete -c quorate -n __fish_use_subcommand -f -a arbiter -d 'Add, change or re
 complete -c quorate -n __fish_use_subcommand -f -a engine -d 'Change between quorates own heartbeats and Corosync.'
 complete -c quorate -n __fish_use_subcommand -f -a settings -d 'Show the settings that the nodes share, and files that differ.'
 complete -c quorate -n __fish_use_subcommand -f -a apply -d 'Make the cluster match one document with its settings, nodes and resources.'
-complete -c quorate -n __fish_use_subcommand -f -a import -d 'Change a running cluster from Corosync and Pacemaker to quorate.'
+complete -c quorate -n __fish_use_subcommand -f -a import -d 'Change a running cluster from Pacemaker or keepalived to quorate.'
 complete -c quorate -n __fish_use_subcommand -f -a setup -d 'Install commands, agents and units (after pip, pipx or uv).'
 complete -c quorate -n __fish_use_subcommand -f -a confinement -d 'Show what SELinux or AppArmor confines, or switch that off.'
 complete -c quorate -n __fish_use_subcommand -f -a check -d 'Check quorate.toml and whether this machine fits it.'

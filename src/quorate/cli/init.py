@@ -235,7 +235,7 @@ def _write_key_and_cib(settings: Settings, first_cib: Cib | None, *, needs_key: 
         key = authkey.AuthKey(epoch=1, secret=secrets.token_bytes(authkey.SECRET_BYTES))
         write_atomically(Path(settings.key_file), authkey.format_key_file([key]), mode=0o600)
     if first_cib is not None:
-        from .init_addresses import write_first_cib
+        from quorate.tools.first_cib import write_first_cib
 
         write_first_cib(settings, first_cib)
 

@@ -10,10 +10,8 @@ import asyncio
 import re
 from collections.abc import Iterator, Sequence
 from ipaddress import IPv4Interface, IPv6Interface, ip_address, ip_interface
-from pathlib import Path
 
 from quorate import __version__
-from quorate.base import directories
 from quorate.core.manager.configuration import ManagerConfiguration
 from quorate.core.manager.initial_cib import initial_cib
 from quorate.host.probes import ProbeError, neighbour
@@ -23,12 +21,9 @@ from quorate.model.agents.kinds import holds_data
 from quorate.model.cib import Cib
 from quorate.model.cib.nvpairs import sanitize_id
 from quorate.model.settings import Settings
-from quorate.model.state.files import encode_generation
 from quorate.tools.enrolment.invite import is_address_among, node_addresses
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import invocation_from_process
-from quorate.tools.migration.steps import INITIAL_POSITION
-from quorate.tools.node_files import write_atomically
 from quorate.tools.shell.session import Session
 
 VirtualIp = IPv4Interface | IPv6Interface
@@ -96,14 +91,6 @@ def build_first_cib(settings: Settings, addresses: Sequence[VirtualIp], unit: st
     if errors := [finding.text for finding in staged.findings() if finding.is_error]:
         raise CommandFailed(Exit.CONFIG, errors[0])
     return staged.cib
-
-
-def write_first_cib(settings: Settings, cib: Cib) -> None:
-    """Store the configuration with which this node's manager starts. Raises OSError."""
-    state_dir = Path(settings.state_dir)
-    directories.own(state_dir, 0o750)
-    directories.own(state_dir / "cib", 0o700)
-    write_atomically(state_dir / "cib" / "cib-1.xml", encode_generation(1, 0, INITIAL_POSITION, cib.serialize()), 0o600)
 
 
 def _configuration_lines(addresses: Sequence[VirtualIp], unit: str | None) -> Iterator[str]:

@@ -28,7 +28,6 @@ from quorate.base import directories
 from quorate.core.doctor import DoctorFacts, Severity, examine_cluster, unarmed_nodes
 from quorate.model.cib import Cib, options_at
 from quorate.model.cib.options import literal_option_values
-from quorate.model.entries import Position
 from quorate.model.fencing.devices import read_devices
 from quorate.model.files import authkey
 from quorate.model.migration.configuration import active_nodes_by_resource, with_watchdog_fencing
@@ -36,7 +35,7 @@ from quorate.model.migration.sbd import DISK_AGENT
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings import corosync as corosync_conf
 from quorate.model.settings.corosync import Section
-from quorate.model.state.files import GENERATION_NAME, JOURNAL_NAME, decode_generation, encode_generation
+from quorate.model.state.files import GENERATION_NAME, JOURNAL_NAME, decode_generation
 from quorate.model.words import in_words
 from quorate.tools.pacemaker_commands import execute
 
@@ -45,6 +44,7 @@ from ..doctor import old_stack
 from ..doctor.gathering import gather_facts
 from ..doctor.old_stack import IMPORTED_CIB_FILE
 from ..failure import CommandFailed, Exit
+from ..first_cib import INITIAL_POSITION, write_first_cib
 from ..invocation import Invocation
 from ..node_files import is_manager_running, read_settings, write_atomically
 from . import old_cluster
@@ -53,10 +53,6 @@ from .sbd import DiskHandover, load_saved_disks, save_disks
 # The files of a migrated node: quorate.toml, the key, and the configuration with which its manager starts. The key is
 # derived from Corosync's, which all nodes share, so it need not be copied between them. Existing files are kept as
 # NAME.old, and `undo_import` restores them.
-
-
-# The imported CIB's position in the replicated log: after the empty state, and before anything that a cluster writes.
-INITIAL_POSITION = Position(0, 1)
 
 
 def derive_key_file_text(corosync_config: Section, cluster: str) -> str | None:
@@ -127,13 +123,8 @@ def write_initial_state(settings: Settings, initial_cib: Cib, origin_file: str, 
     state_dir = Path(settings.state_dir)
     _archive_cluster_state(state_dir)
     directories.own(state_dir, 0o750)
-    directories.own(state_dir / "cib", 0o700)
     write_atomically(state_dir / origin_file, origin_text, 0o600)
-    write_atomically(
-        state_dir / "cib" / "cib-1.xml",
-        encode_generation(1, 0, INITIAL_POSITION, initial_cib.serialize()).decode(),
-        0o600,
-    )
+    write_first_cib(settings, initial_cib)
 
 
 def undo_import(settings: Settings, settings_path: Path) -> list[str]:

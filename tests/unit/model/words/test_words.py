@@ -27,6 +27,7 @@ PARTS = {
     "changes": ("model/settings",),
     "conf": ("model/settings/corosync.py", "model/settings/corosync_change.py"),
     "configuration": ("model/cib", "model/secrets.py"),
+    "conversion": ("model/migration/keepalived",),
     "decisions": ("core/arbitration",),
     "detector": ("core/detector", "model/files/detector.py"),
     "devices": ("model/fencing",),
