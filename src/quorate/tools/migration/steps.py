@@ -28,7 +28,6 @@ from quorate.base import directories
 from quorate.core.doctor import DoctorFacts, Severity, examine_cluster, unarmed_nodes
 from quorate.model.cib import Cib, options_at
 from quorate.model.cib.options import literal_option_values
-from quorate.model.entries import Position
 from quorate.model.fencing.devices import read_devices
 from quorate.model.files import authkey
 from quorate.model.migration.configuration import active_nodes_by_resource, with_watchdog_fencing
@@ -36,7 +35,7 @@ from quorate.model.migration.sbd import DISK_AGENT
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings import corosync as corosync_conf
 from quorate.model.settings.corosync import Section
-from quorate.model.state.files import GENERATION_NAME, JOURNAL_NAME, decode_generation, encode_generation
+from quorate.model.state.files import GENERATION_NAME, JOURNAL_NAME, decode_generation
 from quorate.model.words import in_words
 from quorate.tools.pacemaker_commands import execute
 
@@ -45,6 +44,7 @@ from ..doctor import old_stack
 from ..doctor.gathering import gather_facts
 from ..doctor.old_stack import IMPORTED_CIB_FILE
 from ..failure import CommandFailed, Exit
+from ..first_cib import INITIAL_POSITION, write_first_cib
 from ..invocation import Invocation
 from ..node_files import is_manager_running, read_settings, write_atomically
 from . import old_cluster
@@ -53,10 +53,6 @@ from .sbd import DiskHandover, load_saved_disks, save_disks
 # The files of a migrated node: quorate.toml, the key, and the configuration with which its manager starts. The key is
 # derived from Corosync's, which all nodes share, so it need not be copied between them. Existing files are kept as
 # NAME.old, and `undo_import` restores them.
-
-
-# The imported CIB's position in the replicated log: after the empty state, and before anything that a cluster writes.
-INITIAL_POSITION = Position(0, 1)
 
 
 def derive_key_file_text(corosync_config: Section, cluster: str) -> str | None:
@@ -119,32 +115,37 @@ def write_settings(settings: Settings, settings_path: Path, settings_text: str, 
 
 def write_state(settings: Settings, pacemaker_cib: Cib, initial_cib: Cib) -> None:
     """Write the initial state directory. The state of another cluster is kept under a different name."""
+    write_initial_state(settings, initial_cib, IMPORTED_CIB_FILE, pacemaker_cib.serialize(pretty=True).decode())
+
+
+def write_initial_state(settings: Settings, initial_cib: Cib, origin_file: str, origin_text: str) -> None:
+    """Write the first CIB, and a file that records what it was imported from."""
     state_dir = Path(settings.state_dir)
     _archive_cluster_state(state_dir)
     directories.own(state_dir, 0o750)
-    directories.own(state_dir / "cib", 0o700)
-    write_atomically(state_dir / IMPORTED_CIB_FILE, pacemaker_cib.serialize(pretty=True).decode(), 0o600)
-    write_atomically(
-        state_dir / "cib" / "cib-1.xml",
-        encode_generation(1, 0, INITIAL_POSITION, initial_cib.serialize()).decode(),
-        0o600,
-    )
+    write_atomically(state_dir / origin_file, origin_text, 0o600)
+    write_first_cib(settings, initial_cib)
 
 
 def undo_import(settings: Settings, settings_path: Path) -> list[str]:
     """Undo the writing of this node's files, and return what was done. The files are kept as NAME.undone. Raises
     CommandFailed.
     """
-    state_dir = Path(settings.state_dir)
     if is_manager_running(settings):
         raise CommandFailed(
             Exit.EXISTS, "quorate runs on this node; go back to Pacemaker first: quorate import switch --undo"
         )
-    if not (state_dir / IMPORTED_CIB_FILE).exists():
+    return retire_imported_files(settings, settings_path, IMPORTED_CIB_FILE)
+
+
+def retire_imported_files(settings: Settings, settings_path: Path, origin_file: str) -> list[str]:
+    """Move the files of a stopped node aside, and return what was done. Raises CommandFailed."""
+    state_dir = Path(settings.state_dir)
+    if not (state_dir / origin_file).exists():
         raise CommandFailed(Exit.NOSUCH, f"{settings_path} was not imported, so there is nothing to undo")
     _archive_cluster_state(state_dir)
     save_disks(settings, ())
-    (state_dir / IMPORTED_CIB_FILE).unlink()
+    (state_dir / origin_file).unlink()
     lines = []
     for path in (settings_path, Path(settings.key_file)):
         if path.exists():
@@ -233,9 +234,9 @@ def start_managing_services(config: Path, undo: bool, force: bool, disks: DiskHa
     call, pacemaker_cib = local_invocation(settings), imported_cib(settings)
     replaces_sbd = has_sbd_watchdog(settings, pacemaker_cib)
     if undo:
-        _set_option(call, "maintenance-mode", "true")
+        set_cluster_option(call, "maintenance-mode", "true")
         if replaces_sbd:
-            _set_option(call, "have-watchdog", "false")
+            set_cluster_option(call, "have-watchdog", "false")
         return [
             *disks.give_back(),
             "quorate leaves the services alone (maintenance-mode=true). They keep running, unmonitored.",
@@ -268,7 +269,7 @@ def start_managing_services(config: Path, undo: bool, force: bool, disks: DiskHa
             "have armed their watchdogs"
         ]
     if replaces_sbd:
-        _set_option(call, "have-watchdog", "true")
+        set_cluster_option(call, "have-watchdog", "true")
     _end_maintenance(call, pacemaker_cib)
     return [*lines, "quorate manages the services."]
 
@@ -386,11 +387,11 @@ def _end_maintenance(call: Invocation, pacemaker_cib: Cib | None) -> None:
     startup_fencing = (
         "true" if pacemaker_cib is None else next(iter(literal_option_values(pacemaker_cib, "startup-fencing")), "true")
     )
-    _set_option(call, "startup-fencing", startup_fencing)
-    _set_option(call, "maintenance-mode", "false")
+    set_cluster_option(call, "startup-fencing", startup_fencing)
+    set_cluster_option(call, "maintenance-mode", "false")
 
 
-def _set_option(call: Invocation, name: str, value: str) -> None:
+def set_cluster_option(call: Invocation, name: str, value: str) -> None:
     code = execute(call.for_command("crm_attribute", ["--name", name, "--update", value]))
     if code:
         raise CommandFailed(code, f"{name}={value} could not be set")
