@@ -69,6 +69,7 @@ help-all:
 	@echo "make demo-ansible  an Ansible play takes three empty nodes to a served address; needs root (ALL=1: also bad input, a new node and lost ones; ANSIBLE=newest)"
 	@echo "make soak-update  quorate update on three machines with systemd: a reboot, a broken package, power cuts in each step (ONLY=\"reboot broken\")"
 	@echo "make demo-storage  two storage controllers and a client as virtual machines: a port fails, then the power"
+	@echo "make demo-pair   two machines with systemd go from keepalived to quorate and back; then a new pair is set up in three commands"
 	@echo "make demo-drbd   a DRBD pair as virtual machines: a cut replication link, a split brain and two power cuts"
 	@echo "make soak-drbd   FAULTS=50 random faults on a DRBD pair under quorate, and the same under Pacemaker (SEED=1)"
 	@echo "make soak-gfs2   FAULTS=20 random faults on GFS2 with two writers (SEED=1)"
@@ -134,6 +135,11 @@ demo-ansible: .venv/.ready packages
 
 soak-update: deb
 	@$(PYTHON) -m tests.machines.installation.update $(ONLY)
+
+.PHONY: demo-pair
+demo-pair: export KEEP := $(KEEP)
+demo-pair: deb
+	@$(PYTHON) -m tests.machines.pair
 
 .PHONY: demo-drbd
 demo-drbd: export KEEP := $(KEEP)
