@@ -72,6 +72,14 @@ def test_a_harmless_clone_beside_the_address_passes():
     assert exit_code(inputs, proof_of(inputs)) == 0
 
 
+def test_a_harmless_server_that_fails_to_stop_is_a_warning():
+    members = address(overlap="harmless") + service("web", agent="nginx", overlap="harmless")
+    inputs = given(cib(f'<group id="front">{members}</group>'))
+    proof = proof_of(inputs, "service")
+    assert proof.find_verdict("web dies, its stop fails").outcome is FaultOutcome.STAYS_DOWN
+    assert exit_code(inputs, proof) == 1
+
+
 @pytest.mark.parametrize(("verdict", "expected"), [("blind", (True, Proxy.NONE)), ("proxied", (False, Proxy.INSTEAD))])
 def test_the_probe_verdict_of_the_status_is_simulated(verdict, expected):
     value = quoteattr(attribute_value(ProbeReport(ip=IP, verdict=verdict)))

@@ -201,4 +201,5 @@ def test_two_reasons_are_both_reported_and_the_first_has_its_remedy() -> None:
     proof = played(inputs)
     text = in_words(detail_message(only(proof, NO_FAULT_KEY), proof))
     assert has_message(text, "why.undefended") and "pingd is not set" in text
-    assert remedy(inputs, proof, NO_FAULT_KEY)[-1] == "crm configure property stonith-enabled=true"
+    commands = [line for line in remedy(inputs, proof, NO_FAULT_KEY) if not line.startswith("#")]
+    assert commands[-1] == "crm configure property stonith-enabled=true"
