@@ -11,7 +11,7 @@ import pytest
 from quorate.analysis.shell import SimulatedConnection
 from quorate.model.ids import SECOND
 from quorate.simulation.cluster import SimulatedCluster, manager_configurations
-from quorate.simulation.ground_truth import RunningService
+from quorate.simulation.ground_truth import KernelAddress, RunningService
 from quorate.simulation.world import World
 from quorate.tools.failure import CommandFailed
 from quorate.tools.migration import steps
@@ -47,10 +47,11 @@ class Pair:
             self.wait(15)
         # keepalived elects its master only after the first probes.
         self.services = {
-            resource: RunningService(started_at=0, agent=f"ocf:quorate:{agent}", parameters={}, is_fully_started=True)
+            resource: RunningService(started_at=0, agent=agent, parameters={"ip": IP})
             for resource, agent in MEMBERS.items()
         }
         self.cluster.nodes["n1"].machine.services.update(self.services)
+        self.cluster.nodes["n1"].machine.addresses[IP] = KernelAddress(resource=ADDRESS, expires_at=None)
         for node in NODES:
             self.set_attribute(node, manage.SWITCH_ATTRIBUTE, manage.ENDED)
             self.set_attribute(node, "check-alive", "1")  # The simulated agent sets no attribute.
