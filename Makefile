@@ -85,6 +85,7 @@ help-all:
 	@echo "make simulate    SEEDS=2000 simulated clusters with faults"
 	@echo "make simulate-self-fencing  SEEDS=2000 simulated runs of failover without a fence device"
 	@echo "make simulate-services  SEEDS=2000 simulated gaps and crashes of a service, with events and with polling only"
+	@echo "make simulate-addresses  SEEDS=2000 simulated runs of a harmless virtual IP beside a database"
 	@echo "make simulate-store  SEEDS=2000 simulated runs of two nodes with a store"
 	@echo "make groups      SEEDS=2000 simulated runs of the group layer, on each number of nodes"
 	@echo "make planted     applies each mutant in turn: the simulator must catch every one"
@@ -322,6 +323,10 @@ simulate-self-fencing: .venv/.ready
 simulate-services: .venv/.ready
 	@$(BIN)/quorate simulate --services --seeds $(SEEDS)
 
+.PHONY: simulate-addresses
+simulate-addresses: .venv/.ready
+	@$(BIN)/quorate simulate --addresses --seeds $(SEEDS)
+
 simulate-store: .venv/.ready
 	@$(BIN)/quorate simulate --store --seeds $(SEEDS)
 
@@ -335,6 +340,7 @@ planted: .venv/.ready
 	@$(BIN)/quorate simulate --daily --mutants --seeds 60
 	@$(BIN)/quorate simulate --life --mutants --seeds 60
 	@$(BIN)/quorate simulate --services --mutants --seeds 1200
+	@$(BIN)/quorate simulate --addresses --mutants --seeds 25
 	@$(BIN)/quorate simulate --storage --mutants --seeds 60
 	@$(BIN)/quorate simulate --store --mutants --seeds 60
 

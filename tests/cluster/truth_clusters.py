@@ -180,7 +180,9 @@ LINKS: dict[str, faults.Strike] = {
     "net1 fails": faults.cut("net1"),
     "every heartbeat link fails": faults.cut(),
     "every network fails": faults.isolated("active", "other"),
+    **faults.of_nics({"net0 and address": "net0", "net1": "net1"}),
 }
+SEPARATE_NICS = faults.of_nics({"address": "net0", "net1": "net1"})  # only net1 carries heartbeats
 
 
 def _lose_power_and_disk(who: str) -> faults.Strike:
@@ -207,6 +209,7 @@ KINDS = {
     "lock": Kind(
         make=Locked,
         rows=WEB
+        | SEPARATE_NICS
         | {
             "net1 fails": faults.cut("net1"),
             "every network fails": faults.isolated("active", "other"),
@@ -218,6 +221,7 @@ KINDS = {
     "disk": Kind(
         make=OnDisk,
         rows=faults.of_nodes()
+        | SEPARATE_NICS
         | faults.of_services(faults.ADDRESS, faults.SERVER)
         | {
             "net1 fails": faults.cut("net1"),

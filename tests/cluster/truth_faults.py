@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import signal
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any
 
 import msgspec
@@ -16,7 +16,13 @@ from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
 
 AGENTS = "/usr/lib/ocf/resource.d/heartbeat"
 NOT_PLAYED = ("the disk of ", "the clock of ")  # lab nodes share the host's disk and clock
-CUTS_CLIENTS = ("net0 fails", "every ", " is cut off from ")  # the client cannot observe the service during these
+CUTS_CLIENTS = (
+    "net0 fails",
+    "the NIC of net0",
+    "the NIC of address",
+    "every ",
+    " is cut off from ",
+)  # the client cannot observe the service during these
 
 
 class Ground(msgspec.Struct):
@@ -79,6 +85,19 @@ def cut(*networks: str) -> Strike:
             ground.cluster.lab.cut(node, *networks)
 
     return strike
+
+
+def of_nics(networks: Mapping[str, str]) -> dict[str, Strike]:
+    """Return the rows in which one node loses one NIC. `networks` maps what the NIC carries to its network."""
+
+    def unplugged(who: str, network: str) -> Strike:
+        return lambda ground: ground.cluster.lab.cut(ground.node(who), network)
+
+    return {
+        f"{{{who}}} loses the NIC of {names}": unplugged(who, network)
+        for who in ("active", "other")
+        for names, network in networks.items()
+    }
 
 
 def isolated(*who: str) -> Strike:

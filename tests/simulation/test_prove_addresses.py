@@ -72,12 +72,12 @@ def test_a_harmless_clone_beside_the_address_passes():
     assert exit_code(inputs, proof_of(inputs)) == 0
 
 
-def test_a_harmless_server_that_fails_to_stop_is_a_warning():
+def test_a_harmless_server_that_fails_to_stop_fails_over():
     members = address(overlap="harmless") + service("web", agent="nginx", overlap="harmless")
     inputs = given(cib(f'<group id="front">{members}</group>'))
     proof = proof_of(inputs, "service")
-    assert proof.find_verdict("web dies, its stop fails").outcome is FaultOutcome.STAYS_DOWN
-    assert exit_code(inputs, proof) == 1
+    assert proof.find_verdict("web dies, its stop fails").outcome < FaultOutcome.STAYS_DOWN
+    assert exit_code(inputs, proof) == 0
 
 
 @pytest.mark.parametrize(("verdict", "expected"), [("blind", (True, Proxy.NONE)), ("proxied", (False, Proxy.INSTEAD))])

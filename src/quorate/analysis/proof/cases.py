@@ -575,8 +575,6 @@ def _service_cases(cluster: SimulatedUserCluster) -> Iterator[FaultCase]:
                 description=description,
                 service=service_id,
                 inject=_service_death_injector(active_nodes[0], service_id, operation, fault),
-                # Only a fence device ends a failed stop, and a harmless service is meant to run without one.
-                fault_count=2 if service.is_harmless and operation == "stop" else 1,
                 seed_count=1,
             )
         other_nodes = [node_name for node_name in cluster.nodes if node_name != active_nodes[0]]

@@ -169,3 +169,11 @@ def test_an_obstacle_keeps_the_address_stopped_and_a_clone_beside_it_running():
 def test_a_node_that_returns_does_not_take_a_service_to_balance_the_load():
     services = "".join(primitive(name, meta(name, overlap="harmless")) for name in "ab")
     assert steps(pair(services, "", "a b")) == set()
+
+
+@pytest.mark.parametrize("fencing", [True, False])
+def test_a_failed_stop_does_not_keep_it_down_where_no_node_can_be_fenced(fencing):
+    root = pair(WEB, "", "vip server", fencing=fencing)
+    record = root.find("status/node_state[@uname='n2']//lrm_resource[@id='server']")
+    record[:] = etree.fromstring(history("server", *RUNS, ("stop", 0, 1)))
+    assert steps(root) == MOVE_TO_N1 - {"stop server n2"}

@@ -309,12 +309,14 @@ class _HistoryReader:
             return
         settings = operation_settings(ws, rsc, node, op.task, op.interval_ms)
         recovery = settings.on_fail
+        # Nothing can end a failed stop without a fence device, and a second copy of a harmless service does no harm.
+        if op.task == "stop" and rsc.skips_fencing and recovery is OnFail.BLOCK and not settings.has_explicit_on_fail:
+            self._count_as_stopped(op)
+            return
         # The cluster never started this resource here, so its failed stop must not get the node fenced.
         if op.task == "stop" and op.xml.get(NEVER_STARTED_ATTRIBUTE) == "true":
             if rsc.removed or original_rc == NOT_INSTALLED or op.status == EXEC_NOT_INSTALLED:
-                self._on_success(op, op.expected_rc)
-                self._record_failure(op)
-                ban_from_node(ws, hard_error_scope(rsc), node, "hard-error")
+                self._count_as_stopped(op)
                 return
             recovery = min(recovery, OnFail.BLOCK)
         elif is_probe(op) and op.xml.get(NEVER_STARTED_ATTRIBUTE) == "true":
@@ -342,6 +344,12 @@ class _HistoryReader:
         elif op.status == ERROR_FATAL:
             for target in ws.nodes:
                 ban_from_node(ws, hard_error_scope(rsc), target, "fatal-error")
+
+    def _count_as_stopped(self, op: Operation) -> None:
+        """Record a failed stop and ban the resource from the node, but let it start elsewhere."""
+        self._on_success(op, op.expected_rc)
+        self._record_failure(op)
+        ban_from_node(self.ws, hard_error_scope(self.rsc), self.node, "hard-error")
 
     def _on_in_flight(self, op: Operation) -> None:
         """Handle a pending operation that quorate itself has requested."""
