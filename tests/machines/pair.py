@@ -130,7 +130,7 @@ class Pair:
         site.wait_for_boot(holder)
         site.wait_until_online()
         self._expect_no_keepalived()
-        print(site.run("c1", "crm status; quorate doctor"))
+        print(site.run("c1", "crm status && quorate doctor | grep 'safe for these services'"))
 
     def _go_back(self) -> None:
         site, began, (holder,) = self.site, now(), self._holders()
