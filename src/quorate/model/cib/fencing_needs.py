@@ -1,5 +1,5 @@
-"""Which services need neither fencing nor quorum. The status and the doctor leave out the warnings that do not concern
-them.
+"""Which services need neither fencing nor quorum. No watchdog resets a node for them, and the status and the doctor leave
+out the warnings that do not concern them.
 
 These are the harmless services (`overlap`), unless a `requires` makes one of them wait nevertheless.
 """
@@ -10,7 +10,8 @@ import msgspec
 
 from .document import Cib
 from .overlap import has_only_harmless_services, overlap_declarations
-from .start_requirements import requires_nothing
+
+_CACHE_KEY = "fencing-needs"
 
 
 class FencingNeeds(msgspec.Struct, frozen=True, kw_only=True):
@@ -25,10 +26,14 @@ class FencingNeeds(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def fencing_needs(cib: Cib) -> FencingNeeds:
-    harmless_ids = overlap_declarations(cib.root).harmless_ids
-    if not harmless_ids:
-        return FencingNeeds()
-    exempt_ids = frozenset(name for name in harmless_ids if requires_nothing(cib, name))
-    return FencingNeeds(
-        exempt_ids=exempt_ids, are_all_exempt=exempt_ids == harmless_ids and has_only_harmless_services(cib.root)
-    )
+    """Return the services that never wait. The result is cached until the configuration changes."""
+    cached = cib.derived_cache.get(_CACHE_KEY)
+    if cached is None or cached[0] != cib.configuration_changes:
+        declarations = overlap_declarations(cib.root)
+        needs = FencingNeeds(
+            exempt_ids=declarations.harmless_ids - declarations.restricted_ids,
+            are_all_exempt=not declarations.restricted_ids and has_only_harmless_services(cib.root),
+        )
+        cached = cib.derived_cache[_CACHE_KEY] = (cib.configuration_changes, needs)
+    assert isinstance(cached[1], FencingNeeds)
+    return cached[1]

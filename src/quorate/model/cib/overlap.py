@@ -49,6 +49,7 @@ class OverlapDeclarations(msgspec.Struct, frozen=True):
 
     harmless_ids: frozenset[str] = frozenset()  # the IDs of primitives, without instance numbers
     refusals: tuple[OverlapRefusal, ...] = ()
+    restricted_ids: frozenset[str] = frozenset()  # the harmless ones for which a `requires` may ask for more
 
     def is_harmless(self, resource: str) -> bool:
         """Return whether a primitive, or a clone instance of one, is harmless."""
@@ -66,7 +67,8 @@ def overlap_declarations(root: Element) -> OverlapDeclarations:
         for defaults in configuration.iterchildren("rsc_defaults")
         if any(name == OVERLAP_META and value.lower() == HARMLESS for name, value, _ in _meta_pairs([defaults], ids))
     ]
-    harmless_ids = set()
+    default_pairs = list(_meta_pairs(configuration.findall("rsc_defaults"), ids))
+    harmless_ids, restricted_ids = set(), set()
     for primitive in configuration.iterfind("resources//primitive"):
         template = ids.find(primitive.get("template", ""), "template")
         sources = [primitive, *([] if template is None else [template]), *primitive.iterancestors(*_PARENT_TAGS)]
@@ -76,9 +78,11 @@ def overlap_declarations(root: Element) -> OverlapDeclarations:
         refusal = _refusal_message(primitive, primitive if template is None else template, pairs)
         if refusal is None:
             harmless_ids.add(primitive.get("id", ""))
+            if _is_restricted(pairs + default_pairs):
+                restricted_ids.add(primitive.get("id", ""))
         else:
             refusals.append(OverlapRefusal(primitive.get("id", ""), refusal))
-    return OverlapDeclarations(frozenset(harmless_ids), tuple(refusals))
+    return OverlapDeclarations(frozenset(harmless_ids), tuple(refusals), frozenset(restricted_ids))
 
 
 def has_only_harmless_services(root: Element) -> bool:
@@ -109,6 +113,14 @@ def _is_declared_harmless(pairs: list[tuple[str, str, bool]]) -> bool:
     for name, value, has_rule in pairs:
         if name == OVERLAP_META and (value.lower() == HARMLESS or not has_rule):
             return value.lower() == HARMLESS
+    return False
+
+
+def _is_restricted(pairs: list[tuple[str, str, bool]]) -> bool:
+    """Return whether a `requires` other than `nothing` is in effect, or would be at some time."""
+    for name, value, has_rule in pairs:
+        if name == "requires" and (value.lower() != "nothing" or not has_rule):
+            return value.lower() != "nothing"
     return False
 
 

@@ -33,10 +33,7 @@ def has_harmless_services(cib: Cib) -> bool:
 
 
 def requires_nothing(cib: Cib, resource: str) -> bool:
-    """Return whether `requires=nothing` is set on the resource, or else on a parent, or else in the defaults.
-
-    If it is set nowhere, return whether the resource is harmless.
-    """
+    """Return whether `requires=nothing` is set on the resource, or else on a parent, or else in the defaults."""
     element = cib.find_id(resource.partition(":")[0])
     if element is None:
         return False
@@ -49,4 +46,4 @@ def requires_nothing(cib: Cib, resource: str) -> bool:
             pair.get("value", "").lower() for pair in owner.iterfind("meta_attributes/nvpair[@name='requires']")
         }:
             return REQUIRES_NOTHING in values
-    return overlap_declarations(cib.root).is_harmless(resource)
+    return False

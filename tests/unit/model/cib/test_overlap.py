@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from quorate.model.cib.fencing_needs import fencing_needs
 from quorate.model.cib.overlap import has_only_harmless_services, overlap_declarations
-from quorate.model.cib.start_requirements import requires_nothing
 from tests.build import cib, clone, device, meta, primitive
 
 ALWAYS = '<rule id="r" score="0"><date_expression id="d" operation="gt" start="2000-01-01"/></rule>'
@@ -91,4 +91,24 @@ def test_a_cluster_has_only_harmless_services_if_no_other_service_exists():
 
 def test_no_node_promises_to_reset_itself_for_a_harmless_service():
     document = cib(harmless("x") + harmless("strict", requires="quorum") + harmless("data", "ocf:heartbeat:Filesystem"))
-    assert [requires_nothing(document, name) for name in ("x", "strict", "data")] == [True, False, False]
+    assert [fencing_needs(document).is_exempt(name) for name in ("x", "strict", "data")] == [True, False, False]
+
+
+@pytest.mark.parametrize("source", ["template", "set", "pair", "rule"])
+def test_a_requirement_counts_wherever_it_comes_from(source):
+    pair = '<nvpair id="strict-pair" name="requires" value="fencing"/>'
+    template = (
+        f'<template id="t" class="ocf" provider="heartbeat" type="nginx">'
+        f'<meta_attributes id="strict">{pair}</meta_attributes></template>'
+    )
+    inside = {
+        "set": '<meta_attributes id-ref="strict"/>',
+        "pair": '<meta_attributes id="own"><nvpair id-ref="strict-pair"/></meta_attributes>',
+        "rule": f'<meta_attributes id="own">{ALWAYS}{pair.replace("strict", "own")}</meta_attributes>',
+    }
+    service = (
+        f'<primitive id="x" template="t">{meta("x", overlap="harmless")}</primitive>'
+        if source == "template"
+        else primitive("x", inside[source] + meta("x", overlap="harmless"))
+    )
+    assert not fencing_needs(cib(template + service)).is_exempt("x")
