@@ -152,7 +152,9 @@ def _is_state_known_on(rsc: Resource, node: Node) -> bool:
 def _imply_stops_by_fencing(ws: WorkingSet, rsc: Resource, fencing: Action, target: Node) -> None:
     """Turn the resource's stops and demotions on the fencing target into pseudo-actions, which the fencing implies."""
     top = rsc.top
-    is_implied = rsc.requires >= Requires.FENCING or target.is_guest
+    # A member keeps its harmless address until it is fenced, and members neither probe for each other nor yield.
+    is_held_by_member = rsc.is_harmless and target.online and rsc.running_on == [target]
+    is_implied = rsc.requires >= Requires.FENCING or target.is_guest or is_held_by_member
     stops = find_actions(rsc, op_key(rsc.id, "stop"), target)
     parent_stop = find_action(top, None, "stop", None) if stops and is_implied else None
     for action in stops:

@@ -31,9 +31,12 @@ def is_history_void(ws: WorkingSet, node: Node, resource: str) -> bool:
 def needs_no_fence_device(ws: WorkingSet, rsc: Resource) -> bool:
     """Return whether a cluster without a fence device manages the resource.
 
-    A deleted resource no longer says that it was harmless. It is stopped if harmless services are or were in use.
+    A deleted resource no longer says that it was harmless. It is stopped if a harmless service remains, or if an
+    `ocf:quorate:address` has been deleted too.
     """
-    return rsc.skips_fencing or (rsc.removed and (bool(ws.overlaps.harmless_ids) or rsc.agent == ADDRESS_AGENT))
+    if not rsc.removed:
+        return rsc.skips_fencing
+    return bool(ws.overlaps.harmless_ids) or any(each.removed and each.agent == ADDRESS_AGENT for each in ws.resources)
 
 
 def resolve_overlaps(ws: WorkingSet) -> None:
@@ -41,7 +44,7 @@ def resolve_overlaps(ws: WorkingSet) -> None:
     for top in ws.resources if ws.overlaps.harmless_ids else ():
         for unit in top.children if top.kind is ResourceVariant.CLONE else [top]:
             members = [member for member in unit.children or [unit] if member.is_harmless and member.managed]
-            doubled = [member for member in members if len(_online_hosts(member)) > 1]
+            doubled = [member for member in members if _online_hosts(member) and len(_copy_hosts(member)) > 1]
             if doubled:
                 survivor = min(_online_hosts(doubled[0]), key=lambda node: _survival_rank(ws, members, node))
                 _keep_only(ws, unit, [member for member in doubled if survivor in member.running_on], survivor)
@@ -49,6 +52,11 @@ def resolve_overlaps(ws: WorkingSet) -> None:
 
 def _online_hosts(rsc: Resource) -> list[Node]:
     return [node for node in rsc.running_on if node.online and not node.unclean]
+
+
+def _copy_hosts(rsc: Resource) -> list[Node]:
+    """Return the nodes whose copy may be given up. That includes a member that is to be fenced, which gets no stop."""
+    return [node for node in rsc.running_on if node.online and (not node.unclean or rsc.skips_fencing)]
 
 
 def _survival_rank(ws: WorkingSet, members: list[Resource], node: Node) -> tuple[int, int, int, int]:
@@ -76,13 +84,14 @@ def _is_changing(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
 def _keep_only(ws: WorkingSet, unit: Resource, members: list[Resource], survivor: Node) -> None:
     for member in members:
         member.surplus_nodes = [node for node in _online_hosts(member) if node is not survivor]
-        member.running_on = [node for node in member.running_on if node not in member.surplus_nodes]
+        other_hosts = [node for node in _copy_hosts(member) if node is not survivor]
+        member.running_on = [node for node in member.running_on if node not in other_hosts]
         if not member.blocked and all(failure.node is not survivor for failure in member.failures):
             member.failed = member.stop_on_failure = False  # The failure of a surplus copy restarts nothing.
             ws.early_actions[:] = [
                 (task, rsc, node, text)
                 for task, rsc, node, text in ws.early_actions
-                if not (task == "stop" and rsc is member and node in member.surplus_nodes)
+                if not (task == "stop" and rsc is member and node in other_hosts)
             ]
         member.start_pending &= _is_changing(ws, member, survivor)
     if unit.children:
