@@ -98,7 +98,7 @@ def unpack_node_history(ws: WorkingSet, node: Node, state: etree._Element) -> No
     parsed_histories: list[tuple[etree._Element, str, list[Operation]]] = []
     for element in resources.iterchildren("lrm_resource"):
         identifier = element.get("id")
-        if not identifier or is_history_void(ws, node, identifier):
+        if not identifier or (is_history_void(ws, node, identifier) and not _has_shutdown_lock(ws, element)):
             continue
         operations = []
         for child in element.iterchildren("lrm_rsc_op"):
@@ -120,6 +120,10 @@ def unpack_node_history(ws: WorkingSet, node: Node, state: etree._Element) -> No
         else:
             _unpack_lrm_resource(ws, node, element, identifier, operations)
     _link_removed_fillers(ws)
+
+
+def _has_shutdown_lock(ws: WorkingSet, element: etree._Element) -> bool:
+    return ws.shutdown_lock and parse_score_integer(element.get("shutdown-lock") or "0") != 0
 
 
 def unpack_unseen_histories(ws: WorkingSet) -> None:
