@@ -169,3 +169,24 @@ def test_an_obstacle_keeps_the_address_stopped_and_a_clone_beside_it_running():
 def test_a_node_that_returns_does_not_take_a_service_to_balance_the_load():
     services = "".join(primitive(name, meta(name, overlap="harmless")) for name in "ab")
     assert steps(pair(services, "", "a b")) == set()
+
+
+def test_a_shutdown_lock_holds_it_like_any_other_service():
+    down = 'in_ccm="false" crmd="offline" join="down" expected="down"'
+    root = pair(primitive("x", meta("x", overlap="harmless")), "", "", state_of_n2=down)
+    etree.SubElement(root.find(".//cluster_property_set"), "nvpair", id="lock", name="shutdown-lock", value="true")
+    root.find("status/node_state[@id='2']//lrm_resource").set("shutdown-lock", str(NOW - 10))
+    assert steps(root) == set()
+
+
+def test_the_last_harmless_group_is_stopped_as_a_whole_when_it_is_deleted():
+    root = pair(WEB, "vip server", "")
+    root.find("configuration/resources").clear()
+    assert {"stop vip n1", "stop server n1"} <= steps(root)
+
+
+@pytest.mark.parametrize("has_carrier", [True, False])
+def test_a_foreign_machine_counts_for_all_nodes_while_it_can_be_heard(has_carrier):
+    root = pair(WEB, "", "")
+    report(root, "n1", AddressTrouble(ip="10.0.0.9", has_carrier=has_carrier, obstacle=Obstacle(kind="foreign")))
+    assert steps(root) == (set() if has_carrier else {"start vip n2", "start server n2"})

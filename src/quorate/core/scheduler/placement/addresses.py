@@ -16,6 +16,8 @@ def apply_address_troubles(ws: WorkingSet) -> None:
 
     A missing carrier counts only if the service could run on a node that has one. Otherwise a move would gain nothing,
     and a stop would take down whatever depends on the address.
+
+    A foreign machine's answer counts for all nodes. Otherwise the address's group would move, only to hear it again.
     """
     for rsc in ws.all_resources:
         if rsc.agent_type != "address" or rsc.agent != ADDRESS_AGENT or not rsc.managed:
@@ -29,9 +31,18 @@ def apply_address_troubles(ws: WorkingSet) -> None:
             continue
         companions = _companions(rsc)
         has_alternative = any(node.index not in troubles and _can_run_all(companions, node) for node in ws.nodes)
-        for index, trouble in troubles.items():
-            if trouble.obstacle is not None or has_alternative:
-                _ban(rsc, ws.nodes[index], trouble)
+        foreign = next(filter(_hears_foreign_machine, troubles.values()), None)
+        for node in ws.nodes:
+            trouble = troubles.get(node.index)
+            if trouble is not None and (trouble.obstacle is not None or has_alternative):
+                _ban(rsc, node, trouble)
+            elif foreign is not None and node.online and node not in rsc.running_on:
+                _ban(rsc, node, foreign)
+
+
+def _hears_foreign_machine(trouble: AddressTrouble) -> bool:
+    """Return whether the node still hears one. Without a carrier, it would never notice that the machine has gone."""
+    return trouble.has_carrier and trouble.obstacle is not None and trouble.obstacle.kind == "foreign"
 
 
 def _companions(address: Resource) -> list[Resource]:
