@@ -94,7 +94,10 @@ def test_variables_conditions_and_the_includes_of_a_copy_are_resolved(tmp_path: 
         (instance(100, "unicast_peer {\n192.0.2.2\n192.0.2.3\n}"), 6, "conversion.many-peers"),
         (instance(100, "@n3 nopreempt"), 6, "conversion.other-host"),
         (instance(100, "track_script { a b }") + script("a"), 6, "conversion.bad-weight"),
-        (script("alive", command="ss -l | grep 80") + instance(100, TRACK), 2, "conversion.shell"),
+        *(
+            (script("alive", command=command) + instance(100, TRACK), 2, "conversion.shell")
+            for command in ("ss -l | grep 80", "ps -C nginx|wc -l", "ping -c 1 gw > /dev/null", "sh -c 'a' && b")
+        ),
         (script("alive", command="/bin/test 'a") + instance(100, TRACK), 2, "conversion.bad-command"),
         (script("alive", "interval soon") + instance(100, TRACK), 3, "vrrp.out-of-range"),
         (instance(100) + instance(100, name="again"), 1, "conversion.twice"),
@@ -136,6 +139,19 @@ def test_a_copy_that_cannot_be_read_is_refused(tmp_path: Path, text: str, reason
 def test_a_difference_is_reported(tmp_path: Path, text: str, code: str) -> None:
     (difference,) = plan_of(tmp_path, text, BACKUP).differences
     assert has_message(str(difference), f"conversion.{code}")
+
+
+@pytest.mark.parametrize(
+    ("command", "imported"),
+    [
+        ("</dev/tcp/127.0.0.1/80", "/bin/sh -c '</dev/tcp/127.0.0.1/80'"),
+        ("timeout 1 bash -ec '</dev/tcp/::1/80'", "timeout 1 bash -ec '</dev/tcp/::1/80'"),
+        ('sh -c \\"ss -l | grep 80\\"', "sh -c 'ss -l | grep 80'"),
+    ],
+)
+def test_shell_syntax_that_all_versions_treat_alike_is_imported(tmp_path: Path, command: str, imported: str) -> None:
+    text = script("alive", command=command) + instance(100, TRACK)
+    assert parameters_of(plan_of(tmp_path, text, text).initial_cib, "check-alive", "n1")["script"] == imported
 
 
 def test_a_script_that_stops_keepalived_is_reported(tmp_path: Path) -> None:

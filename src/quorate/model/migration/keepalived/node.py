@@ -14,6 +14,7 @@ import msgspec
 from quorate.model.addresses.parameters import AddressParameterError, parse_address_parameters
 from quorate.model.files.keepalived import SourceLine, Statement, StatementTree, VrrpInstance
 from quorate.model.migration import BehaviourDifference, MigrationError, import_error
+from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
 from quorate.model.values import parse_digits
 
@@ -32,7 +33,8 @@ _DEFINITION_KEYWORDS = {
     "vrrp_script": ("script", "interval", "timeout", "weight", "rise", "fall", "user"),
     "vrrp_track_process": ("process", "quorum", "weight"),
 }
-_SHELL_OPERATORS = ("|", "&&", ";", ">", "<", "2>", "&>", "$(", "`")
+_QUOTED = lazy_pattern(r"""'[^']*'|"[^"]*"|\\.""")
+_SHELL_OPERATORS = ("|", "&&", ";", ">", "<", "$(", "`")
 _SECONDS_MAX = 86_400
 
 
@@ -369,10 +371,12 @@ class _Interpreter:
             command, *rest = line_words[line_words.index(keyword) + 1 :]
             words = tuple(shlex.split(command))
         except ValueError:
-            words, rest = (), []
+            command, words, rest = "", (), []
         if not words or not all(word.isprintable() and "\ufffd" not in word for word in (*words, *rest)):
             raise _error_at(statement.line, say("conversion.bad-command"))
-        if any(word.startswith(_SHELL_OPERATORS) for word in words) and "-c" not in words[1:2]:
+        if len(words) == 1 and command.startswith("</"):  # All versions let a shell open it, as in </dev/tcp/HOST/PORT.
+            words = ("/bin/sh", "-c", f"<{shlex.quote(words[0][1:])}")
+        elif any(operator in _QUOTED.sub("", command) for operator in _SHELL_OPERATORS):
             raise _error_at(statement.line, say("conversion.shell"))
         return words, [word for word in rest if word != "}"]
 
