@@ -100,13 +100,16 @@ def test_variables_conditions_and_the_includes_of_a_copy_are_resolved(tmp_path: 
         ),
         (script("alive", command="/bin/test 'a") + instance(100, TRACK), 2, "conversion.bad-command"),
         (script("alive", "interval soon") + instance(100, TRACK), 3, "vrrp.out-of-range"),
+        (instance(100, "notify /bin/true", name="web\x1b[2J"), 1, "conversion.bad-text"),
+        (instance(100, "track_interface { eth\x011 }"), 6, "conversion.bad-text"),
+        (instance(100, "notify /bin/true", name="主机").encode("gbk"), 6, "conversion.bad-name"),
         (instance(100) + instance(100, name="again"), 1, "conversion.twice"),
         (instance(100).removesuffix("}\n"), 1, "vrrp.lone-begin"),
         ("include keepalived.conf\n", 1, "vrrp.includes-itself"),
         ("include missing.conf\n", 1, "vrrp.not-here"),
     ],
 )
-def test_a_refusal_names_the_place_and_the_reason(tmp_path: Path, text: str, line: int, code: str) -> None:
+def test_a_refusal_names_the_place_and_the_reason(tmp_path: Path, text: str | bytes, line: int, code: str) -> None:
     with pytest.raises(MigrationError) as refusal:
         plan_of(tmp_path, text, BACKUP)
     assert str(refusal.value).startswith(f"{tmp_path}/n1/keepalived.conf:{line}: ")

@@ -132,6 +132,7 @@ def interpret_node(tree: StatementTree, file: str, node: str, peer: str) -> Node
     _check_keywords(tree.statements)
     for problem in tree.conf.problems:
         raise _error_at(SourceLine(problem.file, problem.line), problem.message)
+    _check_characters(tree.statements)
     for name, line in tree.conditions:
         if name not in (node, peer):
             raise _error_at(line, say("conversion.other-host", name=name, node=node, peer=peer))
@@ -146,6 +147,14 @@ def _check_keywords(statements: Sequence[Statement]) -> None:
             raise _error_at(statement.line, refusal)
         if statement.words[0] not in (*_TRACK_KEYWORDS, "group"):  # These blocks hold names, not keywords.
             _check_keywords(statement.block or ())
+
+
+def _check_characters(statements: Sequence[Statement]) -> None:
+    """Check that all words can be stored in the CIB and shown on a terminal."""
+    for statement in statements:
+        if not all(word.replace("\t", " ").isprintable() for word in statement.words):
+            raise _error_at(statement.line, say("conversion.bad-text"))
+        _check_characters(statement.block or ())
 
 
 class _Interpreter:
@@ -357,6 +366,8 @@ class _Interpreter:
         commands = {}
         for child in children:
             if child.words[0] in NOTIFY_KEYWORDS and child.words[0] not in commands:
+                if child.words[0] == "notify" and "\ufffd" in name:  # The script would get another name.
+                    raise _error_at(child.line, say("conversion.bad-name"))
                 words, rest = self._command_words(child)
                 commands[child.words[0]] = Command(words=words, user=":".join(rest[:2]) or self._user)
                 self._report(child, say("conversion.notify"))

@@ -23,6 +23,8 @@ SENTENCES: Mapping[str, str] = {
     "no-value": "缺少 {keyword}，或它没有值；请补上",
     "no-block": "{keyword} 的条目必须写在花括号中；请更正",
     "bad-command": "命令为空、引号不成对，或不是 UTF-8；请更正",
+    "bad-text": "该行含有控制字符；请删除它",
+    "bad-name": "该脚本会收到其实例或组的名称，而该名称不是 UTF-8；请在两个文件中为它改名",
     "shell": "该命令使用了 shell 语法，keepalived 1 会解释它，keepalived 2 则不会；请把它写入脚本，或写成 /bin/sh -c '...'",
     "complex-process": "只导入单纯的进程名，不能带参数或 quorum；请改用调用 pgrep 的 vrrp_script",
     "bad-weight": "每行只写一个名称，权重写成 `weight 数字 [reverse]`，数字范围为 -253 到 253",

@@ -54,6 +54,8 @@ SENTENCES: Mapping[str, str] = {
     "no-value": "{keyword} is missing or has no value; add it",
     "no-block": "{keyword} needs its entries in braces; correct it",
     "bad-command": "the command is empty, has an unmatched quote, or is not UTF-8; correct it",
+    "bad-text": "the line has a control character; remove it",
+    "bad-name": "this script gets the name of its instance or group, which is not UTF-8; rename that in both files",
     "shell": (
         "the command uses shell syntax, which keepalived 1 interprets and keepalived 2 does not; put it into a "
         "script, or write /bin/sh -c '...'"
