@@ -209,3 +209,10 @@ def test_the_files_are_written_kept_on_a_second_run_and_undone(tmp_path: Path, c
     assert command("manage")[0] == Exit.DISCONNECT
     assert command("--undo")[0] == 0
     assert not any((tmp_path / name).exists() for name in ("quorate.toml", "key", "state/cib/cib-1.xml"))
+
+
+def test_a_node_may_list_itself_as_a_peer(tmp_path: Path, command: Command) -> None:
+    peers = "unicast_peer {\n192.0.2.1\n192.0.2.2\n}"
+    write_pair(tmp_path, *(instance(100, f"unicast_src_ip 192.0.2.{number}", peers) for number in (1, 2)))
+    code, output = command("--peer", "n2", "--dry-run")
+    assert code == 0 and '{ "n1" = "192.0.2.1", "n2" = "192.0.2.2" }' in output

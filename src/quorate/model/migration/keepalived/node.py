@@ -166,6 +166,7 @@ class _Interpreter:
         self._user, self._is_secure, self._default_nic = "", False, ""
         self._definitions: dict[tuple[str, str], Statement] = {}
         self._own_addresses: list[str] = []
+        self._peer_addresses: list[str] = []
 
     def interpret(self, node: str) -> NodeConfiguration:
         known = ("global_defs", "vrrp_instance", "vrrp_sync_group", *_DEFINITION_KEYWORDS)
@@ -186,7 +187,7 @@ class _Interpreter:
             node=node,
             roles=tuple(roles),
             own_addresses=tuple(self._own_addresses),
-            peer_addresses=tuple(peer for instance in self._tree.conf.instances for peer in instance.peers),
+            peer_addresses=tuple(self._peer_addresses),
             differences=tuple(self._differences.values()),
         )
 
@@ -250,13 +251,16 @@ class _Interpreter:
         statement = self._definitions["vrrp_instance", instance.name]
         children = self._select(statement.block, _INSTANCE_KEYWORDS)
         by_keyword = {child.words[0]: child for child in children}
-        if len(instance.peers) > 1:
+        own_addresses = [_ip_argument(child) for child in children if child.words[0] in _SOURCE_KEYWORDS]
+        peer_addresses = [ip for ip in instance.peers if ip not in own_addresses]  # Many files list both nodes.
+        if len(peer_addresses) > 1:
             raise _error_at(by_keyword["unicast_peer"].line, say("conversion.many-peers"))
         nic = instance.interface or self._default_nic
         addresses = tuple(self._address(entry, nic) for entry in _entries(children, *_ADDRESS_KEYWORDS))
         if not addresses:
             raise _error_at(statement.line, say("conversion.no-address", name=instance.name))
-        self._own_addresses += [_ip_argument(child) for child in children if child.words[0] in _SOURCE_KEYWORDS]
+        self._own_addresses += own_addresses
+        self._peer_addresses += peer_addresses
         is_owner = instance.priority == OWNER_PRIORITY
         tracks = [
             track

@@ -17,7 +17,7 @@ SENTENCES: Mapping[str, str] = {
     "twice": "{name} 定义了两次；请删除其中一个",
     "no-member": "{name} 不是 vrrp_instance，或已属于某个同步组；请更正该组",
     "no-address": "{name} 没有虚拟 IP，而 quorate 只导入带虚拟 IP 的实例；请继续用 keepalived 运行它，或将其删除",
-    "many-peers": "节点多于两个，而只能导入双机；请用 `quorate init` 建立集群",
+    "many-peers": "对端多于一个，而只能导入双机；如果其中一个是节点自己，请把它写入 unicast_src_ip，否则请用 `quorate init` 建立集群",
     "address-option": "该地址的选项 {option} 不完整或不能导入；只能使用 dev、label、brd 和 scope global",
     "no-interface": "{address} 没有指定接口；请为它加上 `dev 名称`",
     "no-value": "缺少 {keyword}，或它没有值；请补上",

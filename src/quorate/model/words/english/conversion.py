@@ -44,7 +44,8 @@ SENTENCES: Mapping[str, str] = {
         "remove it"
     ),
     "many-peers": (
-        "there are more than two nodes, and only a pair can be imported; set up the cluster with `quorate init`"
+        "there is more than one peer, and only a pair can be imported; if one is the node itself, name it in "
+        "unicast_src_ip, else set up the cluster with `quorate init`"
     ),
     "address-option": (
         "the option {option} of this address is incomplete or cannot be imported; use only dev, label, brd and scope "
