@@ -157,6 +157,14 @@ def test_shell_syntax_that_all_versions_treat_alike_is_imported(tmp_path: Path, 
     assert parameters_of(plan_of(tmp_path, text, text).initial_cib, "check-alive", "n1")["script"] == imported
 
 
+@pytest.mark.parametrize(
+    "text",
+    [script("alive", "user absent7") + instance(100, TRACK), instance(100, "notify_master /bin/echo absent7")],
+)
+def test_a_script_whose_user_is_missing_is_reported(tmp_path: Path, text: str) -> None:
+    assert "no user absent7" in str(plan_of(tmp_path, text, BACKUP).differences[-1])
+
+
 def test_a_script_that_stops_keepalived_is_reported(tmp_path: Path) -> None:
     program = tmp_path / "check.sh"
     program.touch(0o755)

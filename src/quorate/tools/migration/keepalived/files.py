@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import pwd
 import shutil
 from collections.abc import Iterator
 from glob import iglob
@@ -37,7 +38,7 @@ def load_node(path: Path, node: str, peer: str, *, is_copy: bool) -> NodeConfigu
 
 
 def script_differences(configuration: NodeConfiguration) -> Iterator[BehaviourDifference]:
-    """Yield a note for each script of this machine that is missing, or that seems to depend on keepalived."""
+    """Yield a note for each script of this machine that cannot run, or that seems to depend on keepalived."""
     commands = [
         command
         for role in configuration.roles
@@ -47,9 +48,14 @@ def script_differences(configuration: NodeConfiguration) -> Iterator[BehaviourDi
         )
         if command is not None
     ]
-    for words in dict.fromkeys(command.words for command in commands):
+    for words, user in dict.fromkeys((command.words, command.user.partition(":")[0]) for command in commands):
         program = shutil.which(words[0])
-        if program is None:
+        if user and not _is_user(user):
+            consequence = (
+                f"there is no user {user} here, so this script cannot run, and as a check it fails; create the user, "
+                "or if that word is an argument, put the whole command in quotes"
+            )
+        elif program is None:
             consequence = "this program is missing here, or not executable; keepalived skips such a check, but under quorate it fails"
         elif any(_mentions_daemon(text) for text in (" ".join(words[1:]), *map(_script_text, (program, *words[1:2])))):
             consequence = (
@@ -59,6 +65,14 @@ def script_differences(configuration: NodeConfiguration) -> Iterator[BehaviourDi
         else:
             continue
         yield BehaviourDifference(place=" ".join(words), consequence=consequence)
+
+
+def _is_user(name: str) -> bool:
+    try:
+        pwd.getpwnam(name)
+    except KeyError:
+        return False
+    return True
 
 
 def _mentions_daemon(text: str) -> bool:
