@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.model.cib.fencing_needs import FencingNeeds, fencing_needs
+from quorate.model.cib.fencing_needs import fencing_needs
 from quorate.model.sentences import Sentence, say
 
 from . import (
@@ -236,9 +236,9 @@ def examine_cluster(facts: DoctorFacts) -> DoctorDiagnosis:
         *live.time_zone_findings(facts),
         *promises.findings(facts, protection),
     ]
-    needs = FencingNeeds() if facts.cib is None else fencing_needs(facts.cib)
-    if needs.are_all_exempt:
-        all_findings = harmless.without_needless(all_findings)
+    harmless_services = harmless.services_if_all_unfenced(facts)
+    if harmless_services and facts.cib is not None:
+        all_findings = harmless.without_needless(all_findings, needs_quorum=not fencing_needs(facts.cib).are_all_exempt)
     acceptance_reasons = facts.settings.accepted_findings
     accepted_findings = [
         finding for finding in all_findings if finding.code in acceptance_reasons and finding.severity < Severity.BROKEN
@@ -261,5 +261,5 @@ def examine_cluster(facts: DoctorFacts) -> DoctorDiagnosis:
         # The sort is stable, so equal findings keep the order of the rules.
         findings=tuple(sorted(open_findings, key=lambda finding: (not finding.is_down, -finding.severity))),
         accepted_findings=tuple((finding, acceptance_reasons[finding.code]) for finding in accepted_findings),
-        harmless_services=tuple(sorted(needs.exempt_ids)) if needs.are_all_exempt and not protection.can_fence else (),
+        harmless_services=() if protection.can_fence else harmless_services,
     )

@@ -23,7 +23,6 @@ from quorate.core.replication.state import ReplicatedState
 from quorate.core.scheduler.constraints.defence import ACCEPTED, REFUSED, TWO_NODE_DEFENCE_OPTION
 from quorate.model.arbiters import Nature
 from quorate.model.cib import Cib, effective_option_name
-from quorate.model.cib.fencing_needs import fencing_needs
 from quorate.model.fencing.advice import UnfenceableNode, option_findings, unfenceable_nodes, ways_to_fence
 from quorate.model.fencing.agents import can_stop_node
 from quorate.model.fencing.devices import (
@@ -41,6 +40,7 @@ from quorate.model.values import is_true
 
 from .facts import DoctorFacts, SplitBrainProtection
 from .findings import CONFIGURATION_LOCATION, Finding, Severity, as_sentence, location_in_configuration
+from .harmless import unfenced_ids
 from .primitives import agent_spec_of, all_primitives
 from .quorum import LOCK_ARBITER_EXAMPLE_LINES, SET_POLICY_STOP_COMMAND
 
@@ -162,7 +162,7 @@ def _check_no_device(facts: DoctorFacts, protection: SplitBrainProtection) -> It
 def _services_beside_harmless(facts: DoctorFacts) -> tuple[str, ...]:
     """Return the services that need fencing, if there are also some that do not. Otherwise return nothing."""
     cib = facts.cib
-    if cib is None or not (exempt_ids := fencing_needs(cib).exempt_ids):
+    if cib is None or not (exempt_ids := unfenced_ids(facts)):
         return ()
     names = (each.get("id", "") for each in all_primitives(cib) if agent_spec_of(cib, each)[0] != "stonith")
     return tuple(name for name in names if name not in exempt_ids)

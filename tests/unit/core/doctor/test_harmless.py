@@ -107,6 +107,16 @@ def test_a_harmless_service_that_requires_fencing_needs_a_device() -> None:
     assert "no-fencing" in doctor(state)[0]
 
 
+@pytest.mark.parametrize("enabled", ["true", "false"])
+def test_a_harmless_service_that_requires_quorum_needs_no_device(enabled: str) -> None:
+    app = resource("app", overlap="harmless", requires="quorum")
+    codes = doctor(pair(up("app"), resources=app, stonith_enabled=enabled), ONE_LINK)[0]
+    assert "one-path" in codes and not {"no-fencing", "fencing-disabled"} & set(codes)
+    mixed = pair(up("app") + up("db"), resources=app + resource("db"), stonith_enabled=enabled)
+    problem = in_words(examine_cluster(facts_of(mixed)).findings[0].problem)
+    assert " db" in problem and " app" not in problem
+
+
 def test_a_lost_node_of_a_harmless_pair_holds_up_only_the_configuration() -> None:
     state = pair(ADDRESS_UP, ADDRESS_UP, away={2: "lost"})
     (line,) = status_lines(state)
