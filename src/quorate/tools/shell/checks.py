@@ -38,6 +38,7 @@ from quorate.model.values import INFINITY
 from quorate.model.words import in_words
 
 from ..commands.retired import find_obsolete_settings, is_promotable
+from .address_parameters import parameter_problems
 from .agent_checks import (
     ConfigFinding,
     check_against_agent,
@@ -361,6 +362,8 @@ def _check_object(
         if is_clustermon_with_agent(obj.element):
             # ClusterMon is configured to call an external program on cluster events, which is not supported
             yield warning_finding(f"{obj.id}: {in_words(say('migration.calls-program'))}")
+    if obj.keyword == "primitive":
+        yield from map(error_finding, parameter_problems(obj.element))
     if obj.keyword == "bundle":
         yield from _check_control_port(obj.element)
     if obj.keyword in ("primitive", "rsc_template", "group", "clone", "ms", "bundle"):

@@ -10,6 +10,7 @@ from collections.abc import Callable
 
 from lxml import etree
 
+from quorate.model.addresses.reports import ADDRESS_AGENT
 from quorate.model.cib import apply
 from quorate.model.cib.nvpairs import resource_location, set_pair
 from quorate.model.cib.overlap import OVERLAP_META, overlap_declarations
@@ -20,9 +21,10 @@ from quorate.model.values import boolean, is_true
 from quorate.model.words import in_words
 
 from ...commands import parameters, resources
-from ...commands.shared_addresses import cloned_addresses, format_problem
+from ...commands.shared_addresses import SHARED_AGENT, agent_of, cloned_addresses, format_problem
 from ...failure import CommandFailed, Exit
 from .. import completions
+from ..address_parameters import change_problems, parameter_problems
 from ..language.kinds import CLONE_TAGS, RESOURCE_TAGS, ConfigObject, Element, assign_ids, ids_in_use
 from ..language.lexer import LanguageError
 from ..session import Session
@@ -97,7 +99,8 @@ def _make_attribute_handler(option: str | None, command_name: str) -> Callable[[
         argv = [option] if option else []
         argv += ["--resource", name]
         if action == "set":
-            if option == "--meta" and not session.options.force and (refusals := _meta_refusals(session, args)):
+            find_refusals = {"--meta": _meta_refusals, None: _parameter_refusals}.get(option)
+            if find_refusals and not session.options.force and (refusals := find_refusals(session, args)):
                 for text in refusals:
                     session.error(text)
                 return session.error("nothing was changed")
@@ -110,6 +113,21 @@ def _make_attribute_handler(option: str | None, command_name: str) -> Callable[[
         return code
 
     return run
+
+
+def _parameter_refusals(session: Session, args: list[str]) -> list[str]:
+    """Return why `param RESOURCE set NAME VALUE` is refused: a virtual IP would reject or ignore it."""
+    name, _, parameter, value = args
+    cib = session.cib()
+    element = cib.find_configured(name)
+    if element is None or agent_of(element) not in (ADDRESS_AGENT, SHARED_AGENT):
+        return []
+    trial = cib.copy()
+    apply(trial, set_pair(trial, resource_location(trial, name, "instance_attributes"), parameter, value))
+    changed = trial.find_configured(name)
+    assert changed is not None
+    known_problems = list(parameter_problems(element))  # Two mistakes can then be corrected one by one.
+    return [] if known_problems else list(change_problems(changed, parameter))
 
 
 def _meta_refusals(session: Session, args: list[str]) -> list[str]:

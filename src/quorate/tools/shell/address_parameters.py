@@ -1,0 +1,30 @@
+"""Checks the parameters of a virtual IP before they are stored. An invalid one would stop an address that is served."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from quorate.model.addresses.parameters import AddressParameterError, parse_address_parameters
+from quorate.model.addresses.reports import ADDRESS_AGENT
+from quorate.model.cib.nvpairs import literal_parameters
+from quorate.model.words import in_words
+
+from ..commands.shared_addresses import SHARED_AGENT, agent_of, has_plain_parameters
+from .language.kinds import Element
+
+
+def parameter_problems(primitive: Element) -> Iterator[str]:
+    """Yield why an `ocf:quorate:address` would be "not configured". Templates, rules and references are not followed."""
+    parameters = literal_parameters(primitive)
+    if agent_of(primitive) == ADDRESS_AGENT and has_plain_parameters(primitive) and "ip" in parameters:
+        try:
+            parse_address_parameters(parameters)
+        except AddressParameterError as error:
+            yield f"{primitive.get('id')}: {in_words(error.localized_message)}"
+
+
+def change_problems(changed_primitive: Element, name: str) -> Iterator[str]:
+    """Yield why the parameter `name` must not be set as it is in this primitive."""
+    yield from parameter_problems(changed_primitive)
+    if name == "clusterip_hash" and agent_of(changed_primitive) == SHARED_AGENT:  # Old guides set it after the clone.
+        yield f"{changed_primitive.get('id')} is served by {SHARED_AGENT}, which ignores {name}; set `hash` instead"
