@@ -185,7 +185,9 @@ def init(
             Exit.CANTCREAT, f"{settings_path} cannot be written ({error.strerror}); run as root or use --config"
         )
     click.echo(f"{settings_path}: written for node {this} of cluster {cluster}.")
-    for warning in (*settings.warnings(), *_nonlocal_address_warnings(settings)):
+    # Like the doctor, this asks for no second link if all services are harmless.
+    advice = [str(each) for each in settings.advice() if first_cib is None or each.code != "one-path"]
+    for warning in (*advice, *_nonlocal_address_warnings(settings)):
         click.echo(f"warning: {warning}")
     if start:
         return _start(settings)

@@ -119,6 +119,11 @@ def test_one_command_writes_all_files_starts_the_node_and_says_where_the_address
     assert cib.root.xpath("//op/@name") == ["monitor"] and not cib.root.xpath("//nvpair[@name='stonith-enabled']")
 
 
+@pytest.mark.parametrize("options", [(), ("--virtual-ip=10.0.0.100",)])
+def test_only_a_harmless_pair_is_not_told_to_add_a_link(machine: Machine, options: tuple[str, ...]) -> None:
+    assert ("only one heartbeat link" in machine.init(*options).output) == (not options)
+
+
 def test_several_addresses_move_together_in_front_of_a_cloned_service(machine: Machine) -> None:
     result = machine.init(
         "--virtual-ip=10.0.0.100/32", "--virtual-ip=2001:DB8::100", "--service=nginx.service", "--start"
