@@ -44,6 +44,11 @@ def test_the_last_drop_in_wins(machine: Path, word: str, is_told: bool) -> None:
     assert bool(list(networkd.examine_networkd())) is is_told
 
 
+def test_the_advice_says_what_a_harmless_address_needs(machine: Path) -> None:
+    (finding,) = networkd.examine_networkd()
+    assert "overlap=harmless needs `yes`" in str(finding)
+
+
 def test_a_machine_without_networkd_has_no_finding(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(networkd, "ROOT", tmp_path)
     assert list(networkd.examine_networkd()) == []

@@ -51,7 +51,10 @@ SENTENCES: Mapping[str, str] = {
     "no-updater": "it reboots all nodes at the same time, and the unit that lets a reboot wait for its turn does not run",
     "let-reboots-wait": "let the reboots wait",
     "drops-addresses": "it removes virtual IPs when it is restarted, for example after an update ({name})",
-    "keep-addresses": "let it keep them, with these commands",
+    "keep-addresses": (
+        "let it keep them, with these commands (an ocf:quorate:address with overlap=harmless needs `yes` instead of "
+        "`static`, which is safe only without DHCP)"
+    ),
     # This and the following entries are about addresses and ports.
     "strange-address": "{address} is not an address of this machine",
     "configure-address": "configure it on an interface or correct addresses",
