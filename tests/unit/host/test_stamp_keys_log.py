@@ -102,7 +102,7 @@ def test_known_codes_become_sentences_followed_by_the_remaining_fields() -> None
 def test_the_first_template_whose_fields_are_present_is_used() -> None:
     gone = {"node": "n2", "grace_ms": "5"}
     assert format_report("manager-gone", gone) == (
-        "The manager of n2 is gone; for 5 ms nothing moves, then its node is fenced"
+        "The manager of n2 is gone; for 5 ms nothing moves, then the node counts as lost"
     )
     assert format_report("manager-gone", {"cause": "x"}) == "The manager is absent: x"
     view = {"members": "a", "nodes": "a b", "lost": "", "view": "3.1.0"}

@@ -198,6 +198,7 @@ def test_a_word_gets_its_article(what: str, told: str) -> None:
 def test_a_report_may_hold_sentences() -> None:
     fields = {"what": say("doctor.no-fencing"), "remedy": say("doctor.stop-part")}
     assert format_report("not-safe-yet", fields).startswith("Not safe yet: No fence device is configured. ")
+    assert "overlap=harmless" in format_report("not-safe-yet", fields)
 
 
 def test_a_message_of_another_release_may_have_no_text() -> None:

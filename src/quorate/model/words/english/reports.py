@@ -46,7 +46,10 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "corosync-missing": ("Corosync does not answer: {error}",),
     "corosync-found": ("Corosync answers",),
     "corosync-unchanged": ("Corosync is not using the current settings: {error}",),
-    "not-safe-yet": ("Not safe yet: {what}. {remedy}; `quorate doctor` says more",),
+    "not-safe-yet": (
+        "Not safe yet: {what}. {remedy}. This node has no configuration yet, so that may be done already, or be needless "
+        "because all services have overlap=harmless; `quorate doctor` says more",
+    ),
     # "facts" are the previous manager's saved state
     "facts-unreadable": ("The state saved by this node's previous manager cannot be read ({text}): it is rebuilt",),
     "log-file": ("{file} cannot be written ({error}): the log goes to standard error",),
@@ -88,7 +91,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     ),
     "manager-joined": ("The manager has connected to the engine",),
     "manager-gone": (
-        "The manager of {node} is gone; for {grace_ms} ms nothing moves, then its node is fenced",
+        "The manager of {node} is gone; for {grace_ms} ms nothing moves, then the node counts as lost",
         "The manager is absent: {cause}",
     ),
     # the grace period has expired
