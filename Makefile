@@ -69,6 +69,7 @@ help-all:
 	@echo "make demo-ansible  an Ansible play takes three empty nodes to a served address; needs root (ALL=1: also bad input, a new node and lost ones; ANSIBLE=newest)"
 	@echo "make soak-update  quorate update on three machines with systemd: a reboot, a broken package, power cuts in each step (ONLY=\"reboot broken\")"
 	@echo "make demo-storage  two storage controllers and a client as virtual machines: a port fails, then the power"
+	@echo "make demo-pair   two machines with systemd go from keepalived to quorate and back; then a new pair is set up in three commands"
 	@echo "make demo-drbd   a DRBD pair as virtual machines: a cut replication link, a split brain and two power cuts"
 	@echo "make soak-drbd   FAULTS=50 random faults on a DRBD pair under quorate, and the same under Pacemaker (SEED=1)"
 	@echo "make soak-gfs2   FAULTS=20 random faults on GFS2 with two writers (SEED=1)"
@@ -84,6 +85,7 @@ help-all:
 	@echo "make simulate    SEEDS=2000 simulated clusters with faults"
 	@echo "make simulate-self-fencing  SEEDS=2000 simulated runs of failover without a fence device"
 	@echo "make simulate-services  SEEDS=2000 simulated gaps and crashes of a service, with events and with polling only"
+	@echo "make simulate-addresses  SEEDS=2000 simulated runs of a harmless virtual IP beside a database"
 	@echo "make simulate-store  SEEDS=2000 simulated runs of two nodes with a store"
 	@echo "make groups      SEEDS=2000 simulated runs of the group layer, on each number of nodes"
 	@echo "make planted     applies each mutant in turn: the simulator must catch every one"
@@ -134,6 +136,11 @@ demo-ansible: .venv/.ready packages
 
 soak-update: deb
 	@$(PYTHON) -m tests.machines.installation.update $(ONLY)
+
+.PHONY: demo-pair
+demo-pair: export KEEP := $(KEEP)
+demo-pair: deb
+	@$(PYTHON) -m tests.machines.pair
 
 .PHONY: demo-drbd
 demo-drbd: export KEEP := $(KEEP)
@@ -316,6 +323,10 @@ simulate-self-fencing: .venv/.ready
 simulate-services: .venv/.ready
 	@$(BIN)/quorate simulate --services --seeds $(SEEDS)
 
+.PHONY: simulate-addresses
+simulate-addresses: .venv/.ready
+	@$(BIN)/quorate simulate --addresses --seeds $(SEEDS)
+
 simulate-store: .venv/.ready
 	@$(BIN)/quorate simulate --store --seeds $(SEEDS)
 
@@ -329,6 +340,7 @@ planted: .venv/.ready
 	@$(BIN)/quorate simulate --daily --mutants --seeds 60
 	@$(BIN)/quorate simulate --life --mutants --seeds 60
 	@$(BIN)/quorate simulate --services --mutants --seeds 1200
+	@$(BIN)/quorate simulate --addresses --mutants --seeds 25
 	@$(BIN)/quorate simulate --storage --mutants --seeds 60
 	@$(BIN)/quorate simulate --store --mutants --seeds 60
 
