@@ -40,6 +40,20 @@ def test_ipaddr2_stays_on_a_dead_nic_and_the_exit_code_stays_too():
     assert "do: crm configure filter" in text and "does not count" in text
 
 
+@pytest.mark.parametrize("agent", ["check", "NetworkPort"])
+def test_an_address_that_needs_a_check_runs_and_fails_over(agent):
+    check = service("alive", agent=agent, more=pairs("alive", "instance_attributes", name="alive"), overlap="harmless")
+    ban = (
+        '<rsc_location id="needs" rsc="vip"><rule id="r" score="-INFINITY">'
+        '<expression id="e" attribute="alive" operation="ne" value="1"/></rule></rsc_location>'
+    )
+    inputs = given(cib(clone("checks", check), address(overlap="harmless"), constraints=ban))
+    proof = prove(
+        inputs.settings, inputs.cib, jobs=1, seeds_max=1, is_selected=lambda c: c.text.endswith("loses power")
+    )
+    assert max(verdict.outcome for verdict in proof.verdicts) is FaultOutcome.OUTAGE
+
+
 def test_the_builtin_address_leaves_a_dead_nic():
     proof = proof_of(given(cib(devices(), address())), "nic")
     assert 1 <= max(verdict.outage_seconds for verdict in proof.verdicts) <= 2

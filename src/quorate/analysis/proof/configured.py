@@ -66,6 +66,7 @@ class ConfiguredService(msgspec.Struct, frozen=True, kw_only=True):
     promoted_max: int = 1
     required_hosts: tuple[str, ...] = ()  # external hosts without which it cannot work
     ping: PingResource | None = None
+    check_attribute: str = ""  # the node attribute in which it reports that a check passes (1) or fails (0)
     # A process exit or a similar event triggers its monitor at once (`monitor-on-event`).
     monitors_on_event: bool = True
     is_harmless: bool = False  # two copies of it are no violation
@@ -123,6 +124,7 @@ def _iter_services(cib: Cib, resources: Element) -> Iterator[ConfiguredService]:
             required_hosts=_required_hosts(cib, primitive, agent),
             promoted_max=promoted_max,
             ping=_ping_resource(cib, primitive, agent),
+            check_attribute=_check_attribute(cib, primitive, agent),
             monitors_on_event=is_monitored_on_event(cib, primitive.get("id", "")),
             is_harmless=overlaps.is_harmless(primitive.get("id", "")),
             ip=_virtual_ip(cib, primitive) if ancestry[-1].tag in ("primitive", "group") else "",
@@ -222,6 +224,12 @@ def _ping_resource(cib: Cib, primitive: Element, agent: str) -> PingResource | N
         attribute=parameter(cib, primitive, "name") or "pingd",
         weight=parse_digits(weight) if weight.isdecimal() else 1,
     )
+
+
+def _check_attribute(cib: Cib, primitive: Element, agent: str) -> str:
+    if agent == "NetworkPort":
+        return parameter(cib, primitive, "name") or f"port-{parameter(cib, primitive, 'interface')}"
+    return (parameter(cib, primitive, "name") or "") if agent == "check" else ""
 
 
 def machines_by_device(devices: Iterable[FenceDevice], node_names: Sequence[str]) -> dict[str, str]:

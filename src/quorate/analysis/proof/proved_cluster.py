@@ -149,6 +149,7 @@ class SimulatedUserCluster(SimulatedCluster):
             self.outage_tracker,
             *self.drbd.values(),
             _PingObserver(self),
+            _CheckObserver(self, cib),
             _SelfFenceObserver(self),
             *([self.guests] if guests_by_service else []),
         ]
@@ -502,6 +503,20 @@ class _PingObserver(Observer):
         if self._reported_values.get(key) != value:
             self._reported_values[key] = value
             self._cluster.set_attribute(node, ping.attribute, value)
+
+
+class _CheckObserver(Observer):
+    """Simulates `ocf:quorate:check` and `NetworkPort`. A check keeps its result from the CIB, and otherwise passes."""
+
+    def __init__(self, cluster: SimulatedUserCluster, cib: Cib) -> None:
+        self._cluster = cluster
+        attributes = _attributes_to_restore(cib, tuple(cluster.all_nodes))
+        self._results = {(node, name): value for node, name, value in attributes}
+
+    def on_action_finished(self, node: str, effect: fx.RunAgent, rc: int) -> None:
+        service = self._cluster.services.get(primitive_id(effect.resource))
+        if service is not None and (name := service.check_attribute) and effect.operation == "start" and not rc:
+            self._cluster.set_attribute(node, name, self._results.get((node, name), "1"))
 
 
 def _device_monitor_ms(cib: Cib) -> int:
