@@ -94,16 +94,22 @@ def test_variables_conditions_and_the_includes_of_a_copy_are_resolved(tmp_path: 
         (instance(100, "unicast_peer {\n192.0.2.2\n192.0.2.3\n}"), 6, "conversion.many-peers"),
         (instance(100, "@n3 nopreempt"), 6, "conversion.other-host"),
         (instance(100, "track_script { a b }") + script("a"), 6, "conversion.bad-weight"),
-        (script("alive", command="ss -l | grep 80") + instance(100, TRACK), 2, "conversion.shell"),
+        *(
+            (script("alive", command=command) + instance(100, TRACK), 2, "conversion.shell")
+            for command in ("ss -l | grep 80", "ps -C nginx|wc -l", "ping -c 1 gw > /dev/null", "sh -c 'a' && b")
+        ),
         (script("alive", command="/bin/test 'a") + instance(100, TRACK), 2, "conversion.bad-command"),
         (script("alive", "interval soon") + instance(100, TRACK), 3, "vrrp.out-of-range"),
+        (instance(100, "notify /bin/true", name="web\x1b[2J"), 1, "conversion.bad-text"),
+        (instance(100, "track_interface { eth\x011 }"), 6, "conversion.bad-text"),
+        (instance(100, "notify /bin/true", name="主机").encode("gbk"), 6, "conversion.bad-name"),
         (instance(100) + instance(100, name="again"), 1, "conversion.twice"),
         (instance(100).removesuffix("}\n"), 1, "vrrp.lone-begin"),
         ("include keepalived.conf\n", 1, "vrrp.includes-itself"),
         ("include missing.conf\n", 1, "vrrp.not-here"),
     ],
 )
-def test_a_refusal_names_the_place_and_the_reason(tmp_path: Path, text: str, line: int, code: str) -> None:
+def test_a_refusal_names_the_place_and_the_reason(tmp_path: Path, text: str | bytes, line: int, code: str) -> None:
     with pytest.raises(MigrationError) as refusal:
         plan_of(tmp_path, text, BACKUP)
     assert str(refusal.value).startswith(f"{tmp_path}/n1/keepalived.conf:{line}: ")
@@ -136,6 +142,27 @@ def test_a_copy_that_cannot_be_read_is_refused(tmp_path: Path, text: str, reason
 def test_a_difference_is_reported(tmp_path: Path, text: str, code: str) -> None:
     (difference,) = plan_of(tmp_path, text, BACKUP).differences
     assert has_message(str(difference), f"conversion.{code}")
+
+
+@pytest.mark.parametrize(
+    ("command", "imported"),
+    [
+        ("</dev/tcp/127.0.0.1/80", "/bin/sh -c '</dev/tcp/127.0.0.1/80'"),
+        ("timeout 1 bash -ec '</dev/tcp/::1/80'", "timeout 1 bash -ec '</dev/tcp/::1/80'"),
+        ('sh -c \\"ss -l | grep 80\\"', "sh -c 'ss -l | grep 80'"),
+    ],
+)
+def test_shell_syntax_that_all_versions_treat_alike_is_imported(tmp_path: Path, command: str, imported: str) -> None:
+    text = script("alive", command=command) + instance(100, TRACK)
+    assert parameters_of(plan_of(tmp_path, text, text).initial_cib, "check-alive", "n1")["script"] == imported
+
+
+@pytest.mark.parametrize(
+    "text",
+    [script("alive", "user absent7") + instance(100, TRACK), instance(100, "notify_master /bin/echo absent7")],
+)
+def test_a_script_whose_user_is_missing_is_reported(tmp_path: Path, text: str) -> None:
+    assert "no user absent7" in str(plan_of(tmp_path, text, BACKUP).differences[-1])
 
 
 def test_a_script_that_stops_keepalived_is_reported(tmp_path: Path) -> None:
@@ -190,3 +217,10 @@ def test_the_files_are_written_kept_on_a_second_run_and_undone(tmp_path: Path, c
     assert command("manage")[0] == Exit.DISCONNECT
     assert command("--undo")[0] == 0
     assert not any((tmp_path / name).exists() for name in ("quorate.toml", "key", "state/cib/cib-1.xml"))
+
+
+def test_a_node_may_list_itself_as_a_peer(tmp_path: Path, command: Command) -> None:
+    peers = "unicast_peer {\n192.0.2.1\n192.0.2.2\n}"
+    write_pair(tmp_path, *(instance(100, f"unicast_src_ip 192.0.2.{number}", peers) for number in (1, 2)))
+    code, output = command("--peer", "n2", "--dry-run")
+    assert code == 0 and '{ "n1" = "192.0.2.1", "n2" = "192.0.2.2" }' in output

@@ -14,6 +14,7 @@ import msgspec
 from quorate.model.addresses.parameters import AddressParameterError, parse_address_parameters
 from quorate.model.files.keepalived import SourceLine, Statement, StatementTree, VrrpInstance
 from quorate.model.migration import BehaviourDifference, MigrationError, import_error
+from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
 from quorate.model.values import parse_digits
 
@@ -32,7 +33,8 @@ _DEFINITION_KEYWORDS = {
     "vrrp_script": ("script", "interval", "timeout", "weight", "rise", "fall", "user"),
     "vrrp_track_process": ("process", "quorum", "weight"),
 }
-_SHELL_OPERATORS = ("|", "&&", ";", ">", "<", "2>", "&>", "$(", "`")
+_QUOTED = lazy_pattern(r"""'[^']*'|"[^"]*"|\\.""")
+_SHELL_OPERATORS = ("|", "&&", ";", ">", "<", "$(", "`")
 _SECONDS_MAX = 86_400
 
 
@@ -130,6 +132,7 @@ def interpret_node(tree: StatementTree, file: str, node: str, peer: str) -> Node
     _check_keywords(tree.statements)
     for problem in tree.conf.problems:
         raise _error_at(SourceLine(problem.file, problem.line), problem.message)
+    _check_characters(tree.statements)
     for name, line in tree.conditions:
         if name not in (node, peer):
             raise _error_at(line, say("conversion.other-host", name=name, node=node, peer=peer))
@@ -146,6 +149,14 @@ def _check_keywords(statements: Sequence[Statement]) -> None:
             _check_keywords(statement.block or ())
 
 
+def _check_characters(statements: Sequence[Statement]) -> None:
+    """Check that all words can be stored in the CIB and shown on a terminal."""
+    for statement in statements:
+        if not all(word.replace("\t", " ").isprintable() for word in statement.words):
+            raise _error_at(statement.line, say("conversion.bad-text"))
+        _check_characters(statement.block or ())
+
+
 class _Interpreter:
     """Interprets one file, and collects its differences."""
 
@@ -155,6 +166,7 @@ class _Interpreter:
         self._user, self._is_secure, self._default_nic = "", False, ""
         self._definitions: dict[tuple[str, str], Statement] = {}
         self._own_addresses: list[str] = []
+        self._peer_addresses: list[str] = []
 
     def interpret(self, node: str) -> NodeConfiguration:
         known = ("global_defs", "vrrp_instance", "vrrp_sync_group", *_DEFINITION_KEYWORDS)
@@ -175,7 +187,7 @@ class _Interpreter:
             node=node,
             roles=tuple(roles),
             own_addresses=tuple(self._own_addresses),
-            peer_addresses=tuple(peer for instance in self._tree.conf.instances for peer in instance.peers),
+            peer_addresses=tuple(self._peer_addresses),
             differences=tuple(self._differences.values()),
         )
 
@@ -239,13 +251,16 @@ class _Interpreter:
         statement = self._definitions["vrrp_instance", instance.name]
         children = self._select(statement.block, _INSTANCE_KEYWORDS)
         by_keyword = {child.words[0]: child for child in children}
-        if len(instance.peers) > 1:
+        own_addresses = [_ip_argument(child) for child in children if child.words[0] in _SOURCE_KEYWORDS]
+        peer_addresses = [ip for ip in instance.peers if ip not in own_addresses]  # Many files list both nodes.
+        if len(peer_addresses) > 1:
             raise _error_at(by_keyword["unicast_peer"].line, say("conversion.many-peers"))
         nic = instance.interface or self._default_nic
         addresses = tuple(self._address(entry, nic) for entry in _entries(children, *_ADDRESS_KEYWORDS))
         if not addresses:
             raise _error_at(statement.line, say("conversion.no-address", name=instance.name))
-        self._own_addresses += [_ip_argument(child) for child in children if child.words[0] in _SOURCE_KEYWORDS]
+        self._own_addresses += own_addresses
+        self._peer_addresses += peer_addresses
         is_owner = instance.priority == OWNER_PRIORITY
         tracks = [
             track
@@ -355,6 +370,8 @@ class _Interpreter:
         commands = {}
         for child in children:
             if child.words[0] in NOTIFY_KEYWORDS and child.words[0] not in commands:
+                if child.words[0] == "notify" and "\ufffd" in name:  # The script would get another name.
+                    raise _error_at(child.line, say("conversion.bad-name"))
                 words, rest = self._command_words(child)
                 commands[child.words[0]] = Command(words=words, user=":".join(rest[:2]) or self._user)
                 self._report(child, say("conversion.notify"))
@@ -369,10 +386,12 @@ class _Interpreter:
             command, *rest = line_words[line_words.index(keyword) + 1 :]
             words = tuple(shlex.split(command))
         except ValueError:
-            words, rest = (), []
+            command, words, rest = "", (), []
         if not words or not all(word.isprintable() and "\ufffd" not in word for word in (*words, *rest)):
             raise _error_at(statement.line, say("conversion.bad-command"))
-        if any(word.startswith(_SHELL_OPERATORS) for word in words) and "-c" not in words[1:2]:
+        if len(words) == 1 and command.startswith("</"):  # All versions let a shell open it, as in </dev/tcp/HOST/PORT.
+            words = ("/bin/sh", "-c", f"<{shlex.quote(words[0][1:])}")
+        elif any(operator in _QUOTED.sub("", command) for operator in _SHELL_OPERATORS):
             raise _error_at(statement.line, say("conversion.shell"))
         return words, [word for word in rest if word != "}"]
 

@@ -44,7 +44,8 @@ SENTENCES: Mapping[str, str] = {
         "remove it"
     ),
     "many-peers": (
-        "there are more than two nodes, and only a pair can be imported; set up the cluster with `quorate init`"
+        "there is more than one peer, and only a pair can be imported; if one is the node itself, name it in "
+        "unicast_src_ip, else set up the cluster with `quorate init`"
     ),
     "address-option": (
         "the option {option} of this address is incomplete or cannot be imported; use only dev, label, brd and scope "
@@ -54,6 +55,8 @@ SENTENCES: Mapping[str, str] = {
     "no-value": "{keyword} is missing or has no value; add it",
     "no-block": "{keyword} needs its entries in braces; correct it",
     "bad-command": "the command is empty, has an unmatched quote, or is not UTF-8; correct it",
+    "bad-text": "the line has a control character; remove it",
+    "bad-name": "this script gets the name of its instance or group, which is not UTF-8; rename that in both files",
     "shell": (
         "the command uses shell syntax, which keepalived 1 interprets and keepalived 2 does not; put it into a "
         "script, or write /bin/sh -c '...'"
