@@ -403,8 +403,10 @@ class Controller(ManagerPart):
                 )
             return
         is_probe = entry.operation == "monitor" and not entry.interval_ms
+        # An address that a holder still answers for is refused, and `overlaps.trouble_report` has already said so.
+        is_awaited = entry.rc == status.RC_REFUSED and requests.is_harmless_start(in_flight_action.action)
         self._effects.report(
-            "info" if is_probe and entry.status == status.COMPLETE else "warning",
+            "info" if is_awaited or (is_probe and entry.status == status.COMPLETE) else "warning",
             "action-failed",
             resource=entry.resource,
             operation=entry.operation,

@@ -61,7 +61,7 @@ def schedule_fencing_and_shutdowns(ws: WorkingSet) -> None:
                 dc_down_action = shutdown
             else:
                 shutdowns.append(shutdown)
-        if fencing is None and node.unclean:
+        if fencing is None and node.unclean and not _has_only_harmless_services(ws):
             is_integrity_lost = True
             ws.warn("cannot-fence", say("warnings.cannot-fence", node=node.name), node.name)
     if is_integrity_lost:
@@ -79,6 +79,12 @@ def schedule_fencing_and_shutdowns(ws: WorkingSet) -> None:
             order_actions(action, dc_down_action, ORDERED)
     elif fencings:
         order_actions(fencings[-1], dc_down_action, ORDERED)
+
+
+def _has_only_harmless_services(ws: WorkingSet) -> bool:
+    """Return whether nothing waits for fencing, so that a node that cannot be fenced needs no warning."""
+    primitives = (rsc for rsc in ws.all_resources if rsc.kind is ResourceVariant.PRIMITIVE)
+    return bool(ws.overlaps.harmless_ids) and all(rsc.skips_fencing for rsc in primitives)
 
 
 def _has_managed_resource(ws: WorkingSet, rsc: Resource) -> bool:
