@@ -289,3 +289,11 @@ CATCHING_SEEDS = {
 def test_a_mutant_is_caught(name):
     seed, code = CATCHING_SEEDS[name]
     assert run_seed(seed, BUGS[name].scenarios, BUGS[name]).violation.startswith(code)
+
+
+@pytest.mark.parametrize("seconds", [5, 6, 7])
+def test_a_holder_whose_cables_return_gives_way_within_one_exchange(seconds):
+    cluster = formed()
+    inject(cluster, "all-cables", seconds)
+    assert_undisturbed(cluster, 3)
+    assert cluster.overlap_ns <= SECOND // 20

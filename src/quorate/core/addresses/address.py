@@ -157,6 +157,9 @@ class VirtualAddress:
             self._restart_tests(now)
         if packet.kind == "probe":
             self.evidence.on_probe_heard(node, now)
+            if node and self._took_over and self._round is None and self._next_purpose() is Purpose.RIVAL:
+                # The former holder probes as soon as its carrier is back, so ask at once whether it has the address.
+                self._round = ProbeRound(purpose=Purpose.RIVAL, due_at=now, probe_count=1)
         elif self.state is State.HELD and self._may_yield and node and node not in self._nodes.online:
             self._on_rival_heard(node, packet, now)
         elif self._round is not None and self._round.purpose in (Purpose.START, Purpose.WAIT, Purpose.VANISHED):
