@@ -296,4 +296,13 @@ def test_a_holder_whose_cables_return_gives_way_within_one_exchange(seconds):
     cluster = formed()
     inject(cluster, "all-cables", seconds)
     assert_undisturbed(cluster, 3)
-    assert cluster.overlap_ns <= SECOND // 20
+    assert cluster.overlap_ns <= SECOND // 10  # one sample
+
+
+def test_a_holder_that_was_paused_gives_way_before_it_notices_the_split():
+    cluster = formed()
+    old_node = cluster.serving_node
+    cluster.network.partition([1], [2])  # A paused virtual machine loses its heartbeats.
+    SCENARIOS["pause"](cluster, old_node, 2 * SECOND).inject(cluster)
+    cluster.wait(2.3)
+    assert cluster.holders == [cluster.serving_node] != [old_node]

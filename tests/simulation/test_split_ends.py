@@ -101,8 +101,30 @@ def test_the_engine_is_told_again_after_a_restart(restart: str) -> None:
     getattr(node, restart)()
     run(cluster, 10)
     assert node.engine.detector.has_split_risk
+
+
+def test_the_risk_is_withdrawn_when_a_majority_has_all_nodes_back() -> None:
+    cluster = formed(SERVICE, {"stonith-enabled": "false"}, nodes=3)
+    cut(cluster)
+    assert cluster.nodes["n2"].engine.detector.has_split_risk
     heal(cluster)
-    assert not node.engine.detector.has_split_risk
+    assert not cluster.nodes["n2"].engine.detector.has_split_risk
+
+
+@pytest.mark.parametrize(
+    ("resources", "options"), [(SERVICE, UNFENCED), (HARMLESS, {})], ids=["no fencing", "harmless"]
+)
+def test_an_owner_that_was_paused_does_not_wait_either(resources: str, options: dict[str, str]) -> None:
+    cluster = formed(resources, options)
+    flap(cluster)
+    (owner,) = cluster.owners("web")
+    cluster.network.partition([1], [2])  # A paused virtual machine receives nothing.
+    cluster.nodes[owner].pause(2200 * MILLISECOND, with_watchdog=True)
+    run(cluster, 2.2)
+    assert len(cluster.owners("web")) == 2
+    cluster.network.heal()
+    run(cluster, 4)
+    assert len(cluster.owners("web")) == 1
 
 
 @pytest.mark.parametrize(

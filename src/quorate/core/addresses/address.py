@@ -160,7 +160,7 @@ class VirtualAddress:
             if node and self._took_over and self._round is None and self._next_purpose() is Purpose.RIVAL:
                 # The former holder probes as soon as its carrier is back, so ask at once whether it has the address.
                 self._round = ProbeRound(purpose=Purpose.RIVAL, due_at=now, probe_count=1)
-        elif self.state is State.HELD and self._may_yield and node and node not in self._nodes.online:
+        elif self.state is State.HELD and self._may_yield and node and self._is_out_of_touch(node, packet, now):
             self._on_rival_heard(node, packet, now)
         elif self._round is not None and self._round.purpose in (Purpose.START, Purpose.WAIT, Purpose.VANISHED):
             self._round.record_reply(packet.mac)
@@ -319,6 +319,9 @@ class VirtualAddress:
             self._on_vanished(say("address.expired", ip=self._ip, seconds=LIFETIME_S), now)
         elif not seen.is_present:
             self._on_vanished(say("address.removed", ip=self._ip), now)
+        elif self._renewed_at is not None and now - self._renewed_at > RENEWAL_INTERVAL_NS + self._token_ns // 2:
+            # This machine may have been paused for long enough that another node has taken the address.
+            self._round = ProbeRound(purpose=Purpose.RECONNECTED, due_at=now)
 
     def _on_carrier_changed(self, now: int) -> None:
         self._restart_tests(now)
@@ -458,6 +461,18 @@ class VirtualAddress:
         return {"ip": self._ip, "nic": self._seen.nic, "node": obstacle.node, "mac": obstacle.mac}
 
     # Two holders
+
+    def _is_out_of_touch(self, node: str, packet: PacketHeard, now: int) -> bool:
+        """Return whether the scheduler cannot decide between this node and the sender of a packet.
+
+        A node that was paused still counts its peer as a member. If that peer announces an address which the status
+        has as stopped there, it has gone on alone.
+        """
+        if node not in self._nodes.online:
+            return True
+        is_known_stopped = any(node == released_by for released_by, _ in self.address.releases)
+        is_late_packet = self._announcer.has_announced_within(self._token_ns, now)  # It may predate a planned move.
+        return packet.kind == "announcement" and is_known_stopped and not is_late_packet
 
     def _on_rival_heard(self, node: str, packet: PacketHeard, now: int) -> None:
         if self.evidence.is_proxied:  # A node that yields there could not find out when its rival is gone.

@@ -20,7 +20,7 @@ class Purpose(enum.Enum):
     WAIT = enum.auto()  # Is the obstacle still there?
     VANISHED = enum.auto()  # The address is gone from this node. Has another node taken it?
     RIVAL = enum.auto()  # Does an absent node hold the address too?
-    RECONNECTED = enum.auto()  # The same, after the carrier has returned.
+    RECONNECTED = enum.auto()  # The same, after the carrier has returned or this node was paused.
     HOLDER_TEST = enum.auto()  # Does anything else answer for this node's address?
     STANDBY_TEST = enum.auto()  # Does the holder answer?
     RELEASE_TEST = enum.auto()  # Does anything answer in this node's name, now that it has removed the address?

@@ -15,6 +15,7 @@ from quorate.core.effects import ManagerOutput
 from quorate.core.executor import Executor
 from quorate.core.fencing import Fencer
 from quorate.core.parts import ClusterEventContext, ManagerPart
+from quorate.core.scheduler.constraints.defence import ACCEPTED
 from quorate.model.cib.start_requirements import has_harmless_services
 from quorate.model.engine import group
 
@@ -46,15 +47,20 @@ class SplitRiskReporter(ManagerPart):
         return ()
 
     def _has_risk(self) -> bool:
-        """Return whether this node runs services, or may start them, although nothing switches an absent node off."""
+        """Return whether this node runs services, or may start them, although nothing switches an absent node off.
+
+        That may also hold while it misses nobody, because a node that was paused does not notice that it was lost.
+        """
         situation = self._cluster.situation
-        if not situation.absent or situation.rights.is_decision_pending:
+        if not situation.synced or situation.rights.is_decision_pending:
             return False
         self._read_configuration()
         if self._can_fence:
             return False
         if self._has_harmless_services:  # They need neither quorum nor a proof.
             return True
+        if not situation.absent:
+            return self._cluster.options.two_nodes_without_defence == ACCEPTED
         if situation.rights.may_fence:  # This partition may act, but it may still be waiting for a proof.
             return situation.rights.may_take_over
         return bool(self._executor.active_services())
