@@ -306,3 +306,12 @@ def test_a_holder_that_was_paused_gives_way_before_it_notices_the_split():
     SCENARIOS["pause"](cluster, old_node, 2 * SECOND).inject(cluster)
     cluster.wait(2.3)
     assert cluster.holders == [cluster.serving_node] != [old_node]
+
+
+def test_an_address_that_was_deleted_is_not_taken_back_from_its_new_owner():
+    cluster = formed()
+    crm(cluster, f"-F configure delete {ADDRESS}")
+    cluster.lan.foreign_ips.add(IP)
+    crm(cluster, f"configure primitive {ADDRESS} ocf:quorate:address params ip={IP} meta overlap=harmless")
+    assert cluster.holders == []
+    assert "address-foreign" in cluster.report_codes

@@ -138,6 +138,7 @@ class AddressTable:
                 machine.on_plan(address, plan.nodes, now)
             elif machine.state is State.STOPPED and machine.action is None:
                 del self._addresses[resource]
+                self._forget_if_deleted(machine.address.parameters.ip)
             else:
                 # It stays as it was started, until the cluster stops it.
                 is_managed = address.is_managed if address is not None else False
@@ -150,6 +151,12 @@ class AddressTable:
                 self._stock_addresses[resource].on_plan(address, plan.nodes, now)
             else:
                 self._addresses[resource] = self._new_machine(address)
+
+    def _forget_if_deleted(self, ip: str) -> None:
+        """Drop the memory of an address that is no longer configured, because another machine may be given it."""
+        if ip in self._memories and all(address.parameters.ip != ip for address in self._plan.addresses):
+            del self._memories[ip]
+            self._effects.append(Remember(memories=dict(self._memories)))
 
     def _new_machine(self, address: ConfiguredAddress) -> VirtualAddress:
         memory = self._memories.get(address.parameters.ip, AddressMemory())
@@ -183,7 +190,7 @@ class AddressTable:
         memories = {machine.address.parameters.ip: machine.evidence.memory for machine in self._addresses.values()}
         memories = {ip: memory for ip, memory in memories.items() if memory != AddressMemory()}
         if any(self._memories.get(ip) != memory for ip, memory in memories.items()):
-            self._memories = memories
+            self._memories = dict(memories)
             effects.append(Remember(memories=memories))
         return effects
 
