@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import inspect
 import signal
 import ssl
 import subprocess
@@ -13,7 +12,7 @@ from pathlib import Path
 
 import msgspec
 import pytest
-from click.testing import CliRunner, Result
+from click.testing import Result
 
 from quorate.base.frames import frame
 from quorate.cli import console
@@ -25,13 +24,11 @@ from quorate.peer_requests.visitors import login_socket
 from quorate.peer_requests.visitors.judge import Authenticator, ConsoleRequestRefused
 from quorate.peer_requests.visitors.login_socket import LoginSocket
 from tests import build
+from tests.runner import RUNNER
 from tests.waiting import PATIENCE_SECONDS
 
 PEM = ssl.DER_cert_to_PEM_cert(b"abc")
 TABLE = '[console]\nlisten = "10.0.0.1:7480"\n'
-
-# Older versions of click merge stdout and stderr by default. Newer ones do not have the parameter.
-RUNNER = CliRunner(**{word: False for word in inspect.signature(CliRunner).parameters if word == "mix_stderr"})
 
 
 def house(directory: Path, table: str = TABLE) -> LoginSocket:

@@ -7,11 +7,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from click.testing import CliRunner, Result
+from click.testing import Result
 
 from quorate.cli import main as command
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import capturing_invocation
+from tests.runner import RUNNER
 from tests.unit.tools.shell.shells import Shell
 
 _STATE = 'in_ccm="true" crmd="online" join="member" expected="member"'
@@ -74,7 +75,7 @@ class Desk:
         if text is not None:
             self.file.write_bytes(text.encode() if isinstance(text, str) else text)
         words = ["apply", *options, *(() if text is None else (self.file.name,))]
-        return CliRunner().invoke(command.quorate, words, standalone_mode=False, catch_exceptions=False)
+        return RUNNER.invoke(command.quorate, words, standalone_mode=False, catch_exceptions=False)
 
     def told(self, text: str | bytes, *options: str) -> dict[str, Any]:
         result = self.run(text, "--json", *(options if "--check" in options else ("--yes", *options)))
