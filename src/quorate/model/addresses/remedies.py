@@ -16,4 +16,6 @@ def agent_change_command(primitive: Element) -> str:
     restarted once. If the agent comes from a template, the command changes the template.
     """
     owner_id = primitive.get("template") or primitive.get("id") or ""
-    return f"crm configure filter \"sed -E 's/ IPaddr2?( |$)/ {ADDRESS_AGENT} /'\" {shlex.quote(owner_id)}"
+    # An XML ID has no character that the shell would interpret inside these quotes.
+    substitution = f"s/ {owner_id} IPaddr2?/ {owner_id} {ADDRESS_AGENT}/"
+    return f"crm configure filter \"sed -E '{substitution}'\" {shlex.quote(owner_id)}"
