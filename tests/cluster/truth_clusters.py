@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import os
+import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
@@ -27,7 +28,7 @@ from quorate.lab.stacks.configuration import (
 from . import truth_faults as faults
 from .disk_cluster import DiskCluster
 from .disk_cluster import configuration as with_disk
-from .lock_cluster import ARBITER, LockCluster, as_arbiter, with_arbiter
+from .lock_cluster import ARBITER, LEASE_MS, LockCluster, as_arbiter, with_arbiter
 
 NODES = ("n1", "n2")
 SWITCH_S = 4.0  # the delay that `quorate prove` assumes
@@ -110,7 +111,10 @@ class Locked(LockCluster):
 
     def settle(self) -> str:  # type: ignore[override]
         self.lab.power_on()
-        return super().settle()[0]
+        active = super().settle()[0]
+        # A lock service that has just started grants nothing, and either node may be the first to ask afterwards.
+        time.sleep(LEASE_MS / 1000)
+        return active
 
     def fenced(self, since: int) -> set[str]:
         return switched_off(self.lab, since)
