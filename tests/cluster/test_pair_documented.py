@@ -115,6 +115,7 @@ def test_the_probe_can_be_turned_off(pair: Pair) -> None:
     (line,) = pair.commands("What the probe cannot see")
     pair.type("n1", f"{line} && crm_resource --wait")
     pair.await_holder("n1")
+    until(lambda: "unavailable" in pair.type("n1", "cibadmin -Q -o status"), "the nodes report that they do not probe")
     pair.type("n1", "crm resource param vip delete probe && crm_resource --wait")
 
 

@@ -186,7 +186,7 @@ def init(
         )
     click.echo(f"{settings_path}: written for node {this} of cluster {cluster}.")
     # Like the doctor, this asks for no second link if all services are harmless.
-    advice = [str(each) for each in settings.advice() if first_cib is None or each.code != "one-path"]
+    advice = [str(warning) for warning in settings.advice() if first_cib is None or warning.code != "one-path"]
     for warning in (*advice, *_nonlocal_address_warnings(settings)):
         click.echo(f"warning: {warning}")
     if start:

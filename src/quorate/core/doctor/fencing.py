@@ -164,7 +164,9 @@ def _services_beside_harmless(facts: DoctorFacts) -> tuple[str, ...]:
     cib = facts.cib
     if cib is None or not (exempt_ids := unfenced_ids(facts)):
         return ()
-    names = (each.get("id", "") for each in all_primitives(cib) if agent_spec_of(cib, each)[0] != "stonith")
+    names = (
+        primitive.get("id", "") for primitive in all_primitives(cib) if agent_spec_of(cib, primitive)[0] != "stonith"
+    )
     return tuple(name for name in names if name not in exempt_ids)
 
 

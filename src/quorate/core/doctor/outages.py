@@ -69,7 +69,7 @@ _REMEDIES_BY_FINDING: Mapping[str, str] = {  # The message code of the remedy, b
     "ticket-elsewhere": "doctor.see-ticket",
     "failure-left": "doctor.clean-up-later",
     "not-settled": "doctor.look-again",
-    "address-awaited": "harmless.mend-heartbeats",
+    "address-awaited": "harmless.restore-heartbeats",
 }
 # The message code of the remedy, by the point's code. It takes precedence over `_REMEDIES_BY_FINDING`.
 _REMEDIES_BY_POINT: Mapping[str, str] = {

@@ -97,7 +97,7 @@ class LocalAddresses:
         lifetimes = [entry.lifetime_s for entry in self._usable_entries(parameters)]
         addressed = {entry.index for entry in self._entries if entry.scope == rtnetlink.SCOPE_GLOBAL}
         others = (self._interfaces[index] for index in sorted(addressed))
-        macs = (format_mac(each.mac) for each in (interface, *others) if each.has_arp)
+        macs = (format_mac(nic.mac) for nic in (interface, *others) if nic.has_arp)
         return Observation(
             nic=nic,
             has_carrier=interface.has_carrier,

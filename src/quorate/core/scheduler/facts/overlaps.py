@@ -36,7 +36,9 @@ def needs_no_fence_device(ws: WorkingSet, rsc: Resource) -> bool:
     """
     if not rsc.removed:
         return rsc.skips_fencing
-    return bool(ws.overlaps.harmless_ids) or any(each.removed and each.agent == ADDRESS_AGENT for each in ws.resources)
+    return bool(ws.overlaps.harmless_ids) or any(
+        other.removed and other.agent == ADDRESS_AGENT for other in ws.resources
+    )
 
 
 def resolve_overlaps(ws: WorkingSet) -> None:

@@ -32,7 +32,7 @@ SENTENCES: Mapping[str, str] = {
     "cannot-ask": "{why}，因此无法探测缺席的节点是否仍持有 {ip}",
     "node-answers": ("节点 {holder} 仍在应答 {ip}，该地址由它提供服务；它停止应答后 {node} 会接管"),
     "foreign-answers": ("集群之外的一台机器（{mac}）已在使用 {ip}；请在那台机器上删除该地址，或改用其他地址"),
-    "mend-heartbeats": "该地址无需处理。请恢复节点之间的心跳（`quorate links`）",
+    "restore-heartbeats": "该地址无需处理。请恢复节点之间的心跳（`quorate links`）",
     "stock-stays": (
         "如果承载 {ip}（{name}）的网卡失去载波，心跳会经由另一条链路继续。IPaddr2 不会察觉，"
         "地址会留在客户端无法访问的节点上"

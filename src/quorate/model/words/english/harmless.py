@@ -44,7 +44,7 @@ SENTENCES: Mapping[str, str] = {
         "a machine that is not a node ({mac}) already has {ip}; remove the address there, or choose another one"
     ),
     # The doctor's findings about virtual IPs.
-    "mend-heartbeats": "Nothing for the address. Restore the heartbeats between the nodes (`quorate links`)",
+    "restore-heartbeats": "Nothing for the address. Restore the heartbeats between the nodes (`quorate links`)",
     "stock-stays": (
         "If the NIC that has {ip} ({name}) loses its carrier, the heartbeats continue on another link. IPaddr2 "
         "does not notice, so the address stays where clients cannot reach it"
