@@ -6,8 +6,10 @@ import shlex
 import shutil
 
 import pytest
+from lxml import etree
 
 from quorate.model.addresses.remedies import agent_change_command
+from tests import REPO_ROOT
 
 from .shells import Shell
 
@@ -36,3 +38,8 @@ def test_the_command_changes_only_the_agent(shell: Shell, lines: list[str], name
     assert [(each.tag, dict(each.attrib)) for each in after.configuration.iter()] == [
         (each.tag, dict(each.attrib)) for each in expected.iter()
     ]
+
+
+def test_the_manual_shows_this_command() -> None:
+    command = agent_change_command(etree.Element("primitive", id="vip"))
+    assert command in (REPO_ROOT / "docs/doctor.md").read_text().splitlines()
