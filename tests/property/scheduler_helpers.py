@@ -8,7 +8,7 @@ from copy import deepcopy
 from lxml import etree
 
 from quorate.core.scheduler import schedule
-from quorate.tools.simulate.execution import TransitionSimulator
+from quorate.core.scheduler.execution import TransitionSimulator
 
 NOW = 1_700_000_000
 AGENT = 'class="ocf" provider="pacemaker" type="{}"'

@@ -3,3 +3,44 @@
 `predict` is the only place that answers this question. It takes the `LiveState` and an event from `events`, and returns
 a `Prediction`. It runs the real quorum rules and the real scheduler, and does no I/O.
 """
+
+from __future__ import annotations
+
+from .events import (
+    CibChanges,
+    Event,
+    NodeFails,
+    NodeIsConfirmedOff,
+    NodesStandBy,
+    NodesStop,
+    PlannedEvent,
+    ServiceMoves,
+    StopFails,
+)
+from .leaders import LeaderKey, leader_keys, rules_following
+from .predictor import predict, predict_with_transitions
+from .results import Fate, OutageTimer, Prediction, PrimaryImpact, ServiceImpact
+from .state import LiveState
+
+__all__ = [
+    "CibChanges",
+    "Event",
+    "Fate",
+    "LeaderKey",
+    "LiveState",
+    "NodeFails",
+    "NodeIsConfirmedOff",
+    "NodesStandBy",
+    "NodesStop",
+    "OutageTimer",
+    "PlannedEvent",
+    "Prediction",
+    "PrimaryImpact",
+    "ServiceImpact",
+    "ServiceMoves",
+    "StopFails",
+    "leader_keys",
+    "predict",
+    "predict_with_transitions",
+    "rules_following",
+]

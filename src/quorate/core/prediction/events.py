@@ -26,6 +26,12 @@ class NodeFails(msgspec.Struct, frozen=True, kw_only=True):
     requester: str = ""
 
 
+class NodeIsConfirmedOff(msgspec.Struct, frozen=True, kw_only=True):
+    """An operator confirms that a lost node is off, so that its services fail over without fencing."""
+
+    node: str
+
+
 class ServiceMoves(msgspec.Struct, frozen=True, kw_only=True):
     """A location constraint moves a resource, or the promoted role of a promotable clone, to `node`."""
 
@@ -49,4 +55,4 @@ class StopFails(msgspec.Struct, frozen=True, kw_only=True):
     during: PlannedEvent
 
 
-Event = PlannedEvent | NodeFails | StopFails
+Event = PlannedEvent | NodeFails | NodeIsConfirmedOff | StopFails

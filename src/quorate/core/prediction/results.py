@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 from enum import Enum
+from typing import Protocol
 
 import msgspec
 
 from quorate.model.sentences import LocalizedText
+
+from .events import Event
+from .state import LiveState
 
 
 class Fate(Enum):
@@ -29,6 +33,8 @@ class ServiceImpact(msgspec.Struct, frozen=True, kw_only=True):
     fate: Fate
     origin_nodes: tuple[str, ...]  # where it serves now; for a promotable clone, where it is promoted
     target_nodes: tuple[str, ...]  # where it serves afterwards
+    # Where it runs afterwards in any role. A promotable clone that no node can promote STOPS, but still has these.
+    running_nodes: tuple[str, ...] = ()
     outage_ms: int | None = None  # None if it was not timed or does not end, which is never the same as 0
 
     @property
@@ -39,7 +45,7 @@ class ServiceImpact(msgspec.Struct, frozen=True, kw_only=True):
 class PrimaryImpact(msgspec.Struct, frozen=True, kw_only=True):
     """What happens to a primary that is elected through the store, such as Patroni's."""
 
-    attribute: str  # the node attribute that marks the holder of the leader key
+    attribute: str  # the node attribute that marks the holder of the leader key; "" if the key has none
     node: str  # the present holder
     # The node that can take the key over. It is "" if there is none, and `node` if the primary stays where it is while
     # the services that follow it must leave.
@@ -51,9 +57,21 @@ class Prediction(msgspec.Struct, frozen=True, kw_only=True):
     """The consequences of one event. Services that it does not affect are left out."""
 
     services: tuple[ServiceImpact, ...] = ()
+    pending: tuple[ServiceImpact, ...] = ()  # what happens in the same way without the event, and is not in `services`
     primaries: tuple[PrimaryImpact, ...] = ()
     fenced_nodes: tuple[str, ...] = ()
     loses_quorum: bool = False
     # Quorum is kept only with the votes of these arbiters, which the remaining nodes will request.
     needed_arbiters: tuple[str, ...] = ()
     unknowns: tuple[LocalizedText, ...] = ()  # what could not be predicted or was assumed, and why
+
+    @property
+    def interrupted(self) -> tuple[ServiceImpact, ...]:
+        return tuple(service for service in self.services if service.is_interrupted)
+
+
+class OutageTimer(Protocol):
+    """Fills in the durations of a prediction."""
+
+    def __call__(self, state: LiveState, event: Event, prediction: Prediction, /) -> Prediction:
+        """Return `prediction` with each `outage_ms` that can be timed."""

@@ -16,6 +16,9 @@ import msgspec
 ATTRIBUTE = "#store"
 # The error that has disabled the store; valid only while `closed_reason` is `DISABLED`.
 FAULT_ATTRIBUTE = "#store-fault"
+# Each won key is published as a node attribute with this value. A private attribute lists their names.
+PUBLISHED_VALUE = "1"
+INDEX_ATTRIBUTE = "#store-shown"
 DISABLED = "disabled"
 COUNT_MAX = 1000
 _NAME_CHARACTERS_MAX = 255
@@ -42,10 +45,18 @@ class WonKeysReport(msgspec.Struct, frozen=True):
         default="", name="why"
     )  # Why the store accepts no changes, if that is one of `PERSISTENT_REASONS`.
     other_node: str = msgspec.field(default="", name="other")  # the other node of the store
+    # The node attributes that stand for the won keys. The manager adds them from `INDEX_ATTRIBUTE` for a status reply.
+    # None from a release that does not.
+    attributes: tuple[str, ...] | None = None
 
 
 def format_attribute(report: WonKeysReport) -> str:
     return f"{report.won_keys},{report.claims},{report.closed_reason},{report.other_node}"
+
+
+def with_attributes(report: WonKeysReport, index_text: str | None) -> WonKeysReport:
+    """Return the report with the names that the node's `INDEX_ATTRIBUTE` lists."""
+    return msgspec.structs.replace(report, attributes=tuple((index_text or "").split()))
 
 
 def parse_attribute(text: str | None) -> WonKeysReport:

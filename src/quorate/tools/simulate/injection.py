@@ -12,12 +12,11 @@ import msgspec
 from lxml import etree
 
 from quorate.core.scheduler import unpack
+from quorate.core.scheduler.execution import InjectedFailure, TransitionSimulator
 from quorate.model.graph import Action, ActionKind
 from quorate.model.patterns import lazy_pattern
 from quorate.model.values import parse_digits
 from quorate.tools.failure import CommandFailed, Exit
-
-from .execution import InjectedFailure, TransitionSimulator
 
 _OPERATION_SPEC = lazy_pattern(r"^(.+)_([a-z_-]{1,64}?)_(\d+)@([^=@]+)=(\d{1,9})$")
 # Option -> (XML action, message template).

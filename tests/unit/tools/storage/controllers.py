@@ -10,10 +10,10 @@ from lxml import etree
 
 from quorate.cli.storage import storage
 from quorate.core.scheduler import schedule, unpack
+from quorate.core.scheduler.execution import TransitionSimulator
 from quorate.model.cib import Cib
 from quorate.model.cib.status import set_attribute
 from quorate.tools.monitor.storage_sets import StorageSetState, storage_set_states
-from quorate.tools.simulate.execution import TransitionSimulator
 from quorate.tools.simulate.injection import inject_events
 
 NOW = 1_800_000_000

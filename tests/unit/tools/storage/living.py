@@ -7,9 +7,9 @@ import time
 from lxml import etree
 
 from quorate.core.scheduler import schedule
+from quorate.core.scheduler.execution import InjectedFailure, TransitionSimulator
 from quorate.model.cib import Cib
 from quorate.model.messages import protocol
-from quorate.tools.simulate.execution import InjectedFailure, TransitionSimulator
 from tests.unit.tools.fake_manager import FakeManager
 
 ROUNDS_MAX = 12

@@ -13,12 +13,12 @@ import pytest
 from quorate.console.metrics import own as metrics
 from quorate.console.metrics.samples import MetricSamples
 from quorate.core.scheduler import unpack
+from quorate.core.scheduler.execution import InjectedFailure
 from quorate.model.cib import Cib
 from quorate.model.cib.status import set_attribute
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import capturing_invocation
 from quorate.tools.pacemaker_commands import execute
-from quorate.tools.simulate.execution import InjectedFailure
 from quorate.tools.storage.arguments import CreateSetRequest, ExportProtocol, VolumeRequest
 from quorate.tools.storage.create import create_set
 from quorate.tools.storage.devices import LocalDevices

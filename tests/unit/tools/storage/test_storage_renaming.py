@@ -9,8 +9,8 @@ import re
 
 import pytest
 
+from quorate.core.scheduler.execution import InjectedFailure
 from quorate.tools.failure import Exit
-from quorate.tools.simulate.execution import InjectedFailure
 from tests.unit.tools.storage.controllers import A, B, call
 
 from .storage_changing_helpers import NAMES, Site, prepared, site  # noqa: F401

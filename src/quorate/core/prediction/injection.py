@@ -1,0 +1,71 @@
+"""Writes an event into a copy of the CIB, as the cluster would record it."""
+
+from __future__ import annotations
+
+from lxml import etree
+
+from quorate.core.scheduler import WorkingSet
+from quorate.core.scheduler.execution import TransitionSimulator
+from quorate.core.scheduler.working_set import Node, Resource
+from quorate.model.cib import Cib, status
+from quorate.model.cib.detour import PREFER_ID_PREFIX
+from quorate.model.cib.document import detach
+from quorate.model.graph import Action, ActionKind
+
+OCF_ERR_GENERIC = 1
+_MONITOR_INTERVAL_MS = 60_000  # any interval will do for the monitor that finds a remote node lost
+
+
+def override_attribute(cib: Cib, node: Node, name: str, value: str) -> None:
+    """Set a transient node attribute, and remove the permanent one of that name."""
+    for pair in cib.configuration.findall("nodes/node/instance_attributes/nvpair"):
+        if pair.get("name") == name and next(pair.iterancestors("node")).get("uname") == node.name:
+            detach(pair)
+    status.set_node_state(cib, node.name, node.id)
+    status.set_attribute(cib, node.name, name, value)
+
+
+def mark_lost(cib: Cib, ws: WorkingSet, node: Node) -> None:
+    """Record that the node is lost unexpectedly. For a remote or guest node, its connection or container fails."""
+    connection = node.remote_resource
+    if connection is None:
+        status.set_node_state(cib, node.name, node.id, in_ccm=False, crmd="offline", join="down", expected="member")
+        return
+    failed_resource = connection.container or connection
+    for host in failed_resource.running_on:
+        monitor = Action(
+            id=0,
+            kind=ActionKind.RESOURCE,
+            operation="monitor",
+            key=f"{failed_resource.history_id}_monitor_{_MONITOR_INTERVAL_MS}",
+            resource=failed_resource.history_id,
+        )
+        TransitionSimulator(cib.root, ws, lambda _: None, now=ws.now).record_result(
+            host.name, monitor, OCF_ERR_GENERIC, 0, False, ""
+        )
+
+
+def mark_down(cib: Cib, node: Node) -> None:
+    """Record that the node has left the cluster, or is known to be off."""
+    status.set_node_state(cib, node.name, node.id, in_ccm=False, crmd="offline", join="down", expected="down")
+
+
+def add_move(cib: Cib, resource: Resource, node: Node) -> None:
+    """Change the constraints as `crm resource move` does."""
+    name = resource.id.partition(":")[0]
+    constraints = cib.configuration.find("constraints")
+    if constraints is None:
+        constraints = etree.SubElement(cib.configuration, "constraints")
+    for location in constraints.findall("rsc_location"):
+        if location.get("id") in (f"{PREFER_ID_PREFIX}{name}", f"cli-ban-{name}-on-{node.name}"):
+            constraints.remove(location)
+    is_promotable = resource.promotable or (resource.bundle is not None and resource.bundle.promoted_max > 0)
+    etree.SubElement(
+        constraints,
+        "rsc_location",
+        id=f"{PREFER_ID_PREFIX}{name}",
+        rsc=name,
+        role="Promoted" if is_promotable else "Started",
+        node=node.name,
+        score="INFINITY",
+    )
