@@ -17,6 +17,7 @@ import click
 import msgspec
 
 from quorate.core.doctor import impact_of_leaving
+from quorate.core.prediction.text import format_services
 from quorate.model.cib import Cib
 from quorate.model.cib.node_names import node_references
 from quorate.model.messages import peer_requests
@@ -76,9 +77,12 @@ def _check_impact(cluster: SettingsClient, local_node: str, force: bool) -> None
     status = cluster.status()
     cib = Cib.parse(status.cib or b"")
     impact = impact_of_leaving(cib, status, cluster.settings, [local_node], int(time.time()))
-    if impact.lost_services and not force:
+    is_unsafe = bool(impact.lost_services or impact.demoted_primaries)
+    if is_unsafe and not force:
         raise CommandFailed(Exit.UNSAFE, f"{in_words(impact.message)}; nothing was done; use --force to leave anyway")
-    if impact.lost_services:
+    for message in format_services(impact.prediction):
+        click.echo(f"note: {in_words(message)}", err=True)
+    if is_unsafe:
         click.echo(f"warning: {in_words(impact.message)}", err=True)
     for reference in node_references(cib, local_node):
         if reference.is_certain:

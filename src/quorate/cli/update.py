@@ -29,6 +29,7 @@ from quorate.model.cib.remotes import remote_nodes
 from quorate.model.escaping import escape_one_line
 from quorate.model.ids import SECOND
 from quorate.model.node_names import canonical_name
+from quorate.model.sentences import say
 from quorate.model.settings import SettingsError
 from quorate.model.update import PAUSED_STEPS, NodeUpdateTurn, RebootPolicy, UpdateOptions, UpdateRun, UpdateStep
 from quorate.model.words import in_words
@@ -502,6 +503,9 @@ def look(cluster: UpdateClient, what: str, node: str) -> int:
                 or reply.updates.run.order_key != run.order_key
             ):
                 break
+        # The DC waits for a switchover, unless it has an older release.
+        if not problem and any(name == node and report.won_keys for name, report in reply.leader_keys_by_node):
+            problem = in_words(say("update.has-primary", node=node))
     else:
         unchecked_lines: list[str] = []
         checks_readiness = settings is not None and options.checks_readiness

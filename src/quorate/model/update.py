@@ -137,6 +137,8 @@ class UpdateRun(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     pending_stop_reason: LocalizedText = msgspec.field(
         default="", name="doubt"
     )  # why the run must stop as soon as the node is back
+    # The node whose turn is next, while the step `WAITING` waits for its primary to move. Older releases ignore it.
+    switchover_node: str = msgspec.field(default="", name="switchover")
     is_approved: bool = msgspec.field(default=False, name="is_agreed")  # an operator has approved the plan
     is_download_done: bool = msgspec.field(default=False, name="is_fetched")
     is_abandon_pending: bool = msgspec.field(

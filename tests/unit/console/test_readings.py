@@ -11,10 +11,11 @@ import msgspec
 import pytest
 from lxml import etree
 
-from quorate.console.actions.plan import predict
+from quorate.console.actions.plan import preview_event
 from quorate.console.reading.incidents import incident_records, timeline
 from quorate.console.reading.resources import explain_placement, top_level_resources
 from quorate.console.reading.snapshot import build_snapshot, parse_cib
+from quorate.core.prediction import CibChanges, LiveState
 from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
@@ -231,7 +232,7 @@ def test_a_fence_device_has_no_downtime() -> None:
     resting.append(
         etree.fromstring('<instance_attributes id="s"><nvpair id="p" name="standby" value="on"/></instance_attributes>')
     )
-    prediction = predict(whole.root, LocalTime(AT, UTC))
+    prediction = preview_event(LiveState(cib=whole, now=LocalTime(AT, UTC)), CibChanges(cib=whole))
     assert set(prediction.downtime_s) == {"ip", "server"} and any("power" in text.text for text in prediction.actions)
 
 

@@ -15,7 +15,9 @@ from msgspec.structs import replace
 
 from quorate.analysis.drill.check import check_readiness
 from quorate.analysis.drill.services import DrilledService, find_services, possible_targets
-from quorate.core.doctor.departure import objection_to_leaving, quorum_without
+from quorate.core.doctor.departure import objection_to_leaving
+from quorate.core.prediction import LiveState, leader_keys, resources_following
+from quorate.core.prediction.quorum import quorum_without
 from quorate.core.scheduler import unpack
 from quorate.core.scheduler.outcome import primitives
 from quorate.model.cib import Cib
@@ -44,6 +46,7 @@ class UpdatePlan(msgspec.Struct, frozen=True, kw_only=True):
     risks: Mapping[str, NodeAbsenceRisk]
     objections: tuple[str, ...]  # reasons not to start, each with its remedy
     guest_nodes: tuple[str, ...] = ()  # guest nodes, which are not updated
+    primary_nodes: tuple[str, ...] = ()  # nodes with a primary by the store, whose turns wait for a switchover
 
     @property
     def turns_with_work(self) -> tuple[NodeUpdateTurn, ...]:
@@ -54,7 +57,14 @@ def make_plan(
     run: UpdateRun, surveys: Mapping[str, PackageSurvey], status: StatusReply, cib: Cib, settings: Settings, now: int
 ) -> UpdatePlan:
     all_services = find_services(cib, now)
-    turns = _with_trials(_order_turns(run.node_turns, all_services, status.dc or ""), all_services, cib, now)
+    keys = leader_keys(LiveState(cib=cib, now=now, status=status, settings=settings))
+    primary_nodes, followers = tuple(dict.fromkeys(key.node for key in keys)), resources_following(cib, keys)
+    turns = _with_trials(
+        _order_turns(run.node_turns, all_services, status.dc or "", primary_nodes),
+        tuple(service for service in all_services if service.id not in followers),  # only the primary moves those
+        cib,
+        now,
+    )
     nodes_to_update = [turn.node for turn in turns if turn.has_work]
     unavailable_arbiters = tuple(faulty_arbiters(settings)) if nodes_to_update else ()
     objections = (
@@ -71,22 +81,25 @@ def make_plan(
         },
         objections=tuple(dict.fromkeys(in_words(message) for message in objections if message)),
         guest_nodes=tuple(node.name for node in unpack(cib.root, now).ordered_nodes if node.is_guest),
+        primary_nodes=primary_nodes,
     )
 
 
 def _order_turns(
-    turns: tuple[NodeUpdateTurn, ...], all_services: tuple[DrilledService, ...], dc: str
+    turns: tuple[NodeUpdateTurn, ...], all_services: tuple[DrilledService, ...], dc: str, primary_nodes: tuple[str, ...]
 ) -> tuple[NodeUpdateTurn, ...]:
     """Sort the nodes' turns.
 
     The nodes with the fewest services come first, so that a bad package does the least harm. Among equals, the DC comes
-    last.
+    last. Nodes with a promoted instance come after those, and nodes with a primary by the store at the very end.
     """
     single_node_services = [service for service in all_services if service.is_promotable or not service.is_clone]
     return tuple(
         sorted(
             turns,
             key=lambda turn: (
+                turn.node in primary_nodes,
+                any(service.is_promotable and turn.node in service.active_nodes for service in all_services),
                 sum(turn.node in service.active_nodes for service in single_node_services),
                 turn.node == dc,
             ),

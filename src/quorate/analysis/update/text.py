@@ -19,6 +19,9 @@ from .predicted import PredictedMove, UpdatePrediction
 
 PACKAGES_SHOWN = 8
 _INDENT = "   "
+_PRIMARY_LINE = (
+    "has the primary, elected through the store: the run waits here until you move it (`patronictl switchover`)"
+)
 
 
 def format_plan(plan: UpdatePlan, prediction: UpdatePrediction | None, *, is_verbose: bool) -> Iterator[str]:
@@ -29,10 +32,12 @@ def format_plan(plan: UpdatePlan, prediction: UpdatePrediction | None, *, is_ver
         survey = plan.surveys[turn.node]
         yield f"{number}. {turn.node}"
         moves = [move for move in prediction.moves if move.node == turn.node]
+        has_primary = turn.node in plan.primary_nodes
         lines = [
+            *([_PRIMARY_LINE] if has_primary else []),
             *(
                 [_format_move(move) for move in moves if move.step is UpdateStep.DRAINING]
-                or (["nothing has to move"] if has_prediction else [])
+                or (["nothing has to move"] if has_prediction and not has_primary else [])
             ),
             *_format_installs(survey, options, is_verbose),
             _format_reboot(survey, options),
@@ -210,6 +215,7 @@ def _run_to_json_values(run: UpdateRun) -> dict[str, object]:
         "step_at": run.step_began_at,
         "node": run.node,
         "emptied": run.drained_node,
+        "awaits_switchover_from": run.switchover_node if run.step is UpdateStep.WAITING else "",
         "text": in_words(format_status(run)),
         "nodes": nodes,
     }

@@ -13,7 +13,7 @@ it atomically, or refuses it if the configuration has changed in the meantime.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 
 import msgspec
 from lxml import etree
@@ -22,13 +22,22 @@ from quorate.console.reading.snapshot import parse_cib
 from quorate.core.access import changes
 from quorate.core.access.visible import RESOURCE_TAGS, hidden_names, mentions_any, resource_ids_in
 from quorate.core.doctor import DoctorFacts, Finding, RunningClusterFacts, Severity, examine_cluster
-from quorate.core.doctor.departure import quorum_without
+from quorate.core.prediction import (
+    CibChanges,
+    Event,
+    Fate,
+    LiveState,
+    NodeFails,
+    NodeIsConfirmedOff,
+    Prediction,
+    predict_with_transitions,
+)
+from quorate.core.prediction.text import format_primaries
 from quorate.core.replication.stored import apply_stored_change
-from quorate.core.scheduler import schedule
+from quorate.core.scheduler.pipeline import Schedule
 from quorate.model import entries
 from quorate.model.cib import Cib, acl, options_at, status
 from quorate.model.cib.clearing import clear_history
-from quorate.model.cib.holdings import possibly_active_resources
 from quorate.model.fencing.advice import unfenceable_nodes
 from quorate.model.fencing.devices import read_devices
 from quorate.model.messages import protocol
@@ -41,7 +50,6 @@ from quorate.model.settings import Settings
 from quorate.model.words import in_words
 from quorate.model.zones import LocalTime
 from quorate.tools.failure import CommandFailed
-from quorate.tools.simulate.injection import inject_events
 from quorate.tools.simulate.summary import SummaryLine, fencing_messages, resource_changes
 from quorate.tools.simulate.timetable import Timetable
 
@@ -87,58 +95,70 @@ def _text_of_finding(finding: Finding) -> Text:
     )
 
 
-# Prediction of what the cluster would do with a CIB: its actions in order, and the downtime of each service. The
-# durations come from `tools/simulate/timetable`.
-
-
-_STOPPING_OPERATIONS, _STARTING_OPERATIONS = ("stop", "migrate_to"), ("start", "migrate_from")
+# The preview of a prediction: the cluster's actions in order, and the downtime of each service. The durations come from
+# `tools/simulate/timetable`.
 
 
 class TransitionPrediction(msgspec.Struct, frozen=True, kw_only=True):
-    """What the scheduler would do with a CIB."""
+    """What the cluster would do, including what it would do anyway."""
 
     actions: tuple[Text, ...]
     downtime_s: dict[str, float]  # Downtime in seconds, by resource.
     stopped_resources: tuple[str, ...]  # Resources that are stopped and not started again.
     started_resources: tuple[str, ...] = ()  # Resources that are started and were not running anywhere.
+    warnings: tuple[Text, ...] = ()  # Primaries that are affected, and what could not be predicted.
 
 
-def predict(root: etree._Element, now: LocalTime, lost_with_node: Collection[str] = ()) -> TransitionPrediction:
-    """Return what the scheduler would do with a CIB, and how long services would be down.
-
-    `lost_with_node` names the resources that go down with their node before anything else happens. The transition has
-    no stop action for them, so they count as stopped unless it starts them elsewhere.
-    """
-    result = schedule(root, now)
-    working_set = result.working_set
-    assert working_set is not None
-    timetable = Timetable(result.graph, working_set)
-    down_at, up_at = timetable.first_start_times(_STOPPING_OPERATIONS), timetable.last_end_times(_STARTING_OPERATIONS)
-    # A short outage of a fence device affects no user.
-    fence_devices = {rsc.id for rsc in working_set.all_resources if rsc.is_fencing_device}
-    changes = sorted(
-        resource_changes(working_set), key=lambda change: down_at.get(change.resource.partition(":")[0], 0)
-    )
-    for change in changes:  # A resource that was lost, or is moved or recovered, counts as down from the start.
-        if change.resource in up_at and (change.resource in lost_with_node or change.verb in ("Move", "Recover")):
-            down_at[change.resource] = 0
-    stopped_resources = [change.resource for change in changes if change.verb == "Stop"]
-    stopped_resources += [name for name in lost_with_node if name not in up_at and name not in stopped_resources]
-    fencings = fencing_messages(working_set)
+def preview_event(state: LiveState, event: Event) -> TransitionPrediction:
+    """Return what the cluster would do after the event, and how long services would be down."""
+    prediction, transitions = predict_with_transitions(state, event)
+    services = (*prediction.services, *prediction.pending)
+    actions: dict[str, Text] = {}  # A later transition repeats what is blocked.
+    for transition in transitions:
+        for text in _actions_of(transition):
+            actions.setdefault(_without_reason(text), text)
+    lost_node = event.node if isinstance(event, NodeFails) else ""
     return TransitionPrediction(
-        actions=(*(message_text(fencing, "warning") for fencing in fencings), *map(_text_of_action, changes)),
-        downtime_s={
-            name: round((up_at[name] - down_at_ms) / 1000, 1)
-            for name, down_at_ms in sorted(down_at.items())
-            if name in up_at.keys() - fence_devices
-        },
-        stopped_resources=tuple(name for name in stopped_resources if name not in fence_devices),
-        started_resources=tuple(
-            change.resource
-            for change in changes
-            if change.verb == "Start" and change.resource in up_at.keys() - fence_devices - down_at.keys()
+        actions=tuple(actions.values()),
+        downtime_s=_downtimes_s(prediction, transitions, lost_node),
+        stopped_resources=tuple(
+            service.primitive for service in services if service.fate in (Fate.STOPS, Fate.BLOCKED)
+        ),
+        started_resources=tuple(service.primitive for service in services if service.fate is Fate.STARTS),
+        warnings=(
+            *(message_text(message, "warning") for message in format_primaries(prediction)),
+            *(message_text(message, "notice") for message in prediction.unknowns),
         ),
     )
+
+
+def _actions_of(transition: Schedule) -> list[Text]:
+    ws = transition.working_set
+    assert ws is not None
+    down_at = Timetable(transition.graph, ws).first_start_times(("stop", "migrate_to"))
+    changes = sorted(resource_changes(ws), key=lambda change: down_at.get(change.resource.partition(":")[0], 0))
+    return [*(message_text(fencing, "warning") for fencing in fencing_messages(ws)), *map(_text_of_action, changes)]
+
+
+def _downtimes_s(prediction: Prediction, transitions: Sequence[Schedule], lost_node: str) -> dict[str, float]:
+    """Return the downtime of each service that moves or restarts. One that was lost is down from the start."""
+    down_at: dict[str, int] = {}
+    up_at: dict[str, int] = {}
+    offset_ms = 0
+    for transition in transitions:
+        assert transition.working_set is not None
+        timetable = Timetable(transition.graph, transition.working_set)
+        for name, start_ms in timetable.first_start_times(("demote", "stop")).items():
+            down_at.setdefault(name.partition(":")[0], offset_ms + start_ms)
+        for name, end_ms in timetable.last_end_times(("start", "promote")).items():
+            up_at[name.partition(":")[0]] = offset_ms + end_ms
+        offset_ms += max(timetable.last_end_times(("demote", "stop", "start", "promote")).values(), default=0)
+    downtimes_s = {}
+    for service in (*prediction.services, *prediction.pending):
+        if service.fate in (Fate.MOVES, Fate.RESTARTS):
+            begin_ms = 0 if lost_node in service.origin_nodes else down_at.get(service.primitive, 0)
+            downtimes_s[service.primitive] = round((up_at.get(service.primitive, offset_ms) - begin_ms) / 1000, 1)
+    return dict(sorted(downtimes_s.items()))
 
 
 def _text_of_action(change: SummaryLine) -> Text:
@@ -166,6 +186,10 @@ class PlanContext(msgspec.Struct, frozen=True, kw_only=True):
     def can_read_all(self) -> bool:
         """Whether the user may read the whole CIB."""
         return self.visible_status is self.full_status
+
+    def live_state(self) -> LiveState:
+        """Return the state from which predictions start, with a private copy of the whole CIB."""
+        return LiveState(cib=parse_cib(self.full_status), now=self.now, status=self.full_status, settings=self.settings)
 
     def hidden_names(self) -> frozenset[str]:
         """Return the names of the nodes and resources that the user may not see."""
@@ -285,7 +309,8 @@ def effects_of(
             status.set_attribute(full_cib, request.node or context.full_status.node, request.name, request.value)
         else:
             clear_history(full_cib, history_cleared_entry(request))
-    return _visible_effects(context, predict(full_cib.root, context.now), diff_lines, findings, etag_subject)
+    preview = preview_event(context.live_state(), CibChanges(cib=full_cib))
+    return _visible_effects(context, preview, diff_lines, findings, etag_subject)
 
 
 def _check_change(context: PlanContext, full_cib: Cib, patch: bytes, extra_requests: Sequence[ExtraRequest]) -> None:
@@ -334,6 +359,7 @@ def _visible_effects(
             name.partition(":")[0] for name in prediction.started_resources if not mentions_any(name, hidden_names)
         )
     )
+    findings = [*findings, *(text for text in prediction.warnings if not mentions_any(text.text, hidden_names))]
     return Effects(
         etag=digest(
             (etag_subject, _additional_actions(context, actions), [_MOVE_EXPIRY.sub("", line) for line in diff_lines])
@@ -355,7 +381,8 @@ def _additional_actions(context: PlanContext, actions: Sequence[Text]) -> list[s
     """
     if not actions:
         return []
-    baseline = {_without_reason(text) for text in predict(parse_cib(context.full_status).root, context.now).actions}
+    state = context.live_state()
+    baseline = {_without_reason(text) for text in preview_event(state, CibChanges(cib=state.cib)).actions}
     return [action for text in actions if (action := _without_reason(text)) not in baseline]
 
 
@@ -459,14 +486,14 @@ def _fencing_effects(context: PlanContext, node: str, action: str) -> Effects:
             f"fence {action} {node}",
         )
     return _node_event_effects(
-        context, "node-fail", node, f"fence {action}", rebooting_node=node if action == "reboot" else ""
+        context, NodeFails(node=node), node, f"fence {action}", rebooting_node=node if action == "reboot" else ""
     )
 
 
 def _plan_confirm_off(context: PlanContext, node: str) -> ActionPlan:
     request = protocol.ConfirmFencingRequest(serial=0, request="", target=node)
     return ActionPlan(
-        effects=_node_event_effects(context, "node-down", node, "off"),
+        effects=_node_event_effects(context, NodeIsConfirmedOff(node=node), node, "off"),
         extra_requests=(request,),
         confirmation_text=node,
     )
@@ -498,28 +525,19 @@ def _plan_answer(context: PlanContext, action: Answer) -> ActionPlan:
         loss_number=question.loss_number,
     )
     return ActionPlan(
-        effects=_node_event_effects(context, "node-down" if action.word == "now" else "", node, action.word),
+        effects=_node_event_effects(
+            context, NodeIsConfirmedOff(node=node) if action.word == "now" else None, node, action.word
+        ),
         extra_requests=(request,),
     )
 
 
 def _node_event_effects(
-    context: PlanContext, event: str, node: str, etag_subject: str, rebooting_node: str = ""
+    context: PlanContext, event: Event | None, node: str, etag_subject: str, rebooting_node: str = ""
 ) -> Effects:
-    """Return the effects of a node event, such as a failure. `rebooting_node` is set if the node will come back by
-    itself.
+    """Return the effects of a node event, such as a failure, or of none. `rebooting_node` is set if the node will come
+    back by itself.
     """
-    full_cib, status = parse_cib(context.full_status), context.full_status
-    lost_resources = possibly_active_resources(full_cib, node) if event == "node-fail" else ()
-    if event:
-        inject_events([(event, node)], full_cib.root, context.now)
-    if (
-        event == "node-fail"
-        and status.quorate
-        and any(member.has_manager and member.name == node for member in status.nodes)
-    ):
-        is_quorate, _ = quorum_without(full_cib, status, context.settings, [node], context.now)
-        full_cib.root.set("have-quorum", "1" if is_quorate else "0")
-    return _visible_effects(
-        context, predict(full_cib.root, context.now, lost_resources), (), (), f"{etag_subject} {node}", rebooting_node
-    )
+    state = context.live_state()
+    preview = preview_event(state, event or CibChanges(cib=state.cib))
+    return _visible_effects(context, preview, (), (), f"{etag_subject} {node}", rebooting_node)

@@ -33,7 +33,7 @@ from . import (
 )
 from .address_states import address_notes, unreachable_notes, unreachable_resources
 from .cluster_states import NodeState, pending_fencings, state_of_node, state_of_remote_node
-from .departure import impact_of_leaving, objection_to_reload, services_lost_by_standby
+from .departure import impact_of_leaving, lost_services_of, objection_to_reload
 from .dependencies import databases_with_local_data
 from .drbd import ClusterDrbdResource, drbd_resources
 from .facts import (
@@ -54,6 +54,7 @@ from .findings import (
     format_point,
     format_point_with_command,
 )
+from .interrupting_advice import with_safe_advice
 from .live import disk_space_problem, run_directory_problem
 from .next_loss import MemoryShortage, memory_shortages, peak_memory_by_service
 from .promises import unarmed_nodes
@@ -89,13 +90,13 @@ __all__ = [
     "format_point",
     "format_point_with_command",
     "impact_of_leaving",
+    "lost_services_of",
     "is_serving",
     "memory_shortages",
     "objection_to_reload",
     "peak_memory_by_service",
     "pending_fencings",
     "run_directory_problem",
-    "services_lost_by_standby",
     "state_of",
     "state_of_node",
     "state_of_remote_node",
@@ -239,6 +240,7 @@ def examine_cluster(facts: DoctorFacts) -> DoctorDiagnosis:
     harmless_services = harmless.services_if_all_unfenced(facts)
     if harmless_services and facts.cib is not None:
         all_findings = harmless.without_needless(all_findings, needs_quorum=not fencing_needs(facts.cib).are_all_exempt)
+    all_findings = list(with_safe_advice(all_findings, facts))
     acceptance_reasons = facts.settings.accepted_findings
     accepted_findings = [
         finding for finding in all_findings if finding.code in acceptance_reasons and finding.severity < Severity.BROKEN

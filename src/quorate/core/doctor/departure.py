@@ -1,35 +1,28 @@
 """The impact of nodes leaving or going into standby: lost quorum, and services that would then run nowhere.
 
 The `objection_to_...` functions use this to refuse a reload or an update of a node that the cluster cannot spare.
-Nothing is guessed: the quorum rules and the scheduler are both run on the cluster as it would be afterwards. A service
-that continues elsewhere, or keeps running because it is unmanaged, is not lost. Fence devices do not count as services.
+They only summarize what `core.prediction` predicts. A service that continues elsewhere, or keeps running because it is
+unmanaged, is not lost. Fence devices do not count as services.
 An arbiter is a tie-breaker outside the cluster, and may have votes.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
-from copy import deepcopy
+from collections.abc import Collection
 from functools import reduce
 
 import msgspec
-from lxml import etree
 
-from quorate.core.quorum import last_man
-from quorate.core.quorum.conditions import Presence
-from quorate.core.quorum.rights import ArbiterAnswers, QuorumFacts, compute_rights
-from quorate.core.scheduler import WorkingSet, schedule, unpack
-from quorate.core.scheduler.facts.resource_options import target_role
-from quorate.core.scheduler.outcome import primitives, will_run
-from quorate.core.scheduler.working_set import Resource, Role
-from quorate.model.arbiters import POWER_BY_KIND, Nature, Verdict
+from quorate.core.prediction import Fate, LiveState, NodesStandBy, NodesStop, Prediction, leader_keys, predict
+from quorate.core.prediction.quorum import keeps_quorum
+from quorate.core.scheduler import unpack
+from quorate.core.scheduler.outcome import primitives
 from quorate.model.cib import Cib, options_at
 from quorate.model.cib.remotes import remote_names
 from quorate.model.messages import protocol
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.settings import Settings
-from quorate.model.settings.agreed import agreed_settings
 
 NAMED_SERVICES_MAX = 8  # services named in one message
 
@@ -46,6 +39,7 @@ class DepartureImpact(msgspec.Struct, frozen=True, kw_only=True):
     # Leaving nodes that hold a leader key in quorate's key-value store. A database primary that loses its key is
     # demoted.
     demoted_primaries: tuple[str, ...] = ()
+    prediction: Prediction = Prediction()  # what these fields summarize
 
     @property
     def is_harmless(self) -> bool:
@@ -104,163 +98,40 @@ def impact_of_leaving(
     that the caller has found to be unavailable. In maintenance mode nothing depends on quorum.
     """
     remaining_nodes = [node.name for node in status.nodes if node.has_manager and node.name not in leaving]
-    quorate, arbiters = quorum_without(cib, status, settings, leaving, now, silent_arbiters)
-    future_cib = deepcopy(cib.root)
-    future_cib.set("have-quorum", "1" if quorate else "0")
-    for name in leaving:
-        set_transient_attribute(future_cib, name, "shutdown", str(int(now)))
+    state = LiveState(cib=cib, now=now, status=status, settings=settings, silent_arbiters=tuple(silent_arbiters))
+    prediction = predict(state, NodesStop(nodes=tuple(leaving)))
     return DepartureImpact(
         remaining_members=len(remaining_nodes),
         total_nodes=len(status.nodes),
-        loses_quorum=status.quorate
-        and not quorate
-        and bool(remaining_nodes)
-        and not options_at(cib, now).maintenance_mode,
-        needed_arbiters=arbiters,
-        lost_services=_lost_services(cib.root, future_cib, now, all_stop=not remaining_nodes),
-        demoted_primaries=tuple(
-            name for name, store_holdings in status.leader_keys_by_node if name in leaving and store_holdings.won_keys
-        ),
+        loses_quorum=prediction.loses_quorum and not options_at(cib, now).maintenance_mode,
+        needed_arbiters=prediction.needed_arbiters,
+        lost_services=lost_services_of(prediction, cib, now),
+        demoted_primaries=tuple(dict.fromkeys(key.node for key in leader_keys(state) if key.node in leaving)),
+        prediction=prediction,
     )
 
 
-def services_lost_by_standby(cib: Cib, standby_nodes: Collection[str], now: int) -> tuple[str, ...]:
-    """Return the services that would run nowhere if these nodes were in standby."""
-    future_cib = deepcopy(cib.root)
-    for name in standby_nodes:
-        set_transient_attribute(future_cib, name, "standby", "on")
-    return _lost_services(cib.root, future_cib, now)
-
-
-# the arbiter did not answer, has recorded a newer configuration, or has granted its votes to another node
-_REFUSAL_VERDICTS = (Verdict.SILENT.value, Verdict.STALE.value, Verdict.HELD.value)
-
-
-def quorum_without(
-    cib: Cib,
-    status: protocol.StatusReply,
-    settings: Settings | None,
-    leaving: Collection[str],
-    now: int,
-    silent_arbiters: Collection[str] = (),
-) -> tuple[bool, tuple[str, ...]]:
-    """Return whether the remaining nodes have quorum, and the arbiters whose votes they need for it."""
-    remaining_nodes = [node.name for node in status.nodes if node.has_manager and node.name not in leaving]
-    if not status.quorate or not remaining_nodes:
-        return False, ()
-    if _keeps_quorum(cib, status, settings, remaining_nodes, now):
-        return True, ()
-    arbiter_votes = _available_arbiter_votes(status, settings, silent_arbiters)
-    status_with_arbiters = msgspec.structs.replace(status, votes=status.votes + sum(arbiter_votes.values()))
-    return (
-        (True, tuple(arbiter_votes))
-        if arbiter_votes and _keeps_quorum(cib, status_with_arbiters, settings, remaining_nodes, now)
-        else (False, ())
-    )
-
-
-def _available_arbiter_votes(
-    status: protocol.StatusReply, settings: Settings | None, silent_arbiters: Collection[str]
-) -> dict[str, int]:
-    """Return the votes that the remaining nodes could still get from arbiters, by arbiter name.
-
-    An arbiter is left out if its votes are already counted, or if it refused the last request.
-    """
-    weights = {arbiter.name: arbiter.quorum_votes for arbiter in settings.arbiters} if settings is not None else {}
-    return {
-        arbiter.name: weights.get(arbiter.name, 1)
-        for arbiter in status.arbiters
-        if POWER_BY_KIND.get(arbiter.kind) is Nature.VOTE
-        and not arbiter.granted
-        and arbiter.last_verdict not in _REFUSAL_VERDICTS
-        and arbiter.name not in silent_arbiters
+def lost_services_of(prediction: Prediction, cib: Cib, now: int) -> tuple[str, ...]:
+    """Return the services that would run nowhere. A group or clone that stops entirely is named once."""
+    lost_services = [
+        service
+        for service in prediction.services
+        if service.fate in (Fate.STOPS, Fate.BLOCKED) and not service.running_nodes
+    ]
+    if not lost_services:
+        return ()
+    lost_names = {service.primitive for service in lost_services}
+    partly_running = {
+        top.id
+        for top in unpack(cib.root, now).resources
+        if top.bundle is None
+        and any(part.running_on and part.id.partition(":")[0] not in lost_names for part in primitives(top))
     }
-
-
-def _keeps_quorum(
-    cib: Cib, status: protocol.StatusReply, settings: Settings | None, remaining_nodes: Collection[str], now: int
-) -> bool:
-    """Return whether the `remaining_nodes` have quorum after the others have left."""
-    votes = {node.name: node.votes for node in status.nodes}
-    arbiter_votes = max(0, status.votes - sum(votes[node.name] for node in status.nodes if node.has_manager))
-    cluster_settings = agreed_settings(cib)
-    if settings is None:
-        is_pair = cluster_settings is not None and cluster_settings.quorum.two_node
-        return is_pair or 2 * (sum(votes[name] for name in remaining_nodes) + arbiter_votes) > status.expected_votes
-    # imported here because it is a large import that nothing else in this module needs
-    from quorate.core.manager.configuration import ManagerConfiguration
-
-    effective_settings = settings if cluster_settings is None else cluster_settings.apply_to(settings)
-    electorate = last_man.current_electorate(ManagerConfiguration.from_settings(effective_settings, "").electorate, cib)
-    presences = {name: Presence.ONLINE if name in remaining_nodes else Presence.LEFT for name in votes}
-    quorum_facts = QuorumFacts(
-        presences=presences,
-        has_seen_all_nodes=True,
-        synced=True,
-        writable=True,
-        policy=options_at(cib, now).effective_no_quorum_policy,
-        arbiter_answers=ArbiterAnswers(granted_votes=arbiter_votes),
-    )
-    return compute_rights(electorate, quorum_facts).quorate
-
-
-def _lost_services(before: etree._Element, after: etree._Element, now: int, all_stop: bool = False) -> tuple[str, ...]:
-    """Return the services that stop between `before` and `after`, by their configured names. A group that stops
-    entirely is named once.
-    """
-    current_ws = unpack(before, now)
-    running_services = {
-        id_without_instance(part)
-        for part in _all_primitives(current_ws)
-        if part.running_on and part.managed and not part.is_fencing_device
-    }
-    # Leave out the services that the operator has just stopped.
-    running_services -= {
-        id_without_instance(part) for part in _all_primitives(current_ws) if target_role(part) is Role.STOPPED
-    }
-    continuing_services: set[str] = set()
-    if not all_stop:
-        future_ws = schedule(after, now).working_set
-        assert future_ws is not None
-        continuing_services = {id_without_instance(part) for part in _all_primitives(future_ws) if will_run(part)}
-    stopped_services = running_services - continuing_services
-    names: list[str] = []
-    for resource in current_ws.resources:
-        running_members = {id_without_instance(part) for part in primitives(resource)} & running_services
-        names += (
-            [resource.id]
-            if running_members and running_members <= stopped_services
-            else sorted(running_members & stopped_services)
+    return tuple(
+        dict.fromkeys(
+            service.primitive if service.resource in partly_running else service.resource for service in lost_services
         )
-    return tuple(names)
-
-
-def _all_primitives(ws: WorkingSet) -> Iterator[Resource]:
-    for top_resource in ws.resources:
-        yield from primitives(top_resource)
-
-
-def id_without_instance(primitive: Resource) -> str:
-    """Return the resource's id without an instance number, because all instances of a clone are one service."""
-    return primitive.id.partition(":")[0]
-
-
-def set_transient_attribute(root: etree._Element, node: str, name: str, value: str) -> None:
-    """Set a transient node attribute in a CIB tree, and remove all other attributes of that name from the node."""
-    for path in ("configuration/nodes/node", "status/node_state"):
-        for element in root.iterfind(path):
-            if element.get("uname") != node:
-                continue
-            for pair in [nvpair for nvpair in element.iter("nvpair") if nvpair.get("name") == name]:
-                parent = pair.getparent()
-                assert parent is not None
-                parent.remove(pair)
-            if path.startswith("status"):
-                transient = element.find("transient_attributes")
-                if transient is None:
-                    transient = etree.SubElement(element, "transient_attributes", {"id": element.get("id") or node})
-                block = etree.SubElement(transient, "instance_attributes", {"id": f"departure-{node}"})
-                etree.SubElement(block, "nvpair", {"id": f"departure-{node}-{name}", "name": name, "value": value})
+    )
 
 
 def _abbreviate_names(names: tuple[str, ...]) -> tuple[LocalizedText, ...]:
@@ -297,7 +168,7 @@ def objection_to_reload(cib: Cib, status: protocol.StatusReply, settings: Settin
     if (
         status.quorate
         and remaining_nodes
-        and not _keeps_quorum(cib, status_with_arbiters, settings, remaining_nodes, now)
+        and not keeps_quorum(cib, status_with_arbiters, settings, remaining_nodes, now)
     ):
         return say("doctor.reload-costs-quorum", node=status.node)
     return ""
@@ -319,7 +190,7 @@ def objection_to_leaving(
     """Return a localized message that says why the cluster cannot do without the node, or "" if it can.
 
     `stoppable_primitives` has the primitives that need not run elsewhere. `silent_arbiters` has the arbiters that do
-    not answer.
+    not answer. A primary on the node is no objection, because an update waits until it has moved.
     """
     ws = unpack(cib.root, now)
     primitives_by_resource = {
@@ -333,12 +204,12 @@ def objection_to_leaving(
     ]
     if unmanaged_services := tuple(dict.fromkeys(part.history_id for part in local_primitives if not part.managed)):
         return say("update.unmanaged", services=unmanaged_services, node=node)
-    has_quorum = True
     if any(member.name == node for member in status.nodes):
         impact = impact_of_leaving(cib, status, settings, (node,), now, silent_arbiters)
-        lost_services, has_quorum = impact.lost_services, not impact.loses_quorum
+        prediction, has_quorum = impact.prediction, not impact.loses_quorum
     else:
-        lost_services = services_lost_by_standby(cib, (node,), now)
+        state = LiveState(cib=cib, now=now, status=status, settings=settings)
+        prediction, has_quorum = predict(state, NodesStandBy(nodes=(node,))), True
     exempt_services = {
         *stoppable_primitives,
         *(
@@ -347,7 +218,7 @@ def objection_to_leaving(
             if all(part.history_id in stoppable_primitives for part in members)
         ),
     }
-    if lost_services := tuple(name for name in lost_services if name not in exempt_services):
+    if lost_services := tuple(name for name in lost_services_of(prediction, cib, now) if name not in exempt_services):
         return say(
             # the services can run only on this node, or quorum would be lost
             "update.only-place" if has_quorum else "update.no-quorum",
@@ -355,26 +226,13 @@ def objection_to_leaving(
             node=node,
             first=lost_services[0],
         )
-    promoted_clones = {
-        part.top_with_bundle.id for part in local_primitives if part.role is Role.PROMOTED
-    } - exempt_services
-    if unpromotable_clones := _unpromotable_clones(cib, node, now, promoted_clones):
+    # No other node could promote these, for example while a replica is catching up.
+    if unpromotable_clones := tuple(
+        dict.fromkeys(
+            service.resource
+            for service in prediction.services
+            if service.fate is Fate.STOPS and service.running_nodes and service.resource not in exempt_services
+        )
+    ):
         return say("update.no-successor", services=unpromotable_clones, node=node, first=unpromotable_clones[0])
     return ""
-
-
-def _unpromotable_clones(cib: Cib, node: str, now: int, clones: Collection[str]) -> tuple[str, ...]:
-    """Return those of `clones` that no other node could promote, for example while a replica is catching up."""
-    if not clones:
-        return ()
-    future_cib = deepcopy(cib.root)
-    set_transient_attribute(future_cib, node, "standby", "on")
-    ws = schedule(future_cib, now).working_set
-    clone_resources = (
-        [top_resource for top_resource in ws.resources if top_resource.id in clones] if ws is not None else []
-    )
-    return tuple(
-        top_resource.id
-        for top_resource in clone_resources
-        if not any(part.next_role is Role.PROMOTED for part in primitives(top_resource))
-    )

@@ -11,6 +11,7 @@ from collections.abc import Mapping
 
 import msgspec
 
+from quorate.core.prediction import LiveState
 from quorate.core.promises.choice import PromiseTiming, assumed_promise, desired_promise, no_promise_reason
 from quorate.model.arbiters import Nature
 from quorate.model.cib import Cib, options_at
@@ -89,6 +90,14 @@ class DoctorFacts(msgspec.Struct, frozen=True, kw_only=True):
     # results of failover checks and drills (trial failovers); None if unknown
     drills: DrillRecord | None = None
     durations: DurationsByAction = {}  # how long agent operations have taken
+
+    @property
+    def live_state(self) -> LiveState | None:
+        """The state from which predictions start, or None without a CIB."""
+        status = self.running_cluster.status if self.running_cluster is not None else None
+        return (
+            None if self.cib is None else LiveState(cib=self.cib, now=self.now, status=status, settings=self.settings)
+        )
 
     @property
     def options(self) -> ClusterOptions:

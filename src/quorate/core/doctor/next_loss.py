@@ -10,13 +10,21 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from copy import deepcopy
 from typing import Any, Literal
 
 import msgspec
 
-from quorate.core.scheduler import WorkingSet, schedule, unpack
-from quorate.core.scheduler.outcome import primitives, will_run
+from quorate.core.prediction import (
+    Fate,
+    LiveState,
+    NodeIsConfirmedOff,
+    NodesStandBy,
+    leader_keys,
+    predict,
+    predict_with_transitions,
+    resources_following,
+)
+from quorate.core.scheduler import WorkingSet, unpack
 from quorate.core.scheduler.placement.colocations import is_node_available
 from quorate.core.scheduler.placement.promotable import promotion_score_on
 from quorate.core.scheduler.working_set import Node, Resource, ResourceVariant, Role
@@ -30,7 +38,6 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.state.usage import NodeUsage
 from quorate.model.values import INFINITY
 
-from .departure import id_without_instance, set_transient_attribute
 from .resource_state import direct_children_of, enabled_members
 
 PinReason = Literal["failed", "banned", "unhealthy", "unready", "alone", "apart", "configured"]
@@ -81,10 +88,34 @@ def constrained_working_set(cib: Cib, now: int) -> WorkingSet:
     return ws
 
 
-def find_pinned_service(ws: WorkingSet, rsc: Resource) -> PinnedService | None:
+def find_pinned_service(ws: WorkingSet, rsc: Resource, status: StatusReply | None = None) -> PinnedService | None:
     """Return why a running resource can run on no other node, or None if it can. `ws` comes from
-    `constrained_working_set`.
+    `constrained_working_set`. `status` names the attributes of the store's leader keys.
     """
+    pinned = _pinned_by_constraints(ws, rsc)
+    if pinned is None or pinned.reason == "alone":
+        return pinned
+    if (followers_by_node := ws.stage_cache.get("moving_followers")) is None:
+        state = LiveState(cib=Cib(ws.cib), now=ws.now, status=status)
+        followers_by_node = ws.stage_cache["moving_followers"] = _moving_followers(state)
+    return None if rsc.id in followers_by_node.get(pinned.node, ()) else pinned
+
+
+def _moving_followers(state: LiveState) -> dict[str, set[str]]:
+    """Return, for each node with a leader key, the resources that continue elsewhere when the key moves."""
+    followers_by_node: dict[str, set[str]] = {}
+    keys = leader_keys(state)
+    for node in {key.node for key in keys}:
+        services = predict(state, NodeIsConfirmedOff(node=node)).services
+        stopped_resources = {service.resource for service in services if service.fate in (Fate.STOPS, Fate.BLOCKED)}
+        followers_by_node[node] = {service.resource for service in services} - stopped_resources
+    for key in keys:
+        if not key.is_successor_known:  # then nothing shows that its followers have no other node
+            followers_by_node[key.node] |= resources_following(state.cib, [key])
+    return followers_by_node
+
+
+def _pinned_by_constraints(ws: WorkingSet, rsc: Resource) -> PinnedService | None:
     serving_nodes = _serving_nodes(rsc)
     if len(serving_nodes) != 1:
         return None
@@ -386,7 +417,7 @@ def _needed_mib(node: NodeUsage, services: frozenset[str], sizes: Mapping[str, i
 
 def _current_placement(ws: WorkingSet) -> dict[str, frozenset[str]]:
     return {
-        node.name: frozenset(id_without_instance(part) for part in node.running_resources if not part.is_fencing_device)
+        node.name: frozenset(part.id.partition(":")[0] for part in node.running_resources if not part.is_fencing_device)
         for node in ws.ordered_nodes
         if node.online and not node.is_remote_or_guest
     }
@@ -394,13 +425,7 @@ def _current_placement(ws: WorkingSet) -> dict[str, frozenset[str]]:
 
 def _placement_without(cib: Cib, lost_node: str, now: int) -> dict[str, frozenset[str]]:
     """Return where all services would run without the node `lost_node`."""
-    future_cib = deepcopy(cib.root)
-    set_transient_attribute(future_cib, lost_node, "standby", "on")
-    ws = schedule(future_cib, now).working_set
-    assert ws is not None
-    placement: dict[str, set[str]] = {}
-    for top in ws.resources:
-        for part in primitives(top):
-            if part.assigned_node is not None and will_run(part):
-                placement.setdefault(part.assigned_node.name, set()).add(id_without_instance(part))
-    return {name: frozenset(services) for name, services in placement.items()}
+    _, transitions = predict_with_transitions(LiveState(cib=cib, now=now), NodesStandBy(nodes=(lost_node,)))
+    final_ws = transitions[-1].working_set
+    assert final_ws is not None
+    return _current_placement(final_ws)

@@ -13,6 +13,7 @@ from datetime import UTC, datetime
 
 from msgspec.structs import replace
 
+from quorate.core.prediction import leader_keys, resources_following
 from quorate.model.cib.copies import multiple_active_findings as copies_of
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.time import clamp_to_calendar
@@ -108,7 +109,11 @@ def outage_findings(facts: DoctorFacts, points: Sequence[VerdictPoint]) -> Itera
                     point if _is_step_informational(point) else replace(point, next_step=""), facts.now
                 ),
                 location=say("doctor.services", names=point.services) if point.services else say("doctor.all-nodes"),
-                remedy=say("doctor.after-fencing") if _awaits_fencing(point, fence_targets) else _remedy(code, point),
+                remedy=say("doctor.after-fencing")
+                if _awaits_fencing(point, fence_targets)
+                else say("prediction.keep-leader-rule")
+                if _is_pinned_by_leader(point, facts)
+                else _remedy(code, point),
                 remedy_lines=_commands(code, point),
             )
 
@@ -144,6 +149,12 @@ def _is_step_informational(point: VerdictPoint) -> bool:
 def _awaits_fencing(point: VerdictPoint, fence_targets: Collection[str]) -> bool:
     """Return whether the point is about a quorum risk from a node that is being fenced right now."""
     return point.code == "next-quorum" and any(name in fence_targets for name in point.message.fields["nodes"])  # type: ignore[union-attr]  # names
+
+
+def _is_pinned_by_leader(point: VerdictPoint, facts: DoctorFacts) -> bool:
+    """Return whether the point is about a service without another node that has a rule on a leader attribute."""
+    state = facts.live_state if point.code == "next-configured" else None
+    return state is not None and not resources_following(state.cib, leader_keys(state)).isdisjoint(point.services)
 
 
 def _remedy(code: str, point: VerdictPoint) -> LocalizedText:

@@ -240,6 +240,8 @@ def _longest_stop_ms(cib: Cib, successors: dict[str, set[str]], lock: str) -> in
 
 _PREFER_ID_PREFIX, _BAN_ID_PREFIX = "cli-prefer-", "cli-ban-"
 _CLONE_TAGS = ("clone", "master")
+STICKINESS = 100  # the default stickiness that the doctor recommends
+STICKINESS_COMMAND = f"crm configure rsc_defaults resource-stickiness={STICKINESS}"
 
 
 def placement_findings(facts: DoctorFacts) -> Iterator[Finding]:
@@ -257,6 +259,8 @@ def _check_leftover_moves(cib: Cib) -> Iterator[Finding]:
         if (
             not id.startswith((_PREFER_ID_PREFIX, _BAN_ID_PREFIX))
             or next(location.iter("date_expression"), None) is not None
+            # A rule on another attribute, such as that of a leader key, was written on purpose.
+            or any(test.get("attribute") != "#uname" for test in location.iter("expression"))
         ):
             continue
         is_ban = id.startswith(_BAN_ID_PREFIX)
@@ -349,7 +353,7 @@ def _check_stickiness(cib: Cib) -> Iterator[Finding]:
             problem=say("doctor.no-stickiness", names=tuple(names)),
             location=CONFIGURATION_LOCATION,
             remedy=say("doctor.let-stay"),
-            remedy_lines=("crm configure rsc_defaults resource-stickiness=100",),
+            remedy_lines=(STICKINESS_COMMAND,),
         )
 
 

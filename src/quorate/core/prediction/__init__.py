@@ -17,7 +17,7 @@ from .events import (
     ServiceMoves,
     StopFails,
 )
-from .leaders import LeaderKey, leader_keys, rules_following
+from .leaders import LeaderKey, leader_keys, resources_following, rules_following
 from .predictor import predict, predict_with_transitions
 from .results import Fate, OutageTimer, Prediction, PrimaryImpact, ServiceImpact
 from .state import LiveState
@@ -42,5 +42,6 @@ __all__ = [
     "leader_keys",
     "predict",
     "predict_with_transitions",
+    "resources_following",
     "rules_following",
 ]

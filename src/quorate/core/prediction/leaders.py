@@ -6,12 +6,15 @@ When that node is gone, the program on the store's other node takes the key, and
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 import msgspec
 
 from quorate.model.cib import Cib, status
 from quorate.model.cib.document import Element
 from quorate.model.cib.private import get_any_attribute
 from quorate.model.cib.remotes import remote_names
+from quorate.model.posix import PatternError, compile_pattern
 from quorate.model.store import won
 
 from .state import LiveState
@@ -25,6 +28,7 @@ class LeaderKey(msgspec.Struct, frozen=True, kw_only=True):
     attribute: str  # the node attribute that stands for the key; "" if the key is not published
     node: str  # the holder
     successor: str  # the store's other node if it is online and its store is open, or else ""
+    is_successor_known: bool = True  # False if nothing says which of several nodes is the store's other one
 
 
 def leader_keys(state: LiveState) -> tuple[LeaderKey, ...]:
@@ -43,9 +47,7 @@ def leader_keys(state: LiveState) -> tuple[LeaderKey, ...]:
             if report.won_keys
         }
     return tuple(
-        LeaderKey(attribute=name, node=node, successor=_successor(state, node, reports or {}))
-        for node, names in names_by_node.items()
-        for name in names
+        _leader_key(state, name, node, reports or {}) for node, names in names_by_node.items() for name in names
     )
 
 
@@ -57,6 +59,39 @@ def rules_following(cib: Cib, attribute: str) -> tuple[str, ...]:
         for rules in [[location, *_referenced_rules(cib, location)]]
         if any(test.get("attribute") == attribute for rule in rules for test in rule.iter("expression"))
     )
+
+
+def resources_following(cib: Cib, keys: Iterable[LeaderKey]) -> frozenset[str]:
+    """Return the top-level resources that have a location rule on the attribute of one of these keys."""
+    constraint_ids = {id for key in keys if key.attribute for id in rules_following(cib, key.attribute)}
+    locations = [
+        location
+        for location in cib.configuration.iterfind("constraints/rsc_location")
+        if location.get("id") in constraint_ids
+    ]
+    names = {location.get("rsc") for location in locations}
+    names |= {reference.get("id") for location in locations for reference in location.iter("resource_ref")}
+    names |= {
+        reference.get("id")
+        for tag in cib.configuration.iterfind("tags/tag")
+        if tag.get("id") in names
+        for reference in tag
+    }
+    patterns = [pattern for location in locations if (pattern := location.get("rsc-pattern"))]
+    return frozenset(
+        top.get("id", "")
+        for top in cib.configuration.iterfind("resources/*")
+        if any(part.get("id", "") in names for part in top.iter("primitive", "group", "clone", "master", "bundle"))
+        or any(_matches(pattern, top.get("id", "")) for pattern in patterns)
+    )
+
+
+def _matches(pattern: str, resource: str) -> bool:
+    """Return whether an `rsc-pattern` selects the resource. As in the scheduler, a malformed one selects nothing."""
+    try:
+        return (compile_pattern(pattern.removeprefix("!")).search(resource) is not None) != pattern.startswith("!")
+    except PatternError:
+        return False
 
 
 def _referenced_rules(cib: Cib, location: Element) -> list[Element]:
@@ -84,16 +119,17 @@ def _apparent_attributes(cib: Cib, node: str) -> tuple[str, ...]:
     )
 
 
-def _successor(state: LiveState, holder: str, reports: dict[str, won.WonKeysReport]) -> str:
+def _leader_key(state: LiveState, attribute: str, holder: str, reports: dict[str, won.WonKeysReport]) -> LeaderKey:
     remote_nodes = remote_names(state.cib)
     members = [name for name in status.node_names(state.cib) if name not in remote_nodes]
     store_nodes = state.settings.store.nodes if state.settings is not None else ()
     other_nodes = [name for name in (store_nodes if holder in store_nodes else members) if name != holder]
     if len(other_nodes) != 1:
-        return ""
+        return LeaderKey(attribute=attribute, node=holder, successor="", is_successor_known=not other_nodes)
     (node,) = other_nodes
     is_closed = node in reports and bool(reports[node].closed_reason)
-    return node if _is_online(state, node) and not is_closed else ""
+    can_take_over = _is_online(state, node) and not is_closed
+    return LeaderKey(attribute=attribute, node=holder, successor=node if can_take_over else "")
 
 
 def _is_online(state: LiveState, node: str) -> bool:

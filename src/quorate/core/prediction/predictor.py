@@ -129,6 +129,9 @@ def _assumptions(rehearsal: Rehearsal, primaries: tuple[PrimaryImpact, ...]) -> 
     for primary in primaries:
         if primary.successor not in ("", primary.node):
             yield say("prediction.successor-assumed", node=primary.successor)
+    for key, holder in rehearsal.holders.items():
+        if not holder and not key.is_successor_known:
+            yield say("prediction.successor-unknown", node=key.node)
     for node in rehearsal.unfenceable_nodes:
         yield say("prediction.cannot-fence", node=node)
     if rehearsal.failing_primitive and not rehearsal.has_stop_failed:

@@ -127,9 +127,6 @@ class Rehearsal:
         if action.operation not in _STATE_CHANGES:
             return action.key.endswith("_monitor_0")  # a start may have waited for this probe
         self.operations.add((action.operation, action.resource, action.node))
-        lock_time = action.attributes.get("CRM_meta_shutdown_lock") or action.attributes.get("CRM_meta_shutdown-lock")
-        if lock_time and (history := status.find_history(self.cib, action.node, action.resource)) is not None:
-            history.set("shutdown-lock", lock_time)
         return True
 
     def _complete_shutdowns(self) -> bool:

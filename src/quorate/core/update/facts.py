@@ -16,6 +16,8 @@ from quorate.model.cib import Cib, options_at
 from quorate.model.cib.holdings import possibly_active_resources
 from quorate.model.cib.private import get_any_attribute
 from quorate.model.cib.remotes import is_connected, remote_nodes
+from quorate.model.fencing.devices import started_resources
+from quorate.model.store import won
 from quorate.model.update import DAY_MINUTES, RESULT_ATTRIBUTE, OrderResult, parse_order_result
 from quorate.model.zones import zone_of
 
@@ -33,6 +35,8 @@ class UpdateFacts(msgspec.Struct, frozen=True, kw_only=True):
     failures: tuple[tuple[str, str], ...] = ()  # (node, primitive) failures that have not been cleaned up.
     # The result that each node's updater has reported during its current boot.
     updater_results: dict[str, OrderResult] = {}
+    primary_nodes: tuple[str, ...] = ()  # The nodes that hold a leader key in the store, as Patroni's primary does.
+    promoted_nodes: tuple[str, ...] = ()  # The nodes with a promoted instance of a clone.
     is_in_maintenance: bool = False  # The cluster is in maintenance mode.
     is_idle: bool = True  # The DC has no actions left to run.
     step_elapsed_s: int = 0  # The time since this DC first saw the current step.
@@ -54,6 +58,11 @@ def failures_in(cib: Cib) -> tuple[tuple[str, str], ...]:
         if (name := pair.get("name", "")).startswith(_FAIL_COUNT_PREFIX) and pair.get("value", "0") != "0"
     }
     return tuple(sorted(failure for failure in failures if cib.find_id(failure[1]) is not None))
+
+
+def primary_nodes_in(cib: Cib, nodes: Collection[str]) -> tuple[str, ...]:
+    """Return those of `nodes` that hold a leader key in the store."""
+    return tuple(name for name in nodes if won.parse_attribute(get_any_attribute(cib, name, won.ATTRIBUTE)).won_keys)
 
 
 def updater_results(state: ReplicatedState, nodes: Collection[str]) -> dict[str, OrderResult]:
@@ -96,6 +105,10 @@ def collect_facts(
         },
         failures=failures_in(cib),
         updater_results=updater_results(state, reachable_nodes),
+        primary_nodes=primary_nodes_in(cib, present_nodes),
+        promoted_nodes=tuple(
+            name for name in names if any(is_promoted for _, is_promoted in started_resources(cib, name))
+        ),
         is_in_maintenance=options_at(cib, now).maintenance_mode,
         is_idle=is_idle and all(name in synced_members for name in present_nodes),
         step_elapsed_s=step_elapsed_s,

@@ -29,6 +29,8 @@ def format_status(run: UpdateRun) -> Sentence:
         return say("update.is-done", count=node_count)
     if run.step is UpdateStep.ABANDONED:
         return say("update.is-abandoned", done=done_count, count=node_count)
+    if run.step is UpdateStep.WAITING and run.switchover_node:
+        return say("update.awaits-switchover", node=run.switchover_node)
     if run.step is UpdateStep.WAITING and run.options.window is not None and not run.has_started_node:
         return say("update.awaits-window", window=format_window(run.options.window))
     activity = _format_step(run)

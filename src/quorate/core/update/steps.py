@@ -14,6 +14,9 @@ any other problem (`run.pending_stop_reason`), no further node is drained. A nod
 back first, because the cluster needs it. The run also waits for its node to come back if an operator abandons it
 meanwhile (`run.is_abandon_pending`).
 
+A node with a primary that is elected through the store is never drained or stopped. It comes last, and the run waits
+until an operator has moved the primary. A node with a promoted instance comes after the others, too.
+
 A node is "suspect" if it has been modified and has not passed all checks since. During a node's "trial"
 (`NodeUpdateTurn.is_trial_started`), chosen services prefer the updated node.
 
@@ -84,6 +87,7 @@ def with_run(updates: Updates, run: UpdateRun) -> Updates:
 
 def enter_step(run: UpdateRun, step: UpdateStep, wall_clock_s: int, **changes: Any) -> UpdateRun:
     """Return the run in a new step, with a new order number."""
+    changes = {"switchover_node": ""} | changes
     return replace(run, step=step, order_number=run.order_number + 1, step_began_at=wall_clock_s, **changes)
 
 
@@ -256,11 +260,29 @@ def _minutes_needed(run: UpdateRun) -> int:
     )
 
 
+def _next_turn(run: UpdateRun, facts: UpdateFacts) -> NodeUpdateTurn | None:
+    """Return the turn of a suspect node, or else the first planned one that leaves primaries alone if there is one."""
+    return min(
+        (turn for turn in run.remaining_turns if turn.is_suspect or turn.has_work),
+        key=lambda turn: (not turn.is_suspect, *_primary_rank(turn.node, facts)),
+        default=None,
+    )
+
+
+def _primary_rank(node: str, facts: UpdateFacts) -> tuple[bool, bool]:
+    return node in facts.primary_nodes, node in facts.promoted_nodes
+
+
+def _postpone_turn(run: UpdateRun, facts: UpdateFacts) -> UpdateRun:
+    """Give up the turn of a node that has become the primary's before it has left. Only a suspect one stays drained."""
+    return enter_step(
+        run, UpdateStep.WAITING, facts.wall_clock_s, drained_node=run.drained_node if _is_suspect(run) else ""
+    )
+
+
 def _on_waiting(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     """Start the next node's turn once the window is open and the cluster is healthy and idle, or finish the run."""
-    turn = next((candidate for candidate in run.remaining_turns if candidate.is_suspect), None) or next(
-        (candidate for candidate in run.remaining_turns if candidate.has_work), None
-    )
+    turn = _next_turn(run, facts)
     if turn is None:
         turns = tuple(replace(finished_turn, is_done=True) for finished_turn in run.node_turns)
         return enter_step(
@@ -286,6 +308,11 @@ def _on_waiting(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
         return _stop_run(run, facts, cause, keep_drained=keep_drained)
     if turn.node not in facts.nodes:
         return _stop_run(run, facts, say("update.missing", node=turn.node))
+    switchover_node = turn.node if turn.node in facts.primary_nodes else ""
+    if switchover_node != run.switchover_node:  # A new order, so that the wait does not count towards a timeout.
+        return enter_step(run, UpdateStep.WAITING, facts.wall_clock_s, switchover_node=switchover_node)
+    if switchover_node:
+        return None
     if not facts.is_idle:
         has_timed_out = run.options.window is None and _has_step_timed_out(run, facts)
         return (
@@ -313,6 +340,8 @@ def _is_suspect(run: UpdateRun) -> bool:
 
 def _on_clearing(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     """Wait until the node's updater reports that the node may be drained."""
+    if run.node in facts.primary_nodes:
+        return _postpone_turn(run, facts)
     result = _order_result(run, facts, run.node)
     if cause := cluster_problem(facts, run.boot_ids) or _order_problem(run, facts, run.node, result):
         return _stop_run(run, facts, cause, keep_drained=bool(run.drained_node))
@@ -325,6 +354,8 @@ def _on_clearing(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
 
 def _on_draining(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     """Wait until the node is drained and its services run elsewhere."""
+    if run.node in facts.primary_nodes:
+        return _postpone_turn(run, facts)
     cause = cluster_problem(facts, run.boot_ids)
     if not cause and (lost_services := _lost_services(run, facts)):
         # The services cannot run on another node.
@@ -500,7 +531,8 @@ def _grant_reboot(updates: Updates, facts: UpdateFacts) -> Updates | None:
         run.drained_node or run.step not in (*PAUSED_STEPS, UpdateStep.WAITING, UpdateStep.PLANNED)
     ):
         return None
-    node = next((name for name, result in sorted(facts.updater_results.items()) if result.wants_reboot), None)
+    waiting_nodes = [name for name, result in sorted(facts.updater_results.items()) if result.wants_reboot]
+    node = min(waiting_nodes, key=lambda name: _primary_rank(name, facts), default=None)
     if (
         node is None
         or not facts.is_idle

@@ -13,6 +13,7 @@ import msgspec
 from quorate.model.cib import parse_fragment
 from quorate.model.cib.bundles import nodes_of
 from quorate.model.values import parse_digits
+from quorate.model.words import in_words
 
 from ..backends import Backend
 from ..failure import CommandFailed, Exit, NoSuchNode
@@ -125,19 +126,30 @@ def confirm_standby(
 ) -> bool:
     """Return whether to go on with putting the nodes `names` into standby.
 
-    If that leaves a service without a node, call `ask_confirmation`. If there is no terminal, `ask_confirmation` is
-    None, and `warn` is called instead. A configuration in a file is not checked, because no service depends on it.
+    If that leaves a service without a node, or a primary on a node in standby, call `ask_confirmation`. If there is no
+    terminal, `ask_confirmation` is None, and `warn` is called instead. `warn` also gets a note for each service that
+    is interrupted. A configuration in a file is not checked, because no service depends on it.
     """
     if not backend.live:
         return True
-    # imported late: a shell that only changes an option does not need it
-    from quorate.core.doctor import services_lost_by_standby
+    # imported late: a shell that only changes an option does not need them
+    from quorate.core.doctor import lost_services_of
+    from quorate.core.prediction import LiveState, NodesStandBy, predict
+    from quorate.core.prediction.text import format_primaries, format_services
 
-    lost_services = services_lost_by_standby(backend.cib(), names, now)
-    if not lost_services:
+    cib = backend.cib()
+    prediction = predict(
+        LiveState(cib=cib, now=now, status=backend.status(cib=False)), NodesStandBy(nodes=tuple(names))
+    )
+    lost_services = lost_services_of(prediction, cib, now)
+    for message in format_services(prediction) if prediction.services else ():
+        warn(f"note: {in_words(message)}")
+    consequences = [in_words(message) for message in format_primaries(prediction)]
+    if lost_services:
+        consequences.insert(0, f"with {' and '.join(names)} in standby no node can run {', '.join(lost_services)}")
+    if not consequences:
         return True
-    consequence = f"with {' and '.join(names)} in standby no node can run {', '.join(lost_services)}"
     if ask_confirmation is not None:
-        return ask_confirmation(f"{consequence}; go on")
-    warn(f"warning: {consequence}")
+        return ask_confirmation(f"{'; '.join(consequences)}; go on")
+    warn(f"warning: {'; '.join(consequences)}")
     return True

@@ -13,8 +13,8 @@ from collections.abc import Collection
 import msgspec
 from lxml import etree
 
+from quorate.core.prediction import CibChanges, LiveState, predict_with_transitions
 from quorate.core.replication.stored import apply_stored_change, without_internal_sets
-from quorate.core.scheduler import schedule
 from quorate.model import entries
 from quorate.model.cib import Cib, create_patchset
 from quorate.model.cib.document import CONFIGURATION_SECTIONS
@@ -106,5 +106,9 @@ def stage_change(
 
 def preview_actions(new_cib: Cib, now: LocalTime) -> list[str]:
     """Return the actions that the cluster would take with this CIB, one line for each resource and node."""
-    plan = schedule(etree.fromstring(new_cib.serialize()), now)
-    return simulate_summary.format_summary(plan.working_set) if plan.working_set is not None else []
+    _, transitions = predict_with_transitions(LiveState(cib=new_cib, now=now), CibChanges(cib=new_cib))
+    lines: dict[tuple[str, ...], str] = {}  # A later transition repeats what is blocked, in other column widths.
+    for ws in (transition.working_set for transition in transitions):
+        for line in simulate_summary.format_summary(ws) if ws is not None else ():
+            lines.setdefault(tuple(line.split()), line)
+    return list(lines.values())

@@ -11,15 +11,15 @@ runs on that controller.
 
 from __future__ import annotations
 
-import copy
 import time
 from collections.abc import Callable, Iterator
 
 import click
-from lxml import etree
 
-from quorate.core.scheduler import WorkingSet, schedule
+from quorate.core.prediction import LiveState, ServiceMoves, predict_with_transitions
+from quorate.core.scheduler import WorkingSet
 from quorate.core.scheduler.working_set import Node
+from quorate.model.cib import Cib
 from quorate.model.ids import SECOND
 from quorate.model.values import parse_digits
 from quorate.tools.monitor.storage_sets import StorageSetLocation, StorageSetState, storage_set_states
@@ -144,23 +144,11 @@ def _scheduler_problems(ws: WorkingSet, state: StorageSetState) -> Iterator[str]
 def simulate_give_back(ws: WorkingSet, state: StorageSetState) -> WorkingSet:
     """Return the scheduler's result if the set were told to move home.
 
-    The trial constraint replaces any constraint left by an earlier move. Bans still apply.
+    The move replaces any constraint left by an earlier one.
     """
-    root = copy.deepcopy(ws.cib)
-    section = root.find("configuration/constraints")
-    assert section is not None  # a set's home is defined by a constraint, so the section exists
-    for old_move in [
-        constraint for constraint in section if constraint.get("id") == f"cli-prefer-{state.storage_set.resource}"
-    ]:
-        section.remove(old_move)
-    trial_constraint = {
-        "id": "cli-prefer-trial",
-        "rsc": state.storage_set.resource,
-        "node": state.storage_set.home_node,
-        "score": "INFINITY",
-    }
-    etree.SubElement(section, "rsc_location", trial_constraint)
-    simulated_ws = schedule(root, ws.now).working_set
+    move = ServiceMoves(resource=state.storage_set.resource, node=state.storage_set.home_node)
+    _, transitions = predict_with_transitions(LiveState(cib=Cib(ws.cib), now=ws.now), move)
+    simulated_ws = transitions[0].working_set
     assert simulated_ws is not None
     return simulated_ws
 

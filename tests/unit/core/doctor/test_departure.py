@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 import msgspec
 import pytest
 from lxml import etree
 
-from quorate.core.doctor import impact_of_leaving, services_lost_by_standby
+from quorate.core.doctor import impact_of_leaving, lost_services_of
+from quorate.core.prediction import LiveState, NodesStandBy, predict
+from quorate.model.cib import Cib
 from quorate.model.messages import protocol
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
@@ -16,6 +20,10 @@ from .clusters import LOCK, NOW, SETTINGS
 from .departure_helpers import FOUR, NAMES, running, status
 
 WEB, DB = ("web", "n1"), ("db", "n4")
+
+
+def services_lost_by_standby(cib: Cib, nodes: Sequence[str], now: int) -> tuple[str, ...]:
+    return lost_services_of(predict(LiveState(cib=cib, now=now), NodesStandBy(nodes=tuple(nodes))), cib, now)
 
 
 def test_one_node_of_a_healthy_cluster_can_leave_without_impact() -> None:

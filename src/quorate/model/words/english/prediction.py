@@ -13,4 +13,36 @@ SENTENCES: Mapping[str, str] = {
     "not-stopped": "this action does not stop {resource}, so its stop cannot fail",
     "votes-assumed": "the votes are not known, so each node is assumed to have one, and arbiters are not counted",
     "unsettled": "the cluster would still be acting after {count} transitions, so the final places are not known",
+    "successor-unknown": (
+        "the store's other node is not known, so it is not known whether a standby takes over from {node}"
+    ),
+    "moves": "{names:listed} {names:moves|move} from {origins:listed} to {targets:listed} ({outage})",
+    "restarts": "{names:listed} {names:restarts|restart} on {targets:listed} ({outage})",
+    "migrates": (
+        "{names:listed} {names:migrates|migrate} from {origins:listed} to {targets:listed} without an interruption"
+    ),
+    "starts": "{names:listed} {names:starts|start} on {targets:listed}",
+    "unpromoted": "{names:listed} {names:is|are} demoted on {origins:listed}, and no other node can be promoted",
+    "blocked": "{names:listed} will be blocked on {origins:listed} until an operator acts",
+    "not-timed": "outage not timed",
+    "outage": "outage of about {seconds} s",
+    "primary-stays": (
+        "{node} has a primary that is elected through the store. It stays there, and services that follow it "
+        "cannot run while {node} is in standby. Move it first (for Patroni: `patronictl switchover`)"
+    ),
+    "primary-lost": (
+        "{node} has a primary that is elected through the store. Nobody can write until another one is elected. "
+        "Move it first (for Patroni: `patronictl switchover`)"
+    ),
+    "and-also": "{first}. {second}",
+    "advice-interrupts": "`{command}` would interrupt {names:several}, so choose a time for it",
+    "advice-has-primary": "{primary}, and only then run `{command}`",
+    "advice-unchecked": "It was not checked whether `{command}` would interrupt a service",
+    "keep-leader-rule": (
+        "Its place depends on the primary that is elected through the store. Keep that rule, and check the other "
+        "node with `quorate store status`"
+    ),
+    "stop-lost": (
+        "{node} has not stopped cleanly: it was lost or fenced. `quorate explain --incident` says what happened"
+    ),
 }

@@ -104,4 +104,11 @@ SENTENCES: Mapping[str, str] = {
         "Without {node} the cluster has no quorum, and {services:several} would stop; add a node or an arbiter, or accept the outage with "
         "`--may-stop {first}`"
     ),
+    "awaits-switchover": (
+        "An update waits for a switchover, because {node} has a primary that is elected through the store. \nMove "
+        "it (for Patroni: `patronictl switchover`), and the update continues by itself"
+    ),
+    "has-primary": (
+        "{node} has a primary that is elected through the store; move it first (for Patroni: `patronictl switchover`)"
+    ),
 }

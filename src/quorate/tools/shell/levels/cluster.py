@@ -16,6 +16,7 @@ from pathlib import Path
 
 from quorate.base.locations import config_file
 from quorate.core.doctor import Severity, examine_cluster, impact_of_leaving
+from quorate.core.prediction.text import format_services
 from quorate.model import python
 from quorate.model.messages import protocol
 from quorate.model.node_names import canonical_name
@@ -227,6 +228,8 @@ def _confirm_stop(session: Session, status: protocol.StatusReply, leaving_nodes:
     # the impact again without those that do not work.
     if impact.needed_arbiters and settings is not None:
         impact = impact_of_leaving(cib, status, settings, leaving_nodes, now, silent_arbiters=faulty_arbiters(settings))
+    for message in format_services(impact.prediction):
+        session.call.print_error(f"note: {in_words(message)}")
     if impact.is_harmless:
         if impact.needed_arbiters:
             session.note(in_words(impact.message))
