@@ -18,6 +18,7 @@ import msgspec
 import tomlkit
 
 from quorate.model.cib import Cib
+from quorate.model.cib.agent_state import remove_agent_state
 from quorate.model.escaping import escape_one_line
 from quorate.model.masked_urls import mask_urls
 from quorate.model.settings import SettingsError
@@ -63,6 +64,7 @@ class ApplyReport(msgspec.Struct, kw_only=True):
     ended_operator_state: tuple[str, ...] = msgspec.field(
         default=(), name="ended"
     )  # standby, maintenance and the like that applying the document cancels
+    dangers: tuple[str, ...] = ()  # changes to values that resource agents maintain
     warnings: tuple[str, ...] = ()
     errors: tuple[str, ...] = ()
     machine: NodeSetup | None = None  # only with --local
@@ -76,6 +78,7 @@ def _plan_lines(report: ApplyReport) -> Iterator[str]:
         ("The cluster will", report.outage.actions),
         ("Stays in force", report.kept_operator_state),
         ("The document ends", report.ended_operator_state),
+        ("Danger", report.dangers),
     )
     for title, lines in parts:
         if lines:
@@ -106,7 +109,7 @@ EXIT_DIFFERS = 2  # the exit code of --check if the cluster differs
 @click.command(
     context_settings={"help_option_names": ["-h", "--help"]},
     epilog="Exit codes: 0 the cluster matches the document; 2 with --check: it differs; 78 the document is wrong; 102 quorate does not run "
-    "here; 106 no quorum; 107 refused as unsafe; 113 changed, but a service did not start; 124 changed, but not finished in time.",
+    "here; 103 somebody else changed the cluster meanwhile; 106 no quorum; 107 refused as unsafe; 113 changed, but a service did not start; 124 changed, but not finished in time.",
 )
 @click.argument("file", required=False)
 @click.option("--check", "is_check", is_flag=True, help="Only show the difference and the predicted outage.")
@@ -132,7 +135,7 @@ EXIT_DIFFERS = 2  # the exit code of --check if the cluster differs
 @click.option(
     "--force",
     is_flag=True,
-    help="Go on in spite of unknown names, running resources that are removed, or an unreachable node.",
+    help="Go on in spite of unknown names, running resources that are removed, changes to the state of agents, or an unreachable node.",
 )
 @click.option(
     "--local", "is_local", is_flag=True, help="Only write this machine's quorate.toml. The cluster need not run."
@@ -235,13 +238,14 @@ class _ApplyCommand:
                 plan.ended_operator_state,
             )
             report.warnings = tuple(map(mask_urls, plan.warnings))
+            report.dangers = tuple(map(mask_urls, plan.change.dangers))
             report.summary = (
                 _format_outage(plan.outage)
                 if plan.has_changes
                 else "Nothing to change: the cluster matches the document."
             )
             self._print_plan()
-            applier.check_outage(plan)
+            applier.check_limits(plan)
             if self._should_proceed("Change the cluster?"):
                 applier.execute(plan)
                 applier.await_actions(plan)
@@ -324,10 +328,11 @@ def _next_steps(setup: NodeSetup) -> Iterator[str]:
 def _format_document(cluster_settings: AgreedSettings | None, cib: Cib) -> str:
     """Return the document that describes a cluster.
 
-    It leaves out what the cluster writes itself, and operator state such as standby and maintenance. Secrets are
-    masked. If the masked values are applied to this cluster, the secrets keep their values.
+    It leaves out what the cluster and the agents write, and operator state such as standby and maintenance. Secrets
+    are masked. If the masked values are applied to this cluster, the secrets keep their values.
     """
     configuration = operator_state.without_operator_state(cib).configuration
+    remove_agent_state(configuration)
     for pair in configuration.findall("crm_config/cluster_property_set/nvpair"):
         if is_set_by_cluster(pair):
             detach(pair)

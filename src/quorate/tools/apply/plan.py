@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from typing import TypeVar
 
 import msgspec
@@ -180,7 +181,17 @@ class ApplyRun:
         """Make the plan, without changing anything."""
         return self._with_retries(self._make_plan)
 
-    def check_outage(self, plan: ApplyPlan) -> None:
+    def check_limits(self, plan: ApplyPlan) -> None:
+        """Refuse the plan if it is dangerous, or if its outage is too long."""
+        if plan.change.dangers and not self._limits.force:
+            raise CommandFailed(
+                Exit.UNSAFE,
+                "the document would change the state of resource agents, which can let a node with old data be promoted; "
+                "remove those values from it, or use --force if you mean to change them",
+            )
+        self._check_outage(plan)
+
+    def _check_outage(self, plan: ApplyPlan) -> None:
         """Refuse the plan if its outage exceeds the limit."""
         limit, outage = self._limits.max_outage_s, plan.outage
         if limit is not None and outage.unplaceable:
@@ -196,7 +207,8 @@ class ApplyRun:
     def execute(self, plan: ApplyPlan) -> None:
         """Apply the settings, and then the configuration."""
         if plan.new_settings is not None:
-            SettingsClient(None).change(plan.new_settings, self._limits.force)
+            with _detecting_concurrent_change(plan.new_settings):
+                SettingsClient(None).change(plan.new_settings, self._limits.force)
             self.changed_parts.append("settings")
             plan = self._replan(plan)
         for _ in range(PATCH_ATTEMPTS):
@@ -271,7 +283,7 @@ class ApplyRun:
             or not set(plan.outage.interrupted_services) <= set(shown_plan.outage.interrupted_services)
         ):
             raise CommandFailed(Exit.OLD, "the cluster has changed since the plan was made; run the command again")
-        self.check_outage(plan)
+        self.check_limits(plan)
         return plan
 
     def _make_plan(self) -> ApplyPlan:
@@ -301,7 +313,8 @@ class ApplyRun:
                 status, requires_known_state=new_settings is not None or (bool(change.diff_lines) and not force)
             )
         if settings_client is not None and new_settings is not None:
-            warnings += _check_settings(settings_client, new_settings, force)
+            with _detecting_concurrent_change(new_settings):
+                warnings += _check_settings(settings_client, new_settings, force)
         kept_state = tuple(operator_state.describe_active_state(change.new_cib))
         return ApplyPlan(
             new_settings=new_settings,
@@ -343,6 +356,21 @@ class ApplyRun:
         if not status.configuration_synced or status.dc is None:
             raise ClusterNotReady(Exit.TEMPFAIL, f"{status.node} is just joining the cluster; try again in a moment")
         return status
+
+
+@contextmanager
+def _detecting_concurrent_change(new_settings: AgreedSettings) -> Iterator[None]:
+    """Turn a refusal of `new_settings` into `Exit.OLD` if another client has changed the settings since they were read."""
+    try:
+        yield
+    except CommandFailed as failure:
+        if failure.code not in (Exit.UNSAFE, Exit.CONFIG):
+            raise
+        current = SettingsClient(None).shared_settings
+        if current.epoch == new_settings.epoch and current.previous_settings is None:
+            raise
+        problem = "another change of the settings has overtaken this one, or is still in progress"
+        raise CommandFailed(Exit.OLD, f"{problem}; check `quorate settings`, and run the command again") from None
 
 
 def _check_settings(settings_client: SettingsClient, new_settings: AgreedSettings, force: bool) -> list[str]:

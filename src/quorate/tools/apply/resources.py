@@ -1,11 +1,12 @@
 """Turn the `[resources]` table of a cluster document into one patch for the current CIB.
 
 The document is the TOML file given to `quorate apply`. Its crm lines are loaded as by `crm configure load update` and
-checked as at a commit. This module adds three rules:
+checked as at a commit. This module adds these rules:
 
 - The keys `absent` and `prune` select objects to remove.
 - An object whose meaning does not change is left untouched.
 - A name that looks misspelt is an error, because nobody reads the warnings of an automated run.
+- The state of resource agents stays unless the document names it, and a mask is never stored as a secret.
 """
 
 from __future__ import annotations
@@ -19,8 +20,10 @@ from lxml import etree
 
 from quorate.core.scheduler import unpack
 from quorate.core.scheduler.constraints.defence import REFUSED, TWO_NODE_DEFENCE_OPTION
-from quorate.model.cib import Cib
+from quorate.model.cib import Cib, agent_state
+from quorate.model.cib.masks import find_new_masks
 from quorate.model.promises import AUTO, FAILOVER_TIME
+from quorate.model.words import in_words
 
 from ..commands import resources
 from ..failure import CommandFailed, Exit
@@ -71,6 +74,7 @@ class ResourceChange(msgspec.Struct, frozen=True, kw_only=True):
     diff_lines: tuple[str, ...] = ()  # The diff to show to the user.
     cleared_attributes: tuple[tuple[str, str], ...] = ()  # The transient attributes to delete, as (node, attribute).
     warnings: tuple[str, ...] = ()
+    dangers: tuple[str, ...] = ()  # The changes to values that resource agents maintain.
 
 
 class _ApplySession(Session):
@@ -106,6 +110,7 @@ def plan_resource_change(
         cleared_attributes = _stage_table(session, document.resources)
     except LanguageError as error:
         raise CommandFailed(Exit.CONFIG, _format_with_location(document, str(error))) from None
+    _refuse_masks(staged, document)
     configured_nodes = [node for node in new_nodes if len(node)]
     is_changed = _serialize_without_unconfigured_nodes(staged.cib, new_nodes, configured_nodes) != etree.tostring(
         current_cib.configuration
@@ -134,7 +139,21 @@ def plan_resource_change(
         diff_lines=tuple(diff_lines),
         cleared_attributes=cleared_attributes,
         warnings=tuple(warnings),
+        dangers=tuple(
+            in_words(change.description)
+            for change in agent_state.find_state_changes(current_cib.configuration, new_cib.configuration)
+        ),
     )
+
+
+def _refuse_masks(staged: StagedCib, document: Document) -> None:
+    """Raise CommandFailed if a mask would be stored in place of a secret. No option overrides this."""
+    errors = [
+        _format_with_location(document, in_words(mask.refusal), staged.source_lines.get(mask.owner))
+        for mask in find_new_masks(staged.original.configuration, staged.configuration)
+    ]
+    if errors:
+        raise CommandFailed(Exit.CONFIG, "\n".join(errors))
 
 
 def _add_nodes(staged: StagedCib, node_ids: Mapping[str, int]) -> list[Element]:
@@ -204,6 +223,7 @@ def _stage_table(session: _ApplySession, table: ResourcesTable) -> tuple[tuple[s
         if table.prune:
             _prune_options(staged, lines)
         session.notes += staged.convert_addresses()
+    agent_state.add_missing_agent_state(staged.original.configuration, staged.configuration, table.absent)
     original_elements = {(item.keyword, item.id): item.element for item in objects(staged.original.configuration)}
     element_pairs = [
         (original_elements[item.keyword, item.id], item.element)
@@ -265,7 +285,8 @@ def _should_remove(item: ConfigObject, table: ResourcesTable) -> bool:
         parent.get("id") in table.absent for parent in item.element.iterancestors(*CONTAINER_TAGS)
     ):
         return True
-    return table.prune and item.keyword not in _OPTION_KEYWORDS and not operator_state.is_move_constraint(item)
+    is_state = operator_state.is_move_constraint(item) or agent_state.is_agent_constraint(item.element)
+    return table.prune and item.keyword not in _OPTION_KEYWORDS and not is_state
 
 
 def _release_members(staged: StagedCib, lines: list[LoadedLine], defined_ids: set[str]) -> None:

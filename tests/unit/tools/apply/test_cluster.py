@@ -45,6 +45,7 @@ class Manager(FakeManager):
         self.presence = "online"
         self.is_quorate = True
         self.objections: tuple[str, ...] = ()
+        self.settings_refusal = ""
         self.before_patch: Callable[[], object] | None = None
 
     @property
@@ -69,6 +70,8 @@ class Manager(FakeManager):
         if isinstance(request, protocol.CibChange) and self.before_patch is not None:
             faster, self.before_patch = self.before_patch, None
             faster()
+        if isinstance(request, SettingsChange) and self.settings_refusal:
+            return SettingsReply(serial=request.serial, rc=107, message=self.settings_refusal)
         if isinstance(request, SettingsChange):
             self.agreed = request.new_settings
         if isinstance(request, SettingsChange | SettingsQuery):
@@ -210,3 +213,16 @@ def test_a_service_that_does_not_start_is_reported_after_the_wait(desk: Desk, ma
 def test_keys_of_the_machine_are_left_to_local(desk: Desk, manager: Manager) -> None:
     (warning,) = desk.unchanged('log_file = "/var/log/q"\n' + SETTINGS)["warnings"]
     assert "differs in log_file" in warning and "--local" in warning
+
+
+def test_the_loser_of_two_changes_of_the_settings_exits_103(
+    desk: Desk, manager: Manager, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    manager.settings_refusal = "refused"
+    assert desk.refused(SLOWER, code=107) == "refused"
+
+    def let_another_client_win(_: SettingsClient) -> None:
+        manager.agreed = msgspec.structs.replace(manager.agreed, epoch=manager.agreed.epoch + 2)
+
+    monkeypatch.setattr(SettingsClient, "await_managers", let_another_client_win)
+    assert "another change of the settings" in desk.refused(SLOWER, code=103)

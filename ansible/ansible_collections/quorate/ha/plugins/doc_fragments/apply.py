@@ -6,7 +6,7 @@ class ModuleDocFragment:
 options:
   force:
     description:
-      - Go on in spite of names that look misspelt, running resources that are removed, or an unreachable node.
+      - Go on in spite of names that look misspelt, running resources that are removed, changes to the state of resource agents, or an unreachable node.
     type: bool
     default: false
 attributes:

@@ -71,7 +71,7 @@ def result(module: Any, report: dict[str, Any]) -> dict[str, Any]:
     In check mode a predicted outage is also raised as a warning, because without --diff Ansible prints nothing else.
     """
     outage = report["outage"]
-    for warning in report["warnings"]:
+    for warning in (*report.get("dangers", ()), *report["warnings"]):  # older releases report no dangers
         module.warn(warning)
     if (
         module.check_mode
