@@ -65,6 +65,7 @@ rm -f /etc/systemd/system/multi-user.target.wants/nginx.service
 echo 'shop:x:4711:4711::/nonexistent:/usr/sbin/nologin' >>/etc/passwd; echo 'shop:x:4711:' >>/etc/group
 echo '10.77.0.50 orders-db' >>/etc/hosts
 mkdir -p /var/log/shop /var/lib/shop/disk/htdocs /var/lib/shop/mounted /var/lib/shop-errors/public/html /var/lib/nginx
+echo sorry >/var/lib/shop-errors/public/html/50x.html
 ip route add default via 10.77.0.200
 """
 BACKUP = "/run/kept"
@@ -87,6 +88,8 @@ class Defect(msgspec.Struct, frozen=True):
 
 
 STATUS, PROGRAM, CERTIFICATE = "/var/lib/dpkg/status", "/usr/sbin/nginx", "/etc/shop/server.crt"
+UNIT_LINK = "/etc/systemd/system/multi-user.target.wants/nginx.service"
+ERROR_PAGE = "/var/lib/shop-errors/public/html/50x.html"
 PORT_BLOCKER = (
     "import socket, time; s = socket.create_server(('', 443)); open('/run/taken', 'w').close(); time.sleep(3600)"
 )
@@ -219,6 +222,21 @@ ROUNDS = (  # the defects of a round are injected together; `nginx -t` reports o
             repair="chmod 755 /var/lib/shop-errors",
         ),
         Defect("smaller packets", "ip link set eth0 mtu 1400", ("1400", "1500"), repair="ip link set eth0 mtu 1500"),
+    ),
+    (
+        Defect(
+            "address of the other node",
+            "sed -i 's/listen 80;/listen 10.77.0.1:80;/' /etc/nginx/nginx.conf",
+            ("10.77.0.1", f"belongs to {HOME}"),
+            "/etc/nginx/nginx.conf",
+        ),
+        Defect(
+            "unit enabled at boot",
+            f"mkdir -p {os.path.dirname(UNIT_LINK)}; ln -s /lib/systemd/system/nginx.service {UNIT_LINK}",
+            ("nginx.service", "boots"),
+            repair=f"rm {UNIT_LINK}",
+        ),
+        Defect("empty data directory", f"rm {ERROR_PAGE}", (os.path.dirname(ERROR_PAGE), "no files"), ERROR_PAGE),
     ),
     (Defect("typing error", "echo 'gzipp on;' >/etc/shop/sites/a.conf", ("gzipp",), "/etc/shop/sites/a.conf"),),
     (

@@ -55,6 +55,7 @@ class Readiness(msgspec.Struct, frozen=True, kw_only=True):
     packages: dict[str, str] = {}  # the version of each installed package; empty if unavailable
     services: dict[str, PrimitiveReport] = {}
     took_ms: int = 0
+    addresses: tuple[str, ...] = ()  # the node's own IP addresses, without the virtual IPs
 
 
 _decoder = msgspec.msgpack.Decoder(Readiness)
@@ -99,3 +100,4 @@ class Look(msgspec.Struct, frozen=True, kw_only=True):
     disks: dict[str, bool] = {}  # for each mount point of a cluster file system, whether it is mounted here
     # the node's own names and addresses, which are expected to differ between nodes
     marks: tuple[str, ...] = ()
+    virtual_ips: tuple[str, ...] = ()  # the addresses that the cluster's resources bring up, in canonical form

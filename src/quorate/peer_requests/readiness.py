@@ -7,6 +7,8 @@ to inspect. A separate program (`host/readiness/look`) runs the checks and retur
 
 from __future__ import annotations
 
+import contextlib
+import ipaddress
 import os
 import shutil
 import socket
@@ -39,6 +41,11 @@ from quorate.tools.failure import CommandFailed, Exit
 
 CHECK_TIMEOUT_SECONDS = 240.0
 _FILESYSTEM_AGENTS = ("Filesystem",)
+# The agents that bring up a virtual IP, with the parameter that holds it.
+_VIRTUAL_IP_PARAMETERS = {
+    **dict.fromkeys(("IPaddr2", "IPaddr", "SharedAddress", "address", "aws-vpc-move-ip"), "ip"),
+    "IPv6addr": "ipv6addr",
+}
 
 
 def could_start(request: CouldStart, settings: Settings, store: SecretStore) -> Readiness:
@@ -47,14 +54,20 @@ def could_start(request: CouldStart, settings: Settings, store: SecretStore) -> 
         status = connection.ask(protocol.StatusQuery(serial=connection.next_serial()), protocol.StatusReply)
     cib_xml = status.cib or b""
     own_identifiers = _node_identifiers(settings, cib_xml.decode(errors="replace"))
+    working_set = unpack(Cib.parse(cib_xml).root, int(time.time()))
+    common_plan = Look(
+        node=settings.node,
+        candidates=(),
+        salt=request.salt,
+        disks=_mount_points(working_set, settings.node),
+        marks=own_identifiers,
+        virtual_ips=_virtual_ips(working_set, settings.node),
+    )
     # The drill compares facts about each service across the nodes. If another node reported a fact that this node did
     # not, a follow-up request lists it in `also`, and only those facts are checked. `marks` has this node's own names
     # and addresses, which are expected to differ between nodes.
     if request.also:
-        return _run_check(
-            Look(node=settings.node, candidates=(), salt=request.salt, also=request.also, marks=own_identifiers)
-        )
-    working_set = unpack(Cib.parse(cib_xml).root, int(time.time()))
+        return _run_check(msgspec.structs.replace(common_plan, also=request.also))
     resources: dict[str, Resource] = {}
     for top_resource in working_set.resources:
         for rsc in primitives(top_resource):
@@ -76,15 +89,7 @@ def could_start(request: CouldStart, settings: Settings, store: SecretStore) -> 
         _describe_primitive(working_set, rsc, settings.node, agent_settings, store, cgroups)
         for rsc in resources.values()
     )
-    plan = Look(
-        node=settings.node,
-        candidates=candidates,
-        salt=request.salt,
-        with_agents=request.with_agents,
-        disks=_mount_points(working_set, settings.node),
-        marks=own_identifiers,
-    )
-    return _run_check(plan)
+    return _run_check(msgspec.structs.replace(common_plan, candidates=candidates, with_agents=request.with_agents))
 
 
 def _describe_primitive(
@@ -179,6 +184,18 @@ def _mount_points(working_set: WorkingSet, node_name: str) -> dict[str, bool]:
                     host.name == node_name for host in rsc.running_on
                 )
     return is_mounted_by_directory
+
+
+def _virtual_ips(working_set: WorkingSet, node_name: str) -> tuple[str, ...]:
+    """Return the addresses that the cluster's resources would bring up on this node."""
+    addresses = []
+    for top_resource in working_set.resources:
+        for rsc in primitives(top_resource):
+            if name := _VIRTUAL_IP_PARAMETERS.get(rsc.agent_type):
+                text = parameters(working_set, rsc, working_set.node_by_name.get(node_name)).get(name, "")
+                with contextlib.suppress(ValueError):  # The agent's own validation reports a malformed address.
+                    addresses.append(str(ipaddress.ip_address(text.partition("/")[0])))
+    return tuple(dict.fromkeys(addresses))
 
 
 def _node_identifiers(settings: Settings, cib: str) -> tuple[str, ...]:

@@ -49,6 +49,15 @@ class ReadinessCheckResult(msgspec.Struct, frozen=True, kw_only=True):
     notes: tuple[str, ...] = ()  # things that cannot be compared, because their disk is in use on another node
     ports: tuple[int, ...] = ()  # the TCP ports on which the services listen
 
+    @property
+    def nodes_differ(self) -> bool:
+        """Whether a problem is due to a difference between the nodes, and is not a defect that all of them have."""
+        return any(
+            {other.node for other in self.problems if other.localized_message == problem.localized_message}
+            != set(self.nodes)
+            for problem in self.problems
+        )
+
     def problems_of(self, service: DrilledService, node: str | None = None) -> tuple[ReadinessProblem, ...]:
         """Return the problems that affect a service, optionally only on one node."""
         primitive_ids = {*service.primitive_ids}

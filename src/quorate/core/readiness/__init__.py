@@ -129,6 +129,7 @@ def find_problems(
 
     `details` has the answers to `follow_up_requests`. A problem that affects several services is reported once.
     """
+    address_owners = {address: node for node, answer in sorted(answers.items()) for address in answer.addresses}
     by_message: dict[tuple[str, Sentence], tuple[list[str], Severity]] = {}
     for service in _service_names(answers):
         reference = reference_node(service, answers)
@@ -147,6 +148,8 @@ def find_problems(
                 now=now,
                 is_active=answers[node].services[service].is_active,
                 packages=answers[node].packages,
+                addresses=answers[node].addresses,
+                address_owners=address_owners,
             )
             for severity, message in _compare_service(comparison):
                 services, _ = by_message.setdefault((node, message), ([], severity))

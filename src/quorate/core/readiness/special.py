@@ -38,6 +38,8 @@ class ComparedService(msgspec.Struct, frozen=True, kw_only=True):
     now: int
     is_active: bool  # the service runs on `node`
     packages: Mapping[str, str] = {}  # all packages installed on `node`; empty if unknown
+    addresses: tuple[str, ...] = ()  # the own addresses of `node`
+    address_owners: Mapping[str, str] = {}  # the node that has each address, except for virtual IPs
 
     def node_value(self, kind: str, name: str) -> str:
         fact = self.facts.get((kind, name))
@@ -256,6 +258,47 @@ def _check_ports(comparison: ComparedService) -> Problems:
                 yield "error", say("drill.port-taken", port=int(port), protocol=protocol, program=program)
 
 
+def _check_bound_addresses(comparison: ComparedService) -> Problems:
+    """Report the addresses on which the service would listen and that this node will not have.
+
+    Such an address is found by the directive that names it. For an unknown directive, it is enough that the service
+    listens on the address at the reference node, and that this node's configuration names it and no address of its own.
+    """
+    if comparison.is_active:
+        return
+    absent_addresses = {
+        fact.name: fact.referenced_by
+        for fact in comparison.node_facts("cannot-bind")
+        # If the service runs on the reference node without that address, it does not need it.
+        if ("cannot-bind", fact.name) not in comparison.facts_on_reference
+    }
+    if not any(comparison.node_value("names-address", address) for address in comparison.addresses):
+        for socket in comparison.reference_facts("serves"):
+            fact = comparison.facts.get(("names-address", socket.name.split(" ")[1]))
+            can_bind_any = comparison.node_value("setting", "net.ipv4.ip_nonlocal_bind") == "1"
+            if fact is not None and fact.name in comparison.address_owners and not can_bind_any:
+                absent_addresses.setdefault(fact.name, fact.referenced_by)
+    for address, source in absent_addresses.items():
+        if owner := comparison.address_owners.get(address):
+            yield "error", say("readiness.foreign-address", address=address, owner=owner, by=source)
+        else:
+            yield "error", say("readiness.absent-address", address=address, by=source)
+
+
+def _check_empty_directories(comparison: ComparedService) -> Problems:
+    """Report directories that have files only on the reference node, such as the pages of a web server."""
+    empty_paths: list[str] = []
+    for path in sorted(fact.name for fact in comparison.reference_facts("has-files") if fact.value == "yes"):
+        if (
+            comparison.node_value("has-files", path) == "no"
+            and not comparison.is_active
+            and not is_temporary_directory(path)
+            and not any(path.startswith(f"{parent}/") for parent in empty_paths)
+        ):
+            empty_paths.append(path)
+            yield "warning", say("readiness.empty-directory", path=path, reference=comparison.reference)
+
+
 def _format_day(value: str) -> str:
     return f"{datetime.fromtimestamp(clamp_to_calendar(parse_digits(value)), UTC):%F}"
 
@@ -377,6 +420,8 @@ _COMPARISONS = (
     check_packages,
     _check_accounts,
     _check_ports,
+    _check_bound_addresses,
+    _check_empty_directories,
     _check_confinement_and_firewall,
 )
 
@@ -409,6 +454,11 @@ _RUNTIME_DIRECTORIES = (
 )
 _VOLATILE_DIRECTORIES = ("/run/", "/var/run/", "/var/lock/", "/tmp/", "/var/tmp/")
 _RUNTIME_SUFFIXES = (".pid", ".sock", ".socket", ".log", ".lock", ".state", ".err", ".rdb", ".aof")
+
+
+def is_temporary_directory(path: str) -> bool:
+    """Return whether a directory holds logs, caches and the like, which a service does not need to start."""
+    return f"{path}/".startswith(_RUNTIME_DIRECTORIES)
 
 
 def is_created_at_runtime(path: str, kind: str) -> bool:

@@ -23,15 +23,20 @@ from collections.abc import Iterable, Iterator
 import msgspec
 
 from quorate.base import kernel
+from quorate.core.readiness.special import is_temporary_directory
 from quorate.model.readiness import FACTS_MAX, Candidate, Look, PrimitiveReport, Readiness, ReadinessFact
+from quorate.model.secrets import names_a_secret
 from quorate.model.sentences import Sentence, say
 from quorate.model.untrusted import decode_msgpack
 from quorate.model.values import boolean
 
 from . import machine, network, packages, permissions, sandboxed_tests
+from .bound_addresses import bound_address_facts, own_addresses
 from .paths import (
     FileDigester,
     ServicePathFinder,
+    configuration_text,
+    directory_content_facts,
     file_type,
     is_below,
     parent_directory_facts,
@@ -59,7 +64,11 @@ def collect_readiness(request: Look) -> Readiness:
     digester = FileDigester(request.salt, request.marks)
     if request.also:
         reports = {
-            name: PrimitiveReport(facts=_encodable_facts(_requested_facts(requested_items, digester)))
+            name: PrimitiveReport(
+                facts=_encodable_facts(
+                    (*_requested_facts(requested_items, digester), *_requested_path_facts(request, requested_items))
+                )
+            )
             for name, requested_items in request.also.items()
         }
         return Readiness(node=request.node, services=reports)
@@ -69,7 +78,13 @@ def collect_readiness(request: Look) -> Readiness:
     }
     versions = {name: package.version for name, package in node_facts.packages.items()}
     took_ms = int((time.clock_gettime(time.CLOCK_BOOTTIME) - started_at) * 1000)
-    return Readiness(node=request.node, packages=versions, services=services, took_ms=took_ms)
+    return Readiness(
+        node=request.node,
+        packages=versions,
+        services=services,
+        took_ms=took_ms,
+        addresses=own_addresses(node_facts.nics, request.virtual_ips),
+    )
 
 
 def _requested_facts(items: Iterable[tuple[str, str]], digester: FileDigester) -> Iterator[ReadinessFact]:
@@ -89,6 +104,16 @@ def _requested_facts(items: Iterable[tuple[str, str]], digester: FileDigester) -
         yield from item_facts
         if not any((fact.kind, fact.name) == (kind, name) for fact in item_facts):
             yield ReadinessFact(kind, name, "")
+
+
+def _requested_path_facts(request: Look, items: Iterable[tuple[str, str]]) -> Iterator[ReadinessFact]:
+    """Yield what follows from the programs, files and directories that only the service's process on another node named."""
+    paths = [name for kind, name in items if kind == "path"]
+    texts = {path: text for path in paths if (text := configuration_text(path)) is not None}
+    node_addresses = own_addresses(network.list_nics(), request.virtual_ips)
+    yield from bound_address_facts(texts, node_addresses, request.virtual_ips)
+    yield from machine.started_at_boot_facts(os.path.realpath(path) for path in paths if _is_installed_program(path))
+    yield from directory_content_facts(paths, tuple(request.disks))
 
 
 class _NodeFacts:
@@ -113,11 +138,21 @@ def _service_report(
     disks = tuple(request.disks)
     path_finder, pids = ServicePathFinder(), _cgroup_pids(candidate)
     units = machine.unit_files(candidate.agent) if candidate.standard in ("systemd", "service") else ()
-    path_finder.follow_parameters({**parameters, **network.process_command_lines(pids)}, units)
+    path_finder.follow_parameters(
+        {**parameters, **network.process_command_lines(pids)},
+        (*units, *sandboxed_tests.default_service_files(candidate)),
+    )
     if path_finder.is_truncated:
         skipped_checks.append(say("drill.too-many-paths", most=len(path_finder.paths)))
     service_facts += service_path_facts(path_finder, disks, digester)
     service_facts += parent_directory_facts(path_finder, disks, digester)
+    content_facts = list(directory_content_facts(path_finder.paths, disks))
+    service_facts += content_facts
+    skipped_checks += (
+        say("readiness.unread-directory", path=fact.name)
+        for fact in content_facts
+        if fact.value == "unknown" and not is_temporary_directory(fact.name)
+    )
     programs = tuple(_service_programs(path_finder, candidate))
     service_facts += _agent_facts(candidate)
     # `no_secret` is the reason why a secret parameter has no value on this node
@@ -136,6 +171,14 @@ def _service_report(
     service_facts += permissions.limit_facts(users)
     service_facts += permissions.confinement_facts(programs)
     service_facts += _network_facts(candidate, path_finder, pids, programs, node_facts, texts)
+    service_facts += bound_address_facts(
+        {
+            **path_finder.texts,
+            **{name: f"{name} {value}" for name, value in candidate.parameters.items() if not names_a_secret(name)},
+        },
+        own_addresses(node_facts.nics, request.virtual_ips),
+        request.virtual_ips,
+    )
     if candidate.agent == "Filesystem":
         service_facts += machine.file_system_facts(parameters)
         service_facts += machine.unmanaged_mount_facts(parameters, candidate.is_active)
@@ -195,11 +238,15 @@ def _agent_facts(candidate: Candidate) -> Iterator[ReadinessFact]:
         yield ReadinessFact("agent", f"{candidate.standard}:{candidate.agent}", "present" if candidate.program else "")
 
 
+def _is_installed_program(path: str) -> bool:
+    return is_below(path, ("/usr", "/bin", "/sbin", "/opt")) and file_type(path) == "file" and os.access(path, os.X_OK)
+
+
 def _service_programs(path_finder: ServicePathFinder, candidate: Candidate) -> Iterator[str]:
     """Yield the programs that the service runs, with symlinks resolved."""
     real_paths: dict[str, None] = {}
     for path in path_finder.paths:
-        if is_below(path, ("/usr", "/bin", "/sbin", "/opt")) and file_type(path) == "file" and os.access(path, os.X_OK):
+        if _is_installed_program(path):
             real_paths[os.path.realpath(path)] = None
     for value in candidate.all_parameters.values():  # a program name without a directory
         if re.fullmatch(r"[\w.-]+", value) and boolean(value) is None:

@@ -178,13 +178,18 @@ def _link_state(matches: Sequence[Nic]) -> str:
     return ("up" if matches[0].is_up else "down") if matches else ""
 
 
-def host_name_facts(texts: Iterable[str]) -> Iterator[ReadinessFact]:
-    """Yield the names in /etc/hosts that the service's files and parameters use, with their addresses."""
+def hosts_file_addresses() -> dict[str, str]:
+    """Return the address of each name in /etc/hosts."""
     try:
         rows = [line.partition("#")[0].split() for line in Path(HOSTS_FILE).read_text(errors="replace").splitlines()]
     except OSError:
-        return
-    hosts = {name: row[0] for row in reversed(rows) for name in row[1:]}
+        return {}
+    return {name: row[0] for row in reversed(rows) for name in row[1:]}
+
+
+def host_name_facts(texts: Iterable[str]) -> Iterator[ReadinessFact]:
+    """Yield the names in /etc/hosts that the service's files and parameters use, with their addresses."""
+    hosts = hosts_file_addresses()
     used_words = {word for text in texts for word in re.findall(r"[A-Za-z0-9][\w.-]*", text)}
     for name in sorted(hosts.keys() & used_words):
         if name != "localhost" and not name.startswith("ip6-"):

@@ -28,6 +28,7 @@ DEPTH_MAX = 5
 FILE_BYTES_MAX = 1024 * 1024
 DIRECTORY_ENTRIES_MAX = 100
 _WORDS_MAX = 20_000  # per file
+_SEARCHED_ENTRIES_MAX = 2000  # per directory that is searched for a file
 _IGNORED_DIRECTORIES = ("/proc", "/sys", "/dev", "/tmp", "/var/tmp")
 # files here are listed, but not searched for further paths
 _UNSEARCHED_DIRECTORIES = (
@@ -155,10 +156,9 @@ class ServicePathFinder:
         if os.path.isdir(path):
             self._add_directory(path, directories, depth)
             return
-        text = read_text_file(path)
-        if text is None:
+        stripped_text = configuration_text(path)
+        if stripped_text is None:
             return
-        stripped_text = _COMMENT.sub("", _PEM.sub("", text))
         self.texts[path] = stripped_text
         for match in _ASSIGNMENT.finditer(stripped_text):
             self._variables.setdefault(match[1], match[2])
@@ -336,6 +336,44 @@ def _pem_facts(path: str, text: str, named_by: str, digester: FileDigester) -> I
                 " ".join(sorted(name for name in names if not digester.is_node_specific(name))),
                 named_by,
             )
+
+
+def directory_content_facts(paths: Iterable[str], cluster_mount_points: Sequence[str]) -> Iterator[ReadinessFact]:
+    """Yield for each directory outside /etc whether there is a file in or below it.
+
+    The cluster's file systems are skipped, also if a symbolic link leads there, because their files move with the service.
+    """
+    mount_points = [os.path.realpath(mount_point) for mount_point in cluster_mount_points]
+    for path in paths:
+        real_path = os.path.realpath(path)
+        if os.path.isdir(path) and not is_below(real_path, ("/etc", *mount_points)):
+            has_files = _has_files(real_path, mount_points)
+            yield ReadinessFact("has-files", path, "unknown" if has_files is None else "yes" if has_files else "no")
+
+
+def _has_files(directory: str, skipped_directories: Sequence[str]) -> bool | None:
+    """Return whether a directory tree has anything but directories, or None if it is unreadable or too large."""
+    pending_directories, entry_count = [directory], 0
+    while pending_directories:
+        try:
+            with os.scandir(pending_directories.pop()) as entries:
+                for entry in entries:
+                    entry_count += 1
+                    if entry_count > _SEARCHED_ENTRIES_MAX:
+                        return None
+                    if not entry.is_dir(follow_symlinks=False):
+                        return True
+                    if entry.path not in skipped_directories:
+                        pending_directories.append(entry.path)
+        except OSError:
+            return None
+    return False
+
+
+def configuration_text(path: str) -> str | None:
+    """Return the text of a file without its comments and keys, or None if it is not a configuration file."""
+    text = None if is_below(path, _UNSEARCHED_DIRECTORIES) else read_text_file(path)
+    return None if text is None else _COMMENT.sub("", _PEM.sub("", text))
 
 
 def service_path_facts(

@@ -135,6 +135,16 @@ _DEFAULT_CONFIGURATION_FILES = {
 }
 
 
+def default_service_files(candidate: Candidate) -> tuple[str, ...]:
+    """Return the program and the configuration files that the agent finds by itself if no parameter names them.
+
+    On a node where the service does not run, no process reveals them.
+    """
+    has_configuration = bool(candidate.parameters.get("configfile"))
+    configuration_files = () if has_configuration else _DEFAULT_CONFIGURATION_FILES.get(candidate.agent, ())
+    return (*(_config_test_command(candidate) or ())[:1], *filter(os.path.exists, configuration_files))
+
+
 def service_user(candidate: Candidate) -> str:
     """Return the user under which the agent starts the service, or "" for root."""
     if candidate.agent in _AGENTS_STARTING_AS_ROOT:

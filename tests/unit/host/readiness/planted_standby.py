@@ -11,6 +11,7 @@ import datetime
 import os
 import shutil
 import socket
+import subprocess
 import sys
 from pathlib import Path
 
@@ -30,6 +31,8 @@ mkdir -p /var/lib/planted 2>/dev/null
 exit 0
 """
 PORT = 8443
+ADDRESSES = {"n1": "192.0.2.1", "n2": "192.0.2.2"}
+VIRTUAL_IP = "192.0.2.100"
 
 
 def write(path: str, text: str, mode: int = 0o644) -> None:
@@ -82,6 +85,10 @@ upstream backend.planted
 locale en_US.UTF-8
 spool /var/lib/planted-spool
 pid /run/planted.pid
+pages /var/lib/planted-pages
+listen {VIRTUAL_IP}:80
+listen_addresses = '{ADDRESSES["n1"]},{ADDRESSES["n2"]}'
+peer {ADDRESSES["n1"]}
 """
     write("/etc/planted/main.conf", text)
     write("/etc/planted/env", "LOGS=/var/log/planted\n")
@@ -93,6 +100,14 @@ pid /run/planted.pid
     certificate("/etc/planted/site.pem", 300)
     for directory in ("/var/log/planted", "/var/www/planted", "/var/lib/planted-spool", "/run/planted-disk"):
         os.makedirs(directory)
+    write("/var/lib/planted-pages/en/index.html", "hello\n")
+    write("/etc/planted/sites/three.conf", f"bind-address = {ADDRESSES[node]}\n")
+    for address in (ADDRESSES[node], *([VIRTUAL_IP] if node == "n1" else [])):
+        subprocess.run(["ip", "address", "add", f"{address}/32", "dev", "lo"], check=True)
+    Path("/proc/sys/net/ipv4/ip_nonlocal_bind").write_text("0")
+    if node == "n1":
+        write("/run/planted-disk/data", "on shared storage\n")
+        write("/var/log/planted/old", "a log\n")
     uid = 4001 if node == "n1" else 4002
     add("/etc/passwd", f"planted:x:{uid}:4000::/:/bin/sh")
     add("/etc/passwd", f"other:x:{uid + 10}:4000::/:/bin/sh")
@@ -103,6 +118,9 @@ pid /run/planted.pid
 
 
 def spoil() -> None:
+    os.remove("/var/lib/planted-pages/en/index.html")
+    write("/etc/planted/sites/three.conf", f"bind-address = {ADDRESSES['n1']}\nListen 192.0.2.9:81\n")
+    write("/etc/systemd/system/multi-user.target.wants/planted.service", "[Service]\nExecStart=/usr/bin/sort\n")
     os.remove("/etc/planted/ports.conf")
     change("/etc/planted/sites/two.conf", "size 5", "size 6")
     os.chmod("/etc/planted/sites/one.conf", 0o600)
@@ -152,7 +170,13 @@ def main(node: str, also: str = "{}") -> None:
     disks = {"/srv/planted": node == "n1", "/run/planted-disk": node == "n1"}
     report = collect_readiness(
         Look(
-            node=node, candidates=(candidate,), salt=b"salt", marks=(node,), disks=disks, also=msgspec.json.decode(also)
+            node=node,
+            candidates=(candidate,),
+            salt=b"salt",
+            marks=(node, ADDRESSES[node]),
+            disks=disks,
+            virtual_ips=(VIRTUAL_IP,),
+            also=msgspec.json.decode(also),
         )
     )
     server.close()

@@ -34,6 +34,10 @@ DEFECTS = (
     ("not-in-group", "certs"),
     ("agent-refuses", "the word is refused"),
     ("port-taken", "port 8443"),
+    ("at-boot", "planted.service"),
+    ("readiness.foreign-address", "three.conf makes the service listen on 192.0.2.1, which belongs to n1"),
+    ("readiness.absent-address", "192.0.2.9"),
+    ("readiness.empty-directory", "/var/lib/planted-pages has no files"),
 )
 
 
@@ -64,6 +68,7 @@ def test_every_planted_defect_is_named(healthy: Readiness) -> None:
     ]
     for code, words in DEFECTS:
         assert any(code == found_code and words in text for found_code, text in problems), (code, words, problems)
+    assert sum(code.startswith("readiness.") for code, _ in problems) == 3, problems
     if Path("/var/lib/dpkg/status").exists():
         assert any(code == "other-version" and "coreutils" in text for code, text in problems)
 

@@ -1,0 +1,14 @@
+"""Findings of `quorate drill --check` about addresses and data. The placeholders are those of `drill`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+SENTENCES: Mapping[str, str] = {
+    "foreign-address": (
+        "{by} makes the service listen on {address}, which belongs to {owner}: use a virtual IP, or this node's address"
+    ),
+    "absent-address": "{by} makes the service listen on {address}, which is neither on this node nor a virtual IP",
+    "unread-directory": "{path} is unreadable or has too many directories, so it is not known whether it has files",
+    "empty-directory": "{path} has no files, but it has on {reference}: copy them, or put them on shared storage",
+}
