@@ -1,6 +1,7 @@
 """Builds the change that restores an earlier configuration, and previews what the cluster would do with it.
 
 `quorate history restore` uses this. The set of nodes does not change: only the attributes of nodes are restored. The
+state that resource agents keep in the configuration stays as it is, and so does a secret that was a mask then. The
 cluster refuses to remove certain protected elements (`core/replication/guard`). The change is therefore tried on a copy
 of the CIB first, so that the preview shows what would really happen.
 """
@@ -17,11 +18,15 @@ from quorate.core.prediction import CibChanges, LiveState, predict_with_transiti
 from quorate.core.replication.stored import apply_stored_change, without_internal_sets
 from quorate.model import entries
 from quorate.model.cib import Cib, create_patchset
+from quorate.model.cib.agent_state import keep_agent_state
 from quorate.model.cib.document import CONFIGURATION_SECTIONS
+from quorate.model.cib.masks import find_new_masks
+from quorate.model.words import in_words
 from quorate.model.zones import LocalTime
 
 from ..failure import CommandFailed, Exit
 from ..shell.configuration import EditConflict, rebase_changes
+from ..shell.obscured import restore_secrets
 from ..simulate import summary as simulate_summary
 from .difference import format_difference
 
@@ -53,8 +58,17 @@ def with_past_configuration(current_cib: Cib, past_cib: Cib, sections: Collectio
             target_cib.configuration.replace(current_section, copy.deepcopy(past_section))
     if not sections:
         target_cib.root.set("validate-with", past_cib.root.get("validate-with") or "")
-    target_cib.invalidate_caches()
+    _keep_present_values(current_cib, target_cib)
     return target_cib
+
+
+def _keep_present_values(current_cib: Cib, target_cib: Cib) -> None:
+    """Keep the state of agents, and each secret for which `target_cib` has a mask. Raises CommandFailed."""
+    keep_agent_state(current_cib.configuration, target_cib.configuration)
+    restore_secrets(target_cib.configuration, current_cib)
+    if masks := find_new_masks(current_cib.configuration, target_cib.configuration):
+        raise CommandFailed(Exit.CONFIG, f"{in_words(masks[0].refusal)} first, or restore other sections (--only)")
+    target_cib.invalidate_caches()
 
 
 def _restore_node_attributes(current_section: Element | None, past_section: Element | None) -> None:
@@ -81,7 +95,7 @@ def merge_fork(current_cib: Cib, base: Cib, fork: Cib) -> Cib:
         message = f"The cluster has changed the same places since{failure.detail}; compare both, then use --whole or merge by hand"
         raise CommandFailed(Exit.OLD, message) from None
     target_cib.root.replace(target_cib.configuration, merged)
-    target_cib.invalidate_caches()
+    _keep_present_values(current_cib, target_cib)
     return target_cib
 
 
