@@ -18,11 +18,17 @@ def test_a_day_of_updates_among_faults() -> None:
     assert outcome.violation == "" and outcome.scenario_counts
 
 
+def test_a_day_of_updates_around_a_primary() -> None:
+    outcome = run_seed(1, run_crm, ("update-with-primary",), ("plain",))
+    assert outcome.violation == "" and outcome.scenario_counts
+
+
 CAUGHT = {
     "update-before-commit": "uncommitted",
     "update-twice-begun": "two-updates",
     "update-as-member": "installs-as-member",
     "update-mark-dropped": "not-empty unchecked",
+    "update-sees-no-primary": "primary-stopped",
     "reboot-out-of-turn": "two-out",
 }
 

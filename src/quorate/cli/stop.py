@@ -19,12 +19,17 @@ from quorate.host.sockets.exchange import NotRunning
 from quorate.model import settings
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
+from quorate.model.node_names import canonical_name, is_same_name
 from quorate.model.reports import ExitCode
+from quorate.model.sentences import say
 from quorate.model.words import in_words
 
 from .wrapper import config_option
 
 _POLL_SECONDS = 0.05
+_RECORD_WAIT_NS = 2 * SECOND  # how long the cluster may take to record how a node has left the membership
+_PRESENT_PRESENCES = ("online", "joining", "graced")
+_UNCLEAN_PRESENCES = ("lost", "down", "lapsed")  # lost, fenced, or only presumed to be off
 
 
 @click.command()
@@ -41,11 +46,12 @@ _POLL_SECONDS = 0.05
 def stop(config: str | None, node: str | None, timeout_s: int, force: bool) -> int:
     """Move the services of this node to other nodes, and stop it.
 
-    The command first checks whether the cluster would lose quorum or a service. It returns when the node has left the cluster."""
+    The command first says which services are interrupted, and checks whether the cluster would lose quorum, a service
+    or a primary. It returns when the node has left the cluster."""
     try:
         node_settings = places.load_settings(places.config_path(config))
         paths = places.places(node_settings)
-        is_other_node = node is not None and node != node_settings.node
+        is_other_node = node is not None and not is_same_name(node, node_settings.node)
         # A node that is still waiting for its first heartbeat link has no manager yet, so signal its main process.
         if not is_other_node and (supervisor_pid := last_exit.waiting_supervisor_pid(paths.run)):
             os.kill(supervisor_pid, signal.SIGTERM)
@@ -62,14 +68,19 @@ def stop(config: str | None, node: str | None, timeout_s: int, force: bool) -> i
     except NotRunning as error:
         click.echo(str(error), err=True)
         return ExitCode.ERROR
-    if isinstance(reply, protocol.Reply) and reply.rc != 0:
+    if isinstance(reply, protocol.Reply) and (reply.rc or reply.message):  # refused, or the node is stopped already
         click.echo(reply.message, err=True)
         return reply.rc
-    if (
-        wait_for_other_node_to_leave(paths.manager_socket, str(node), timeout_s)
-        if is_other_node
-        else wait_for_supervisor_exit(paths.run, timeout_s)
-    ):
+    if not is_other_node:
+        if wait_for_supervisor_exit(paths.run, timeout_s):
+            return 0
+    elif reply is None:
+        click.echo(in_words(say("prediction.stop-unanswered", node=str(node))), err=True)
+        return ExitCode.ERROR
+    elif (presence := wait_for_other_node_to_leave(paths.manager_socket, str(node), timeout_s)) is not None:
+        if presence in _UNCLEAN_PRESENCES:
+            click.echo(in_words(say("prediction.stop-lost", node=str(node))), err=True)
+            return ExitCode.ERROR
         return 0
     click.echo(f"the node has not left within {timeout_s} s; see its log, or `crm_mon -1` on another node", err=True)
     return ExitCode.TIMEOUT
@@ -84,12 +95,17 @@ def confirm_stop(
     NotRunning.
     """
     from quorate.core.doctor import impact_of_leaving
+    from quorate.core.prediction.text import format_services
     from quorate.model.cib import Cib
+    from quorate.model.cib.remotes import remote_names
 
     status = ask(manager_socket, protocol.StatusQuery(serial=1), timeout_s)
     if not isinstance(status, protocol.StatusReply) or status.cib is None:
         return True  # the manager is exiting, or has no configuration yet
     cib = Cib.parse(status.cib)
+    online_nodes = [*(member.name for member in status.nodes if member.has_manager), *remote_names(cib)]
+    if (node := canonical_name(node, online_nodes)) not in online_nodes:
+        return True  # the manager answers the request with what is known about this name
     impact = impact_of_leaving(cib, status, node_settings, [node], clock.wall())
     # Quorum would depend on arbiters (external tie-breakers), so check that they answer.
     if impact.needed_arbiters:
@@ -98,6 +114,8 @@ def confirm_stop(
         impact = impact_of_leaving(
             cib, status, node_settings, [node], clock.wall(), silent_arbiters=find_arbiter_problems(node_settings)
         )
+    for message in format_services(impact.prediction):
+        click.echo(f"note: {in_words(message)}", err=True)
     if impact.is_harmless:
         if impact.needed_arbiters:
             click.echo(f"note: {in_words(impact.message)}", err=True)
@@ -108,22 +126,28 @@ def confirm_stop(
     return force
 
 
-def wait_for_other_node_to_leave(manager_socket: Path, node: str, timeout_s: int) -> bool:
+def wait_for_other_node_to_leave(manager_socket: Path, node: str, timeout_s: int) -> str | None:
     """Wait until another node has left the membership, as the local node sees it. Keep waiting if the local manager
     restarts.
+
+    Return the presence that the cluster has recorded for the node ("" if none), or None on timeout.
     """
-    deadline = clock.now() + timeout_s * SECOND
+    deadline, left_at = clock.now() + timeout_s * SECOND, None
     while clock.now() < deadline:
         try:
             status = ask(manager_socket, protocol.StatusQuery(serial=1, cib=False), timeout_s)
         except NotRunning:
             status = None
-        if isinstance(status, protocol.StatusReply) and not any(
-            member.name == node and member.in_view for member in status.nodes
-        ):
-            return True
+        if isinstance(status, protocol.StatusReply):
+            member = next((member for member in status.nodes if is_same_name(member.name, node)), None)
+            if member is None:
+                return ""
+            if not member.in_view:
+                left_at = left_at or clock.now()
+                if member.presence not in _PRESENT_PRESENCES or clock.now() > left_at + _RECORD_WAIT_NS:
+                    return member.presence
         time.sleep(_POLL_SECONDS)
-    return False
+    return None
 
 
 def wait_for_supervisor_exit(run_dir: Path, timeout_s: int) -> bool:

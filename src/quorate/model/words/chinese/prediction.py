@@ -22,7 +22,10 @@ SENTENCES: Mapping[str, str] = {
     "blocked": "{names:listed} 将在 {origins:listed} 上被阻塞，直到管理员处理",
     "not-timed": "中断时长未估算",
     "outage": "中断约 {seconds} 秒",
-    "primary-stays": "{node} 上有通过存储选出的主库。主库会留在该节点，{node} 待机期间跟随主库的服务无法运行。请先迁走主库（Patroni：`patronictl switchover`）",
+    "primary-stays": (
+        "{node} 上有通过存储选出的主库。主库会留在该节点，{node} 待机期间跟随主库的服务无法运行。"
+        "请先迁走主库（Patroni：`patronictl switchover`）"
+    ),
     "primary-lost": "{node} 上有通过存储选出的主库。在选出新主库之前无法写入。请先迁走主库（Patroni：`patronictl switchover`）",
     "and-also": "{first}。{second}",
     "advice-interrupts": "`{command}` 会中断 {names:several}，请选择合适的时间执行",
@@ -30,4 +33,5 @@ SENTENCES: Mapping[str, str] = {
     "advice-unchecked": "未检查 `{command}` 是否会中断服务",
     "keep-leader-rule": "它的位置取决于通过存储选出的主库。请保留该规则，并用 `quorate store status` 检查另一个节点",
     "stop-lost": "{node} 未正常停止：它已失联或被隔离。`quorate explain --incident` 会说明经过",
+    "stop-unanswered": "集群没有应答，无法确定 {node} 是否会停止；可用 `crm_mon -1` 查看",
 }

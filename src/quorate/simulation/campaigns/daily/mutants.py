@@ -252,6 +252,12 @@ def update_sees_no_failure() -> list[Any]:
     return [mock.patch.object(sight, "failures_in", lambda cib: ())]
 
 
+@mutant("an update does not know of a primary that is elected through the store", "update-with-primary", "plain")
+def update_sees_no_primary() -> list[Any]:
+    """Hide the store's leader keys from the update."""
+    return [mock.patch.object(sight, "primary_nodes_in", lambda cib, nodes: ())]
+
+
 @mutant("a node reboots when any node has its turn", "reboots-at-once", "plain")
 def reboot_out_of_turn() -> list[Any]:
     """Let a node reboot whenever any node holds the reboot permit, even if that is another node."""

@@ -5,6 +5,7 @@ The main rules, with their violation codes, are:
 - Only one node is out for an update or a reboot at a time ("two-out").
 - A node runs no services when it leaves ("not-empty"), and installs only after it has left ("installs-as-member").
 - No service starts on an updated node before that node was checked ("unchecked").
+- A node does not leave while it has a primary that is elected through the store ("primary-stopped").
 - After a failure, no further node is updated ("goes-on").
 - A node leaves only for an order that a majority has stored ("uncommitted"), and leaves or installs only once for each
   order ("twice").
@@ -36,6 +37,7 @@ from quorate.simulation.world import Violation
 from .run import SimulatedDay
 
 CRASH_DELAY_NS = 2 * SECOND  # How long after its start a service crashes on a node with the bad package.
+PRIMARY_RACE_NS = 3 * SECOND  # A primary that has just arrived may have come after the order to leave.
 
 
 class UpdateTaskSimulator(UpdateTaskModel, Observer):
@@ -53,6 +55,7 @@ class UpdateTaskSimulator(UpdateTaskModel, Observer):
         # Nodes that have left and not yet rejoined, with their boot number when they left.
         self.absent_nodes: dict[str, int] = {}
         self.must_stop = False  # Something has failed, so no further node may be updated.
+        self.primary_node, self.primary_since = "", 0  # Where the store's primary is, and since when.
         self._task_counts: Counter[tuple[str, str, UpdaterTask]] = Counter()
 
     def duration_ns(self, node: str, task: UpdaterTask) -> int:
@@ -117,6 +120,8 @@ class UpdateTaskSimulator(UpdateTaskModel, Observer):
 
     def _check_leave(self, node: str, job: UpdateJob) -> None:
         self._mark_absent(node)
+        if node == self.primary_node and self._cluster.world.now > self.primary_since + PRIMARY_RACE_NS:
+            raise Violation("primary-stopped", f"{node} leaves for its update, and has the primary")
         if self.must_stop and node not in self.install_started_nodes:
             # the update continued after a failure
             raise Violation(

@@ -19,6 +19,7 @@ from quorate.core.update.status_text import last_stop_cause
 from quorate.core.update.updater import UpdaterTask
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
+from quorate.model.store import won
 from quorate.model.update import PAUSED_STEPS, PER_NODE_STEPS, NodeUpdateTurn, UpdateOptions, UpdateRun, UpdateStep
 from quorate.model.words import in_words
 from quorate.simulation import idle
@@ -270,6 +271,50 @@ def update_with_bad_package(day: SimulatedDay) -> str:
     return f"the nodes are updated, and the {failure} goes wrong"
 
 
+def update_with_primary(day: SimulatedDay) -> str:
+    """Update a cluster with a primary that is elected through the store, and switch it over when the run asks for that.
+
+    Sometimes the primary also moves to the node whose turn has just begun, or the wait outlasts the timeout of a step.
+    """
+    if not day.wait_healthy():
+        return ""
+    with _rollout_context(day) as rollout:
+        model = rollout.update_model
+        _move_primary(rollout, day.rng.choice(day.node_names))
+        if rollout.begin():
+            if day.rng.random() < 0.5:
+                run = rollout.wait_until(lambda run: run.step is UpdateStep.AWAITING_CLEARANCE)
+                if run.step is UpdateStep.AWAITING_CLEARANCE and run.node in day.node_names:
+                    _move_primary(rollout, run.node)
+            run = rollout.wait_until(lambda run: bool(run.switchover_node))
+            if run.switchover_node:
+                if set(rollout.updaters) - model.installed_nodes != {model.primary_node}:
+                    day.fail("an update waits for a switchover", "other nodes are not updated yet", "primary-not-last")
+                day.wait(1_000, 2_000 * STEP_TIMEOUT_S)
+                if (waiting_run := rollout.current_run()) is None or waiting_run.step is not UpdateStep.WAITING:
+                    day.fail("an update waited for a switchover", "it has not gone on waiting", "primary-not-awaited")
+                _move_primary(rollout, day.rng.choice([name for name in day.node_names if name != model.primary_node]))
+            _check_complete(rollout, rollout.wait_for_end())
+        _move_primary(rollout, "")
+    return "the nodes are updated around a primary"
+
+
+def _move_primary(rollout: Rollout, node: str) -> None:
+    """Let the stores report that the leader key is now held on `node`, or nowhere."""
+    cluster, model = rollout.day.cluster, rollout.update_model
+    for name, key_count in ((model.primary_node, 0), (node, 1)):
+        if name:
+            serial, key = cluster.new_request("store")
+            value = won.format_attribute(won.WonKeysReport(won_keys=key_count))
+            cluster.ask(
+                name,
+                protocol.AttributeSet(
+                    serial=serial, request=key, name=won.ATTRIBUTE, value=value, node=name, private=True
+                ),
+            )
+    model.primary_node, model.primary_since = node, cluster.world.now
+
+
 def _update_with_fault(day: SimulatedDay, inject: Callable[[Rollout, UpdateRun], str]) -> str:
     if not day.wait_healthy():
         return ""
@@ -368,6 +413,7 @@ def reboot_all_nodes_at_once(day: SimulatedDay) -> str:
 SCENARIOS: dict[str, DailyScenario] = {
     "update": update_without_faults,
     "bad-update": update_with_bad_package,
+    "update-with-primary": update_with_primary,
     "update-leader-dies": update_with_dc_loss,
     "update-among-troubles": update_with_random_fault,
     "reboots-at-once": reboot_all_nodes_at_once,

@@ -1,0 +1,133 @@
+"""Compares `predict` with what the simulated cluster really does, for random configurations with a past.
+
+For more seeds, set PREDICTION_SEEDS.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+
+import pytest
+
+from quorate.analysis.shell import SimulatedConnection, run_crm
+from quorate.core import effects as fx
+from quorate.core.prediction import Event, LiveState, NodeFails, NodesStandBy, NodesStop, ServiceMoves, predict
+from quorate.model.cib import Cib
+from quorate.model.ids import SECOND
+from quorate.model.messages import protocol
+from quorate.simulation.campaigns.daily.run import SimulatedDay
+from quorate.simulation.observers import Observer
+
+SEEDS = range(1, int(os.environ.get("PREDICTION_SEEDS", "16")) + 1)
+PROMOTABLE = "db"
+Places = dict[str, set[str]]
+
+
+class Departures(Observer):
+    """Records where services were stopped or demoted. A live migration is neither."""
+
+    def __init__(self) -> None:
+        self.places: set[tuple[str, str]] = set()
+        self._migrated: set[tuple[str, str]] = set()
+
+    def on_action_started(self, node: str, effect: fx.RunAgent) -> None:
+        place = (effect.resource.partition(":")[0], node)
+        if effect.operation == "migrate_to":
+            self._migrated.add(place)
+        elif effect.operation in ("stop", "demote") and place not in self._migrated:
+            self.places.add(place)
+
+
+def live_state(day: SimulatedDay, node: str) -> LiveState:
+    connection = SimulatedConnection(day.cluster, node)
+    status = connection.ask(protocol.StatusQuery(serial=connection.next_serial()), protocol.StatusReply)
+    return LiveState(cib=Cib.parse(status.cib or b""), now=day.cluster.nodes[node].wall_time, status=status)
+
+
+def serving_places(day: SimulatedDay) -> Places:
+    """Return where each service really runs, or is promoted."""
+    places: Places = {}
+    for name, node in day.cluster.nodes.items():
+        for resource, service in node.machine.services.items() if node.machine.is_on else ():
+            if resource != "power" and (resource != PROMOTABLE or service.is_promoted):
+                places.setdefault(resource, set()).add(name)
+    return places
+
+
+def settle(day: SimulatedDay) -> None:
+    day.wait(3_000, 3_000)
+    assert day.wait_idle(300 * SECOND)
+
+
+def top_level_ids(day: SimulatedDay) -> list[str]:
+    resources = live_state(day, "n1").cib.configuration.iterfind("resources/*")
+    return [top.attrib["id"] for top in resources if top.get("id") not in ("power", "all", "storage")]
+
+
+def make_past(day: SimulatedDay) -> None:
+    """Leave services away from their first nodes, with moves, bans and fail counts."""
+    rng = day.rng
+    for _ in range(rng.randint(1, 3)):
+        node, resources = rng.choice(day.node_names), top_level_ids(day)
+        kind = rng.choice(("standby", "move", "ban", "crash"))
+        if kind == "standby" or not resources:
+            day.crm(f"node standby {node}")
+            settle(day)
+            day.crm(f"node online {node}")
+        elif kind == "crash":
+            # The failure of `mail` would expire during the event, and `bank` would block.
+            for resource in sorted(day.cluster.nodes[node].machine.services.keys() - {"power", "mail", "bank"})[:1]:
+                day.cluster.crash_service(node, resource)
+            day.wait(25_000, 25_000)
+        else:
+            day.crm(f"resource {kind} {rng.choice(resources)} {node}")
+        settle(day)
+
+
+def draw_event(day: SimulatedDay, node: str) -> tuple[Event, Callable[[], object]]:
+    """Return an event on `node`, and the function that makes it happen."""
+    kind, resources = day.rng.choice(("stop", "standby", "fail", "move")), top_level_ids(day)
+    if kind == "move" and resources:
+        resource = day.rng.choice(resources)
+        return ServiceMoves(resource=resource, node=node), lambda: day.crm(f"resource move {resource} {node}")
+    if kind == "stop":
+        serial, key = day.cluster.new_request("stop")
+        request = protocol.ShutdownRequest(serial=serial, request=key, node=node)
+        return NodesStop(nodes=(node,)), lambda: day.cluster.ask(node, request)
+    if kind == "fail":
+        return NodeFails(node=node), lambda: power_off_for_good(day, node)
+    return NodesStandBy(nodes=(node,)), lambda: day.crm(f"node standby {node}")
+
+
+def power_off_for_good(day: SimulatedDay, node: str) -> None:
+    day.cluster.allow_fencing(node)
+    day.cluster.nodes[node].power_off()
+    day.wait(30_000, 30_000)
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_the_predicted_services_are_those_that_are_interrupted(seed: int) -> None:
+    day = SimulatedDay(seed, run_crm, scenario_names=("none",))
+    day._start_cluster()
+    assert day.crm("configure property stonith-action=off") == 0  # a fenced node does not come back
+    make_past(day)
+    node = day.rng.choice(day.node_names)
+    event, make_happen = draw_event(day, node)
+    prediction = predict(live_state(day, node), event)
+
+    before, departures = serving_places(day), Departures()
+    day.cluster.observers.append(departures)
+    make_happen()
+    settle(day)
+    after = serving_places(day)
+
+    lost_nodes = {node} if isinstance(event, NodeFails) else set()
+    interrupted = {
+        name
+        for name, nodes in before.items()
+        if all(host in lost_nodes or (name, host) in departures.places for host in nodes)
+    }
+    assert {service.primitive for service in prediction.interrupted} == interrupted, event
+    predicted_places = before | {service.primitive: set(service.target_nodes) for service in prediction.services}
+    assert {name: nodes for name, nodes in predicted_places.items() if nodes} == after, event
