@@ -102,7 +102,7 @@ def draw_event(day: SimulatedDay, node: str) -> tuple[Event, Callable[[], object
 
 def power_off_for_good(day: SimulatedDay, node: str) -> None:
     day.cluster.allow_fencing(node)
-    day.cluster.nodes[node].power_off()
+    day.cluster.nodes[node].lose_power()
     day.wait(30_000, 30_000)
 
 

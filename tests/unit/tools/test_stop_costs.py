@@ -21,6 +21,8 @@ from tests.unit.host.arbiters.answering import Service
 
 from .fake_manager import FakeManager
 
+MOVE_NOTE = "note: web moves from node1 to node2 (outage not timed)"
+
 
 class Manager(FakeManager):
     """A fake manager whose nodes leave on request, are seen as gone, and come back."""
@@ -74,7 +76,7 @@ def answer_with(monkeypatch: pytest.MonkeyPatch, text: str) -> None:
 
 def test_a_script_that_stops_one_node_is_asked_nothing(manager: Manager) -> None:
     notice = "INFO: node1 is asked to hand over its resources and leave\n"
-    assert run(manager, "crm", "cluster", "stop", "node1") == (0, notice, "")
+    assert run(manager, "crm", "cluster", "stop", "node1") == (0, notice, f"{MOVE_NOTE}\n")
     assert manager.stopped() == ["node1"]
     assert isinstance(manager.asked[-1], protocol.StatusQuery)  # the command waits
 

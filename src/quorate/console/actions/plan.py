@@ -34,6 +34,7 @@ from quorate.core.prediction import (
 )
 from quorate.core.prediction.text import format_primaries
 from quorate.core.replication.stored import apply_stored_change
+from quorate.core.scheduler import unpack
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.model import entries
 from quorate.model.cib import Cib, acl, options_at, status
@@ -120,7 +121,7 @@ def preview_event(state: LiveState, event: Event) -> TransitionPrediction:
     lost_node = event.node if isinstance(event, NodeFails) else ""
     return TransitionPrediction(
         actions=tuple(actions.values()),
-        downtime_s=_downtimes_s(prediction, transitions, lost_node),
+        downtime_s=_downtimes_s(state, prediction, transitions, lost_node),
         stopped_resources=tuple(
             service.primitive for service in services if service.fate in (Fate.STOPS, Fate.BLOCKED)
         ),
@@ -140,14 +141,15 @@ def _actions_of(transition: Schedule) -> list[Text]:
     return [*(message_text(fencing, "warning") for fencing in fencing_messages(ws)), *map(_text_of_action, changes)]
 
 
-def _downtimes_s(prediction: Prediction, transitions: Sequence[Schedule], lost_node: str) -> dict[str, float]:
+def _downtimes_s(
+    state: LiveState, prediction: Prediction, transitions: Sequence[Schedule], lost_node: str
+) -> dict[str, float]:
     """Return the downtime of each service that moves or restarts. One that was lost is down from the start."""
     down_at: dict[str, int] = {}
     up_at: dict[str, int] = {}
-    offset_ms = 0
+    offset_ms, live_ws = 0, unpack(state.cib.root, state.now)  # a fenced node's history has durations too
     for transition in transitions:
-        assert transition.working_set is not None
-        timetable = Timetable(transition.graph, transition.working_set)
+        timetable = Timetable(transition.graph, live_ws)
         for name, start_ms in timetable.first_start_times(("demote", "stop")).items():
             down_at.setdefault(name.partition(":")[0], offset_ms + start_ms)
         for name, end_ms in timetable.last_end_times(("start", "promote")).items():

@@ -37,6 +37,7 @@ class ServiceMoves(msgspec.Struct, frozen=True, kw_only=True):
 
     resource: str
     node: str
+    lifts_ban: bool = True  # as with `crm resource move`, an earlier `crm resource ban` from `node` is removed
 
 
 class CibChanges(msgspec.Struct, frozen=True, kw_only=True):

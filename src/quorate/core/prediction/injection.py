@@ -50,14 +50,15 @@ def mark_down(cib: Cib, node: Node) -> None:
     status.set_node_state(cib, node.name, node.id, in_ccm=False, crmd="offline", join="down", expected="down")
 
 
-def add_move(cib: Cib, resource: Resource, node: Node) -> None:
+def add_move(cib: Cib, resource: Resource, node: Node, *, lifts_ban: bool = True) -> None:
     """Change the constraints as `crm resource move` does."""
     name = resource.id.partition(":")[0]
     constraints = cib.configuration.find("constraints")
     if constraints is None:
         constraints = etree.SubElement(cib.configuration, "constraints")
     for location in constraints.findall("rsc_location"):
-        if location.get("id") in (f"{PREFER_ID_PREFIX}{name}", f"cli-ban-{name}-on-{node.name}"):
+        id = location.get("id")
+        if id == f"{PREFER_ID_PREFIX}{name}" or (lifts_ban and id == f"cli-ban-{name}-on-{node.name}"):
             constraints.remove(location)
     is_promotable = resource.promotable or (resource.bundle is not None and resource.bundle.promoted_max > 0)
     etree.SubElement(

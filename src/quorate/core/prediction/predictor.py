@@ -105,7 +105,7 @@ def _inject(rehearsal: Rehearsal, event: Event) -> None:
             rehearsal.mark_off(ws.node_by_name[event.node].name)
         case ServiceMoves():
             resource = ws.resource_by_id.get(event.resource) or ws.resource_by_id[f"{event.resource}:0"]
-            injection.add_move(cib, resource, ws.node_by_name[event.node])
+            injection.add_move(cib, resource, ws.node_by_name[event.node], lifts_ban=event.lifts_ban)
         case StopFails():
             rehearsal.failing_primitive = event.primitive
             _inject(rehearsal, event.during)

@@ -144,9 +144,9 @@ def _scheduler_problems(ws: WorkingSet, state: StorageSetState) -> Iterator[str]
 def simulate_give_back(ws: WorkingSet, state: StorageSetState) -> WorkingSet:
     """Return the scheduler's result if the set were told to move home.
 
-    The move replaces any constraint left by an earlier one.
+    The move replaces any constraint left by an earlier one. Bans still apply.
     """
-    move = ServiceMoves(resource=state.storage_set.resource, node=state.storage_set.home_node)
+    move = ServiceMoves(resource=state.storage_set.resource, node=state.storage_set.home_node, lifts_ban=False)
     _, transitions = predict_with_transitions(LiveState(cib=Cib(ws.cib), now=ws.now), move)
     simulated_ws = transitions[0].working_set
     assert simulated_ws is not None
