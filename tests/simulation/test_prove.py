@@ -8,13 +8,14 @@ import msgspec
 import pytest
 
 from quorate.analysis.incidents.facts import Fact, FactKind
+from quorate.analysis.proof.election import ELECTION_MS
 from quorate.analysis.proof.inputs import ProofInputs
 from quorate.analysis.proof.proof import NO_FAULT_KEY, Proof, prove
 from quorate.analysis.proof.remedies import find_remedies
 from quorate.analysis.proof.runs import CaseRun
 from quorate.analysis.proof.text import changed_verdicts, format_proof
 from quorate.analysis.proof.times import longest_durations
-from quorate.analysis.proof.verdicts import ELECTION_MS, FaultOutcome, build_verdict, worst_store_effects
+from quorate.analysis.proof.verdicts import FaultOutcome, build_verdict, worst_store_effects
 from quorate.cli.prove import format_json
 from quorate.model.ids import SECOND
 from quorate.model.sentences import say

@@ -29,6 +29,7 @@ from quorate.analysis.proof.text import (
     format_comparison,
     format_proof,
     format_row,
+    present_state_messages,
 )
 from quorate.analysis.proof.times import ActionDurations
 from quorate.analysis.proof.verdicts import FaultOutcome, FaultVerdict, store_effects
@@ -247,6 +248,7 @@ def format_json(inputs: ProofInputs, proof: Proof, remedies: dict[str, Remedy], 
             # the time within which each node guarantees to self-fence
             "promises": msgspec.to_builtins(inputs.promises),
             "not_simulated": list(inputs.not_simulated),
+            "present_state": [in_words(message) for message in present_state_messages(proof)],
             "drbd": [in_words(message) for message in drbd_messages(inputs)],
             "too_full": [node.to_dict() for node in inputs.memory_shortages],  # too little memory after a failover
             "powerless_devices": [  # fence devices that cannot work

@@ -20,6 +20,7 @@ The stored fields are described in `ground_truth.SimulatedDisk`.
 from __future__ import annotations
 
 from collections.abc import Callable
+from copy import deepcopy
 from typing import Protocol
 
 import msgspec
@@ -83,6 +84,7 @@ class SimulatedNode(SimulatedSupervisor):
     before_start: Callable[[], None] | None = (
         None  # called once, after the manager has decided on a start and before it acts
     )
+    edit_scheduler_input: Callable[[etree._Element], None] | None = None  # changes the scheduler's copy of the CIB
     _last_reported_wall_time = 0  # the wall clock time that was last passed to the manager
     _startup_arbiters: tuple[Arbiter, ...] = ()  # the arbiters in the settings with which the manager started
 
@@ -461,7 +463,11 @@ class SimulatedNode(SimulatedSupervisor):
 
     def _run_scheduler(self, effect: fx.RunScheduler) -> None:
         self.scheduler_run_count += 1
-        graph = scheduler.schedule(self._scheduler_input(effect), self.wall_time).graph
+        root = self._scheduler_input(effect)
+        if self.edit_scheduler_input is not None:
+            root = deepcopy(root)  # A subclass may have returned the manager's own document.
+            self.edit_scheduler_input(root)
+        graph = scheduler.schedule(root, self.wall_time).graph
         self.deliver_later(
             self.environment.random_between(5 * MILLISECOND, 60 * MILLISECOND),
             ev.SchedulerFinished(key=effect.key, graph=graph),

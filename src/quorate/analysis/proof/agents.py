@@ -7,11 +7,12 @@ external host that does not answer.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 
 from quorate.core import effects as fx
 from quorate.core.doctor.fencing import SINGLE_HOST_BMC_AGENTS
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.values import parse_score
 from quorate.simulation.ground_truth import RunningService
 from quorate.simulation.services import (
     FENCE_AGENT_METADATA,
@@ -20,6 +21,7 @@ from quorate.simulation.services import (
     OCF_OK,
     OCF_PROMOTED,
     OCF_UNCONFIGURED,
+    REPLICA_SCORE,
     AgentKind,
     SimulatedAgents,
     SimulatedResult,
@@ -28,6 +30,7 @@ from quorate.simulation.services import (
 
 from .configured import ConfiguredService, ServingMode
 from .drbd import SimulatedDrbd, lacks_notifications
+from .present_state import PresentState
 from .times import ActionDurations
 
 ACTION_FAILS, ACTION_HANGS = "fails", "times out"
@@ -54,10 +57,13 @@ class ConfiguredAgents(SimulatedAgents):
         random_between: Callable[[int, int], int],
         services: Mapping[str, ConfiguredService],
         durations: ActionDurations,
+        present: PresentState,
     ) -> None:
         """Create the agents. The first argument returns a random integer between two bounds."""
         super().__init__(random_between)
-        self._services = services
+        self._services = dict(services)
+        self._present = present
+        self.is_forming = True  # The cluster has not reached the present state yet.
         self._durations = durations
         # Returns whether a host that the service needs is unreachable from the node.
         self.is_dependency_down: Callable[[str, ConfiguredService], bool] = lambda node, service: False
@@ -71,7 +77,25 @@ class ConfiguredAgents(SimulatedAgents):
     def promotion_score(self, node: str, effect: fx.RunAgent, service: RunningService) -> str | None:
         if (drbd := self.drbd.get(primitive_id(effect.resource))) is not None:
             return drbd.promotion_score(node, effect.operation)
-        return super().promotion_score(node, effect, service)
+        name = primitive_id(effect.resource)
+        scores = self._present.promotion_scores.get(name, {})
+        primaries = self._present.places[name].promoted_nodes if scores else frozenset[str]()
+        promoted_score = max((scores[primary] or "0" for primary in primaries), key=_score_of, default="0")
+        if _score_of(promoted_score) <= 0:  # Nothing is known about the scores that the real agent sets.
+            return super().promotion_score(node, effect, service)
+        if service.is_promoted or (self.is_forming and node in primaries):
+            return promoted_score
+        if node in scores and node not in primaries:
+            return scores[node]
+        # A former primary, or a new instance, is assumed to become as good a replica as the best one.
+        replica_scores = [
+            score for other, score in scores.items() if other not in primaries and score and _score_of(score) > 0
+        ]
+        return max(replica_scores, key=_score_of, default=min(REPLICA_SCORE, promoted_score, key=_score_of))
+
+    def add_services(self, services: Iterable[ConfiguredService]) -> None:
+        """Provide agents for the services that a change of the configuration brings."""
+        self._services |= {service.id: service for service in services}
 
     def kind(self, resource: str, agent: str) -> AgentKind:
         service = self._services.get(primitive_id(resource))
@@ -90,7 +114,7 @@ class ConfiguredAgents(SimulatedAgents):
         )
         if fault == ACTION_HANGS:
             return SimulatedResult(OCF_ERROR, effect.timeout_ms * MILLISECOND + SECOND)
-        duration_ns = self._durations.duration_ns(resource, operation, effect.agent)
+        duration_ns = self._durations.duration_ns(resource, operation, effect.agent, node)
         if fault == ACTION_FAILS:
             return SimulatedResult(OCF_ERROR, duration_ns)
         if resource in self.drbd and lacks_notifications(effect):
@@ -127,3 +151,7 @@ class ConfiguredAgents(SimulatedAgents):
         if service is None or not service.required_hosts or not self.is_dependency_down(node, service):
             return ""
         return ACTION_HANGS if operation == "start" or instance is not None else ""
+
+
+def _score_of(text: str) -> int:
+    return parse_score(text) or 0

@@ -21,6 +21,7 @@ import msgspec
 from quorate.core.doctor.dependencies import device_dependencies
 from quorate.core.doctor.fencing import example_device_commands, is_single_target
 from quorate.core.doctor.primitives import top_level_id_of
+from quorate.core.prediction import rules_following
 from quorate.model.addresses.remedies import agent_change_command
 from quorate.model.arbiters import Arbiter
 from quorate.model.cib import Cib, effective_option_name, options_at
@@ -32,12 +33,13 @@ from quorate.model.fencing.devices import DELAY_OPTIONS, FenceDevice, fencing_le
 from quorate.model.patterns import lazy_pattern
 from quorate.model.settings import SerialLink, Settings, UdpLink
 from quorate.model.time import parse_interval_ms
-from quorate.model.values import parse_digits
+from quorate.model.values import INFINITY, parse_digits, parse_score
 from quorate.simulation.addresses.lan import network_of
 from quorate.tools.explain.causes import ExplainedCause
 from quorate.tools.explain.trials import is_shell_safe
 
 from .configured import machine_of, machines_by_device, meta_attribute, template_of
+from .election import leader_attributes
 from .inputs import ProofInputs
 from .networks import hosts_of
 from .proof import Proof
@@ -139,7 +141,7 @@ def candidates_for(verdict: FaultVerdict, inputs: ProofInputs, proof: Proof) -> 
     if verdict.worst_run.fenced_by and verdict.service:
         yield from _on_fail_candidates(cib, verdict.service)
     yield from _interleave_candidates(cib)
-    if max(verdict.worst_run.outage_counts.values(), default=0) > 1:
+    if max(verdict.worst_run.outage_counts.values(), default=0) > 1 and not _has_leader_preference(cib, settings):
         yield crm_candidate("configure rsc_defaults resource-stickiness=1000")
         top_level_ids = dict.fromkeys(top_level_id_of(cib, name) for name in verdict.affected_services)
         yield crm_candidate(
@@ -340,7 +342,7 @@ def _candidates_for_cause(
     """Yield the candidates for one of the scheduler's reasons why a service does not run."""
     subject, resource_id = cause.subject or "", cause.resource or ""
     match cause.kind:
-        case "location" if (element := cib.find_id(subject)) is not None and not is_fence_ban(element):
+        case "location" if (element := cib.find_id(subject)) is not None and _may_delete(element, cib, settings):
             resource = element.get("rsc") or ""
             is_move = subject.startswith(_MANUAL_MOVE_PREFIXES) and resource
             yield crm_candidate(
@@ -394,6 +396,29 @@ def _candidates_for_cause(
             yield from _on_fail_candidates(cib, resource_id.partition(":")[0])
         case "quorum":
             yield from _quorum_candidates(settings)
+
+
+def _may_delete(location: Element, cib: Cib, settings: Settings) -> bool:
+    """Return whether a remedy may delete a location constraint.
+
+    DRBD's bans protect data, and a rule on a leader attribute keeps clients away from a read-only standby.
+    """
+    return not is_fence_ban(location) and location not in _leader_constraints(cib, settings)
+
+
+def _leader_constraints(cib: Cib, settings: Settings) -> list[Element]:
+    """Return the location constraints that test the attribute of a leader key."""
+    ids = {name for attribute in leader_attributes(cib, settings) for name in rules_following(cib, attribute)}
+    return [location for location in cib.configuration.iter("rsc_location") if location.get("id") in ids]
+
+
+def _has_leader_preference(cib: Cib, settings: Settings) -> bool:
+    """Return whether a service follows a primary by a finite score, which stickiness could outweigh."""
+    return any(
+        abs(parse_score(rule.get("score")) or 0) < INFINITY
+        for location in _leader_constraints(cib, settings)
+        for rule in location.iterchildren("rule")
+    )
 
 
 def _colocation_candidates(element: Element) -> Iterator[RemedyCandidate]:

@@ -52,6 +52,7 @@ SLOW_WRITE_NS = (SECOND, 4 * SECOND)  # the range of the duration of each write 
 HOUR_S = 3_600
 NIC_NAMES_MAX = 3  # a NIC is named after this many of its links and addresses
 PAUSE_NS = 30 * SECOND  # the longest pause between the two faults of a pair
+BAN_CLEARED_NS = 10 * SECOND  # from a failed stop until the ban that caused it is cleared
 PAIRWISE_NODES_MAX = 5  # with more nodes than this, one-way and pairwise cuts show nothing new
 
 
@@ -88,11 +89,14 @@ def all_cases(cluster: SimulatedUserCluster) -> tuple[FaultCase, ...]:
         *_arbiter_cases(cluster),
         *_service_cases(cluster),
         *_replication_cases(cluster),
-        *_nic_cases(cluster),  # These come last, so that the other cases keep the IDs of earlier releases.
+        # These come last, so that the other cases keep the IDs of earlier releases.
+        *_nic_cases(cluster),
+        *_failed_move_cases(cluster),
     ]
     return tuple(
         msgspec.structs.replace(case, id=f"c{number}", key=case.key or case.text)
         for number, case in enumerate(cases, start=1)
+        if not any(case.description.fields.get(role) in cluster.present.offline_nodes for role in ("node", "other"))
     )
 
 
@@ -587,6 +591,46 @@ def _service_cases(cluster: SimulatedUserCluster) -> Iterator[FaultCase]:
                 downed_nodes=(other_nodes[0],),
                 inject=_service_death_injector(active_nodes[0], service_id, lost_node=other_nodes[0]),
                 fault_count=2,
+            )
+
+
+def _failed_move_cases(cluster: SimulatedUserCluster) -> Iterator[FaultCase]:
+    """Yield, for each service, a planned move away from its node in which its stop fails."""
+    for service_id, service in cluster.services.items():
+        for node in () if service.is_builtin_address else cluster.outage_tracker.serving_nodes(service_id)[:1]:
+            yield FaultCase(
+                kind="planned",
+                description=say("proving.move-fails", service=service_id),
+                inject=_failed_move_injector(node, service_id),
+                seed_count=1,
+            )
+
+
+def _failed_move_injector(node: str, service: str) -> FaultInjector:
+    return _immediate_injector(lambda cluster: cluster.observers.append(_MoveWithFailingStop(cluster, node, service)))
+
+
+class _MoveWithFailingStop(Observer):
+    """Bans a service from its node, as `crm resource ban` does, and lets its stop fail.
+
+    The ban is cleared after the stop, so that a service that has no other node is not kept down by the ban itself.
+    """
+
+    def __init__(self, cluster: SimulatedUserCluster, node: str, service: str) -> None:
+        self._cluster, self._node, self._service = cluster, node, service
+        resource = cluster.services[service].top_level_id
+        host = cluster.guests.host_of(node) if service in cluster.guests.bundled_service_ids else node
+        self._ban = etree.Element("rsc_location", id="proof-move", rsc=resource, node=host, score="-INFINITY")
+        cluster.configured_agents.injected_faults[node, service, "stop"] = ACTION_FAILS
+        cluster.change_cib("create", "constraints", self._ban)
+
+    def on_action_finished(self, node: str, effect: fx.RunAgent, rc: int) -> None:
+        action = (node, primitive_id(effect.resource), effect.operation)
+        if action == (self._node, self._service, "stop"):
+            del self._cluster.configured_agents.injected_faults[action]
+            self._service = ""
+            self._cluster.world.after(
+                BAN_CLEARED_NS, lambda: self._cluster.change_cib("delete", "constraints", self._ban)
             )
 
 

@@ -16,6 +16,7 @@ import msgspec
 from quorate.base.locations import config_path
 from quorate.core.doctor.facts import planned_promises
 from quorate.core.doctor.next_loss import MemoryShortage, memory_shortages
+from quorate.core.prediction import LiveState
 from quorate.model.cib import Cib, CibError, options_at, status, validate
 from quorate.model.cib.document import Element
 from quorate.model.fencing.agents import agent_limitation, suggest_agent
@@ -35,6 +36,7 @@ from quorate.tools.node_files import is_manager_running, read_settings
 from . import shifted_status
 from .configured import read_services, template_of
 from .drbd_inputs import clones_without_handler, drbd_clone_ids, mark_without_handler
+from .election import with_leader_keys
 from .times import MeasuredDurations, read_recorded_durations
 
 # A fence device is *broken* if its configuration looks fine, but its agent does not exist or the device has failed to
@@ -314,7 +316,8 @@ def _local_cib(settings: Settings) -> Cib:
         if is_manager_running(settings):
             with Connection(settings.run_dir, client="quorate prove") as connection:
                 query = protocol.StatusQuery(serial=connection.next_serial())
-                return Cib.parse(connection.ask(query, protocol.StatusReply).cib or b"")
+                reply = connection.ask(query, protocol.StatusReply)
+                return with_leader_keys(LiveState(cib=Cib.parse(reply.cib or b""), now=0, status=reply))
         stored_cib = read_stored_cib(Path(settings.state_dir) / "cib")
     except CommandFailed as failure:
         raise NothingToProve(f"the running cluster: {failure.message}") from None
@@ -325,6 +328,8 @@ def _local_cib(settings: Settings) -> Cib:
         raise NothingToProve(f"the stored configuration in {settings.state_dir}: {error.strerror}{hint}") from None
     if stored_cib is None:
         raise NothingToProve("the cluster does not run here and has no stored configuration; name one with --cib FILE")
+    for state in stored_cib.status.iterchildren("node_state"):  # What was online and running then is no present state.
+        state.set("crmd", "offline")
     return stored_cib
 
 

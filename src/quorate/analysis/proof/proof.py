@@ -55,16 +55,23 @@ class Proof(msgspec.Struct, kw_only=True):
     event_monitored_services: tuple[str, ...] = msgspec.field(
         default=(), name="heard"
     )  # services whose death their node notices at once
+    offline_nodes: tuple[str, ...] = ()  # They are offline in the real cluster, and stay so in all runs.
+    misplaced_services: tuple[str, ...] = ()  # The faults do not start from the present places of these services.
+    leader_holders: dict[str, str] = {}  # the attribute of each leader key in the store -> the node that has it
 
     def find_verdict(self, text: str) -> FaultVerdict | None:
         return next((verdict for verdict in self.verdicts if verdict.text == text), None)
 
 
 def form_cluster(
-    settings: Settings, cib: Cib, recorded_durations: MeasuredDurations | None = None
+    settings: Settings, cib: Cib, recorded_durations: MeasuredDurations | None = None, *, repeats_timeouts: bool = True
 ) -> tuple[SimulatedUserCluster, bool]:
-    """Build and start the simulated cluster. Return it, and whether it has become idle."""
+    """Build the simulated cluster in the state of the CIB's status. Return it, and whether it has become idle.
+
+    With `repeats_timeouts`, an action that once took longer than its present timeout does so again.
+    """
     cluster = SimulatedUserCluster.create(World("proof"), settings, cib, recorded_durations)
+    cluster.action_durations.repeats_timeouts = repeats_timeouts
     return cluster, cluster.form()
 
 
@@ -90,7 +97,9 @@ def prove(
     selected_cases = (
         [
             fault
-            for fault in (pair_cases(single_faults, cluster.nodes) if in_pairs else single_faults)
+            for fault in (
+                pair_cases(single_faults, cluster.quorate_nodes or cluster.nodes) if in_pairs else single_faults
+            )
             if is_selected(fault)
         ]
         if has_services
@@ -139,6 +148,9 @@ def prove(
         event_monitored_services=tuple(
             name for name, service in cluster.services.items() if service.is_failure_notified
         ),
+        offline_nodes=cluster.present.offline_nodes,
+        misplaced_services=cluster.misplaced_services(),
+        leader_holders={election.attribute: election.holder for election in cluster.elections},
         slow_actions=slow_actions(cib, cluster.services.values(), cluster.action_durations),
     )
 

@@ -1,7 +1,8 @@
 """The simulated cluster on which `quorate prove` injects faults, built from a user's quorate.toml and CIB.
 
 Besides the nodes, it models the networks, the fence devices, the watchdogs and the *arbiters* (third parties, such as a
-quorum disk, that vote or veto). It also restores the tickets, failures and node attributes of the CIB's status section.
+quorum disk, that vote or veto). It starts from the CIB's status section: the places and roles of the services, the
+nodes that are offline, tickets, failures and node attributes.
 
 Each simulated node runs the real *manager*, quorate's main cluster daemon. `manager.situation` is what that daemon
 knows about the membership (`view`), the DC and quorum. `world` is the simulator's virtual clock and event queue.
@@ -23,6 +24,7 @@ from quorate.core.quorum.stop_timeouts import longest_stop_ms
 from quorate.model.arbiters import Nature, Verdict
 from quorate.model.cib import Cib, options_at
 from quorate.model.cib.overlap import has_only_harmless_services
+from quorate.model.cib.private import without_private_attributes
 from quorate.model.cib.remotes import remote_nodes
 from quorate.model.fencing.devices import FenceDevice, read_devices
 from quorate.model.ids import MILLISECOND, SECOND
@@ -44,6 +46,7 @@ from .addresses import NodeNic, apply_probe_verdicts, node_nics
 from .agents import ConfiguredAgents
 from .configured import (
     ConfiguredService,
+    ServingMode,
     guest_names_by_service,
     longest_failure_timeout_ms,
     machines_by_device,
@@ -53,7 +56,9 @@ from .configured import (
     shortest_monitor_interval_ms,
 )
 from .drbd import simulate_drbd
+from .election import simulate_elections
 from .networks import hosts_of, network_segments
+from .present_state import read_present_state
 from .shifted_status import FAIL_COUNT_PREFIX
 from .times import ActionDurations, MeasuredDurations
 from .watch import GuestMachines, OutageTracker
@@ -96,8 +101,9 @@ class SimulatedUserCluster(SimulatedCluster):
         self.services: dict[str, ConfiguredService] = {service.id: service for service in read_services(cib)}
         self.fence_devices: dict[str, FenceDevice] = {device.id: device for device in read_devices(cib)}
         self.action_durations = ActionDurations(cib, recorded_durations)
+        self.present = read_present_state(cib, self.nodes)
         self.agents = self.configured_agents = ConfiguredAgents(
-            self.random_between, self.services, self.action_durations
+            self.random_between, self.services, self.action_durations, self.present
         )
         self.configured_agents.is_dependency_down = lambda node, service: (
             not all(self.can_reach(node, host) for host in service.required_hosts)
@@ -153,7 +159,14 @@ class SimulatedUserCluster(SimulatedCluster):
             _SelfFenceObserver(self),
             *([self.guests] if guests_by_service else []),
         ]
-        self._initial_attributes = _attributes_to_restore(cib, tuple(self.all_nodes))
+        self.elections = simulate_elections(self, cib, settings)
+        self.observers += self.elections
+        elected_attributes = {election.attribute for election in self.elections}
+        self._initial_attributes = [
+            (node, name, value)
+            for node, name, value in attributes_to_restore(cib, tuple(self.all_nodes))
+            if name not in elected_attributes
+        ]
         self._tickets = cib.status.find("tickets")
         for link in settings.links:
             if isinstance(link, SerialLink):
@@ -171,19 +184,75 @@ class SimulatedUserCluster(SimulatedCluster):
                     self.network.cut(node.id, peer.id, link.name)
 
     def form(self) -> bool:
-        """Boot all nodes, and return whether the cluster has become idle.
+        """Bring the cluster into the present state of the real one, and return whether it has become idle.
 
-        Any service that does not run afterwards is down even without a fault.
+        Any service that does not run afterwards is down even without a fault. See also `misplaced_services`.
         """
+        timeout_ns = FORM_TIMEOUT_NS + self.total_start_ns
         for node in self.nodes.values():
+            node.edit_scheduler_input = self.present.steer if self.present.places else None
             node.boot()
         for name, remote in self.remotes.items():
             if name not in self.guest_names:
                 remote.boot()
-        if not self.run_until_idle(FORM_TIMEOUT_NS + self.total_start_ns):
-            return False
-        self._restore_status()
-        return self.run_until_idle(FORM_TIMEOUT_NS + self.total_start_ns)
+        is_idle = self.run_until_idle(timeout_ns)
+        if is_idle:
+            self._restore_status()
+            is_idle = self.run_until_idle(timeout_ns) and self._switch_off_offline_nodes()
+        self.configured_agents.is_forming = False
+        if not self.present.places:
+            return is_idle
+        self._stop_steering()
+        return is_idle and self.run_until_idle(timeout_ns)
+
+    def _switch_off_offline_nodes(self) -> bool:
+        """Shut down the nodes that are offline in the real cluster, for good. Return whether the rest is idle."""
+        for name in self.present.offline_nodes:
+            node, deadline = self.nodes[name], self.world.now + FORM_TIMEOUT_NS
+            node.ask_to_stop()
+            while not node.has_departed and self.world.now < deadline:
+                self.world.run_until(self.world.now + STEP_NS)
+            node.is_unplugged = True
+            node.power_off()
+        return not self.present.offline_nodes or self.run_until_idle(FORM_TIMEOUT_NS)
+
+    def _stop_steering(self) -> None:
+        """Give the scheduler the real configuration, and make it run with a change that has no effect."""
+        for node in self.nodes.values():
+            node.edit_scheduler_input = None
+        for service in list(self.services.values())[:1]:
+            trigger = etree.Element(
+                "rsc_location", id="simulated-trigger", rsc=service.top_level_id, node="no-such-node", score="0"
+            )
+            for kind in ("create", "delete"):
+                self.change_cib(kind, "constraints", trigger)
+                self.world.run_until(self.world.now + STEP_NS)
+
+    def misplaced_services(self) -> tuple[str, ...]:
+        """Return the services that do not serve where they do in the real cluster."""
+        return tuple(
+            name
+            for name, service in self.services.items()
+            if (place := self.present.places.get(name)) is not None
+            and set(self.outage_tracker.serving_nodes(name))
+            != (place.promoted_nodes if service.serving_mode is ServingMode.PROMOTED else place.nodes)
+        )
+
+    def copy_cib(self) -> Cib:
+        """Return the simulated CIB, as a client of a node with quorum would get it."""
+        node = self.nodes[(self.quorate_nodes or [node.name for node in self.active_nodes()])[0]]
+        assert node.manager is not None
+        with without_private_attributes(node.manager.state.cib):
+            return node.manager.state.cib.copy()
+
+    def change_cib(self, kind: str, section: str, element: etree._Element) -> None:
+        """Request a change of the CIB through a node that can act, as a client does."""
+        serial, request_id = self.new_request(kind)
+        change = protocol.CibChange(
+            serial=serial, request=request_id, kind=kind, section=section, xml=etree.tostring(element)
+        )
+        for name in (self.quorate_nodes or [node.name for node in self.active_nodes()])[:1]:
+            self.ask(name, change)
 
     def _restore_status(self) -> None:
         """Restore tickets, failures and node attributes from the original status section. Simulated agents set their
@@ -211,14 +280,16 @@ class SimulatedUserCluster(SimulatedCluster):
                 )
         self.world.run_until(self.world.now + 2 * SECOND)
 
-    def set_attribute(self, node: str, name: str, value: str) -> None:
+    def set_attribute(self, node: str, name: str, value: str | None, *, is_private: bool = False) -> None:
         # a remote node sends its request through a member
         member = self.nodes.get(node) or next(iter(self.active_nodes()), None)
         if member is not None and member.manager is not None:
             serial, request_id = self.new_request("attribute")
             member.ask(
                 AGENT_CONNECTION_ID,
-                protocol.AttributeSet(serial=serial, request=request_id, name=name, value=value, node=node),
+                protocol.AttributeSet(
+                    serial=serial, request=request_id, name=name, value=value, node=node, private=is_private
+                ),
             )
 
     def fence_list_output(self, device: str) -> str:
@@ -510,7 +581,7 @@ class _CheckObserver(Observer):
 
     def __init__(self, cluster: SimulatedUserCluster, cib: Cib) -> None:
         self._cluster = cluster
-        attributes = _attributes_to_restore(cib, tuple(cluster.all_nodes))
+        attributes = attributes_to_restore(cib, tuple(cluster.all_nodes))
         self._results = {(node, name): value for node, name, value in attributes}
 
     def on_action_finished(self, node: str, effect: fx.RunAgent, rc: int) -> None:
@@ -547,7 +618,7 @@ def initial_cib(cib: Cib, settings: Settings) -> bytes:
     return etree.tostring(root)
 
 
-def _attributes_to_restore(cib: Cib, node_names: Collection[str]) -> list[tuple[str, str, str]]:
+def attributes_to_restore(cib: Cib, node_names: Collection[str]) -> list[tuple[str, str, str]]:
     """Return (node, name, value) of the transient attributes to restore: failures, and those set by the administrator
     or by unknown agents.
     """

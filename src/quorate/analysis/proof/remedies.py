@@ -18,9 +18,11 @@ from collections.abc import Collection
 import msgspec
 from lxml import etree
 
+from quorate.core.prediction import CibChanges, LiveState, predict
 from quorate.model.cib import Cib
 from quorate.model.decoding import decoded
-from quorate.model.sentences import Sentence
+from quorate.model.sentences import Sentence, say
+from quorate.model.words import in_words
 from quorate.simulation.node import WALL_EPOCH
 from quorate.tools.invocation import Invocation
 from quorate.tools.pacemaker_commands import crm
@@ -36,6 +38,7 @@ from .candidates import (
 from .cases import MANY_SERVICES
 from .children import run_forked
 from .inputs import ProofInputs, repair_devices
+from .present_state import read_present_state
 from .proof import NO_FAULT_KEY, Proof, prove
 from .proved_cluster import initial_cib
 from .shifted_status import fail_counts, remove_element
@@ -73,6 +76,8 @@ _decoder = msgspec.msgpack.Decoder(dict[str, FaultCost])
 def find_remedies(inputs: ProofInputs, proof: Proof, jobs: int = 0) -> dict[str, Remedy]:
     """Return a remedy for each bad verdict that has one, by the verdict's id."""
     remedies = _first_remedies(inputs, proof, jobs)
+    warnings = {lines: _interruption_lines(inputs, lines) for lines in {remedy.lines for remedy in remedies.values()}}
+    remedies = {name: Remedy(lines=(*remedy.lines, *warnings[remedy.lines])) for name, remedy in remedies.items()}
     needing_device = [
         verdict
         for verdict in proof.verdicts
@@ -82,6 +87,23 @@ def find_remedies(inputs: ProofInputs, proof: Proof, jobs: int = 0) -> dict[str,
         lines = _alternatives_to_device(inputs, proof, needing_device[0], jobs)
         remedies |= {verdict.id: Remedy(lines=(*remedies[verdict.id].lines, *lines)) for verdict in needing_device}
     return remedies
+
+
+def _interruption_lines(inputs: ProofInputs, lines: tuple[str, ...]) -> tuple[str, ...]:
+    """Return a comment line if typing these lines would interrupt a service that runs now."""
+    if not read_present_state(inputs.cib, ()).places:
+        return ()
+
+    def predict_in_child() -> bytes:
+        new_inputs = apply_candidate(inputs, RemedyCandidate(lines=lines))
+        if new_inputs is None:
+            return b""
+        state = LiveState(cib=Cib.parse(_cib_with_nodes(inputs)), now=WALL_EPOCH, settings=inputs.settings)
+        prediction = predict(state, CibChanges(cib=Cib.parse(_cib_with_nodes(new_inputs))))
+        return " ".join(impact.primitive for impact in prediction.interrupted).encode()
+
+    ((_, names),) = run_forked([predict_in_child], 1)
+    return (f"# {in_words(say('timing.remedy-interrupts', names=tuple(names.decode().split())))}",) if names else ()
 
 
 def _alternatives_to_device(inputs: ProofInputs, proof: Proof, verdict: FaultVerdict, jobs: int) -> list[str]:
@@ -242,6 +264,7 @@ _INHERENT_FAILURE_CODES = frozenset(
         "proving.power-and",  # a fence device or an arbiter fails while a node loses power
         "proving.dies-fails",  # an action fails after a service has died
         "proving.dies-late",  # an action times out after a service has died
+        "proving.move-fails",  # a stop fails during a planned move
     }
 )
 

@@ -22,6 +22,7 @@ from quorate.tools.explain.text import cause_message
 
 from .configured import guest_names_by_service
 from .drbd_inputs import clones_without_handler, current_obstacles
+from .election import KEY_TAKEOVER_MS
 from .inputs import ProofInputs
 from .proof import NO_FAULT_KEY, Proof
 from .remedies import Remedy, is_unmonitored
@@ -73,6 +74,7 @@ def format_proof(inputs: ProofInputs, proof: Proof, remedies: dict[str, Remedy],
     output += [f"{'DRBD':<{LABEL_WIDTH}}{in_words(message)}" for message in drbd_messages(inputs)]
     # a promise is a node's guarantee to self-fence within a known time after it loses contact
     output += [f"{'PROMISE':<{LABEL_WIDTH}}{in_words(message)}" for message in summarize_promises(inputs.promises)]
+    output += [f"{'PRESENT':<{LABEL_WIDTH}}{in_words(message)}" for message in present_state_messages(proof)]
     if inputs.is_in_maintenance:
         output.append(
             f"{'MAINTENANCE':<{LABEL_WIDTH}}no fault is recovered until `crm maintenance off`; this is what happens afterwards"
@@ -166,6 +168,16 @@ def format_proof(inputs: ProofInputs, proof: Proof, remedies: dict[str, Remedy],
         if verdict.problem
     ]
     return output
+
+
+def present_state_messages(proof: Proof) -> Iterator[Sentence]:
+    """Yield what is unusual or assumed in the state from which the faults start."""
+    if proof.offline_nodes:
+        yield say("timing.offline", nodes=proof.offline_nodes)
+    if proof.misplaced_services:
+        yield say("timing.proof-misplaced", names=proof.misplaced_services)
+    for attribute, node in proof.leader_holders.items():
+        yield say("timing.election", attribute=attribute, node=node, ms=KEY_TAKEOVER_MS)
 
 
 def drbd_messages(inputs: ProofInputs) -> list[Sentence]:
@@ -451,13 +463,13 @@ def _format_footer(
 def _longest_per_kind(outages: Sequence[FaultVerdict]) -> list[FaultVerdict]:
     """Return the longest outage for each kind of fault.
 
-    Service faults count as two kinds: the service only dies, or it dies and an action then fails or times out.
+    Service faults count as two kinds: the service only dies, or it dies and an action then fails or times out. So do
+    planned actions, which may succeed or fail.
     """
     by_kind: dict[str, FaultVerdict] = {}
     for verdict in outages:
-        by_kind.setdefault(
-            f"{verdict.kind}{verdict.kind == 'service' and verdict.localized_message.code == 'proving.dies'}", verdict
-        )
+        is_plain = verdict.localized_message.code in ("proving.dies", "proving.standby")
+        by_kind.setdefault(f"{verdict.kind}{is_plain}", verdict)
     return list(by_kind.values())
 
 

@@ -1,14 +1,16 @@
 """Provides the durations of the agent actions that `quorate prove` simulates.
 
 Measured durations come from the node's recording (the log of its cluster daemon's inputs) and from the CIB, whose
-status section keeps the `exec-time` of the last run of each operation on each node. The longest one is used. An action
-that was never measured gets a typical duration for its agent.
+status section keeps the `exec-time` of the last run of each operation on each node. An action takes its usual
+time: the median of its latest runs on the same node, from the request to the result, which includes the cluster's own
+costs. The longest run counts only if it exceeds the timeout. An action that was never measured gets an assumed duration.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
+from statistics import median_high
 
 import msgspec
 
@@ -50,8 +52,16 @@ ASSUMED_MS_BY_AGENT: dict[str, dict[str, int]] = {
     "address": {"start": 200, "stop": 10},
 }
 FENCE_OPERATION = "off"  # the operation under which the duration of a fence device is stored
-MeasuredDurations = Mapping[tuple[str, str], int]
-"""(primitive or fence device, operation) -> the longest time in milliseconds."""
+MeasuredDurations = Mapping[tuple[str, ...], int]
+"""Times in milliseconds: the longest by (primitive or fence device, operation), and the usual one by (primitive or fence
+device, operation, node).
+"""
+LATEST_RUNS = 5  # the usual duration is the median of this many runs
+OVERHEAD_KEY = ("", "overhead", "")  # what the cluster adds to an agent's own time: starting it, and two log entries
+ASSUMED_MIN_MS = 100
+NOTIFY_MS_MAX = 1_000
+# An action that was never measured is assumed to take no longer than its measured counterpart.
+_COUNTERPARTS = {"stop": "start", "demote": "promote"}
 STATE_CHANGING_OPERATIONS = ("start", "stop", "promote", "demote", "migrate_to", "migrate_from")
 
 
@@ -71,47 +81,72 @@ class ActionDurations:
         """Read the durations from the status. `recorded_durations` adds those from a recording, which goes further
         back.
         """
-        self._measured_ms = _durations_in_status(cib)
-        for key, ms in (recorded_durations or {}).items():
-            self._measured_ms[key] = max(ms, self._measured_ms.get(key, 0))
+        recorded_durations = recorded_durations or {}
+        self._cib = cib
+        self.repeats_timeouts = True  # An action that once took longer than its present timeout does so again.
+        self._overhead_ms = recorded_durations.get(OVERHEAD_KEY, 0)
+        self._longest_ms: dict[tuple[str, ...], int] = {}
+        self._usual_ms: dict[tuple[str, ...], dict[str, int]] = {}  # by (resource, operation), and then by node
+        for resource, operation, node, ms, is_timed_out in _durations_in_status(cib):
+            if operation in STATE_CHANGING_OPERATIONS:
+                _keep_longest(self._longest_ms, (resource, operation), ms + is_timed_out * TIMEOUT_OVERRUN_MS)
+            if not is_timed_out:
+                self._usual_ms.setdefault((resource, operation), {})[node] = ms + self._overhead_ms
+        for key, ms in recorded_durations.items():
+            if len(key) == 2:
+                _keep_longest(self._longest_ms, key, ms)
+            else:
+                self._usual_ms.setdefault(key[:2], {})[key[2]] = ms
 
-    def is_measured(self, resource: str) -> bool:
-        """Return whether a start or a stop of the resource was measured."""
-        return any((resource, operation) in self._measured_ms for operation in ("start", "stop"))
+    def is_measured(self, resource: str, operations: Iterable[str] = ("start", "stop")) -> bool:
+        """Return whether any of these actions of the resource was measured."""
+        return any((resource, operation) in self._longest_ms for operation in operations)
 
     def fencing_ms(self, device: str) -> int | None:
-        """Return the longest measured duration of a fence device, or None if there is none."""
-        return self._measured_ms.get((device, FENCE_OPERATION))
+        """Return the usual duration of a fence device, or None if it was never measured."""
+        return self._measured_ms(device, FENCE_OPERATION, "")
 
-    def duration_ms(self, resource: str, operation: str, agent: str) -> int:
-        """Return the measured or assumed duration of an action. `resource` has no instance number."""
-        measured_ms = self._measured_ms.get((resource, operation))
-        if measured_ms is not None:
-            return measured_ms
-        return ASSUMED_MS_BY_AGENT.get(agent, {}).get(operation) or ASSUMED_MS.get(operation, SHORT_ACTION_MS)
+    def longest_ms(self, resource: str, operation: str, agent: str) -> int:
+        """Return the longest measured duration of an action, or else the assumed one."""
+        return self._longest_ms.get((resource, operation)) or self._assumed_ms(resource, operation, agent, "")
 
-    def duration_ns(self, resource: str, operation: str, agent: str) -> int:
-        return max(1, self.duration_ms(resource, operation, agent)) * MILLISECOND
+    def duration_ns(self, resource: str, operation: str, agent: str, node: str = "") -> int:
+        """Return the time that an action takes in the simulation. `resource` has no instance number."""
+        longest_ms = self._longest_ms.get((resource, operation), 0)
+        if self.repeats_timeouts and longest_ms and longest_ms > operation_timeout_ms(self._cib, resource, operation):
+            return longest_ms * MILLISECOND
+        ms = self._measured_ms(resource, operation, node) if operation in STATE_CHANGING_OPERATIONS else None
+        return max(1, self._assumed_ms(resource, operation, agent, node) if ms is None else ms) * MILLISECOND
+
+    def _measured_ms(self, resource: str, operation: str, node: str) -> int | None:
+        if ms_by_node := self._usual_ms.get((resource, operation)):
+            return ms_by_node.get(node, median_high(ms_by_node.values()))
+        return self._longest_ms.get((resource, operation))
+
+    def _assumed_ms(self, resource: str, operation: str, agent: str, node: str) -> int:
+        if (
+            operation == "notify"
+        ):  # Notifications are not recorded. Like a monitor, one costs at least a run of the agent.
+            return min(self._measured_ms(resource, "monitor", node) or SHORT_ACTION_MS, NOTIFY_MS_MAX)
+        if agent_ms := ASSUMED_MS_BY_AGENT.get(agent, {}).get(operation):
+            return agent_ms + self._overhead_ms
+        default_ms = ASSUMED_MS.get(operation, SHORT_ACTION_MS)
+        counterpart_ms = self._measured_ms(resource, _COUNTERPARTS.get(operation, ""), node)
+        return default_ms if counterpart_ms is None else min(default_ms, max(counterpart_ms, ASSUMED_MIN_MS))
 
 
-def _durations_in_status(cib: Cib) -> dict[tuple[str, str], int]:
-    longest_ms: dict[tuple[str, str], int] = {}
-    for history in cib.status.iter("lrm_resource"):
-        resource = (history.get("id") or "").partition(":")[0]
-        for record in history.iterchildren("lrm_rsc_op"):
-            exec_time, operation = record.get("exec-time") or "", record.get("operation") or ""
-            is_timed_out = record.get("op-status") == OP_STATUS_TIMED_OUT
-            if (
-                not exec_time.isdecimal()
-                or operation not in STATE_CHANGING_OPERATIONS
-                or (record.get("rc-code") != "0" and not is_timed_out)
-            ):
-                continue
-            key = (resource, operation)
-            longest_ms[key] = max(
-                longest_ms.get(key, 0), parse_digits(exec_time) + (TIMEOUT_OVERRUN_MS if is_timed_out else 0)
-            )
-    return longest_ms
+def _durations_in_status(cib: Cib) -> Iterator[tuple[str, str, str, int, bool]]:
+    """Yield the primitive, operation, node and duration of each action that succeeded or timed out, and whether it timed
+    out.
+    """
+    for state in cib.status.iterchildren("node_state"):
+        for history in state.iter("lrm_resource"):
+            resource = primitive_id(history.get("id") or "")
+            for record in history.iterchildren("lrm_rsc_op"):
+                exec_time, is_timed_out = record.get("exec-time") or "", record.get("op-status") == OP_STATUS_TIMED_OUT
+                if exec_time.isdecimal() and (record.get("rc-code") in ("0", "8") or is_timed_out):
+                    operation, node = record.get("operation") or "", state.get("uname") or ""
+                    yield resource, operation, node, parse_digits(exec_time), is_timed_out
 
 
 def slow_actions(cib: Cib, services: Iterable[ConfiguredService], durations: ActionDurations) -> tuple[SlowAction, ...]:
@@ -120,7 +155,7 @@ def slow_actions(cib: Cib, services: Iterable[ConfiguredService], durations: Act
         SlowAction(
             resource=service.id,
             operation=operation,
-            duration_ms=durations.duration_ms(service.id, operation, service.agent),
+            duration_ms=durations.longest_ms(service.id, operation, service.agent),
             timeout_ms=operation_timeout_ms(cib, service.id, operation),
         )
         for service in services
@@ -139,18 +174,17 @@ RECORDING_BYTES_MAX = 8 * 1024 * 1024
 
 
 def read_recorded_durations(state_dir: str, node: str) -> MeasuredDurations:
-    """Return the longest durations from this node's duration file and recording. Data that cannot be read is skipped."""
+    """Return the durations from this node's duration file and recording. Data that cannot be read is skipped."""
     longest_ms = read_stored_durations(state_dir)
     try:
         segments = find_recordings(Path(state_dir) / DIRECTORY).segments_by_node.get(node, [])
     except CommandFailed:
         return longest_ms
     reader = FactReader()
-    for key, ms in longest_durations(
-        fact for segment in _newest_segments(segments) for fact in reader.read_segment(segment)
-    ).items():
-        longest_ms[key] = max(ms, longest_ms.get(key, 0))
-    return longest_ms
+    facts = [fact for segment in _newest_segments(segments) for fact in reader.read_segment(segment)]
+    for key, ms in longest_durations(facts).items():
+        _keep_longest(longest_ms, key, ms)
+    return {**longest_ms, **usual_durations(facts)}
 
 
 def _newest_segments(segments: Sequence[RecordingSegment]) -> Sequence[RecordingSegment]:
@@ -162,13 +196,13 @@ def _newest_segments(segments: Sequence[RecordingSegment]) -> Sequence[Recording
     return segments[min(first_index, len(segments) - 1) :]
 
 
-def read_stored_durations(state_dir: str) -> dict[tuple[str, str], int]:
+def read_stored_durations(state_dir: str) -> dict[tuple[str, ...], int]:
     """Return the longest successful durations of the agents on this node, from the file in which the cluster daemon
     collects them over months.
 
     Timeouts are ignored, because their cause may have been fixed since.
     """
-    longest_ms: dict[tuple[str, str], int] = {}
+    longest_ms: dict[tuple[str, ...], int] = {}
     for name, stats in read_durations(Path(state_dir)).items():
         resource, _, operation = name.rpartition(" ")[0].rpartition(" ")
         if operation in STATE_CHANGING_OPERATIONS and stats.runs:
@@ -176,25 +210,50 @@ def read_stored_durations(state_dir: str) -> dict[tuple[str, str], int]:
     return longest_ms
 
 
-def longest_durations(facts: Iterator[Fact]) -> MeasuredDurations:
+def longest_durations(facts: Iterable[Fact]) -> MeasuredDurations:
     """Return the longest duration of each action in the facts. An action that timed out is assumed to have needed
     longer.
     """
-    longest_ms: dict[tuple[str, str], int] = {}
+    facts = list(facts)
+    longest_ms: dict[tuple[str, ...], int] = {}
+    for device, ms in _fencing_durations(facts):
+        _keep_longest(longest_ms, (device, FENCE_OPERATION), ms)
+    for fact in facts:
+        if fact.duration_ns and not fact.is_device and (fact.kind is FactKind.ACTION_COMPLETED or fact.is_timed_out):
+            ms = fact.duration_ns // MILLISECOND + fact.is_timed_out * TIMEOUT_OVERRUN_MS
+            _keep_longest(longest_ms, (primitive_id(fact.resource), fact.operation), ms)
+    return longest_ms
+
+
+def usual_durations(facts: Sequence[Fact]) -> MeasuredDurations:
+    """Return the median of the latest successful runs of each action on each node, and of the cluster's overhead."""
+    samples_ms: dict[tuple[str, ...], list[int]] = {}
+    for device, ms in _fencing_durations(facts):
+        samples_ms.setdefault((device, FENCE_OPERATION, ""), []).append(ms)
+    requested_at: dict[tuple[str, str, str], int] = {}
+    for fact in facts:
+        action = (fact.node, fact.resource, fact.key)
+        if fact.kind is FactKind.ACTION_STARTED:
+            requested_at[action] = fact.at
+        elif fact.kind is FactKind.ACTION_COMPLETED and not fact.is_device:
+            took_ns = fact.duration_ns
+            if action in requested_at:
+                took_ns = max(took_ns, fact.at - requested_at.pop(action))
+                samples_ms.setdefault(OVERHEAD_KEY, []).append((took_ns - fact.duration_ns) // MILLISECOND)
+            key = (primitive_id(fact.resource), fact.operation, fact.node)
+            samples_ms.setdefault(key, []).append(took_ns // MILLISECOND)
+    return {key: median_high(samples[-LATEST_RUNS:]) for key, samples in samples_ms.items()}
+
+
+def _fencing_durations(facts: Iterable[Fact]) -> Iterator[tuple[str, int]]:
+    """Yield the device and the milliseconds of each successful fencing, without the fencing delay."""
     started_at: dict[str, int] = {}  # fencing id -> the latest time at which its device was called
     for fact in facts:
         if fact.kind is FactKind.FENCING_REQUESTED:
             started_at[fact.key] = fact.at + fact.fencing_delay_ns
         elif fact.kind is FactKind.FENCED and fact.key in started_at and fact.actor:
-            _keep_longest(longest_ms, (fact.actor, FENCE_OPERATION), fact.at - started_at[fact.key])
-        elif fact.duration_ns and not fact.is_device and (fact.kind is FactKind.ACTION_COMPLETED or fact.is_timed_out):
-            _keep_longest(
-                longest_ms,
-                (primitive_id(fact.resource), fact.operation),
-                fact.duration_ns + (TIMEOUT_OVERRUN_MS * MILLISECOND if fact.is_timed_out else 0),
-            )
-    return longest_ms
+            yield fact.actor, max(0, fact.at - started_at[fact.key]) // MILLISECOND
 
 
-def _keep_longest(longest_ms: dict[tuple[str, str], int], key: tuple[str, str], ns: int) -> None:
-    longest_ms[key] = max(longest_ms.get(key, 0), ns // MILLISECOND)
+def _keep_longest(longest_ms: dict[tuple[str, ...], int], key: tuple[str, ...], ms: int) -> None:
+    longest_ms[key] = max(longest_ms.get(key, 0), ms)

@@ -18,6 +18,7 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
 from quorate.tools.explain.causes import ExplainedCause
 
+from .election import ELECTION_MS
 from .runs import CaseRun
 
 
@@ -138,10 +139,6 @@ def build_verdict(
 # is lost, the store continues on the other node as soon as the lost node is known to be off. If the primary is on the
 # surviving node, it keeps running during that wait. If it was on the lost node, a new primary is elected after the
 # wait.
-
-
-# the time from the release of the leader key until there is a new primary, with Patroni's loop_wait = 2
-ELECTION_MS = 3_000
 
 
 class StoreEffect(msgspec.Struct, frozen=True, kw_only=True):

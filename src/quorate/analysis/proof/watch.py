@@ -60,6 +60,9 @@ class OutageTracker(Observer):
         self.known_off_after_ns: dict[str, int] = {}
         # service -> the nodes that ran it at once, although only one may
         self.duplicate_owners: dict[str, tuple[str, ...]] = {}
+        # Since the fault, in order: each (service, operation) that changes a state, and each fence device that was used.
+        self.executed_actions: dict[tuple[str, str], None] = {}
+        self.used_devices: dict[str, None] = {}
         self.were_all_nodes_off = False  # at some moment, no node had power
         self.changed_at = 0  # when a service last went up or down, or a node booted or lost power
         self.fault_started_at: int | None = None
@@ -76,6 +79,8 @@ class OutageTracker(Observer):
         self._down_since = {name: self.fault_started_at for name in self._services if not self.is_serving(name)}
         self._outage_ns.clear()
         self.outage_counts.clear()
+        self.executed_actions.clear()
+        self.used_devices.clear()
         self.fenced_by.clear()
         self.self_fenced_nodes.clear()
         self.duplicate_owners.clear()
@@ -84,6 +89,11 @@ class OutageTracker(Observer):
         self.unfenced_nodes.clear()
         self.known_off_after_ns.clear()
         self.were_all_nodes_off = False
+
+    def restart_measuring(self) -> None:
+        """Forget what was measured, and start again."""
+        self.fault_started_at = None
+        self.start_measuring()
 
     def is_serving(self, service: str) -> bool:
         nodes = self._serving_nodes[service] - self.frozen_nodes - self.unreachable_nodes
@@ -156,6 +166,8 @@ class OutageTracker(Observer):
 
     def on_action_started(self, node: str, effect: fx.RunAgent) -> None:
         name = primitive_id(effect.resource)
+        if effect.operation in ("start", "stop", "promote", "demote"):
+            self.executed_actions[name, effect.operation] = None
         if name in self._services and self._stops_serving(name, effect.operation):
             self._set_serving(name, node, False)
 
@@ -226,6 +238,7 @@ class OutageTracker(Observer):
     def on_fence_requested(self, requester: str, effect: fx.RunFenceAgent, target: str) -> None:
         if effect.action != "on":
             self.fenced_by.setdefault(target, requester)
+            self.used_devices[effect.device] = None
 
     def on_report(self, node: str, report: fx.Report) -> None:
         fields = report.fields
@@ -331,6 +344,19 @@ class GuestMachines(Observer):
                 guest.power_off()
                 guest.is_network_connected = True
                 self._outage_tracker.unreachable_nodes.discard(name)  # it comes back on another node
+
+    @property
+    def bundled_service_ids(self) -> set[str]:
+        return set(self._bundled_services.values())
+
+    def host_of(self, guest: str) -> str:
+        """Return the node on which a running guest's machine runs."""
+        return next(
+            node
+            for service, name in self._guest_names.items()
+            if name == guest
+            for node in self._cluster.owners(service)
+        )
 
     def hosted_on(self, node: str) -> Iterator[str]:
         """Yield the guests whose machine runs on this node."""

@@ -11,9 +11,7 @@ from __future__ import annotations
 from collections import Counter
 
 import msgspec
-from lxml import etree
 
-from quorate.analysis.drill.services import find_services
 from quorate.analysis.proof.configured import ServingMode, operation_timeout_ms
 from quorate.analysis.proof.inputs import ProofInputs
 from quorate.analysis.proof.proof import form_cluster
@@ -30,7 +28,6 @@ from quorate.simulation.updaters import SimulatedUpdater, UpdateTaskModel, clust
 from .plan import UpdatePlan
 
 _RUN_ID = "predicted"
-_PLACEMENT_ID_PREFIX = "update-placed"
 _STEPS_WITH_MOVES = (UpdateStep.DRAINING, UpdateStep.INSTALLING, UpdateStep.RETURNING, UpdateStep.FINISHING)
 
 
@@ -74,9 +71,13 @@ class _PlannedTaskModel(UpdateTaskModel):
 
 
 def predict_update(inputs: ProofInputs, plan: UpdatePlan, now: int) -> UpdatePrediction:
-    cluster, is_formed = form_cluster(inputs.settings, inputs.cib, inputs.recorded_durations)
-    if not is_formed or not _place_services(cluster, inputs, now):
+    cluster, is_formed = form_cluster(inputs.settings, inputs.cib, inputs.recorded_durations, repeats_timeouts=False)
+    if not is_formed:
         return UpdatePrediction(problem="the simulated cluster does not become idle")
+    if misplaced_names := cluster.misplaced_services():
+        return UpdatePrediction(
+            problem=f"the simulation cannot reproduce the present state of {' '.join(misplaced_names)}"
+        )
     for name, host in cluster.all_nodes.items():
         if name not in cluster.guest_names:
             SimulatedUpdater(cluster, host, _PlannedTaskModel(plan))
@@ -138,38 +139,6 @@ def _request_change(
         serial=serial, request=request_key, verb="plan", run_id=_RUN_ID, node_turns=turns, options=options
     )
     return _send_request(cluster, msgspec.structs.replace(change, verb=verb))
-
-
-def _place_services(cluster: SimulatedUserCluster, inputs: ProofInputs, now: int) -> bool:
-    """Move the services to the nodes where they run in the real cluster. Return whether the simulated cluster became
-    idle.
-    """
-    constraints = etree.Element("constraints")
-    for service in find_services(inputs.cib, now):
-        if len(service.active_nodes) == 1 and (service.is_promotable or not service.is_clone):
-            role = {"role": "Promoted"} if service.is_promotable else {}
-            attributes = {
-                "id": f"{_PLACEMENT_ID_PREFIX}-{service.id}",
-                "rsc": service.id,
-                "node": service.active_nodes[0],
-                "score": "INFINITY",
-            }
-            etree.SubElement(constraints, "rsc_location", attributes | role)
-    changes = (
-        [("modify", constraints), *(("delete", constraint) for constraint in constraints)] if len(constraints) else []
-    )
-    for number, (kind, xml) in enumerate(changes):
-        serial, request_key = cluster.new_request("placed")
-        data = etree.tostring(xml)
-        _send_request(
-            cluster,
-            protocol.CibChange(
-                serial=serial, request=request_key, kind=kind, section="constraints", xml=data, allow_create=True
-            ),
-        )
-        if number in (0, len(changes) - 1) and not cluster.run_until_idle(FORM_TIMEOUT_NS + cluster.total_start_ns):
-            return False
-    return True
 
 
 # For each group or clone: the nodes on which it serves, and the outage of each of its primitives so far.

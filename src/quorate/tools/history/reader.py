@@ -43,7 +43,6 @@ from quorate.model.update import CHANGE_ID_PREFIX
 from quorate.model.words import in_words
 
 from ..failure import CommandFailed, Exit
-from .incidents.entries import may_be_from_agent
 
 CLUSTER_CLIENT_NAME = "quorate-core"  # the client name on changes that the cluster makes by itself
 AUTOMATIC_CHANGE_LABEL, SETTINGS_CHANGE_LABEL = "the cluster by itself", "a change of the cluster's settings"
@@ -70,7 +69,6 @@ class HistoryEntry(msgspec.Struct, kw_only=True):
     epoch: str = ""  # The CIB's epoch, preceded by its admin_epoch and a dot if that is not 0.
     compressed_cib: bytes = msgspec.field(default=b"", name="packed")  # b"" if the CIB cannot be rebuilt.
     compressed_previous_cib: bytes = msgspec.field(default=b"", name="before")  # b"" if the previous CIB is unknown.
-    is_by_agent: bool = False  # A resource agent may have made the change, in which case `user` means nothing.
     # The cluster made this change as a step of a node upgrade. The entry has its own epoch, but changes nothing that
     # users configured.
     is_upgrade_step: bool = msgspec.field(default=False, name="is_step")
@@ -262,7 +260,6 @@ def _change_entry(data: bytes, position: Position, at: int) -> HistoryEntry:
         command=mask_urls(change.command)
         or (cluster_label if change.client == CLUSTER_CLIENT_NAME else change.client or change.kind),
         is_upgrade_step=change.client == CLUSTER_CLIENT_NAME and change.request_id.startswith(CHANGE_ID_PREFIX),
-        is_by_agent=may_be_from_agent(change),
     )
 
 

@@ -31,7 +31,7 @@ def format_entry_diff(entry: HistoryEntry) -> list[str]:
 
 
 def format_heading(entry: HistoryEntry) -> str:
-    author = "" if not entry.node else f"on {entry.node}" if entry.is_by_agent else f"{entry.user or '?'}@{entry.node}"
+    author = f"{entry.user or '?'}@{entry.node}" if entry.node else ""
     description = entry.command or entry.note
     if entry.problem:
         description = f"{description} ({entry.problem})" if entry.command else entry.problem
@@ -58,7 +58,7 @@ def format_entry_summary(entry: HistoryEntry) -> list[str]:
 def format_drill(drill: Drill) -> str:
     """Return one line that describes a drill."""
     kind = "power cut" if drill.cuts_power else "planned move"
-    steps = [f"{step.origin} to {step.target} {format_outage(step)}" for step in drill.steps]
+    steps = [f"{format_route(step)} {format_outage(step)}" for step in drill.steps]
     moves = ", ".join(steps) or "nothing moved"
     return (
         f"{format_time(drill.at)}  {drill.service}  {kind} by {drill.user}: {moves}; {drill.outcome or 'not finished'}"
@@ -82,6 +82,13 @@ def format_update_run(run: UpdateRun) -> list[str]:
         f"{run.step.value} at {format_time(run.step_began_at)}"
     )
     return [line, *(f"    stopped: {cause}" for cause in causes)]
+
+
+def format_route(step: DrillStep) -> str:
+    """Say where one step of a drill took the service. After a failed failover, it is back where it began."""
+    return (
+        f"{step.origin} to {step.target}" if step.origin != step.target else f"stopped and restarted on {step.origin}"
+    )
 
 
 def format_outage(step: DrillStep) -> str:

@@ -41,6 +41,7 @@ SENTENCES: Mapping[str, str] = {
     "fails": "{device} 失效",
     "dies": "{service} 崩溃",
     "dies-fails": "{service} 崩溃，并且 {operation} 失败",
+    "move-fails": "迁移 {service} 时 stop 失败",
     "dies-late": "{service} 崩溃，并且 {operation} 超时",
     "names-more": "{names:spaced} 以及另外 {count} 个",
     "several": "{parts:clauses}",

@@ -57,6 +57,7 @@ SENTENCES: Mapping[str, str] = {
     "dies": "{service} dies",
     "dies-fails": "{service} dies, its {operation} fails",
     "dies-late": "{service} dies, its {operation} times out",
+    "move-fails": "{service} is moved, its stop fails",
     # Outcomes.
     "names-more": "{names:spaced} and {count} more",
     "several": "{parts:clauses}",

@@ -399,11 +399,6 @@ def _change_facts(at: int, message: entries.Change, node_names: Mapping[str, str
         )
 
 
-def may_be_from_agent(change: entries.Change) -> bool:
-    """Return whether an agent may have made the change. Database agents store their state in node attributes."""
-    return _changed_attributes(change.xml) is not None
-
-
 def _changed_attributes(xml: bytes | None) -> list[tuple[str, str, str | None]] | None:
     """Return (node, name, value) for each attribute that a change sets, or None if it changes anything else."""
     try:
