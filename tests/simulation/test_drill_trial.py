@@ -19,6 +19,7 @@ from quorate.simulation.campaigns.daily.external_writer_scenarios import _movabl
 from quorate.simulation.campaigns.daily.run import SimulatedDay
 from quorate.tools.backends.live import LiveBackend
 from quorate.tools.failure import CommandFailed
+from quorate.tools.history.text import format_drill
 
 
 class Site:
@@ -175,3 +176,18 @@ def test_a_start_that_fails_ends_the_drill_early(site: Site) -> None:
     result = site.drilled()
     assert "the cluster has started it again on" in result.outcome or "did not fail over" in result.outcome
     assert site.sleeps < 100 and site.cluster.owners(site.name) == [site.home]
+
+
+def test_a_failed_drill_reports_its_outage(site: Site) -> None:
+    site.cluster.agents.failing_actions.add((site.target, site.name, "start"))
+    site.cluster.agents.duration_override = lambda node, effect: 5 * SECOND if effect.operation == "start" else None
+    result = site.drilled()
+    (step,) = result.steps
+    assert step.origin == step.target == site.home and 10_000 <= step.took_ms < 20_000  # at least two starts
+    assert f"stopped and restarted on {site.home} in " in format_drill(result)
+
+
+def test_a_service_that_starts_nowhere_is_reported_as_still_down(site: Site) -> None:
+    site.cluster.agents.failing_actions |= {(node, site.name, "start") for node in site.day.node_names}
+    result = site.drilled(limit_s=20)
+    assert not result.is_done and f"stopped on {site.home} and still down after 4" in format_drill(result)

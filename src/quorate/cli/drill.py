@@ -7,14 +7,16 @@ the command only asks the nodes whether they could start the services.
 
 from __future__ import annotations
 
+import json
 import os
 import secrets
 import shlex
 import signal
 import sys
+import tempfile
 import time
-from collections.abc import Iterator
-from contextlib import closing, contextmanager, suppress
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager, nullcontext, redirect_stdout, suppress
 from pathlib import Path
 
 import click
@@ -22,20 +24,24 @@ import msgspec
 
 from quorate.analysis.drill import text
 from quorate.analysis.drill.check import ReadinessCheckResult, check_readiness, store_result
+from quorate.analysis.drill.plan_text import format_plan, format_plan_json
 from quorate.analysis.drill.services import (
     DrilledService,
     current_node,
     drill_objections,
+    drill_targets,
     find_services,
+    lasting_losses,
     move_objections,
-    possible_targets,
     power_cut_objections,
+    primary_successor,
 )
-from quorate.analysis.drill.trial import OUTAGE_STAYS_DOWN, DrillPlan, DrillRunner, ProbingClient
+from quorate.analysis.drill.trial import DrillPlan, DrillRunner, ProbingClient
 from quorate.base import atomic_file
 from quorate.base.locations import config_path
 from quorate.checks.programs import NotChecked, require_trusted
 from quorate.checks.trusted_paths import command_paths
+from quorate.core.prediction import LiveState
 from quorate.core.scheduler import unpack
 from quorate.model.cib import Cib, CibError
 from quorate.model.escaping import escape_one_line
@@ -63,6 +69,18 @@ class ClusterSnapshot(msgspec.Struct, frozen=True):
     settings: Settings
     status: protocol.StatusReply
     cib: Cib
+
+    def live_state(self, now: int) -> LiveState:
+        return LiveState(cib=self.cib, now=now, status=self.status, settings=self.settings)
+
+
+class _Outcome(msgspec.Struct, frozen=True):
+    """How far the command got with a drill."""
+
+    exit_code: int
+    plan: DrillPlan | None = None
+    result: Drill | None = None
+    refusals: tuple[str, ...] = ()
 
 
 @click.command(
@@ -101,7 +119,7 @@ class ClusterSnapshot(msgspec.Struct, frozen=True):
     type=click.Path(dir_okay=False),
     help="Write a report to this file: HTML if its name ends with .html, else text.",
 )
-@click.option("--json", "is_json", is_flag=True, help="With --check: print JSON.")
+@click.option("--json", "is_json", is_flag=True, help="Print JSON. Without --check and --yes, print only the plan.")
 @click.option("-y", "--yes", is_flag=True, help="Do not ask.")
 def drill(
     names: tuple[str, ...],
@@ -121,23 +139,29 @@ def drill(
     """
     if is_check and (is_hard or target or limit_s or program or file):
         raise click.UsageError("--check can only be combined with --json")
-    if not is_check and (len(names) != 1 or is_json):
+    if not is_check and len(names) != 1:
         raise click.UsageError("give one SERVICE, or --check")
     try:
         with _connect() as cluster:
             if is_check:
                 return _run_check(cluster, names, is_json)
             limit = limit_s or (POWER_CUT_LIMIT_SECONDS if is_hard else DEFAULT_LIMIT_SECONDS)
-            return _run_drill(
-                cluster,
-                names[0],
-                is_hard=is_hard,
-                target=target,
-                limit_s=limit,
-                probe_command=program or "",
-                report_path=file,
-                skip_confirmation=yes,
-            )
+            with redirect_stdout(sys.stderr) if is_json else nullcontext():
+                outcome = _run_drill(
+                    cluster,
+                    names[0],
+                    is_hard=is_hard,
+                    target=target,
+                    limit_s=limit,
+                    probe_command=program or "",
+                    report_path=file,
+                    confirm=lambda: yes or (not is_json and ask_confirmation("Begin", "Nothing was moved")),
+                )
+            if is_json and outcome.plan is not None:
+                click.echo(format_plan_json(outcome.plan, outcome.result, outcome.exit_code))
+            elif is_json:
+                click.echo(json.dumps({"exit_code": outcome.exit_code, "refused": outcome.refusals}, indent=2))
+            return outcome.exit_code
     except CommandFailed as failure:
         click.echo(f"quorate: {failure.message}", err=True)
         return int(failure.code)
@@ -188,14 +212,17 @@ def _run_drill(
     limit_s: int,
     probe_command: str,
     report_path: str | None,
-    skip_confirmation: bool,
-) -> int:
-    """Check the preconditions, plan the drill, ask for confirmation and execute it. Return the exit code."""
+    confirm: Callable[[], bool],
+) -> _Outcome:
+    """Check the preconditions, plan the drill, ask for confirmation and execute it."""
     now = int(time.time())
+    if report_path is not None and (problem := _report_path_problem(report_path)):
+        return _refuse([problem])
     (service,) = find_services(cluster.cib, now, (service_name,))
     # remove the expired constraints that an earlier drill has left
     clear_move_constraints(cluster.backend, unpack(cluster.cib.root, now), service.id, only_expired=True)
     cib = cluster.backend.cib()
+    state = msgspec.structs.replace(cluster, cib=cib).live_state(now)
     obstacles = _obstacles(cluster, cluster.status, cib, service, is_hard)
     home = service.active_nodes[0] if service.active_nodes else ""
     if target is not None and not obstacles and target not in service.allowed_nodes:
@@ -207,20 +234,32 @@ def _run_drill(
     click.echo("Asking the nodes whether they could start it ...")
     check_result = check_readiness(cluster.environ, cluster.status, cib, (service.id,))
     store_result(cluster.environ, check_result)
-    destination = _choose_target(possible_targets(service, home, cib, now), service, target, check_result)
+    destination = _choose_target(drill_targets(service, home, state, is_hard=is_hard), service, target, check_result)
     if destination is None:
         for line in text.format_check(check_result):
             click.echo(escape_one_line(line))
         return _refuse([f"{service.id} might not start on {target or 'any other node'}; fix the problems above"])
+    click.echo("Simulating it ...")
     plan = _with_predictions(
-        cluster, DrillPlan(service=service, home=home, target=destination, is_hard=is_hard, time_limit_s=limit_s)
+        state,
+        DrillPlan(
+            service=service,
+            home=home,
+            target=destination,
+            is_hard=is_hard,
+            time_limit_s=limit_s,
+            is_one_way=is_hard and primary_successor(service, home, state) is not None,
+        ),
     )
-    if OUTAGE_STAYS_DOWN in (plan.failover_ms, plan.failback_ms):
-        return _refuse([f"in the simulation {service.id} stays down; `quorate prove` says why"])
-    for line in _format_plan(plan):
+    for way, prediction in (("there", plan.there), ("back", plan.back)):
+        if prediction is not None and (losses := lasting_losses(prediction)):
+            return _refuse([f"on the way {way}, {losses}; `quorate explain` says why"])
+    if plan.is_ruinous:
+        return _refuse([f"in the simulation {service.id} stays down or loses writes; `quorate prove` says why"])
+    for line in format_plan(plan):
         click.echo(escape_one_line(line))
-    if not skip_confirmation and not ask_confirmation("Begin", "Nothing was moved"):
-        return EXIT_REFUSED
+    if not confirm():
+        return _Outcome(EXIT_REFUSED, plan)
     status = cluster.backend.status()  # the check and the prompt took time, so the status may be stale
     cluster = msgspec.structs.replace(cluster, status=status, cib=Cib.parse(status.cib or b""))
     if stale_reasons := _stale_plan_reasons(cluster, plan):
@@ -252,16 +291,16 @@ def _stale_plan_reasons(cluster: ClusterSnapshot, plan: DrillPlan) -> list[str]:
         return obstacles
     if current_node(cluster.cib, now, service) != plan.home:
         return [f"{service.id} has left {plan.home} meanwhile; begin again"]
-    if plan.target not in possible_targets(service, plan.home, cluster.cib, now):
+    if plan.target not in drill_targets(service, plan.home, cluster.live_state(now), is_hard=plan.is_hard):
         return [f"{plan.target} cannot run {service.id} any more; `quorate explain {service.id}` says why"]
     return []
 
 
-def _refuse(reasons: list[str]) -> int:
+def _refuse(reasons: list[str]) -> _Outcome:
     for reason in reasons:
         click.echo(f"quorate: {escape_one_line(reason)}", err=True)
     click.echo("Nothing was moved", err=True)
-    return EXIT_REFUSED
+    return _Outcome(EXIT_REFUSED, refusals=tuple(reasons))
 
 
 def _choose_target(
@@ -292,37 +331,20 @@ def _read_fencing_record(cluster: ClusterSnapshot) -> dict[str, fencing_record.F
         ) from None
 
 
-def _with_predictions(cluster: ClusterSnapshot, plan: DrillPlan) -> DrillPlan:
-    """Return the plan with the outage times that the simulator predicts."""
-    from quorate.analysis.drill.predicted import move_step, power_cut_step, predicted_outage_ms
-    from quorate.analysis.proof.inputs import NothingToProve, read_inputs
+def _with_predictions(state: LiveState, plan: DrillPlan) -> DrillPlan:
+    from quorate.analysis.drill.predicted import with_predictions
+    from quorate.analysis.prediction import EventSimulation
 
-    click.echo("Simulating it ...")
+    return with_predictions(plan, state, EventSimulation())
+
+
+def _report_path_problem(path: str) -> str | None:
+    """Return why a report could not be written to this path, or None if it could."""
     try:
-        inputs = read_inputs(None, None)
-    except (NothingToProve, SettingsError):
-        return plan
-    move_ms = predicted_outage_ms(inputs, plan.service, move_step(plan.service, plan.home, plan.target))
-    outbound_ms = (
-        predicted_outage_ms(inputs, plan.service, power_cut_step(plan.home, plan.target), (plan.home,))
-        if plan.is_hard
-        else move_ms
-    )
-    return msgspec.structs.replace(plan, failover_ms=outbound_ms, failback_ms=move_ms)
-
-
-def _format_plan(plan: DrillPlan) -> Iterator[str]:
-    name, home, target = plan.service.id, plan.home, plan.target
-    if plan.is_hard:
-        yield f"The power of {home} will be cut, and all its services fail over. {name} moves back when {home} has booted."
-        yield f"Until then {name} has one node less to run on."
-    else:
-        yield f"{name} will move from {home} to {target}, and back."
-    yield (
-        f"Predicted: no answer for {text.format_seconds(plan.failover_ms)} on the way there, "
-        f"{text.format_seconds(plan.failback_ms)} on the way back."
-    )
-    yield f"After {plan.time_limit_s} s it goes back to {home} by itself. Ctrl-C and `crm resource clear {name}` end the drill."
+        with tempfile.TemporaryFile(dir=Path(path).parent):
+            return None
+    except OSError as error:
+        return f"the report cannot be written to {path}: {error.strerror}; give --report a file in a writable directory"
 
 
 @contextmanager
@@ -354,7 +376,7 @@ def _execute_drill(
     check_result: ReadinessCheckResult,
     probe_command: str,
     report_path: str | None,
-) -> int:
+) -> _Outcome:
     root = cluster.cib.root
     record = Drill(
         id=secrets.token_hex(6),
@@ -391,12 +413,9 @@ def _execute_drill(
         client.close()
     drills.broadcast_drill_update(cluster.environ, DrillRecord(drills=(result,)), nodes)
     for step in result.steps:
-        label, origin, target, predicted_outage, measured_outage, duration = text.format_row(step)
-        _print_line(
-            f"{label + ':':<10} {origin} to {target}: no answer for {measured_outage} (predicted {predicted_outage}), "
-            f"complete after {duration}"
-        )
-    _print_line(f"Done: {plan.service.id} is back on {plan.home}" if result.is_done else f"NOT DONE: {result.outcome}")
+        _print_line(text.format_step(step))
+    place = f"runs on {plan.target}" if plan.is_one_way else f"is back on {plan.home}"
+    _print_line(f"Done: {plan.service.id} {place}" if result.is_done else f"NOT DONE: {result.outcome}")
     if report_path is not None:
         format_report = text.format_html_report if report_path.endswith((".html", ".htm")) else text.format_text_report
         try:
@@ -408,7 +427,7 @@ def _execute_drill(
             )
         except OSError as error:
             click.echo(f"quorate: the report cannot be written to {report_path}: {error.strerror}", err=True)
-    return 0 if result.is_done else EXIT_NOT_DONE
+    return _Outcome(0 if result.is_done else EXIT_NOT_DONE, plan, result)
 
 
 def _virtual_ips(cib: Cib, service: DrilledService) -> list[str]:

@@ -1,90 +1,72 @@
-"""Predicts the outage of a drill (a test failover) for `quorate drill`.
+"""Predicts what a drill (a test failover) interrupts on the way there and on the way back, and for how long.
 
-It runs the same move or power cut in the simulator, using the recorded durations of the resource agents. A service's
-*home* is the node on which it runs before the drill.
+A service's *home* is the node on which it runs before the drill.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from lxml import etree
+from msgspec.structs import replace
 
-from quorate.analysis.proof.cases import FaultCase
-from quorate.analysis.proof.inputs import ProofInputs
-from quorate.analysis.proof.proof import form_cluster
-from quorate.analysis.proof.proved_cluster import SimulatedUserCluster
-from quorate.analysis.proof.runs import simulate_case
-from quorate.model.messages import protocol
-from quorate.model.sentences import say
+from quorate.analysis.prediction import EventSimulation
+from quorate.core.prediction import Event, LiveState, NodeFails, Prediction, ServiceMoves, predict
+from quorate.model.cib import status
+from quorate.model.cib.detour import RULE_ID_PREFIX, build_detour_constraint
 
-from .services import DrilledService
-from .trial import OUTAGE_STAYS_DOWN
+from .services import DrilledService, possible_targets
+from .trial import HOME_PREFERENCE_SECONDS, DrillPlan
 
-SEEDS = (1,)  # a requested move or power cut has no races, so one seed is enough
+_MARKER_ATTRIBUTE = f"{RULE_ID_PREFIX}predicted"
 
 
-def predicted_outage_ms(
-    inputs: ProofInputs,
-    service: DrilledService,
-    start_scenario: Callable[[SimulatedUserCluster], None],
-    affected_nodes: tuple[str, ...] = (),
-) -> int:
-    """Return the longest outage of any of the service's primitives.
-
-    Return -1 if the scenario cannot be simulated, or `OUTAGE_STAYS_DOWN` if a primitive stays down or DRBD
-    would lose writes.
-    """
-    outages_ms = []
-    for seed in SEEDS:
-        cluster, is_formed = form_cluster(inputs.settings, inputs.cib, inputs.recorded_durations)
-        if not is_formed:
-            return -1
-        run = simulate_case(
-            cluster,
-            FaultCase(
-                description=say("proving.nothing-fails"),
-                kind="planned",
-                inject=start_scenario,
-                downed_nodes=affected_nodes,
-            ),
-            seed,
-        )
-        if run.problem:
-            return -1
-        if run.lost_writes or set(run.down_services) & set(service.primitive_ids):
-            return OUTAGE_STAYS_DOWN
-        outages_ms.append(
-            max((run.outage_ms.get(primitive_id, 0) for primitive_id in service.primitive_ids), default=0)
-        )
-    return max(outages_ms)
+def with_predictions(plan: DrillPlan, state: LiveState, simulation: EventSimulation) -> DrillPlan:
+    """Return the plan with its predictions. The way back starts from the simulated state after the way there."""
+    service = plan.service
+    event: Event = ServiceMoves(resource=service.id, node=plan.target)
+    if plan.is_hard:
+        event = NodeFails(node=plan.home, requester=state.status.node if state.status is not None else plan.target)
+        state = state if plan.is_one_way else _with_detour(state, plan)
+    there = predict(state, event, simulation.time_outages)
+    plan = replace(
+        plan,
+        there=there,
+        failover_ms=_longest_outage_ms(there, service),
+        is_ruinous=simulation.is_ruined(service.primitive_ids),
+    )
+    later_state = simulation.state_afterwards(state) if plan.failover_ms >= 0 and not plan.is_one_way else None
+    if later_state is None or plan.home not in possible_targets(service, plan.target, later_state.cib, state.now):
+        return plan
+    back = predict(later_state, ServiceMoves(resource=service.id, node=plan.home), simulation.time_outages)
+    return replace(
+        plan,
+        back=back,
+        failback_ms=_longest_outage_ms(back, service),
+        is_ruinous=plan.is_ruinous or simulation.is_ruined(service.primitive_ids),
+    )
 
 
-def move_step(service: DrilledService, home: str, target: str) -> Callable[[SimulatedUserCluster], None]:
-    """Return the simulator step that moves a service: a client on `home` adds a location constraint for `target`."""
-    constraint = etree.Element("rsc_location", id="drill", rsc=service.id, node=target, score="INFINITY")
-    if service.is_promotable:
-        constraint.set("role", "Promoted")
+def _with_detour(state: LiveState, plan: DrillPlan) -> LiveState:
+    """Return the state with the constraint that a hard drill commits before the power cut, which selects the target."""
+    cib, return_at = state.cib.copy(), state.now + plan.time_limit_s
+    constraint = build_detour_constraint(
+        plan.service.id,
+        plan.home,
+        plan.target,
+        return_at=return_at,
+        end_at=return_at + HOME_PREFERENCE_SECONDS,
+        promoted=plan.service.is_promotable,
+        marker_attribute=_MARKER_ATTRIBUTE,
+    )
+    constraints = cib.section("constraints")
+    assert constraints is not None
+    constraints.append(etree.fromstring(constraint))
+    status.set_attribute(cib, plan.home, _MARKER_ATTRIBUTE, plan.service.id)
+    cib.invalidate_caches()
+    return replace(state, cib=cib)
 
-    def request_move(cluster: SimulatedUserCluster) -> None:
-        cluster.outage_tracker.start_measuring()
-        serial, request_id = cluster.new_request("drill")
-        data = etree.tostring(constraint)
-        cluster.ask(
-            home, protocol.CibChange(serial=serial, request=request_id, kind="create", section="constraints", xml=data)
-        )
 
-    return request_move
-
-
-def power_cut_step(home: str, requester: str) -> Callable[[SimulatedUserCluster], None]:
-    """Return the simulator step in which `requester` has the fence device cut the power of `home`."""
-
-    def request_fencing(cluster: SimulatedUserCluster) -> None:
-        cluster.outage_tracker.start_measuring()
-        serial, request_id = cluster.new_request("drill")
-        cluster.ask(
-            requester, protocol.FenceNodeRequest(serial=serial, request=request_id, target=home, action="reboot")
-        )
-
-    return request_fencing
+def _longest_outage_ms(prediction: Prediction, service: DrilledService) -> int:
+    """Return the longest outage of the service's primitives: -1 if one is not timed, or 0 if it migrates live."""
+    impacts = [impact for impact in prediction.services if impact.resource == service.id]
+    outages_ms = [impact.outage_ms for impact in impacts if impact.is_interrupted]
+    return -1 if not impacts or None in outages_ms else max((ms or 0 for ms in outages_ms), default=0)

@@ -6,27 +6,32 @@ A service is a top-level resource. Its *home* is the node on which it runs befor
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from copy import deepcopy
+from collections.abc import Collection, Iterator, Mapping
 
 import msgspec
-from lxml import etree
 
-from quorate.core.doctor import impact_of_leaving
 from quorate.core.doctor.fencing import FENCING_TEST_AGE_DAYS_MAX
 from quorate.core.doctor.next_loss import constrained_working_set
-from quorate.core.scheduler import WorkingSet, schedule, unpack
-from quorate.core.scheduler.outcome import primitives, will_run
-from quorate.core.scheduler.working_set import Resource, Role
+from quorate.core.prediction import (
+    Fate,
+    LiveState,
+    NodeFails,
+    Prediction,
+    ServiceMoves,
+    leader_keys,
+    predict,
+    rules_following,
+)
+from quorate.core.scheduler import WorkingSet, unpack
+from quorate.core.scheduler.outcome import primitives
+from quorate.core.scheduler.working_set import Node, Resource, Role
 from quorate.core.scheduler.working_set.reasons import Cause
 from quorate.model.cib import Cib, options_at
-from quorate.model.cib.detour import build_detour_constraint
 from quorate.model.cib.status import find_history
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.settings import Settings
 from quorate.model.state.fencings import FencingAttempts
 from quorate.model.values import INFINITY
-from quorate.model.words import in_words
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.setup.check import faulty_arbiters
 
@@ -51,6 +56,12 @@ def find_services(cib: Cib, now: int, names: tuple[str, ...] = ()) -> tuple[Dril
     Raises CommandFailed for an unknown name.
     """
     ws = constrained_working_set(cib, now)
+    # A rule on a leader attribute bans the other node only until the primary is there.
+    leader_rules = {
+        (key.successor, constraint_id)
+        for key in leader_keys(LiveState(cib=cib, now=now))
+        for constraint_id in rules_following(cib, key.attribute)
+    }
     top_level_resources = [
         resource
         for resource in ws.resources
@@ -78,7 +89,7 @@ def find_services(cib: Cib, now: int, names: tuple[str, ...] = ()) -> tuple[Dril
         DrilledService(
             id=resource.id,
             primitive_ids=primitive_ids,
-            allowed_nodes=tuple(_allowed_nodes(ws, resource)),
+            allowed_nodes=tuple(_allowed_nodes(ws, resource, leader_rules)),
             active_nodes=_active_nodes(resource),
             is_clone=resource.clone is not None,
             is_promotable=resource.promotable,
@@ -146,25 +157,32 @@ def _history_entries(cib: Cib, node: str, primitive_id: str) -> set[tuple[str, s
     }
 
 
-def _allowed_nodes(ws: WorkingSet, resource: Resource) -> Iterator[str]:
-    """Yield the online nodes on which the configuration allows a resource to run, ignoring failures and manual bans."""
+def _allowed_nodes(ws: WorkingSet, resource: Resource, ignored_bans: Collection[tuple[str, str]]) -> Iterator[str]:
+    """Yield the online nodes on which the configuration allows a resource to run.
+
+    Failures and manual bans do not count, and neither do the (node, constraint) pairs in `ignored_bans`.
+    """
     for node in ws.ordered_nodes:
         if (
             node.online
             and not node.is_remote_or_guest
-            and not any(_is_banned(primitive, node.index) for primitive in primitives(resource))
+            and not any(_is_banned(primitive, node, ignored_bans) for primitive in primitives(resource))
         ):
             yield node.name
 
 
-def _is_banned(primitive: Resource, node_index: int) -> bool:
-    """Return whether a location constraint, other than a manual ban, bans the primitive from the node with this index."""
+def _is_banned(primitive: Resource, node: Node, ignored_bans: Collection[tuple[str, str]]) -> bool:
+    """Return whether a location constraint, other than a manual ban, bans the primitive from the node."""
     bans = (
         reason
         for reason in primitive.reasons
-        if reason.node == node_index and reason.score <= -INFINITY and reason.cause is Cause.LOCATION
+        if reason.node == node.index and reason.score <= -INFINITY and reason.cause is Cause.LOCATION
     )
-    return any(not str(reason.subject).startswith(MANUAL_CONSTRAINT_PREFIX) for reason in bans)
+    return any(
+        not str(reason.subject).startswith(MANUAL_CONSTRAINT_PREFIX)
+        and (node.name, str(reason.subject)) not in ignored_bans
+        for reason in bans
+    )
 
 
 # Preconditions. A drill must never leave a service without a second node to run on, or start while something else is in
@@ -217,45 +235,39 @@ def power_cut_objections(
 # Ask the scheduler whether the service would really fail over, taking standby, failures, bans and quorum into account.
 
 
-_PREFERENCE_SECONDS = 600  # how long the simulated location preference lasts
-
-
 def possible_targets(service: DrilledService, home: str, cib: Cib, now: int) -> tuple[str, ...]:
     """Return the nodes to which the whole service would move if a constraint preferred them."""
+    state = LiveState(cib=cib, now=now)
     return tuple(
-        node for node in service.allowed_nodes if node != home and _would_move_to(service, home, node, cib, now)
+        node
+        for node in service.allowed_nodes
+        if node != home and _target_of(service, predict(state, ServiceMoves(resource=service.id, node=node))) == node
     )
 
 
-def _would_move_to(service: DrilledService, home: str, node: str, cib: Cib, now: int) -> bool:
-    modified_cib = deepcopy(cib.root)
-    constraints = modified_cib.find("configuration/constraints")
-    if constraints is None:
-        return False
-    constraint = build_detour_constraint(
-        service.id,
-        home,
-        node,
-        return_at=now + _PREFERENCE_SECONDS,
-        end_at=now + 2 * _PREFERENCE_SECONDS,
-        promoted=service.is_promotable,
-    )
-    constraints.append(etree.fromstring(constraint))
-    ws = schedule(modified_cib, now).working_set
-    service_resource = (
-        next((resource for resource in ws.resources if resource.id == service.id), None) if ws is not None else None
-    )
-    service_primitives = (
-        [primitive for primitive in primitives(service_resource) if primitive.target_role is not Role.STOPPED]
-        if service_resource is not None
-        else []
-    )
-    if service.is_promotable:
-        service_primitives = [primitive for primitive in service_primitives if primitive.next_role is Role.PROMOTED]
-    return bool(service_primitives) and all(
-        will_run(primitive) and primitive.assigned_node is not None and primitive.assigned_node.name == node
-        for primitive in service_primitives
-    )
+def _target_of(service: DrilledService, prediction: Prediction) -> str | None:
+    """Return the one node to which all affected parts of the service move, or None."""
+    impacts = [impact for impact in (*prediction.services, *prediction.pending) if impact.resource == service.id]
+    targets = {node for impact in impacts for node in impact.target_nodes}
+    is_moved = all(impact.fate in (Fate.MOVES, Fate.MIGRATES, Fate.STARTS) for impact in impacts)
+    return targets.pop() if is_moved and len(targets) == 1 else None
+
+
+def primary_successor(service: DrilledService, home: str, state: LiveState) -> str | None:
+    """Return the node to which the service would follow a primary that is elected through the store, if no constraint
+    can move it without that primary. Otherwise return None.
+    """
+    successors = {key.successor for key in leader_keys(state) if key.node == home and key.attribute}
+    if not successors or possible_targets(service, home, state.cib, state.now):
+        return None
+    target = _target_of(service, predict(state, NodeFails(node=home)))
+    return target if target in successors else None
+
+
+def drill_targets(service: DrilledService, home: str, state: LiveState, *, is_hard: bool) -> tuple[str, ...]:
+    """Return the nodes to which a drill can take the service."""
+    successor = primary_successor(service, home, state) if is_hard else None
+    return (successor,) if successor else possible_targets(service, home, state.cib, state.now)
 
 
 def move_objections(
@@ -265,18 +277,34 @@ def move_objections(
 
     Pass `settings` for a power cut, which affects everything that runs on `home`. Pass None for a plain move.
     """
+    state = LiveState(cib=cib, now=now, status=status, settings=settings)
     service_resource = next(
         (resource for resource in unpack(cib.root, now).resources if resource.id == service.id), None
     )
     if service_resource is not None and not all(primitive.managed for primitive in primitives(service_resource)):
         yield f"{service.id} is not managed, so the cluster does not move it: crm resource manage {service.id}"
-    elif not possible_targets(service, home, cib, now):
+    elif settings is None and (successor := primary_successor(service, home, state)):
+        yield (
+            f"{service.id} follows a primary that is elected through the store, so the cluster cannot move it alone. For a "
+            f"planned switchover, use the program's own command, such as `patronictl switchover`. To drill a power cut, "
+            f"run on {successor}: quorate drill {service.id} --hard"
+        )
+    elif not drill_targets(service, home, state, is_hard=settings is not None):
         yield f"no other node can run {service.id} at present; `quorate explain {service.id}` says why"
     elif settings is not None:
-        # what the cluster would lose without `home`
-        impact = impact_of_leaving(cib, status, settings, (home,), now)
+        prediction = predict(state, NodeFails(node=home))
         # the result depends on arbiters (third parties that help to decide quorum), so test which of them answer
-        if impact.needed_arbiters:
-            impact = impact_of_leaving(cib, status, settings, (home,), now, silent_arbiters=faulty_arbiters(settings))
-        if not impact.is_harmless:
-            yield f"--hard would cut the power of {home}, and {in_words(impact.message)}"
+        if prediction.needed_arbiters:
+            state = msgspec.structs.replace(state, silent_arbiters=tuple(faulty_arbiters(settings)))
+            prediction = predict(state, NodeFails(node=home))
+        if losses := lasting_losses(prediction):
+            yield f"--hard would cut the power of {home}, and {losses}"
+
+
+def lasting_losses(prediction: Prediction) -> str:
+    """Say what would not recover by itself, or return "" if everything would."""
+    losses = ["the cluster loses quorum"] if prediction.loses_quorum else []
+    losses += ["no node can replace the store's primary" for primary in prediction.primaries if not primary.successor]
+    if names := [impact.primitive for impact in prediction.services if impact.fate in (Fate.STOPS, Fate.BLOCKED)]:
+        losses.append(f"{', '.join(names)} {'stops' if len(names) == 1 else 'stop'}")
+    return " and ".join(dict.fromkeys(losses))

@@ -14,7 +14,7 @@ from collections.abc import Iterator, Sequence
 
 from quorate.model.state.drills import Drill, DrillStep
 from quorate.model.words import in_words
-from quorate.tools.history.text import format_time
+from quorate.tools.history.text import format_route, format_time
 
 from .check import ReadinessCheckResult
 
@@ -112,11 +112,11 @@ def format_seconds(ms: int) -> str:
 
 def format_row(step: DrillStep) -> tuple[str, ...]:
     """Return the cells of one step's table row, in the order of `_COLUMN_TITLES`."""
-    label = "takeover" if step.kind == "take-over" else "return"
+    label = "failed" if step.target in ("", step.origin) else "takeover" if step.kind == "take-over" else "return"
     return (
         label,
         step.origin,
-        step.target,
+        step.target or "no node",
         format_seconds(step.predicted_ms),
         format_seconds(step.measured_ms),
         format_seconds(step.took_ms),
@@ -131,16 +131,34 @@ def report_fields(drill: Drill, cluster: str, result: ReadinessCheckResult) -> I
     yield "By", drill.user
     yield "Kind", "the fence device cut the power of the active node" if drill.cuts_power else "planned move"
     yield "Configuration", f"version {drill.cib_version}"
-    yield "Result", "the service failed over and moved back" if drill.is_done else drill.outcome
+    yield "Result", _format_result(drill)
     yield "Client", drill.probe_target or "no client could ask the service, so no outage was measured"
     yield "Check before", format_summary(result)
+
+
+def _format_result(drill: Drill) -> str:
+    if not drill.is_done:
+        return drill.outcome
+    has_returned = any(step.kind == "return" for step in drill.steps)
+    return "the service failed over and moved back" if has_returned else "the service failed over"
+
+
+def format_step(step: DrillStep) -> str:
+    """Return the line about one step that the command prints at the end."""
+    label, _, _, predicted_outage, measured_outage, duration = format_row(step)
+    ending = "complete after" if step.target else "given up after"
+    return (
+        f"{label + ':':<10} {format_route(step)}: no answer for {measured_outage} (predicted {predicted_outage}), "
+        f"{ending} {duration}"
+    )
 
 
 def format_deviations(drill: Drill, result: ReadinessCheckResult) -> Iterator[str]:
     """Yield a line for each result that was not as expected."""
     for step in drill.steps:
         if step.predicted_ms >= 0 and step.measured_ms > 2 * max(step.predicted_ms, 500):
-            yield f"The {format_row(step)[0]} took {format_seconds(step.measured_ms)}; {format_seconds(step.predicted_ms)} was predicted"
+            label = "return" if step.kind == "return" else "takeover"
+            yield f"The {label} took {format_seconds(step.measured_ms)}; {format_seconds(step.predicted_ms)} was predicted"
     for problem in result.problems:
         yield f"{problem.node}: {in_words(problem.localized_message)}"
 

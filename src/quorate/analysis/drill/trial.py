@@ -6,7 +6,8 @@ The service's *home* is the node on which it ran before. The whole round trip is
 before anything moves. The service therefore returns home even if this program, its node or the DC dies at any point.
 After the commit, this program only measures, and brings the return forward so that nobody has to wait for the deadline.
 
-In a *hard* drill, the fence device cuts the power of the home node, and the service fails over because of that.
+In a *hard* drill, the fence device cuts the power of the home node, and the service fails over because of that. A service
+that follows a primary of the store cannot be moved back, so its drill is *one-way* and has no constraint.
 """
 
 from __future__ import annotations
@@ -23,6 +24,7 @@ import msgspec
 
 from quorate.checks.programs import NotChecked, run
 from quorate.checks.trusted_paths import command_paths
+from quorate.core.prediction import Prediction
 from quorate.model.cib import Cib
 from quorate.model.cib.detour import PREFER_ID_PREFIX, RULE_ID_PREFIX, build_detour_constraint
 from quorate.model.state.drills import Drill, DrillStep
@@ -163,7 +165,6 @@ SETTLE_SECONDS = 2.0  # how long to wait, once the client gets answers, before m
 UNRESPONSIVE_MAX_SECONDS = 30.0  # how long the service may run without answering the client
 HOME_PREFERENCE_SECONDS = 86_400  # how long the service prefers its home afterwards, because a machine may boot late
 STOPPED_BY_USER = "stopped by hand"
-OUTAGE_STAYS_DOWN = -2  # the predicted outage of a service that stays down
 
 
 class DrillStoppedError(Exception):
@@ -180,6 +181,10 @@ class DrillPlan(msgspec.Struct, frozen=True, kw_only=True):
     time_limit_s: int  # after this time, the service returns home automatically
     failover_ms: int = -1  # the predicted outage of the failover; -1: unknown
     failback_ms: int = -1  # the predicted outage of the return; -1: unknown
+    is_one_way: bool = False  # the service follows a primary that is elected through the store, and stays with it
+    is_ruinous: bool = False  # in the simulation, the service stays down or DRBD loses writes
+    there: Prediction | None = None
+    back: Prediction | None = None
 
 
 class DrillRunner:
@@ -195,6 +200,7 @@ class DrillRunner:
         self._client = client
         self._report = report
         self._failover_node = ""  # the node that has taken over the service
+        self._left_at: float | None = None  # when the service was first seen down, if it has not arrived since
         self._marker_attribute = ""  # in a hard drill, a node attribute that marks the home node until its power is cut
 
     def run(self, drill: Drill) -> Drill:
@@ -205,6 +211,12 @@ class DrillRunner:
         """
         plan = self._plan
         steps: list[DrillStep] = []
+        if plan.is_one_way:
+            outcome = self._run_move(self._fail_over, steps)
+            if outcome == "done":
+                with suppress(KeyboardInterrupt):  # The drill is over, and only the client's pause is cut short.
+                    outcome = self._verify_service()
+            return msgspec.structs.replace(drill, steps=(*steps, *self._unfinished_step(steps)), outcome=outcome)
         self._marker_attribute = f"{RULE_ID_PREFIX}{drill.id}" if plan.is_hard else ""
         try:
             self._commit_constraint()
@@ -219,8 +231,24 @@ class DrillRunner:
         if return_outcome != "done":
             self._report(f"{return_outcome}. {self._format_outlook()}")
         return msgspec.structs.replace(
-            drill, steps=tuple(steps), outcome=return_outcome if outcome == "done" else outcome
+            drill,
+            steps=(*steps, *self._unfinished_step(steps)),
+            outcome=return_outcome if outcome == "done" else outcome,
         )
+
+    def _unfinished_step(self, steps: Sequence[DrillStep]) -> list[DrillStep]:
+        """Return the step of a service that has stopped and not arrived anywhere, with its outage so far."""
+        if self._left_at is None:
+            return []
+        return [
+            DrillStep(
+                kind="return" if steps else "take-over",
+                origin=steps[-1].target if steps else self._plan.home,
+                target="",
+                measured_ms=self._client.longest_outage_ms() if self._client is not None else -1,
+                took_ms=int((_now() - self._left_at) * 1000),
+            )
+        ]
 
     def _format_outlook(self) -> str:
         """Return a message about where the cluster will put the service after this program exits."""
@@ -236,13 +264,12 @@ class DrillRunner:
             f"move {name} {home}` moves it"
         )
 
-    def _run_move(self, move: Callable[[], DrillStep], steps: list[DrillStep]) -> str:
-        """Make one move and append it to `steps`, unless the service never left home. Return "done", or the reason for
+    def _run_move(self, move: Callable[[], DrillStep | None], steps: list[DrillStep]) -> str:
+        """Make one move and append it to `steps`, unless the service never stopped. Return "done", or the reason for
         the failure.
         """
         try:
-            step = move()
-            if step.origin != step.target:
+            if (step := move()) is not None:
                 steps.append(step)
         except KeyboardInterrupt:
             return STOPPED_BY_USER
@@ -314,7 +341,7 @@ class DrillRunner:
             self._client.reset_longest_outage()
         return "done"
 
-    def _move_back(self) -> DrillStep:
+    def _move_back(self) -> DrillStep | None:
         plan, started_at = self._plan, _now()
         constraint = self._constraint(None, int(time.time()) - 1)
         self._backend.change("replace", section="constraints", xml=constraint)
@@ -325,13 +352,17 @@ class DrillRunner:
         else:
             self._report(f"{plan.service.id} moves back to {plan.home}")
         self._wait_for_node(lambda node: node == plan.home, f"{plan.home} has not taken {plan.service.id} back")
-        step = self._measure_step("return", origin, plan.home, plan.failback_ms, started_at)
+        left_at = self._left_at
+        if self._failover_node or (origin != plan.home and left_at is None):
+            step = self._measure_step("return", origin, plan.home, plan.failback_ms, started_at)
+        else:  # The failover has failed. Whatever outage it has caused ends here.
+            step = self._measure_step("take-over", plan.home, plan.home, plan.failover_ms, left_at or started_at)
         self._backend.change("delete", section="constraints", xml=constraint)
-        return step
+        return step if step.origin != step.target or left_at is not None or step.measured_ms > 0 else None
 
     def _measure_step(self, kind: str, origin: str, target: str, predicted_ms: int, started_at: float) -> DrillStep:
         """Wait until the client gets an answer or times out, and return the record of the move that just ended."""
-        took_ms = int((_now() - started_at) * 1000)
+        took_ms, self._left_at = int((_now() - started_at) * 1000), None
         if self._client is not None:
             arrived_at = _now()  # a probe may still be in flight; its answer ends the outage
             while (
@@ -379,6 +410,8 @@ class DrillRunner:
                     f"{timeout_message}, and the cluster has started it again on {node}; `quorate explain --incident` says why"
                 )
             has_left = has_left or node is None
+            if node is None and self._left_at is None:
+                self._left_at = _now()
             if _now() > deadline:
                 raise DrillStoppedError(f"{timeout_message} within {plan.time_limit_s} s")
             time.sleep(POLL_SECONDS)

@@ -6,7 +6,7 @@ simulated service has started where the real one is, was interrupted, and has en
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 import msgspec
 from msgspec.structs import replace
@@ -95,6 +95,15 @@ class EventSimulation:
         if not cluster.run_until_idle(FORM_TIMEOUT_NS + cluster.total_start_ns):
             return None
         return LiveState(cib=cluster.copy_cib(), now=state.now, settings=state.settings)
+
+    def is_ruined(self, service_ids: Collection[str]) -> bool:
+        """Return whether the last event has left one of these services down, or has promoted outdated DRBD data."""
+        if self._formed is None:
+            return False
+        cluster, tracker = self._formed.cluster, self._formed.cluster.outage_tracker
+        return any(drbd.stale_primary for drbd in cluster.drbd.values()) or any(
+            name in tracker.outage_counts and not tracker.is_serving(name) for name in service_ids
+        )
 
     def _form(self, state: LiveState) -> _Formed:
         if state.settings is None:

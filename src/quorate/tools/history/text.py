@@ -86,6 +86,8 @@ def format_update_run(run: UpdateRun) -> list[str]:
 
 def format_route(step: DrillStep) -> str:
     """Say where one step of a drill took the service. After a failed failover, it is back where it began."""
+    if not step.target:
+        return f"stopped on {step.origin} and still down"
     return (
         f"{step.origin} to {step.target}" if step.origin != step.target else f"stopped and restarted on {step.origin}"
     )
@@ -95,7 +97,7 @@ def format_outage(step: DrillStep) -> str:
     """Describe the outage that one move of a drill caused or, if it was not measured, how long the move took."""
     if step.measured_ms >= 0:
         return f"{step.measured_ms / 1000:.1f} s without an answer"
-    return f"in {step.took_ms / 1000:.1f} s"
+    return f"{'in' if step.target else 'after'} {step.took_ms / 1000:.1f} s"
 
 
 def format_fork(fork: StoredFork) -> str:
