@@ -16,6 +16,7 @@ from quorate.core.prediction import Event, LiveState, NodeFails, NodesStandBy, N
 from quorate.model.cib import Cib
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
+from quorate.simulation.campaigns.daily.configuration import format_nvset
 from quorate.simulation.campaigns.daily.run import SimulatedDay
 from quorate.simulation.observers import Observer
 
@@ -102,7 +103,7 @@ def draw_event(day: SimulatedDay, node: str) -> tuple[Event, Callable[[], object
 
 def power_off_for_good(day: SimulatedDay, node: str) -> None:
     day.cluster.allow_fencing(node)
-    day.cluster.nodes[node].lose_power()
+    day.cluster.nodes[node].power_off()
     day.wait(30_000, 30_000)
 
 
@@ -110,7 +111,8 @@ def power_off_for_good(day: SimulatedDay, node: str) -> None:
 def test_the_predicted_services_are_those_that_are_interrupted(seed: int) -> None:
     day = SimulatedDay(seed, run_crm, scenario_names=("none",))
     day._start_cluster()
-    assert day.crm("configure property stonith-action=off") == 0  # a fenced node does not come back
+    # A fenced node does not come back.
+    assert day.write_section("crm_config", format_nvset("off", "cluster_property_set", {"stonith-action": "off"}))
     make_past(day)
     node = day.rng.choice(day.node_names)
     event, make_happen = draw_event(day, node)

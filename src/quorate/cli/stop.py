@@ -8,10 +8,13 @@ import fcntl
 import os
 import signal
 import sys
+import threading
 import time
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import click
+from msgspec.structs import replace
 
 from quorate.host import clock, last_exit, places
 from quorate.host.manager_client import ask
@@ -25,6 +28,9 @@ from quorate.model.sentences import say
 from quorate.model.words import in_words
 
 from .wrapper import config_option
+
+if TYPE_CHECKING:
+    from quorate.core.prediction import LiveState, NodesStop, Prediction
 
 _POLL_SECONDS = 0.05
 _RECORD_WAIT_NS = 2 * SECOND  # how long the cluster may take to record how a node has left the membership
@@ -95,7 +101,7 @@ def confirm_stop(
     NotRunning.
     """
     from quorate.core.doctor import impact_of_leaving
-    from quorate.core.prediction.text import format_services
+    from quorate.core.prediction import LiveState, NodesStop
     from quorate.model.cib import Cib
     from quorate.model.cib.remotes import remote_names
 
@@ -114,16 +120,43 @@ def confirm_stop(
         impact = impact_of_leaving(
             cib, status, node_settings, [node], clock.wall(), silent_arbiters=find_arbiter_problems(node_settings)
         )
-    for message in format_services(impact.prediction):
-        click.echo(f"note: {in_words(message)}", err=True)
+    state, event = LiveState(cib=cib, now=clock.wall(), status=status, settings=node_settings), NodesStop(nodes=(node,))
+    is_attended = not force and sys.stdin.isatty()
+    if is_attended and not impact.is_harmless:  # the stop waits for the answer anyway
+        _print_notes(_timed(state, event, impact.prediction))
+    else:
+        _print_notes(impact.prediction)
+    if is_attended and impact.is_harmless:  # Timing takes seconds, so it goes on beside the stop, and ends with it.
+        threading.Thread(target=_print_outages, args=(state, event, impact.prediction), daemon=True).start()
     if impact.is_harmless:
         if impact.needed_arbiters:
             click.echo(f"note: {in_words(impact.message)}", err=True)
         return True
-    if not force and sys.stdin.isatty():
+    if is_attended:
         return click.confirm(f"{in_words(impact.message)}; go on", err=True)
     click.echo(f"warning: {in_words(impact.message)}", err=True)
     return force
+
+
+def _timed(state: LiveState, event: NodesStop, prediction: Prediction) -> Prediction:
+    if not prediction.interrupted:
+        return prediction
+    from quorate.analysis.prediction import time_outages  # imported late, because it loads the simulator
+
+    return time_outages(state, event, prediction)
+
+
+def _print_outages(state: LiveState, event: NodesStop, prediction: Prediction) -> None:
+    timed_prediction = _timed(state, event, prediction)
+    if services := tuple(service for service in timed_prediction.services if service.outage_ms is not None):
+        _print_notes(replace(timed_prediction, services=services))
+
+
+def _print_notes(prediction: Prediction) -> None:
+    from quorate.core.prediction.text import format_services
+
+    for message in format_services(prediction):
+        click.echo(f"note: {in_words(message)}", err=True)
 
 
 def wait_for_other_node_to_leave(manager_socket: Path, node: str, timeout_s: int) -> str | None:

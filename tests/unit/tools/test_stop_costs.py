@@ -29,13 +29,19 @@ class Manager(FakeManager):
 
     arbiters: tuple[protocol.ArbiterState, ...] = ()
     won: tuple[tuple[str, WonKeysReport], ...] = ()
+    final_presence = "left"
 
     def _answer(self, request: protocol.Request) -> protocol.Answer:
         answer = super()._answer(request)
         if isinstance(request, protocol.ShutdownRequest):
             self.gone = {*getattr(self, "gone", ()), request.node}
         elif isinstance(answer, protocol.StatusReply) and getattr(self, "gone", None):
-            nodes = tuple(msgspec.structs.replace(node, in_view=node.name not in self.gone) for node in answer.nodes)
+            nodes = tuple(
+                msgspec.structs.replace(node, in_view=False, presence=self.final_presence)
+                if node.name in self.gone
+                else node
+                for node in answer.nodes
+            )
             answer, self.gone = msgspec.structs.replace(answer, nodes=nodes), set()
         if isinstance(answer, protocol.StatusReply):
             expected = answer.expected_votes + len(self.arbiters)
@@ -157,3 +163,19 @@ def test_standby_warns_and_proceeds(manager: Manager, monkeypatch: pytest.Monkey
     assert code == 107 and "nothing was changed" in err
     code, _, err = run(manager, "crm", "node", "standby", "node1")
     assert code == 0 and "with node1 in standby no node can run web" in err
+
+
+def test_standby_names_what_moves_and_the_primary(manager: Manager) -> None:
+    manager.won = (("node1", WonKeysReport(won_keys=1)),)
+    code, out, err = run(manager, "crm", "node", "standby", "node1")
+    assert (code, out) == (0, "") and MOVE_NOTE in err and has_message(err, "prediction.primary-stays", node="node1")
+
+
+@pytest.mark.parametrize(("presence", "code"), [("left", 0), ("lost", 1), ("down", 1)])
+def test_a_node_that_is_lost_during_its_stop_has_not_stopped_cleanly(
+    manager: Manager, capsys: pytest.CaptureFixture[str], presence: str, code: int
+) -> None:
+    manager.final_presence = presence
+    assert stop.callback is not None
+    assert stop.callback(config=None, node="node2", timeout_s=9, force=False) == code
+    assert has_message(capsys.readouterr().err, "prediction.stop-lost", node="node2") == bool(code)

@@ -106,12 +106,15 @@ def _moving_followers(state: LiveState) -> dict[str, set[str]]:
     followers_by_node: dict[str, set[str]] = {}
     keys = leader_keys(state)
     for node in {key.node for key in keys}:
-        services = predict(state, NodeIsConfirmedOff(node=node)).services
+        prediction = predict(state, NodeIsConfirmedOff(node=node))
+        services = prediction.services
         stopped_resources = {service.resource for service in services if service.fate in (Fate.STOPS, Fate.BLOCKED)}
         followers_by_node[node] = {service.resource for service in services} - stopped_resources
-    for key in keys:
-        if not key.is_successor_known:  # then nothing shows that its followers have no other node
-            followers_by_node[key.node] |= resources_following(state.cib, [key])
+        # Without a known successor nothing shows that a follower has no other node. Quorum has its own finding.
+        undecided_keys = [
+            key for key in keys if key.node == node and (prediction.loses_quorum or not key.is_successor_known)
+        ]
+        followers_by_node[node] |= resources_following(state.cib, undecided_keys)
     return followers_by_node
 
 

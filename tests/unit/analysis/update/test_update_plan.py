@@ -6,6 +6,7 @@ import re
 
 import pytest
 from click.testing import CliRunner
+from msgspec.structs import replace
 
 from quorate.analysis.proof.inputs import ProofInputs
 from quorate.analysis.update import text
@@ -14,8 +15,11 @@ from quorate.analysis.update.predicted import predict_update
 from quorate.cli.update import update
 from quorate.core.doctor.departure import objection_to_leaving
 from quorate.model.cib import Cib
+from quorate.model.cib.status import set_attribute
 from quorate.model.messages.protocol import NodeInfo, StatusReply
 from quorate.model.settings import Settings
+from quorate.model.settings.parts import StoreTable
+from quorate.model.store.won import WonKeysReport
 from quorate.model.update import NodeUpdateTurn, PackageSurvey, UpdateOptions, UpdateRun
 from quorate.model.words import in_words
 from tests import build
@@ -161,3 +165,25 @@ def test_the_simulator_runs_the_plan_from_the_current_placement() -> None:
     assert re.fullmatch(
         r"At the end one moves from n1 to n2, away for about [\d.]+ s \(its time-outs allow 40 s\)", last[0]
     )
+
+
+def test_the_plan_takes_the_primary_last_and_names_the_switchover() -> None:
+    test = '<expression id="e" attribute="service-main-leader" operation="not_defined"/>'
+    rule = f'<rsc_location id="l" rsc="one"><rule id="r" score="-INFINITY">{test}</rule></rsc_location>'
+    cib = cluster(
+        service("one") + service("two") + service("three"),
+        {"n1": {"one": "start"}, "n3": {"two": "start", "three": "start"}},
+        rule,
+    )
+    set_attribute(cib, "n1", "service-main-leader", "1")
+    status = replace(STATUS, leader_keys_by_node=(("n1", WonKeysReport(won_keys=1)),))
+    settings = replace(SETTINGS, store=StoreTable(nodes=("n1", "n2")))
+    run = UpdateRun(
+        id="r", requested_by="root", began_at=NOW, node_turns=tuple(NodeUpdateTurn(node=name) for name in NAMES)
+    )
+    plan = make_plan(
+        run, dict.fromkeys(NAMES, PackageSurvey(package_manager="apt", count=1)), status, cib, settings, NOW
+    )
+    assert [turn.node for turn in plan.node_turns] == ["n2", "n3", "n1"] and not plan.objections
+    lines = list(text.format_plan(plan, None, is_verbose=False))
+    assert "patronictl switchover" in lines[lines.index("3. n1") + 1]

@@ -299,3 +299,32 @@ def test_one_step_follows_each_state_and_no_replacement_touches_it() -> None:
     backup = CIB[CIB.index(b"<configuration>") : CIB.index(b"<status>")]
     assert apply_guarded(cib, Operation(kind="replace", section="configuration", xml=backup)).rc == 0
     assert read_update_state(cib) == updates
+
+
+def test_the_nodes_of_primaries_come_last() -> None:
+    waiting = at(UpdateStep.WAITING, node="")
+    for seen, expected in (
+        ({"primary_nodes": ("n2",)}, "n3"),
+        ({"promoted_nodes": ("n2",)}, "n3"),
+        ({"primary_nodes": ("n2", "n3"), "promoted_nodes": ("n1",)}, "n1"),
+    ):
+        run = after(waiting, **seen)
+        assert run is not None and (run.step, run.node) == (UpdateStep.AWAITING_CLEARANCE, expected)
+
+
+def test_the_last_node_waits_for_a_switchover_without_a_timeout() -> None:
+    options = UpdateOptions(stoppable_primitives=("web",))
+    last = at(UpdateStep.WAITING, node="", node_turns=(NodeUpdateTurn(node="n1"),), options=options)
+    waiting = after(last, primary_nodes=("n1",))
+    assert waiting is not None and "patronictl switchover" in in_words(format_status(waiting))
+    assert after(waiting, primary_nodes=("n1",), step_elapsed_s=10**6, is_idle=False) is None
+    released = after(waiting, primary_nodes=("n2",), step_elapsed_s=10**6, is_idle=False)
+    assert released is not None and released.step is UpdateStep.WAITING and released.order_key != waiting.order_key
+    begun = after(released, primary_nodes=("n2",))
+    assert begun is not None and (begun.step, begun.node) == (UpdateStep.AWAITING_CLEARANCE, "n1")
+
+
+@pytest.mark.parametrize("step", [UpdateStep.AWAITING_CLEARANCE, UpdateStep.DRAINING])
+def test_a_node_that_gets_the_primary_during_its_turn_takes_services_again(step: UpdateStep) -> None:
+    run = after(at(step), primary_nodes=("n2",), updater_results=told("done"))
+    assert run is not None and (run.step, run.drained_node) == (UpdateStep.WAITING, "")
