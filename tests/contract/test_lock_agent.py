@@ -55,7 +55,7 @@ class Agent:
         self.directory.mkdir(exist_ok=True)
         self.called = self.directory / "called"
         stub = self.directory / "crm_resource"
-        stub.write_text(f'#!/bin/sh\necho "$@" >>{self.called}\n')
+        stub.write_text(f'#!/bin/sh\necho "$@: $QUORATE_FAIL_REASON" >>{self.called}\n')
         stub.chmod(0o755)
         fields = {
             "url": service.url,
@@ -242,7 +242,9 @@ def test_a_dead_lock_service_fails_the_resource_in_time_and_notifies_the_cluster
         # early enough for the stops, and not at the first refused connection
         assert GIVE_UP_MS / 2 < lost_after_ms < TIMES["lease_ms"] - TIMES["stop_ms"]
         until(first.called.exists)
-        assert until(first.called.read_text) == "--fail --resource serve-once --node n1\n"
+        assert until(first.called.read_text).startswith(
+            "--fail --resource serve-once --node n1: the lock could not be renewed: "
+        )
         service.start()
         assert first("monitor")[0] == GENERIC  # a lost lock is not resumed
         assert first("start")[0] == GENERIC

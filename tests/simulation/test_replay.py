@@ -4,6 +4,7 @@ files.
 
 from __future__ import annotations
 
+import json
 import os
 import pickle
 import shutil
@@ -28,6 +29,7 @@ from quorate.simulation.node import WALL_EPOCH
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.pacemaker_commands.crm_report import write_archive
 from tests.messages import has_message
+from tests.runner import RUNNER
 
 from .taped import Tapes
 
@@ -82,6 +84,20 @@ def test_a_wrong_clock_is_corrected_from_the_messages(report: Path):
 def test_any_read_only_command_can_be_run(report: Path):
     assert "Online: [ n1 n2 n3 ]" in shown(report, LOST_S - 2, "n2", "crm_mon -1")
     assert "Started n" in shown(report, LOST_S - 2, "n2", "crm_mon -1 -r")
+
+
+def test_json_has_each_node_and_a_failed_command_gives_its_exit_code(report: Path):
+    result = RUNNER.invoke(replay.replay, [str(report), "--json", "--node", "n2", "-c", "crm_node -q"])
+    (node,) = json.loads(result.output)["nodes"]
+    assert (result.exit_code, node["node"], node["state"], node["is_exact"], node["output"]) == (
+        0,
+        "n2",
+        "replayed",
+        True,
+        ["1"],
+    )
+    result = RUNNER.invoke(replay.replay, [str(report), "--node", "n2", "-c", "crm_resource -r nosuch --locate"])
+    assert result.exit_code == 105 and "nosuch" in result.output
 
 
 QUESTIONS = (

@@ -10,13 +10,16 @@ a saved state of the manager, from which a `SegmentPlayer` replays the events.
 from __future__ import annotations
 
 import io
+import json
 import os
 import shlex
 from collections import deque
-from collections.abc import Generator, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
+from typing import Literal
 
 import click
+import msgspec
 
 from quorate import __version__
 from quorate.analysis.replay import sources, terminal
@@ -194,40 +197,86 @@ def local_recording_dir(environ: Mapping[str, str]) -> Path:
     return Path(str(settings.get("state_dir") or STATE_DIR_DEFAULT)) / DIRECTORY
 
 
-def format_replay(path: Path, time_text: str | None, only_node: str | None, command: str | None) -> Iterator[str]:
-    """Yield the lines of the command's output. Raises CommandFailed."""
+class NodeReplay(msgspec.Struct, frozen=True, kw_only=True):
+    """What the replay shows for one node. The fields are the keys of the JSON output."""
+
+    node: str
+    state: Literal["replayed", "unreadable", "not-recorded"]
+    time: str = ""  # The replayed moment by the node's own clock.
+    is_exact: bool | None = None  # Whether every event had the effects that it had then; None if nothing was replayed.
+    notes: tuple[str, ...] = ()  # The heading and the warnings, as they are printed.
+    output: tuple[str, ...] = ()  # The node's state, or the output of --command.
+    exit_code: int | None = None  # The exit code of --command.
+
+
+class Replay(msgspec.Struct, frozen=True, kw_only=True):
+    """The replay of one moment. Each node is replayed when `nodes` reaches it, because that can be slow."""
+
+    time: str
+    reference_node: str  # The node whose clock `time` refers to.
+    left_out: tuple[str, ...]  # Why files are not used.
+    nodes: Iterator[NodeReplay]
+
+
+def start_replay(path: Path, time_text: str | None, only_node: str | None, command: str | None) -> Replay:
+    """Find the recordings and the moment to show. Raises CommandFailed."""
     recordings = find_recordings(path)
     if only_node is not None and only_node not in recordings.segments_by_node:
         raise CommandFailed(
             Exit.NOSUCH,
             f"there is no recording of {only_node}; there are: {', '.join(sorted(recordings.segments_by_node))}",
         )
-    yield from (f"Left out: {problem}" for problem in recordings.problems)
     reference_node, at_ns = _resolve_time(recordings, time_text, only_node)
     start_ns = min(segments[0].header.wall_ns for segments in recordings.segments_by_node.values())
     if at_ns < start_ns:
         raise CommandFailed(
             Exit.NOSUCH,
-            f"the recording begins at {terminal.format_date_time(start_ns)}, after {terminal.format_date_time(at_ns)}",
+            f"the recording begins at {terminal.format_date_time(start_ns)}, after {terminal.format_date_time(at_ns)}"
+            + "".join(f"; left out: {problem}" for problem in recordings.problems),
         )
-    yield f"{terminal.format_date_time(at_ns)} by the clock of {reference_node}"
-    replay_results: list[bool] = []
-    for node, segment, moment_ns in _segments_at(recordings, reference_node, at_ns, only_node):
-        yield ""
-        if segment is None:
-            yield f"== {node}: nothing is recorded of that time"
-        else:
-            replay_results.append(
-                (
-                    yield from _format_node(
-                        segment, moment_ns, command, is_last=segment is recordings.segments_by_node[node][-1]
-                    )
-                )
-            )
-    if not any(replay_results):
-        raise CommandFailed(
-            Exit.DATAERR if replay_results else Exit.NOSUCH, "no recording of that time can be replayed"
-        )
+    nodes = (
+        NodeReplay(node=node, state="not-recorded", notes=(f"== {node}: nothing is recorded of that time",))
+        if segment is None
+        else _replay_node(segment, moment_ns, command, is_last=segment is recordings.segments_by_node[node][-1])
+        for node, segment, moment_ns in _segments_at(recordings, reference_node, at_ns, only_node)
+    )
+    return Replay(
+        time=terminal.format_date_time(at_ns),
+        reference_node=reference_node,
+        left_out=tuple(recordings.problems),
+        nodes=nodes,
+    )
+
+
+def format_replay(path: Path, time_text: str | None, only_node: str | None, command: str | None) -> Iterator[str]:
+    """Yield the lines of the command's output. Raises CommandFailed."""
+    moment = start_replay(path, time_text, only_node, command)
+    yield from (f"Left out: {problem}" for problem in moment.left_out)
+    yield f"{moment.time} by the clock of {moment.reference_node}"
+    nodes = []
+    for node in moment.nodes:
+        nodes.append(node)
+        yield from ("", *node.notes, *node.output)
+    _require_answer(nodes)
+
+
+def format_replay_json(path: Path, time_text: str | None, only_node: str | None, command: str | None) -> Iterator[str]:
+    """Yield the lines of the JSON output. Raises CommandFailed, after the document if there is one."""
+    moment = start_replay(path, time_text, only_node, command)
+    nodes = list(moment.nodes)
+    document = {**msgspec.structs.asdict(moment), "nodes": msgspec.to_builtins(nodes)}
+    yield from json.dumps(document, indent=2).splitlines()
+    _require_answer(nodes)
+
+
+def _require_answer(nodes: Sequence[NodeReplay]) -> None:
+    """Raise CommandFailed if no node could be replayed, or if --command failed on all that could."""
+    replayed_nodes = [node for node in nodes if node.state == "replayed"]
+    if not replayed_nodes:
+        code = Exit.DATAERR if any(node.state == "unreadable" for node in nodes) else Exit.NOSUCH
+        raise CommandFailed(code, "no recording of that time can be replayed")
+    if all(node.exit_code for node in replayed_nodes):
+        raise CommandFailed(replayed_nodes[0].exit_code or Exit.ERROR, "the command failed on every node")
 
 
 def _resolve_time(recordings: FoundRecordings, time_text: str | None, only_node: str | None) -> tuple[str, int]:
@@ -268,31 +317,43 @@ def _segments_at(
         yield node, sources.segment_at(segments, moment_ns), moment_ns
 
 
-def _format_node(
-    segment: RecordingSegment, until_ns: int, command: str | None, *, is_last: bool
-) -> Generator[str, None, bool]:
-    """Yield the output for one node, and return whether its recording could be replayed."""
-    header = segment.header
+def _replay_node(segment: RecordingSegment, until_ns: int, command: str | None, *, is_last: bool) -> NodeReplay:
+    """Replay one node up to a moment, and return its state or the output of the command."""
+    header, notes = segment.header, []
     if header.release != __version__:
-        yield f"== {header.node}: recorded by release {header.release}, replayed by {__version__}: what it would do may differ"
+        notes.append(
+            f"== {header.node}: recorded by release {header.release}, replayed by {__version__}: what it would do may differ"
+        )
     try:
         player = SegmentPlayer(segment)
     except CheckpointError as error:
-        yield f"== {header.node}: {segment.name} cannot be replayed: {error}"
-        return False
+        notes.append(f"== {header.node}: {segment.name} cannot be replayed: {error}")
+        return NodeReplay(node=header.node, state="unreadable", notes=tuple(notes))
     recent_events: deque[ReplayedEvent] = deque(player.replay_events(until_ns), maxlen=_RECENT_EVENTS_MAX)
-    yield f"== {header.node} at {terminal.format_time_of_day(player.wall_ns)}: {format_exactness(player)}"
+    time_of_day = terminal.format_time_of_day(player.wall_ns)
+    notes.append(f"== {header.node} at {time_of_day}: {format_exactness(player)}")
     if player.problem:
-        yield f"! {player.problem}"
+        notes.append(f"! {player.problem}")
     elif is_last and until_ns - player.wall_ns > RECORDING_GAP_WARNING_NS:
-        yield f"! nothing of it is recorded after {terminal.format_time_of_day(player.wall_ns)}: perhaps it had lost its power"
+        notes.append(f"! nothing of it is recorded after {time_of_day}: perhaps it had lost its power")
     if player.is_between_views:
-        yield "! the membership is changing: the node has not agreed on a state with the others yet, so quorum and DC are not final"
+        notes.append(
+            "! the membership is changing: the node has not agreed on a state with the others yet, so quorum and DC are not final"
+        )
     if command is None:
-        yield from _format_node_state(player, list(recent_events))
+        exit_code, output = None, tuple(_format_node_state(player, list(recent_events)))
     else:
-        yield from run_command(player, _split_command(command))[1].rstrip("\n").split("\n")
-    return player.event_count > 0 or not player.problem
+        exit_code, text = run_command(player, _split_command(command))
+        output = tuple(text.rstrip("\n").split("\n"))
+    return NodeReplay(
+        node=header.node,
+        state="replayed" if player.event_count > 0 or not player.problem else "unreadable",
+        time=time_of_day,
+        is_exact=not player.differing_event_count,
+        notes=tuple(notes),
+        output=output,
+        exit_code=exit_code,
+    )
 
 
 def _split_command(command: str) -> list[str]:
@@ -319,10 +380,10 @@ def format_exactness(player: SegmentPlayer) -> str:
 )
 @click.option("-N", "--node", help="Show only this node.")
 @click.option("-c", "--command", help="Show what this command would have said on each node, such as 'crm_mon -1'.")
-def replay(recording: str | None, at: str | None, node: str | None, command: str | None) -> None:
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+def replay(recording: str | None, at: str | None, node: str | None, command: str | None, as_json: bool) -> None:
     """Show what each node knew at a moment, what it could do, and why.
 
     RECORDING is a report (an archive or a directory), or a directory with recordings. The default is the recording of this node."""
-    print_lines(
-        format_replay(Path(recording) if recording is not None else local_recording_dir(os.environ), at, node, command)
-    )
+    path = Path(recording) if recording is not None else local_recording_dir(os.environ)
+    print_lines((format_replay_json if as_json else format_replay)(path, at, node, command))

@@ -17,7 +17,7 @@ from quorate.model.settings import Settings
 from quorate.model.store import requests
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.monitor.formatting import format_count
-from quorate.tools.node_files import has_stack_exited, read_settings
+from quorate.tools.node_files import has_stack_exited, read_settings, require_manager_access
 from quorate.tools.staging import config_option, with_error_reporting
 from quorate.tools.store import backups, patroni
 from quorate.tools.store.client import StoreConnection, format_refusal, reply_error
@@ -42,19 +42,29 @@ def status(as_json: bool, for_patroni: bool) -> int:
         return patroni.show_patroni_config()
     with StoreConnection(os.environ) as connection:
         state = connection.query_state()
+        while not state.is_counted:  # Each request continues where the last one stopped.
+            state = connection.query_state()
         problem = (
             format_refusal(requests.UnavailableReply(state.why, subject=state.other, because=state.because))
             if state.why  # `why` is the reason why the store accepts no changes; "" if it does
             else ""
         )
         if as_json:
-            fields = {name: getattr(state, name) for name in state.__struct_fields__ if name != "because"}
+            fields = {
+                name: getattr(state, name) for name in state.__struct_fields__ if name not in ("because", "is_counted")
+            }
             click.echo(json.dumps({**fields, "text": problem}))
             return Exit.TEMPFAIL if problem else 0
         mode_text = (
             f"works on {state.node} and {state.other}" if state.mode == "both" else f"works on {state.node} alone"
         )
         click.echo(f"The store {'does not accept changes: ' + problem if problem else mode_text}")
+        if problem and state.reads_work is not None:
+            click.echo(
+                f"Reads {'work' if state.reads_work else 'are refused'}, and leases "
+                f"{'work' if state.leases_work else 'are refused'}."
+                + ("" if state.reads_work else f" The disk of {state.node} has:")
+            )
         key_summary = f"{format_count(state.keys, 'key')}, {state.claims} of them by quorate claim"
         click.echo(f"{key_summary}; {format_count(state.leases, 'lease')}; revision {state.revision}")
         for path in state.kept:  # files with values that the store has set aside
@@ -175,6 +185,7 @@ def _move_files_aside(settings: Settings) -> str:
 
     Raises CommandFailed while quorate is running, because the store would keep writing to the files.
     """
+    require_manager_access(settings)
     if not has_stack_exited(settings):
         raise CommandFailed(Exit.UNSAFE, "quorate runs on this node. First: quorate stop")
     directory = Path(settings.state_dir) / STORE_DIRECTORY

@@ -16,6 +16,7 @@ from contextlib import closing
 import click
 
 from quorate.core.doctor import MemoryShortage, memory_shortages, peak_memory_by_service
+from quorate.core.doctor.unmeasured import Unmeasured, find_unmeasured, format_unmeasured
 from quorate.model.cib import Cib, options_at
 from quorate.model.state.usage import NodeUsage, ServiceUsage
 from quorate.model.words import in_words
@@ -28,11 +29,14 @@ from quorate.tools.invocation import invocation_from_process
 from quorate.tools.staging import with_quorate_error_prefix
 
 MEMORY_ATTRIBUTE = "memory"  # the attribute name that Pacemaker's documentation uses; values are in MiB
-EXIT_OK, EXIT_WARNING = 0, 1
+EXIT_OK, EXIT_WARNING, EXIT_UNKNOWN = 0, 1, 3  # as for `quorate doctor`
 NO_DATA_MESSAGE = "No node has reported yet what its services need: ask again in a minute"
 
 
-@click.command(epilog="Exit codes: 0 the services of each node would find enough memory elsewhere; 1 they would not.")
+@click.command(
+    epilog="Exit codes: 0 the services of each node would find enough memory elsewhere; 1 they would not; "
+    "3 that is unknown, because something is not measured."
+)
 @click.option("--json", "as_data", is_flag=True, help="Print JSON.")
 @click.option("--fill", is_flag=True, help="Write the memory into the utilization attributes of nodes and resources.")
 @with_quorate_error_prefix
@@ -44,14 +48,23 @@ def usage(as_data: bool, fill: bool) -> int:
     with closing(open_backend(invocation)) as backend:
         reply = backend.status()
         cib = backend.cib()
+        unmeasured = find_unmeasured(cib, invocation.now(), reply.usage)
         if fill:
-            return _write_utilization(backend, cib, invocation.now(), reply.usage)
+            _write_utilization(backend, cib, invocation.now(), reply.usage)
+            for line in format_unmeasured(unmeasured):
+                click.echo(f"Not written, because it is not measured: {line}.", err=True)
+            return EXIT_UNKNOWN if unmeasured else EXIT_OK
     shortages = tuple(memory_shortages(cib, invocation.now(), reply.usage))
-    click.echo(_format_json(reply.usage, shortages) if as_data else "\n".join(format_usage(reply.usage, shortages)))
-    return EXIT_WARNING if shortages else EXIT_OK
+    if as_data:
+        click.echo(_format_json(reply.usage, shortages, unmeasured))
+    else:
+        click.echo("\n".join(format_usage(reply.usage, shortages, unmeasured)))
+    return EXIT_WARNING if shortages else EXIT_UNKNOWN if unmeasured or not reply.usage else EXIT_OK
 
 
-def format_usage(reports: Sequence[NodeUsage], shortages: Sequence[MemoryShortage]) -> Iterator[str]:
+def format_usage(
+    reports: Sequence[NodeUsage], shortages: Sequence[MemoryShortage], unmeasured: Unmeasured
+) -> Iterator[str]:
     """Yield the text output: a table of nodes, a table of services, and the memory shortages that the loss of a node
     would cause.
     """
@@ -80,12 +93,17 @@ def format_usage(reports: Sequence[NodeUsage], shortages: Sequence[MemoryShortag
                 *(_service_row(service, node) for service, node in services),
             ]
         )
-    if len(reports) < 2:
+    if unmeasured:
+        yield ""
+        yield from (f"Not measured: {line}." for line in format_unmeasured(unmeasured))
+    if len(reports) + len(unmeasured.nodes) < 2:
         return  # there is no other node that could be too small
     yield ""
     yield from (f"{in_words(shortage.message)}." for shortage in shortages)
-    if not shortages:
-        yield "If one node is lost, there is enough memory for its services elsewhere, as far as it was measured."
+    if not shortages and unmeasured:
+        yield "It is unknown whether the services of a lost node would fit elsewhere."
+    elif not shortages:
+        yield "If one node is lost, there is enough memory for its services elsewhere."
 
 
 def _service_row(service: ServiceUsage, node: str) -> tuple[str, ...]:
@@ -113,7 +131,7 @@ def _format_table(rows: Sequence[tuple[str, ...]]) -> Iterator[str]:
         yield "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip()
 
 
-def _format_json(reports: Sequence[NodeUsage], shortages: Sequence[MemoryShortage]) -> str:
+def _format_json(reports: Sequence[NodeUsage], shortages: Sequence[MemoryShortage], unmeasured: Unmeasured) -> str:
     nodes = [
         {
             "node": node.node,
@@ -133,10 +151,17 @@ def _format_json(reports: Sequence[NodeUsage], shortages: Sequence[MemoryShortag
         }
         for node in reports
     ]
-    return json.dumps({"nodes": nodes, "too_full": [shortage.to_dict() for shortage in shortages]}, indent=2)
+    return json.dumps(
+        {
+            "nodes": nodes,
+            "too_full": [shortage.to_dict() for shortage in shortages],
+            "not_measured": unmeasured.to_dict(),
+        },
+        indent=2,
+    )
 
 
-def _write_utilization(backend: Backend, cib: Cib, now: int, reports: Sequence[NodeUsage]) -> int:
+def _write_utilization(backend: Backend, cib: Cib, now: int, reports: Sequence[NodeUsage]) -> None:
     """Write the measured memory into the utilization attributes.
 
     A node's capacity is the memory that is left for services. A service's utilization is its peak within the last day.
@@ -162,4 +187,3 @@ def _write_utilization(backend: Backend, cib: Cib, now: int, reports: Sequence[N
             "These values change nothing yet. After `crm configure property placement-strategy=balanced`, a service goes where there is "
             "room, and stays down where there is none."
         )
-    return EXIT_OK

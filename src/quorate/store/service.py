@@ -55,6 +55,7 @@ from quorate.model.untrusted import decode_msgpack
 
 from . import faults
 from .acls import AclState
+from .disk_contents import DiskContents
 from .facts import ManagerStatusFollower, local_holdings
 from .files import BackgroundStoreWriter, StoreFiles
 from .programs import ClientRequest, ClientServer
@@ -99,6 +100,7 @@ class StoreService:
         self._ticked_at = clock.now()
         self._manager_follower = ManagerStatusFollower(paths.manager_socket, self._peer, self._dispatch)
         self._started_at = clock.now()
+        self._disk_contents = DiskContents()
         # the connections of the commands that run under a claim
         self._holder_connections: dict[str, asyncio.StreamWriter] = {}
         self._disk_and_replica_set = "", ReplicaSet()  # the disk's identity and its replica set, for the fault record
@@ -420,7 +422,7 @@ class StoreService:
 
     def _current_state(self) -> requests.StoreState:
         store = self._store
-        table = store.log.table
+        table, is_counted = (store.log.table, True) if store.is_readable else self._disk_contents.count(store.log)
         return requests.StoreState(
             node=self._node,
             other=self._peer,
@@ -430,10 +432,13 @@ class StoreService:
             revision=table.revision,
             keys=len(table.rows),
             leases=len(table.leases),
-            claims=store.clients.claim_count,
+            claims=len(table.read_range(claims.CLAIM_KEY_PREFIX, claims.CLAIM_KEY_RANGE_END)),
             bytes=table.size,
             is_released=store.is_withdrawal_confirmed,
             kept=self._discarded_files(),
+            reads_work=store.is_readable and not store.closed_reason,
+            leases_work=store.is_renewable and not store.closed_reason,
+            is_counted=is_counted,
         )
 
     def _discarded_files(self) -> tuple[str, ...]:

@@ -62,6 +62,12 @@ def raw_settings(path: str) -> dict[str, object]:
         return tomllib.loads(text_of(file.read(CONFIG_BYTES_MAX)))
 
 
+def no_permission_error(socket_path: str) -> CommandFailed:
+    """Return the error for a user who may not open the manager's socket."""
+    message = f"No permission to talk to the cluster on {socket_path}: be root or a member of the group haclient"
+    return CommandFailed(Exit.INSUFFICIENT_PRIV, message)
+
+
 def new_request_id() -> str:
     return secrets.token_hex(12)
 
@@ -217,8 +223,7 @@ class Connection:
 
     def _connect_error(self, error: OSError) -> CommandFailed:
         if isinstance(error, PermissionError):
-            message = f"No permission to talk to the cluster on {self.path}: be root or a member of the group haclient"
-            return CommandFailed(Exit.INSUFFICIENT_PRIV, message)
+            return no_permission_error(self.path)
         message = f"The cluster is not running on this node ({self.path}: {error.strerror or error}; not connected)"
         return CommandFailed(Exit.DISCONNECT, message)
 

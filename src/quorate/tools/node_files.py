@@ -22,7 +22,7 @@ from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say, with_remedy
 from quorate.model.settings import FILE_BYTES_MAX, Mistake, Settings, SettingsError
 
-from .client import Connection
+from .client import SOCKET_NAME, Connection, no_permission_error
 from .failure import CommandFailed
 
 
@@ -85,14 +85,33 @@ def is_local_address(address: str) -> bool:
 
 
 def is_manager_running(settings: Settings) -> bool:
-    """Return whether a manager accepts connections on this node's socket."""
+    """Return whether a manager may be running on this node. It is False only if none listens on the node's socket.
+
+    A socket that this user may not open, or whose manager is too busy to accept, does not show that the node is stopped.
+    The caller's own connection then fails with the true reason.
+    """
+    error = _probe_manager_socket(settings)
+    return error is None or isinstance(error, PermissionError | TimeoutError | BlockingIOError)
+
+
+def require_manager_access(settings: Settings) -> None:
+    """Raise CommandFailed(4) if this user may not find out whether the manager runs.
+
+    Call it before a message that states that quorate runs here.
+    """
+    if isinstance(_probe_manager_socket(settings), PermissionError):
+        raise no_permission_error(os.path.join(settings.run_dir, SOCKET_NAME))
+
+
+def _probe_manager_socket(settings: Settings) -> OSError | None:
+    """Connect to the manager's socket, and return the error, or None if the connection is accepted."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as probe:
         probe.settimeout(1)
         try:
-            probe.connect(os.path.join(settings.run_dir, "manager.sock"))
-        except OSError:
-            return False
-        return True
+            probe.connect(os.path.join(settings.run_dir, SOCKET_NAME))
+        except OSError as error:
+            return error
+        return None
 
 
 def has_stack_exited(settings: Settings) -> bool:

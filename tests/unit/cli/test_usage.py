@@ -120,4 +120,30 @@ def test_without_a_cluster_it_exits_with_102(monkeypatch: pytest.MonkeyPatch) ->
 
 def test_without_measurements_it_says_so(file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Known, "told", ())
-    assert asked() == (0, f"{usage.NO_DATA_MESSAGE}\n")
+    assert asked() == (3, f"{usage.NO_DATA_MESSAGE}\n")
+
+
+@pytest.mark.parametrize(
+    ("reports", "nodes", "words"),
+    [
+        ((TOLD[0], msgspec.structs.replace(TOLD[1], services=())), [], "Not measured: the memory of db on n2."),
+        (TOLD[:1], ["n2"], "Not measured: the memory of n2."),
+    ],
+)
+def test_what_is_not_measured_is_named_and_is_not_enough(
+    file: Path, monkeypatch: pytest.MonkeyPatch, reports: tuple[NodeUsage, ...], nodes: list[str], words: str
+) -> None:
+    file.write_bytes(file.read_bytes().replace(b'type="Dummy"', b'type="anything"'))
+    monkeypatch.setattr(Known, "told", reports)
+    code, text = asked()
+    assert code == 3 and words in text and "enough" not in text
+    code, text = asked("--json")
+    missing = json.loads(text)["not_measured"]
+    assert (code, missing["nodes"], missing["services"]) == (3, nodes, [{"name": "db", "node": "n2"}])
+    assert asked("--fill")[0] == 3
+
+
+def test_a_service_without_processes_is_not_missed(file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Known, "told", tuple(msgspec.structs.replace(report, services=()) for report in TOLD))
+    code, text = asked()
+    assert code == 0 and "there is enough memory" in text

@@ -162,6 +162,15 @@ def primitives_of(rsc: Resource) -> Iterator[Resource]:
         yield rsc
 
 
+def running_and_lost_nodes(rsc: Resource) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Return the nodes on which the resource is known to run, and the lost nodes on which it may still run."""
+    is_lost = {node.name: node.unclean and not node.online for part in primitives_of(rsc) for node in part.running_on}
+    return (
+        tuple(name for name in sorted(is_lost) if not is_lost[name]),
+        tuple(name for name in sorted(is_lost) if is_lost[name]),
+    )
+
+
 # The following functions find out from the status why a service is down, and since when.
 
 INCIDENT_GAP_S = 120  # failures and stops this close together count as one incident

@@ -3,7 +3,8 @@ console and the metrics all use this.
 
 A group is serving when all its members that should run are serving. A clone or a bundle is serving when one instance
 is; in a promotable clone that instance must be promoted. A clone with fewer instances than nodes may be just as
-intended, so it counts as `partly` running only when an instance has failed.
+intended, so it counts as `partly` running only when an instance has failed or is on a lost node. Each instance of a
+globally unique clone does work of its own, so such a clone also runs only `partly` when an instance is stopped.
 """
 
 from __future__ import annotations
@@ -77,7 +78,17 @@ def state_of(rsc: Resource, failed_ids: Collection[str]) -> OverallState:
         return _primitive_state(rsc, rsc.history_id in failed_ids)
     if rsc.kind is ResourceVariant.GROUP:
         return _group_state([state_of(part, failed_ids) for part in enabled_members(rsc)])
-    return _clone_state(rsc, {state_of(part, failed_ids) for part in direct_children_of(rsc)})
+    instances = [(part, state_of(part, failed_ids)) for part in direct_children_of(rsc)]
+    if {state for part, state in instances if current_role(part) is Role.PROMOTED} == {"unknown"}:
+        return "unknown"  # The unpromoted instances on the other nodes do not provide the service.
+    return _clone_state(
+        rsc, {state for part, state in instances if state != "stopped" or not part.removed} or {"stopped"}
+    )
+
+
+def is_unique_clone(rsc: Resource) -> bool:
+    """Return whether the resource is a clone whose instances cannot stand in for each other."""
+    return rsc.kind is ResourceVariant.CLONE and rsc.unique
 
 
 def _primitive_state(rsc: Resource, has_failed: bool) -> OverallState:
@@ -109,7 +120,7 @@ def _group_state(states: list[OverallState]) -> OverallState:
 def _clone_state(rsc: Resource, states: set[OverallState]) -> OverallState:
     is_running = bool(states & {"running", "partly"})
     if is_running:
-        states = states - {"stopped", "disabled"}
+        states = states - ({"disabled"} if is_unique_clone(rsc) else {"stopped", "disabled"})
     if len(states) == 1:
         return next(iter(states))
     for transitional_state in TRANSITIONAL_STATES:

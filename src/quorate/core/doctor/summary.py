@@ -36,6 +36,7 @@ from .cluster_states import (
     overlap_points,
     possibly_active_points,
     primitives_of,
+    running_and_lost_nodes,
     timeout_advice,
     untried_nodes,
 )
@@ -46,6 +47,7 @@ from .resource_state import (
     first_non_serving_member,
     is_disabled,
     is_serving,
+    is_unique_clone,
     lacks_promoted_instance,
 )
 
@@ -181,17 +183,28 @@ def _outage_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
             if down_services or blocked_services or unknown_services or transitioning_names or address_points
             else say("cluster.and-all-run")
         )
+        if all_run_note and (incomplete_clones := _incomplete_unique_clones(cluster)):
+            clone_names = tuple(rsc.id for rsc in incomplete_clones if running_and_lost_nodes(rsc)[1])
+            lost_note: LocalizedText = say("cluster.and-may-still-run", names=clone_names) if clone_names else ""
+            all_run_note = ""
+        else:
+            lost_note = ""
         # Every start has to wait until these nodes are fenced.
         is_fencing_awaited = any(node.name in other_lost_nodes for node in reply.nodes) and cluster.ws.fencing_enabled
         needs = cluster.needs
         if all_run_note and reply.quorate and cluster.services and is_fencing_awaited and not needs.are_all_exempt:
             all_run_note = say("cluster.and-all-run-harmless" if needs.exempt_ids else "cluster.and-all-run-once")
         point = replace(
-            make_point("warning", "lost", nodes=other_lost_nodes, runs=all_run_note),
+            make_point("warning", "lost", nodes=other_lost_nodes, runs=all_run_note or lost_note),
             since=cluster.lost_since,
             next_step=_lost_node_step(reply, other_lost_nodes),
         )
         yield replace(point, commands=commands)
+
+
+def _incomplete_unique_clones(cluster: ClusterStates) -> list[Resource]:
+    """Return the globally unique clones that lack an instance. Part of their work is not done."""
+    return [rsc for rsc, state in cluster.services if state == "partly" and is_unique_clone(rsc)]
 
 
 def _may_start(cluster: ClusterStates) -> bool:
@@ -213,9 +226,12 @@ def _transition_point(cluster: ClusterStates, names: tuple[str, ...]) -> Verdict
 def _lost_node_commands(reply: StatusReply, nodes: Collection[str]) -> tuple[str, ...]:
     """Return the commands to suggest for lost nodes.
 
-    If a device failed to fence one of them, the command queries that device. Otherwise, if the operator is being asked
+    If a fence device of one of them is disabled, the command enables it. If a device failed to fence one of them, the
+    command queries that device. Otherwise, if the operator is being asked
     whether to fail over from one of them, the commands give the two possible answers.
     """
+    if devices := disabled_fence_devices(reply, nodes):
+        return (f"crm resource start {' '.join(devices)}",)
     if device := _failing_device(reply, nodes):
         return (f"stonith_admin --query {device}",)
     undecided_node = next(
@@ -231,6 +247,19 @@ def _lost_node_commands(reply: StatusReply, nodes: Collection[str]) -> tuple[str
 
 def _failing_device(reply: StatusReply, nodes: Collection[str]) -> str:
     """Return the device that failed to fence one of the nodes, or "" if the manager names none."""
+    hint = _find_fencing_hint(reply, nodes, "manager.fencing-fails")
+    return "" if hint is None else str(hint.fields["device"])
+
+
+def disabled_fence_devices(reply: StatusReply, nodes: Collection[str]) -> tuple[str, ...]:
+    """Return the disabled devices that could fence one of these nodes, for whose fencing the cluster waits."""
+    hint = _find_fencing_hint(reply, nodes, "unknown.device-disabled")
+    devices = None if hint is None else hint.fields["devices"]
+    return tuple(map(str, devices)) if isinstance(devices, tuple) else ()
+
+
+def _find_fencing_hint(reply: StatusReply, nodes: Collection[str], code: str) -> Sentence | None:
+    """Return the hint with this message code from the manager's waits for these nodes, or None."""
     for wait in reply.wait_reasons:
         # the field "look" holds a nested message that says where to look
         hint = (
@@ -238,11 +267,11 @@ def _failing_device(reply: StatusReply, nodes: Collection[str]) -> str:
             if wait.localized_text is not None and wait.localized_text.fields.get("node") in nodes
             else None
         )
-        while isinstance(hint, Sentence) and hint.code != "manager.fencing-fails":
+        while isinstance(hint, Sentence) and hint.code != code:
             hint = hint.fields.get("look")
         if isinstance(hint, Sentence):
-            return str(hint.fields["device"])
-    return ""
+            return hint
+    return None
 
 
 def _failover_fields(reply: StatusReply, names: tuple[str, ...], nodes: Collection[str]) -> dict[str, LocalizedText]:
@@ -585,10 +614,20 @@ def _other_points(cluster: ClusterStates, earlier_points: Sequence[VerdictPoint]
     """Yield the remaining points, or an overall statement if there are none at all."""
     reply = cluster.reply
     points = list(address_states.awaited_points(cluster.addresses))
-    all_run_note: LocalizedText = "" if earlier_points or points else say("cluster.all-run")
+    all_run_note: LocalizedText = (
+        "" if earlier_points or points or _incomplete_unique_clones(cluster) else say("cluster.all-run")
+    )
     online_nodes = cluster.nodes_in_states("online")
     points += (*address_states.conflict_points(cluster.addresses), *overlap_points(cluster))
-    if partly_running_services := [rsc for rsc, state in cluster.services if state == "partly" and is_serving(rsc)]:
+    partly_running_services = []
+    for rsc in (rsc for rsc, state in cluster.services if state == "partly" and is_serving(rsc)):
+        running_nodes, lost_nodes = running_and_lost_nodes(rsc)
+        if running_nodes and lost_nodes:
+            point = make_point("warning", "may-still-run", name=rsc.id, nodes=running_nodes, lost=lost_nodes)
+            points.append(replace(point, services=(rsc.id,)))
+        else:
+            partly_running_services.append(rsc)
+    if partly_running_services:
         points.append(
             _with_details(
                 cluster,

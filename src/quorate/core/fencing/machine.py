@@ -50,6 +50,7 @@ from quorate.model.words import in_words
 
 from . import race
 from .due_requests import (
+    BACKOFF_NS_MAX,
     PendingFenceRequest,
     RequiredState,
     action_satisfies,
@@ -278,6 +279,8 @@ class Fencer(ManagerPart):
             key for key in self._failures if key[0] in returned_nodes or boot_ids.get(key[0], key[1]) != key[1]
         ]:
             del self._failures[failure_key]
+        if returned_nodes:  # One of them may be able to run a device that the others cannot.
+            self._end_backoff(now)
         self._reported_postponements = {
             boot for boot in self._reported_postponements if boot[0] in situation.postponed_nodes
         }
@@ -294,7 +297,11 @@ class Fencer(ManagerPart):
     def _on_entry_applied(self, entry: entries.Entry, now: int, state: ReplicatedState) -> None:
         match entry:
             case entries.Change():
+                if state.cib.configuration_changes != self._configuration_changes:
+                    self._end_backoff(now)
                 self._load_agent_metadata(state)
+            case entries.ActionResult(agent_class="stonith", operation="start", rc=0, status=0):
+                self._end_backoff(now)
             case entries.FenceRequest():
                 self._submitted_requests.pop(entry.id, None)
                 self._open_since[entry.id] = now
@@ -306,6 +313,20 @@ class Fencer(ManagerPart):
                 self._link_faults.on_attribute_applied(entry, now)
             case _:
                 pass
+
+    def _end_backoff(self, now: int) -> None:
+        """Let each failed fencing be tried once at once, because a device may have become usable.
+
+        The failure counts stay, so the backoff continues if that attempt fails too. In a fence race the attempt still
+        waits for this partition's turn.
+        """
+        if not self._failures:
+            return
+        for required_state, due_request in self._due_requests.items():
+            self._due_requests[required_state] = msgspec.structs.replace(due_request, not_before=now)
+        self._failures = {key: (count, now - BACKOFF_NS_MAX) for key, (count, _) in self._failures.items()}
+        if self._due_requests:
+            self._effects.append(fx.SetTimer(name=DUE_TIMER, at=now))
 
     def _on_request_committed(self, request: entries.FenceRequest, now: int, state: ReplicatedState) -> None:
         if request.executor == self.node:
@@ -375,7 +396,8 @@ class Fencer(ManagerPart):
             self._failures.pop(failure_key, None)
         elif not result.is_obsolete:
             count, _ = self._failures.get(failure_key, (0, 0))
-            self._failures[failure_key] = (count + 1, now)
+            is_retry_due = self._has_untried_device(result, state)
+            self._failures[failure_key] = (count + 1, now - BACKOFF_NS_MAX if is_retry_due else now)
         severity, code = ("notice", "fenced") if result.confirmed else ("error", "fencing-failed")
         if result.is_obsolete:
             severity, code = "notice", "fencing-void"
@@ -398,6 +420,17 @@ class Fencer(ManagerPart):
         self._report_refuted_devices(state)
         if any(target == result.target for target, _ in self._due_requests):
             self._effects.append(fx.SetTimer(name=DUE_TIMER, at=now))
+
+    def _has_untried_device(self, result: entries.FenceResult, state: ReplicatedState) -> bool:
+        """Return whether a device has become usable for the target while the failed attempt was under way."""
+        fence = state.fences.get(result.id)
+        if fence is None or result.action == "on":
+            return False
+        return any(
+            device.id not in fence.request.devices and not device.self_fence_wait_ms
+            for level in self._levels(result.target, state)
+            for device in level.devices
+        )
 
     def _report_refuted_devices(self, state: ReplicatedState) -> None:
         """Log an error, once, for each device that claimed to have fenced a node that kept running.

@@ -33,7 +33,6 @@ from quorate.core.quorum.file_comparison import describe_conflict
 from quorate.core.quorum.rights import Electorate
 from quorate.core.replication.apply import SELF_FENCING_DEVICE
 from quorate.core.replication.state import ReplicatedState
-from quorate.model.agents.error_output import shorten
 from quorate.model.arbiters import Verdict
 from quorate.model.cib.failures import describe_failure, failed_resource
 from quorate.model.cib.fencing_needs import FencingNeeds, fencing_needs
@@ -48,6 +47,7 @@ from quorate.model.words import in_words
 
 from .cluster import ClusterKnowledge
 from .engine_restarts import EngineRestarts
+from .fencing_hints import fencing_hint, safe_command_of
 from .harmless_waits import PEER_WAIT_CODE, format_absence, format_consequences, with_exception
 from .signs_of_life import SignOfLife, SignsOfLife
 
@@ -95,7 +95,6 @@ def _format_list(code: str, names: Sequence[LocalizedText], limit: int) -> Sente
 
 CONFIRM_COMMAND = "stonith_admin --confirm"
 LISTED_SERVICES_MAX = 5  # the most services of a node that a message lists
-_REASON_CHARACTERS_MAX = 200
 
 
 def lost_node_wait(
@@ -117,7 +116,8 @@ def lost_node_wait(
     if last_failure is None and (devices := fencer.devices_in_use(node, state)):
         wait = ClusterWait(code="device", localized_message=say("manager.being-fenced", node=node, devices=devices))
         return _except_harmless(wait, needs)
-    hint = _fencing_hint(state, fencer, node, last_failure[1] if last_failure else "")
+    hint = fencing_hint(state, fencer, node, last_failure[1] if last_failure else "")
+    safe_command = safe_command_of(hint)
     if sign is not None:
         services = (
             say("manager.alive-serving", services=format_with_spaces(waiting_services, LISTED_SERVICES_MAX))
@@ -148,7 +148,7 @@ def lost_node_wait(
         message = say("harmless.unfenced-idle", node=node, look=hint, command=command)
     else:
         message = say("manager.unfenced-idle", node=node, look=hint, command=command)
-    return ClusterWait(code="fencing", localized_message=message, command=command)
+    return ClusterWait(code="fencing", localized_message=message, command=safe_command or command)
 
 
 def _active_resources(state: ReplicatedState, nodes: Collection[str]) -> set[str]:
@@ -175,26 +175,9 @@ def member_fencing_waits(state: ReplicatedState, fencer: Fencer) -> Iterator[Clu
         if last_failure is None or not cause:
             continue
         command = f"{CONFIRM_COMMAND} {name}"
-        hint = _fencing_hint(state, fencer, name, last_failure[1])
+        hint = fencing_hint(state, fencer, name, last_failure[1])
         message = say("manager.unfenced-member", node=name, resource=resource, cause=cause, look=hint, command=command)
-        yield ClusterWait(code="fencing", localized_message=message, command=command)
-
-
-def _fencing_hint(state: ReplicatedState, fencer: Fencer, node: str, reason: LocalizedText) -> LocalizedText:
-    """Return a hint that says what is wrong with the node's fencing, and which device to check first."""
-    devices = fencer.device_ids(state)
-    usable_devices = [device for device in fencer.device_ids(state, node) if device in devices]
-    if not usable_devices:
-        return say("manager.no-device")
-    if not reason:
-        return ""
-    return say("manager.fencing-fails", reason=_shorten_reason(reason), device=usable_devices[0])
-
-
-def _shorten_reason(reason: LocalizedText) -> LocalizedText:
-    """Return the reason unchanged, or as plain text with its middle cut out if it is too long."""
-    text = in_words(reason)
-    return reason if len(text) <= _REASON_CHARACTERS_MAX else shorten(text, _REASON_CHARACTERS_MAX)
+        yield ClusterWait(code="fencing", localized_message=message, command=safe_command_of(hint) or command)
 
 
 WAIT_REPORT_TIMER = "node-standstill"
@@ -383,7 +366,7 @@ class WaitReporter(ManagerPart):
                     format_with_commas(pending, LISTED_SERVICES_MAX) if pending else None,
                     may_write=situation.rights.may_write,
                 )
-                hint = _fencing_hint(state, self._fencer, name, last_failure[1]) if last_failure else ""
+                hint = fencing_hint(state, self._fencer, name, last_failure[1]) if last_failure else ""
                 command = f"{CONFIRM_COMMAND} {name}" if sign is None else ""
                 message = format_absence(name, sign, consequences, hint, command, was_seen=presence is Presence.LOST)
                 yield ClusterWait(code=PEER_WAIT_CODE, localized_message=message, command=command)

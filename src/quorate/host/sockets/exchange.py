@@ -12,6 +12,10 @@ class NotRunning(Exception):
     """No process listens on a socket. The message names the socket and the system's reason."""
 
 
+class NotPermitted(NotRunning):
+    """This user may not open the socket, so it is unknown whether a process listens on it."""
+
+
 def exchange(path: Path, request: bytes, *, max_bytes: int, seconds: float) -> bytes | None:
     """Send a request and return the first frame (length-prefixed message) of the reply, or None if the peer closed the
     connection without one.
@@ -21,6 +25,8 @@ def exchange(path: Path, request: bytes, *, max_bytes: int, seconds: float) -> b
     """
     try:
         connection = sockets.connect(path)
+    except PermissionError as error:
+        raise NotPermitted(f"{path}: {error.strerror}: be root or a member of the group haclient") from None
     except OSError as error:
         raise NotRunning(f"{path}: nobody answers ({error.strerror}); is the node running?") from None
     with connection:

@@ -194,6 +194,19 @@ def read_devices(cib: Cib) -> tuple[FenceDevice, ...]:
     return tuple(sorted(devices, key=lambda device: (-device.priority, device.id)))
 
 
+def disabled_devices_for(cib: Cib, node: str) -> tuple[str, ...]:
+    """Return the ids of the disabled devices that the host lists and the fencing topology allow to fence the node."""
+    resources = cib.section("resources")
+    topology_ids = {name for level in fencing_levels(cib, node, node_attributes(cib, node)) for name in level}
+    return tuple(
+        device.id
+        for primitive in (resources.iter("primitive") if resources is not None else ())
+        if (device := _parse_device(cib, primitive, is_enabled=False)) is not None
+        and not device.excludes_node(node, UNKNOWN_AGENT)
+        and (not topology_ids or device.id in topology_ids)
+    )
+
+
 def configured_agents(cib: Cib) -> frozenset[str]:
     """Return the agents of all devices, including disabled ones."""
     resources = cib.section("resources")
@@ -228,13 +241,14 @@ def parameters_for_agent(pairs: Mapping[str, str]) -> dict[str, str]:
     }
 
 
-def _parse_device(cib: Cib, primitive: Element) -> FenceDevice | None:
+def _parse_device(cib: Cib, primitive: Element, *, is_enabled: bool = True) -> FenceDevice | None:
+    """Return the device, or None if the primitive is no fence device or is not in the state that `is_enabled` asks for."""
     source = _template_or_self(cib, primitive)
     template = None if source is primitive else source
     if (primitive.get("class") or source.get("class")) != "stonith":
         return None
     meta = _nvpair_values(primitive, template, "meta_attributes")
-    if _target_role(cib, primitive, meta) == "Stopped":
+    if (_target_role(cib, primitive, meta) != "Stopped") != is_enabled:
         return None
     pairs = _nvpair_values(primitive, template, "instance_attributes")
     device_id = primitive.get("id", "")

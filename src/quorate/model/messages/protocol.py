@@ -142,6 +142,7 @@ class ResourceFail(_Request, frozen=True, kw_only=True, tag="fail"):
     request: str
     resource: str
     node: str
+    reason: str = ""  # The reason that an agent gives; "" if a person reports the failure.
 
 
 class NodeRemovalRequest(_Request, frozen=True, kw_only=True, tag="node-remove"):

@@ -211,6 +211,10 @@ class StoreState(msgspec.Struct, frozen=True, kw_only=True, tag="looks"):
     is_released: bool = False  # this node has left the store, and the other continues without it
     kept: tuple[str, ...] = ()  # backup files of values that the store had to discard
     because: Sentence | None = None  # what the manager is waiting for
+    # Whether reads are answered, and whether leases are granted and renewed. An earlier release does not say.
+    reads_work: bool | None = None
+    leases_work: bool | None = None
+    is_counted: bool = True  # False while the figures do not include the whole journal yet; the client asks again
 
 
 class WatchStarted(msgspec.Struct, frozen=True, tag="watching"):

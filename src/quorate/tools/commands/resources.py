@@ -277,8 +277,9 @@ def clear_operation_history(
     )
 
 
-def fail_resource(backend: Backend, resource: str, node: str) -> None:
-    backend.request("fail", resource=resource, node=node)
+def fail_resource(backend: Backend, resource: str, node: str, reason: str = "") -> None:
+    """Report a failure of the resource. `reason` is given if an agent reports it, rather than a person."""
+    backend.request("fail", resource=resource, node=node, reason=reason)
 
 
 def wait_until_idle(backend: Backend, timeout_ms: int) -> None:

@@ -24,6 +24,7 @@ from quorate.core.doctor import (
     disk_space_problem,
     run_directory_problem,
 )
+from quorate.core.doctor.unmeasured import Unmeasured, find_unmeasured
 from quorate.model.cib import Cib, CibError
 from quorate.model.messages import peer_requests, protocol
 from quorate.model.promises import has_feeder
@@ -59,6 +60,7 @@ class GatheredFacts(msgspec.Struct, frozen=True, kw_only=True):
     sources: str  # The sources of the facts, as text for the user.
     uninspected: tuple[str, ...] = ()  # What could not be inspected, each with its remedy.
     is_stopped: bool = False  # The manager (quorate's main daemon) does not answer on this node.
+    unmeasured: Unmeasured = Unmeasured()  # What the check of the memory had to leave out.
 
 
 def gather_facts(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> GatheredFacts:
@@ -111,7 +113,23 @@ def gather_facts(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> G
         facts, sources = _add_cluster_facts(facts, environ, uninspected)
     machine_facts = msgspec.structs.replace(facts.machine, drbd=drbd.read_reports(facts.cib))
     facts = msgspec.structs.replace(facts, machine=machine_facts)
-    return GatheredFacts(facts=facts, sources=sources, uninspected=tuple(uninspected), is_stopped=is_stopped)
+    return GatheredFacts(
+        facts=facts,
+        sources=sources,
+        uninspected=tuple(uninspected),
+        is_stopped=is_stopped,
+        unmeasured=_unmeasured_memory(facts),
+    )
+
+
+def _unmeasured_memory(facts: DoctorFacts) -> Unmeasured:
+    """Return what is not measured, if that leaves open whether the services would fit on another node."""
+    if facts.running_cluster is None or facts.cib is None or len(facts.settings.nodes) < 2:
+        return Unmeasured()
+    reports = facts.running_cluster.status.usage
+    unmeasured = find_unmeasured(facts.cib, facts.now, reports)
+    needs_memory = unmeasured.services or any(service.peak_mib for report in reports for service in report.services)
+    return unmeasured if needs_memory else Unmeasured()
 
 
 def _add_stored_facts(facts: DoctorFacts, uninspected: list[str]) -> tuple[DoctorFacts, str]:

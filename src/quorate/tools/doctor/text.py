@@ -7,6 +7,7 @@ from collections import Counter
 from typing import Any
 
 from quorate.core.doctor import DoctorDiagnosis, Finding, Severity
+from quorate.core.doctor.unmeasured import format_unmeasured
 from quorate.model.words import in_words
 from quorate.model.words.english import format_short_list
 
@@ -80,6 +81,9 @@ def format_verdict(diagnosis: DoctorDiagnosis, gathered: GatheredFacts) -> str:
         parts.append(f"{len(diagnosis.accepted_findings)} accepted")
     if gathered.uninspected:
         parts.append("not everything could be inspected")
+    if gathered.unmeasured:
+        names = (*gathered.unmeasured.service_names, *gathered.unmeasured.nodes)
+        parts.append(f"the memory of {format_short_list(names)} is not measured")
     code = exit_code(diagnosis, gathered)
     heading = {EXIT_SOUND: "SOUND", EXIT_WARNING: "USABLE", EXIT_UNSAFE: "NOT SAFE", EXIT_UNKNOWN: "UNKNOWN"}[code]
     verdict = f"{heading}: {', '.join(parts) or 'nothing is missing'}"
@@ -100,7 +104,8 @@ def format_report(diagnosis: DoctorDiagnosis, gathered: GatheredFacts, width: in
     for finding, reason in diagnosis.accepted_findings:
         lines.append(f"accepted  {finding.code} ({in_words(finding.location)}): {reason}")
     lines += [f"not seen  {item}" for item in gathered.uninspected]
-    if diagnosis.accepted_findings or gathered.uninspected:
+    lines += [f"not measured  {item}" for item in format_unmeasured(gathered.unmeasured)]
+    if diagnosis.accepted_findings or gathered.uninspected or gathered.unmeasured:
         lines.append("")
     if any(not finding.is_intended for finding in diagnosis.findings):
         lines.append(_next_step(diagnosis, gathered))
@@ -144,6 +149,7 @@ def format_json(diagnosis: DoctorDiagnosis, gathered: GatheredFacts) -> str:
             {**_finding_as_dict(finding), "reason": reason} for finding, reason in diagnosis.accepted_findings
         ],
         "unseen": list(gathered.uninspected),
+        "not_measured": gathered.unmeasured.to_dict(),
     }
     return json.dumps(report, indent=2)
 

@@ -22,6 +22,7 @@ from quorate.core.doctor import (
     summarize_health,
     unreachable_resources,
 )
+from quorate.core.doctor.cluster_states import running_and_lost_nodes
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.pipeline import Schedule
@@ -57,6 +58,7 @@ class OverviewLine(msgspec.Struct, frozen=True, kw_only=True):
     nodes: tuple[str, ...]
     cause: str = ""  # Why it does not run, or does not run everywhere.
     failed_on: tuple[str, ...] = ()  # Other nodes on which it has failed, so that it may not start there.
+    may_still_run_on: tuple[str, ...] = ()  # Those of `nodes` that are lost.
 
 
 def format_overview(root: etree._Element, now: int, status: StatusReply | None, as_json: bool) -> str:
@@ -126,6 +128,7 @@ def _overview_line(plan: Schedule, rsc: Resource, state: OverallState) -> Overvi
         nodes=nodes,
         cause="" if is_healthy else _format_main_cause(plan, parts),
         failed_on=tuple(failed_on),
+        may_still_run_on=running_and_lost_nodes(rsc)[1],
     )
 
 
@@ -181,6 +184,10 @@ def _format_lines(points: tuple[VerdictPoint, ...], lines: list[OverviewLine], n
 
 
 def _format_state(line: OverviewLine) -> str:
+    lost_nodes = [node for node in line.nodes if node.partition(" ")[0] in line.may_still_run_on]
+    running_nodes = [node for node in line.nodes if node not in lost_nodes]
+    if lost_nodes and running_nodes and line.state in ("partly", "unknown"):
+        return f"runs on {', '.join(running_nodes)}; may still run on {', '.join(lost_nodes)}"
     on_nodes = f" on {', '.join(line.nodes)}" if line.nodes else ""
     failed_text = f"; it has failed on {', '.join(line.failed_on)}" if line.failed_on else ""
     phrases = {

@@ -46,7 +46,7 @@ from ..doctor.old_stack import IMPORTED_CIB_FILE
 from ..failure import CommandFailed, Exit
 from ..first_cib import INITIAL_POSITION, write_first_cib
 from ..invocation import Invocation
-from ..node_files import is_manager_running, read_settings, write_atomically
+from ..node_files import is_manager_running, read_settings, require_manager_access, write_atomically
 from . import old_cluster
 from .sbd import DiskHandover, load_saved_disks, save_disks
 
@@ -94,6 +94,7 @@ def find_conflicts(settings: Settings, settings_path: Path, settings_text: str, 
 
 def check_writable(settings: Settings, settings_path: Path) -> None:
     """Check that the files can be written, before the first one is. Raises CommandFailed."""
+    require_manager_access(settings)
     if is_manager_running(settings):
         raise CommandFailed(Exit.EXISTS, "quorate runs on this node already; `quorate stop` it before you import")
     for path in (settings_path, Path(settings.key_file), Path(settings.state_dir) / "cib" / "cib-1.xml"):

@@ -98,16 +98,22 @@ def main(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
                 backend, AttributeSelection(section="status", node=node, pattern=pattern), value
             )
             return 0
-        backend.set_attribute(
-            str(name or pattern),
-            None if action == "delete" else value,
-            node=node,
-            set_type="utilization" if "utilization" in parsed else "instance_attributes",
-            set_id=parsed.get("set"),
-            pattern=name is None,
-            private="private" in parsed,
-            delay_ms=delay_ms or 0,
-        )
+        try:
+            backend.set_attribute(
+                str(name or pattern),
+                None if action == "delete" else value,
+                node=node,
+                set_type="utilization" if "utilization" in parsed else "instance_attributes",
+                set_id=parsed.get("set"),
+                pattern=name is None,
+                private="private" in parsed,
+                delay_ms=delay_ms or 0,
+            )
+        except CommandFailed as failure:
+            if failure.code != Exit.NOSUCH:
+                raise
+            # Pacemaker accepts a value for an unknown node, and writes nothing to the CIB. Agents rely on its exit code.
+            call.print_error(f"{call.name}: warning: nothing was changed: {failure.message}")
         return 0
 
 

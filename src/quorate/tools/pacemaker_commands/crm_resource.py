@@ -10,6 +10,7 @@ from collections.abc import Callable
 
 from quorate.core.scheduler import WorkingSet
 from quorate.core.scheduler.working_set import Resource, ResourceVariant
+from quorate.model.masked_urls import mask_urls
 from quorate.model.time import parse_interval_ms
 
 from ..backends import open_backend
@@ -215,8 +216,19 @@ def _fail_resource(context: OperationContext) -> int:
             )
         node = active_nodes[0].name
     node = constraints.require_node(ws, node)
-    resources.fail_resource(context.backend, context.resource_id, node)
+    resources.fail_resource(context.backend, context.resource_id, node, _agent_failure_reason(context.call))
     return 0
+
+
+def _agent_failure_reason(call: Invocation) -> str:
+    """Return the reason for a failure that an agent reports, or "" if the caller is not an agent.
+
+    The reason comes in a variable rather than an option, so that the agent also works with Pacemaker's crm_resource.
+    """
+    if reason := call.environ.get("QUORATE_FAIL_REASON"):
+        return mask_urls(reason)
+    resource = call.environ.get("OCF_RESOURCE_INSTANCE")
+    return f"failure reported by the agent of {resource}" if resource else ""
 
 
 def _timeout_ms(context: OperationContext) -> int:

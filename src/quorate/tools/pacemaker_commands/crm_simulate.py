@@ -5,6 +5,7 @@ from __future__ import annotations
 import gc
 import os
 import time
+from contextlib import closing
 from copy import deepcopy
 
 import msgspec
@@ -160,8 +161,8 @@ def _read_cib(call: Invocation, parsed: ParsedArgs) -> etree._Element:
     else:
         from ..backends import open_backend
 
-        backend = open_backend(call)
-        live_data = backend.query()
+        with closing(open_backend(call)) as backend:
+            live_data = backend.query()
         if live_data is None:
             raise CommandFailed(Exit.NOINPUT, "the cluster has no CIB")
         data = live_data

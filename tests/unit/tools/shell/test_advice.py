@@ -96,7 +96,7 @@ def test_curly_quotes_are_read_as_quotes_with_a_warning(shell: Shell) -> None:
 
 def test_a_move_says_that_it_leaves_a_constraint(shell: Shell) -> None:
     done = shell.run("resource", "move", "a", "node2")
-    assert "leaves a constraint" in done.out
+    assert "leaves a constraint (cli-prefer-" in done.out
     assert done.find("constraints/rsc_location[@id='cli-prefer-a']").get("node") == "node2"
     assert shell.run("resource", "--un-move", "a").code == 0
     assert shell.run("configure", "show", "cli-prefer-a").code == 1

@@ -66,6 +66,7 @@ from .answers import (
 from .dlm_requests import DlmFenceRequests
 from .fence_requests import ClientFenceRequests
 from .liveness_checks import LivenessChecks
+from .named_nodes import reply_for_unavailable_node
 from .open_requests import TIMER, LoggedRequests, OpenRequests
 from .queries import ClientQueries
 from .status_page import StatusReplyBuilder
@@ -273,6 +274,8 @@ class ClientRequestHandler(ManagerPart):
     def _execute(self, event: ev.Asked, now: int) -> list[ManagerOutput]:
         """Pass an authorized request to its handler."""
         request = event.request
+        if (reply := reply_for_unavailable_node(self._cluster.state, event)) is not None:
+            return [reply]
         match request:
             case protocol.CibQuery():
                 return [self._queries.query_cib(event, request)]

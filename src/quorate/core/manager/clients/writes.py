@@ -25,6 +25,7 @@ from quorate.core.manager.clients.ticket_commands import TicketCommands
 from quorate.core.replication.apply import next_attribute_value
 from quorate.core.replication.guard import INTERNAL_CLIENT_NAME
 from quorate.model import entries
+from quorate.model.agents.error_output import shorten
 from quorate.model.cib import Cib, CibError, bundles, parse_fragment, status, unsupported
 from quorate.model.cib.document import Element
 from quorate.model.cib.remotes import GUEST, remote_names, remote_nodes_in
@@ -108,6 +109,17 @@ def client_name(client: str) -> str:
     """
     match = _PROGRAM_NAME_PATTERN.match(client)
     return "" if match is None or match[0] == INTERNAL_CLIENT_NAME else match[0]
+
+
+REASON_CHARACTERS_MAX = 300  # how much of an agent's reason for a failure is kept
+
+
+def _reported_failure_reason(agent_reason: str, user: str) -> str:
+    """Return the exit reason of a reported failure. Agents run as root, so any other user is always named."""
+    if not agent_reason:
+        return f"failure reported by hand ({user})"
+    reason = shorten(" ".join(agent_reason.split()), REASON_CHARACTERS_MAX)
+    return reason if user == "root" else f"{reason} (reported by {user})"
 
 
 class ClientWrites:
@@ -317,7 +329,7 @@ class ClientWrites:
         return self._logged_requests.submit(event, decision.request_id, decision, now)
 
     def report_failure(self, event: ev.Asked, request: protocol.ResourceFail) -> list[ManagerOutput]:
-        """Log a resource failure that an operator has reported.
+        """Log a resource failure that an operator or an agent has reported.
 
         As in Pacemaker, it is recorded as the result of an `asyncmon` operation that never ran.
         """
@@ -352,7 +364,7 @@ class ClientWrites:
             rc=1,
             status=0,
             call_id=number,
-            reason=f"failure reported by hand ({event.user})",
+            reason=_reported_failure_reason(request.reason, event.user),
             started_at=cluster.wall_time,
             changed_at=cluster.wall_time,
         )

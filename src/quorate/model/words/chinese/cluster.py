@@ -105,6 +105,8 @@ SENTENCES: Mapping[str, str] = {
     "all-run": "所有服务都在运行。",
     "and-all-run-once": "。所有服务都在运行，但现在失败的服务可能要等此事解决后才会重新启动",
     "and-all-run": "。所有服务都在运行",
+    "and-may-still-run": "。{names:several} 的实例可能仍在该节点上运行，不会在别处启动",
+    "may-still-run": "{name} 在 {nodes:several} 上运行；可能仍在 {lost:several} 上运行",
     "partly": "{names:several} 并未在所有应有的位置运行",
     "links-down": "{runs}{where}",
     "link-silent": "在链路 {link} 上收不到 {nodes:several} 的心跳{risk}",

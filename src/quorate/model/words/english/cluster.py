@@ -193,6 +193,8 @@ SENTENCES: Mapping[str, str] = {
     "all-run": "All services are running. ",
     "and-all-run-once": ". All services are running, but none can fail over until that is resolved",
     "and-all-run": ". All services are running",
+    "and-may-still-run": ". Instances of {names:several} may still run there, and are not started elsewhere",
+    "may-still-run": "{name} runs on {nodes:several}; it may still run on {lost:several}",
     "partly": "{names:several} {names:does|do} not run everywhere",  # some instances are not running
     "links-down": "{runs}{where}",  # {where} is "link-silent" or "links-silent"
     "link-silent": "{nodes:several} {nodes:is|are} unreachable on link {link}{risk}",

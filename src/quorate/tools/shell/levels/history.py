@@ -29,6 +29,7 @@ from ..language.lexer import LanguageError
 from ..session import Session
 from ..structure import did_you_mean
 from . import Command, Level
+from .node import require_node
 
 STATE_DIR_DEFAULT = "/var/lib/quorate"
 _INPUT_FILE_NAME = lazy_pattern(r"^pe-input-(\d+)\.(?:bz2|xml)$")
@@ -123,6 +124,8 @@ def _show_failovers(session: Session, args: list[str]) -> int:
     if not session.is_live:
         return session.error("a CIB file has no fencing history; use a live cluster")
     records = session.backend.status(cib=False).fences
+    if args and all(fence_record.target != args[0] for fence_record in records):  # A removed node still has records.
+        require_node(session, args[0])
     fencings = [
         fence_record
         for fence_record in records

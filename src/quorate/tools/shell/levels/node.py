@@ -29,7 +29,7 @@ def _node_name(element: Element) -> str:
     return element.get("uname") or element.get("id") or ""
 
 
-def _require_node(session: Session, name: str) -> Element:
+def require_node(session: Session, name: str) -> Element:
     """Return the `<node>` element with this name or id. Raises LanguageError if the cluster has no such node."""
     elements = _node_elements(session)
     for element in elements:
@@ -43,6 +43,17 @@ def _require_node(session: Session, name: str) -> Element:
     )
 
 
+def format_absence(session: Session, name: str) -> str:
+    """Return that a cluster node is lost or off, or "" if it is online or there is no running cluster to ask."""
+    nodes = session.backend.status(cib=False).nodes if session.is_live else ()
+    node = next((node for node in nodes if is_same_name(node.name, name)), None)
+    if node is None or node.in_view:
+        return ""
+    if node.presence in ("down", "left", "lapsed"):
+        return f"{node.name} is offline"
+    return f"{node.name} is {'offline' if node.presence == 'holding' else 'lost'}, and services may still run there"
+
+
 def _nodes_and_lifetime(session: Session, args: list[str]) -> tuple[list[str], str]:
     """Parse `[NODE ...|--all] [reboot|forever]`. The defaults are the local node and `forever`."""
     node_args = [arg for arg in args if arg != "--all"]
@@ -51,12 +62,12 @@ def _nodes_and_lifetime(session: Session, args: list[str]) -> tuple[list[str], s
         lifetime = node_args.pop()
     if "--all" in args:
         return [_node_name(element) for element in _node_elements(session)], lifetime
-    return ([_node_name(_require_node(session, name)) for name in node_args] or [_local_node_name(session)]), lifetime
+    return ([_node_name(require_node(session, name)) for name in node_args] or [_local_node_name(session)]), lifetime
 
 
 def _local_node_name(session: Session) -> str:
     name = session.backend.local_node()
-    return _node_name(_require_node(session, name))
+    return _node_name(require_node(session, name))
 
 
 def _standby(session: Session, args: list[str]) -> int:
@@ -65,8 +76,15 @@ def _standby(session: Session, args: list[str]) -> int:
     confirm = session.confirm if session.ask is not None and not force else None
     if not confirm_standby(session.backend, names, int(session.call.wall_clock()), session.call.print_error, confirm):
         return session.error("nothing was changed")
+    _warn_of_absent_nodes(session, names)
     section = "nodes" if lifetime == "forever" else "status"
     return _set_attribute_on_nodes(session, names, section, "standby", "on")
+
+
+def _warn_of_absent_nodes(session: Session, names: list[str]) -> None:
+    for name in names:
+        if absence := format_absence(session, name):
+            session.warn_stderr(absence)
 
 
 def _set_attribute_on_nodes(session: Session, names: list[str], section: str, attribute: str, value: str) -> int:
@@ -84,8 +102,9 @@ def _online(session: Session, args: list[str]) -> int:
     only one of them. A node that was never in standby is left unchanged.
     """
     names, _ = _nodes_and_lifetime(session, args)
+    _warn_of_absent_nodes(session, names)
     for name in names:
-        element = _require_node(session, name)
+        element = require_node(session, name)
         if session.is_live and session.backend.attributes("standby", node=name):
             session.backend.set_attribute("standby", None, node=name)
         if element.find("instance_attributes/nvpair[@name='standby']") is not None and _set_attribute_on_nodes(
@@ -98,7 +117,8 @@ def _online(session: Session, args: list[str]) -> int:
 def _maintenance(session: Session, args: list[str]) -> int:
     if len(args) > 1:
         raise session.usage_error("maintenance [NODE]")
-    element = _require_node(session, args[0]) if args else _require_node(session, session.backend.local_node())
+    element = require_node(session, args[0]) if args else require_node(session, session.backend.local_node())
+    _warn_of_absent_nodes(session, [_node_name(element)])
     existing_set = element.find("instance_attributes")
     if existing_set is None:
         return _set_attribute_on_nodes(session, [_node_name(element)], "nodes", "maintenance", "true")
@@ -115,7 +135,8 @@ def _maintenance(session: Session, args: list[str]) -> int:
 def _ready(session: Session, args: list[str]) -> int:
     if len(args) > 1:
         raise session.usage_error("ready [NODE]")
-    name = _node_name(_require_node(session, args[0])) if args else _local_node_name(session)
+    name = _node_name(require_node(session, args[0])) if args else _local_node_name(session)
+    _warn_of_absent_nodes(session, [name])
     return _set_attribute_on_nodes(session, [name], "nodes", "maintenance", "off")
 
 
@@ -140,13 +161,12 @@ def _make_attribute_handler(command_name: str, *options: str) -> Callable[[Sessi
 def _show(session: Session, args: list[str]) -> int:
     if len(args) > 1:
         raise session.usage_error("show [NODE]")
-    for element in _node_elements(session):
-        if args and args[0] != _node_name(element):
-            continue
+    for element in [require_node(session, args[0])] if args else _node_elements(session):
         node_type = element.get("type")
         session.print_line(
             f"{_node_name(element)}({element.get('id')}): {'member' if node_type in (None, 'normal') else node_type}"
         )
+        _warn_of_absent_nodes(session, [_node_name(element)] if args else [])
         pairs = [f"{pair.get('name')}={pair.get('value')}" for pair in element.iterfind("instance_attributes/nvpair")]
         if pairs:
             session.print_line(f"\t{' '.join(pairs)}")
@@ -154,16 +174,15 @@ def _show(session: Session, args: list[str]) -> int:
 
 
 def _server(session: Session, args: list[str]) -> int:
-    for element in _node_elements(session):
-        if not args or _node_name(element) in args:
-            session.print_line(_node_name(element))
+    for element in [require_node(session, name) for name in args] or _node_elements(session):
+        session.print_line(_node_name(element))
     return 0
 
 
 def _fence(session: Session, args: list[str]) -> int:
     if len(args) != 1:
         raise session.usage_error("fence NODE")
-    name = _node_name(_require_node(session, args[0]))
+    name = _node_name(require_node(session, args[0]))
     if not session.confirm(f"{name} will be fenced, and what runs there is lost; go on"):
         return session.error(f"nothing was done; to skip the confirmation: crm -F node fence {name}")
     if not session.is_live:
@@ -174,7 +193,7 @@ def _fence(session: Session, args: list[str]) -> int:
 def _clearstate(session: Session, args: list[str]) -> int:
     if len(args) != 1:
         raise session.usage_error("clearstate NODE")
-    name = _node_name(_require_node(session, args[0]))
+    name = _node_name(require_node(session, args[0]))
     if not session.confirm(f"you confirm that {name} is off; if it is not, data will be lost; go on"):
         return session.error(f"nothing was done; to skip the confirmation: crm -F node clearstate {name}")
     if not session.is_live:
@@ -185,7 +204,7 @@ def _clearstate(session: Session, args: list[str]) -> int:
 def _delete(session: Session, args: list[str]) -> int:
     if len(args) != 1:
         raise session.usage_error("delete NODE")
-    element = _require_node(session, args[0])
+    element = require_node(session, args[0])
     name = _node_name(element)
     if session.is_live:
         argv = ["--remove", name, *(["--force"] if session.options.force else [])]

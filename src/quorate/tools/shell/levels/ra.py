@@ -150,13 +150,12 @@ def format_agent_info(spec: str, metadata: AgentMetadata) -> list[str]:
 
 def _format_parameter(parameter: AgentParameter) -> list[str]:
     type_text = parameter.kind
-    if parameter.default is not None:
+    if parameter.default:
         type_text += f", [{parameter.default}]"
-    notes = [
-        label for label, applies in (("unique", parameter.unique), ("deprecated", parameter.deprecated)) if applies
-    ]
-    head = f"{parameter.name}{'*' if parameter.required else ''} ({', '.join([type_text, *notes])}): {parameter.short_description}"
+    head = f"{parameter.name}{'*' if parameter.required else ''} ({type_text}): {parameter.short_description}"
     lines = [head.rstrip(), *_wrap_paragraphs(parameter.long_description, "    ")]
+    if parameter.deprecated:
+        lines.append("    This parameter is deprecated.")
     if parameter.values:
         lines.append(f"    One of: {', '.join(parameter.values)}")
     return lines

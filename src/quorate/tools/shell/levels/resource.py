@@ -30,6 +30,7 @@ from ..language.lexer import LanguageError
 from ..session import Session
 from ..structure import did_you_mean, find_object
 from . import Command, Level
+from .node import format_absence, require_node
 
 META_ATTRIBUTES = "meta_attributes"
 _CHECKED_META_ATTRIBUTES = (OVERLAP_META, "promotable", "remote-node", "clone-max")
@@ -230,6 +231,12 @@ def _is_node(session: Session, name: str) -> bool:
     return any(obj.keyword == "node" and is_same_name(obj.id, name) for obj in session.staged.objects())
 
 
+def _location_constraints(session: Session) -> dict[str, bytes]:
+    """Return the XML of each location constraint, by its id."""
+    locations = session.cib().configuration.iterfind("constraints/rsc_location")
+    return {location.get("id", ""): etree.tostring(location, with_tail=False) for location in locations}
+
+
 def _move(session: Session, args: list[str]) -> int:
     if not args:
         raise session.usage_error("move RESOURCE [NODE] [LIFETIME] [force]")
@@ -239,10 +246,17 @@ def _move(session: Session, args: list[str]) -> int:
         raise LanguageError(f"there is no node {node}{did_you_mean(node, node_names)}")
     if node is None and not force:
         raise LanguageError("move needs a node, or force to ban the current one")
+    constraints_before = _location_constraints(session)
     if session.run("crm_resource", "--quiet", "--move", *_move_options(name, node, lifetime, force)):
         return 1
+    written_ids = [id for id, xml in _location_constraints(session).items() if constraints_before.get(id) != xml]
+    constraint_ids = written_ids or [f"cli-prefer-{name}"]  # The same move was made before.
+    absence = format_absence(session, node) if node is not None else ""
+    destination = (
+        f"goes to {node} only when that node is online ({absence})" if absence else f"goes to {node or 'another node'}"
+    )
     session.info(
-        f"{name} goes to {node or 'another node'}; the move leaves a constraint"
+        f"{name} {destination}; the move leaves a constraint ({', '.join(constraint_ids)})"
         + (f" until its lifetime {lifetime} is over" if lifetime else f" until `crm resource clear {name}`")
     )
     session.record_direct_change()
@@ -298,19 +312,20 @@ def _status(session: Session, args: list[str]) -> int:
 def _locate(session: Session, args: list[str]) -> int:
     if not args:
         raise session.usage_error("locate RESOURCE [RESOURCE ...]")
-    for name in args:
-        session.run_command("crm_resource", "--resource", name, "--locate")
-    return 0
+    return _status(session, args)
 
 
 def _constraints(session: Session, args: list[str]) -> int:
     if len(args) != 1:
         raise session.usage_error("constraints RESOURCE")
-    session.run_command("crm_resource", "--stack", "--resource", args[0])
-    return 0
+    return session.run("crm_resource", "--stack", "--resource", args[0])
 
 
 def _operations(session: Session, args: list[str]) -> int:
+    if args and not session.cib().root.xpath("status//lrm_resource[@id=$id]", id=args[0]):
+        require_resource(session, args[0])  # A deleted resource may still have a history.
+    if args[1:]:
+        require_node(session, args[1])
     argv = ["--list-all-operations"]
     for option, word in zip(("--resource", "--node"), args, strict=False):
         argv += [option, word]
@@ -347,11 +362,11 @@ def _failcount(session: Session, args: list[str]) -> int:
     if len(args) < 3 or args[1] not in ("show", "set", "delete"):
         raise session.usage_error("failcount RESOURCE show|set|delete NODE [VALUE] [OPERATION] [INTERVAL]")
     name, action, node, *extra_args = args
-    if find_object(session.cib().configuration, name) is None:
-        session.warn(f"there is no resource {name}")
-        return 0
+    require_resource(session, name)
     if not session.is_live:
         raise CommandFailed(Exit.DISCONNECT, "fail counts are kept by a running cluster; CIB_file or CIB_shadow is set")
+    if action == "show" and (absence := format_absence(session, node)):
+        session.warn_stderr(f"{absence}; its fail counts are not current")
     argv = ["--resource", name, "--node", node]
     if action == "set":
         if not extra_args:

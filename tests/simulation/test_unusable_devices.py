@@ -1,0 +1,74 @@
+"""A lost node whose fence device cannot be used: the cluster names the cause, and fences as soon as it is fixed."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from quorate.core.doctor import summarize_health
+from quorate.model.cib import Cib
+from quorate.model.messages import protocol
+from quorate.simulation.cluster import SimulatedCluster
+from tests.unit.tools.names.served_cluster import ask, crm, start_cluster, status, wait
+
+# The command that makes the device unusable, words of the wait, and the command that fixes it.
+CAUSES = {
+    "disabled": ("resource stop power", "power is disabled. Run `crm resource start power`", "resource start power"),
+    "banned": ("resource ban power n1", "ban its fence device power", "resource clear power"),
+    "not listed": (
+        "resource param power set pcmk_host_list n1",
+        "check the host list of power",
+        "resource param power set pcmk_host_list n1,n2,n3",
+    ),
+}
+
+
+def lose_web_node(nodes: tuple[str, ...], *lines: str) -> SimulatedCluster:
+    """Lose n2 with `web`, and wait until the pause between two fencing attempts is a minute."""
+    cluster = start_cluster(Path("/unused"), nodes)
+    for line in ("configure location web-home web inf: n2", *lines):
+        crm(cluster, f"-F {line}")
+    wait(cluster, 10)
+    assert cluster.owners("web") == ["n2"]
+    cluster.nodes["n2"].power_off()
+    wait(cluster, 80)
+    assert cluster.owners("web") == []
+    return cluster
+
+
+@pytest.mark.parametrize("nodes", [("n1", "n2"), ("n1", "n2", "n3")], ids=len)
+@pytest.mark.parametrize("cause", CAUSES)
+def test_the_wait_names_the_cause_and_ends_when_it_is_fixed(cause: str, nodes: tuple[str, ...]) -> None:
+    mistake, words, remedy = CAUSES[cause]
+    more = ("resource ban power n3",) if cause == "banned" and "n3" in nodes else ()
+    cluster = lose_web_node(nodes, mistake, *more)
+    (reason,) = (reason for reason in status(cluster).wait_reasons if reason.code == "fencing")
+    assert words in reason.text.partition("stonith_admin --confirm")[0]
+    crm(cluster, remedy)
+    wait(cluster, 5 if len(nodes) > 2 else 20)  # A pair may be split, so its node still waits for its turn.
+    assert len(cluster.owners("web")) == 1
+
+
+def test_the_first_command_enables_the_device() -> None:
+    reply = status(lose_web_node(("n1", "n2", "n3"), "resource stop power"))
+    assert [reason.command for reason in reply.wait_reasons] == ["crm resource start power"]
+    assert summarize_health(Cib.parse(reply.cib or b""), 0, reply)[0].commands == ("crm resource start power",)
+
+
+def test_the_backoff_continues_if_the_change_does_not_help() -> None:
+    cluster = lose_web_node(("n1", "n2", "n3"), "resource stop power")
+    cluster.fence_device.fail_probability = 1.0
+    attempts_before = sum("fencing-requested" in line for line in cluster.world.trace)
+    crm(cluster, "resource start power")
+    wait(cluster, 30)
+    assert 1 <= sum("fencing-requested" in line for line in cluster.world.trace) - attempts_before <= 3
+
+
+def test_a_refresh_does_not_make_the_cluster_forget_what_may_run_on_the_lost_node() -> None:
+    cluster = lose_web_node(("n1", "n2", "n3"), "resource stop power")
+    crm(cluster, "resource refresh web n2")
+    wait(cluster, 10)
+    assert cluster.owners("web") == []
+    assert "not started elsewhere: web" in status(cluster).wait_reasons[0].text
+    assert ask(cluster, protocol.ShutdownRequest(serial=1, request="stop", node="n2")).rc == 107
