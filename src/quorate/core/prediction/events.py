@@ -26,11 +26,18 @@ class NodeFails(msgspec.Struct, frozen=True, kw_only=True):
     requester: str = ""
 
 
+class NodeIsConfirmedOff(msgspec.Struct, frozen=True, kw_only=True):
+    """An operator confirms that a lost node is off, so that its services fail over without fencing."""
+
+    node: str
+
+
 class ServiceMoves(msgspec.Struct, frozen=True, kw_only=True):
     """A location constraint moves a resource, or the promoted role of a promotable clone, to `node`."""
 
     resource: str
     node: str
+    lifts_ban: bool = True  # as with `crm resource move`, an earlier `crm resource ban` from `node` is removed
 
 
 class CibChanges(msgspec.Struct, frozen=True, kw_only=True):
@@ -49,4 +56,4 @@ class StopFails(msgspec.Struct, frozen=True, kw_only=True):
     during: PlannedEvent
 
 
-Event = PlannedEvent | NodeFails | StopFails
+Event = PlannedEvent | NodeFails | NodeIsConfirmedOff | StopFails
