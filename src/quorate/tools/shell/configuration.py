@@ -36,7 +36,7 @@ from .language.parse import keyword_of, parse, parsed_object_kind
 from .language.render import is_rendered_as_xml, render
 from .language.render_sets import RenderOptions, style_for
 from .language.sets import ParseContext
-from .obscured import refuse_masked_urls, restore_secrets
+from .obscured import refuse_masked_urls, refuse_masks, restore_secrets
 from .structure import MERGED_KEYWORDS
 
 if TYPE_CHECKING:
@@ -343,6 +343,7 @@ class StagedCib:
         In two cases, any concurrent change is a conflict unless `forced` is set. One is `replace_all`. The other is the
         interactive shell, where the user may have been viewing a stale configuration for a long time.
         """
+        refuse_masks(self.configuration, self.original)
         backend = self._session.backend
         for attempt in range(COMMIT_ATTEMPTS):
             current_cib = backend.cib()

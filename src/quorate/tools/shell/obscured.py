@@ -1,7 +1,7 @@
 """Restore secrets that `show` masked when its output is loaded again, as with `show > FILE` and `load replace FILE`.
 
-A masked parameter keeps the value that it has in the configuration. If it has none there, the placeholder is taken
-literally, and the configuration check warns about it. A URL with a masked secret, such as a password, gets the secret
+A masked parameter keeps the value that it has in the configuration. If it has none there, the commit is
+refused. A URL with a masked secret, such as a password, gets the secret
 back only if the rest of the URL is unchanged. Otherwise it is refused.
 """
 
@@ -10,7 +10,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from quorate.model.cib import Cib
+from quorate.model.cib.masks import find_new_masks
 from quorate.model.masked_urls import has_masked_url, mask_urls
+from quorate.model.words import in_words
 
 from ..failure import CommandFailed, Exit
 from .language.kinds import Element
@@ -46,6 +48,12 @@ def restore_secrets(configuration: Element, original: Cib) -> None:
         )
         if secret := next((value for value in values if mask_urls(value) == element.get("value")), None):
             element.set("value", secret)
+
+
+def refuse_masks(configuration: Element, original: Cib) -> None:
+    """Raise CommandFailed if a mask would be stored in place of a secret."""
+    if masks := find_new_masks(original.configuration, configuration):
+        raise CommandFailed(Exit.DATAERR, "\n".join(in_words(mask.refusal) for mask in masks))
 
 
 def refuse_masked_urls(configuration: Element, original: Cib) -> None:

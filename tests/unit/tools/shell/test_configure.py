@@ -216,9 +216,23 @@ def test_values_hidden_by_show_are_restored_on_load(shell: Shell, tmp_path: Path
         assert {"10.0.0.5", "/etc/x.key", "secret", "abc", "another"} <= {*values} and "******" not in values
 
 
-def test_a_masked_value_from_another_cluster_is_reported(shell: Shell) -> None:
-    done = shell.configure('alert duty /bin/true attributes password="******"')
-    assert "duty: password is ******" in done.out and done.code == 0
+@pytest.mark.parametrize("options", [(), ("-F",)])
+def test_a_masked_value_from_another_cluster_is_refused(shell: Shell, options: tuple[str, ...]) -> None:
+    done = shell.run(*options, "configure", "alert", "duty", "/bin/true", "attributes", "password=******")
+    assert done.code != 0 and "give the real value" in done.err and "******" not in shell.path.read_text()
+
+
+@pytest.mark.parametrize("method", ["update", "push", "replace"])
+def test_a_saved_file_does_not_set_back_the_state_of_agents(shell: Shell, tmp_path: Path, method: str) -> None:
+    shell.configure("primitive db Dummy", "property mysql_replication: db_REPL_INFO=former")
+    file = tmp_path / "saved"
+    file.write_text(shell.run("configure", "show").out)
+    shell.configure("property mysql_replication: db_REPL_INFO=present")
+    done = shell.run("configure", "load", method, str(file))
+    assert done.code == 0 and "db_REPL_INFO would change" in done.out + done.err
+    assert 'value="present"' in shell.path.read_text()
+    shell.run("-F", "configure", "load", method, str(file))
+    assert 'value="former"' in shell.path.read_text()
 
 
 def test_an_alert_cannot_choose_code_by_a_variable(shell: Shell) -> None:

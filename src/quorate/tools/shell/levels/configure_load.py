@@ -17,7 +17,9 @@ import msgspec
 from lxml import etree
 
 from quorate.model.cib import Cib, CibError, parse_fragment
+from quorate.model.cib.agent_state import find_state_changes, keep_agent_state
 from quorate.model.patterns import lazy_pattern
+from quorate.model.words import in_words
 from quorate.tools.shell.insertion import find_existing, insert, merge, objects_with_id, replace
 
 from ...failure import CommandFailed, Exit
@@ -291,6 +293,19 @@ def load(session: Session, method: str, text: str, *, xml: bool) -> None:
         file_options = stage_xml(session, text, method) if xml else _stage_text(session, text, method)
         if was_auto:
             failover_time.reconcile_after_load(session, file_options, is_update=method == "update")
+        _protect_agent_state(session)
+
+
+def _protect_agent_state(session: Session) -> None:
+    """Keep a saved file from setting back the state of agents, unless it is forced or the cluster has no resources."""
+    current, staged = session.staged.original.configuration, session.staged.configuration
+    if not (changes := find_state_changes(current, staged)):
+        return
+    for change in changes:
+        session.note(in_words(change.description))
+    if not session.options.force and current.find("resources//primitive") is not None:
+        keep_agent_state(current, staged)
+        session.note("the state of the agents stays as it is; `crm -F configure load` takes it from the file")
 
 
 def _stage_text(session: Session, text: str, method: str) -> set[str]:
