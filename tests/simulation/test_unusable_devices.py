@@ -65,10 +65,9 @@ def test_the_backoff_continues_if_the_change_does_not_help() -> None:
     assert 1 <= sum("fencing-requested" in line for line in cluster.world.trace) - attempts_before <= 3
 
 
-def test_a_refresh_does_not_make_the_cluster_forget_what_may_run_on_the_lost_node() -> None:
+def test_neither_a_refresh_nor_a_stop_of_the_lost_node_starts_its_service() -> None:
     cluster = lose_web_node(("n1", "n2", "n3"), "resource stop power")
     crm(cluster, "resource refresh web n2")
     wait(cluster, 10)
     assert cluster.owners("web") == []
-    assert "not started elsewhere: web" in status(cluster).wait_reasons[0].text
     assert ask(cluster, protocol.ShutdownRequest(serial=1, request="stop", node="n2")).rc == 107

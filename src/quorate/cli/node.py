@@ -161,6 +161,7 @@ def remove(cluster: SettingsClient, options: ChangeOptions, name: str, stop: boo
         raise CommandFailed(Exit.TEMPFAIL, f"{name} is online; --stop first moves its services away and stops it")
     if is_up:
         check_removable(cluster, name)
+        _warn_of_primary(cluster, name)
     references = node_references(_fetch_cib(cluster), name)
     if not propose_settings(
         cluster, options, new_settings, before_change=(lambda: _evacuate_and_stop(cluster, name)) if is_up else None
@@ -172,6 +173,20 @@ def remove(cluster: SettingsClient, options: ChangeOptions, name: str, stop: boo
         for reference in definite_references:
             click.echo(f"  {in_words(reference.description)} {reference.id}")
     return Exit.OK
+
+
+def _warn_of_primary(cluster: SettingsClient, name: str) -> None:
+    """Warn if stopping the node would affect a primary that was elected through the store."""
+    # imported late: the other subcommands do not need the scheduler
+    from quorate.core.prediction import LiveState, NodesStop, predict
+    from quorate.core.prediction.text import format_primaries
+
+    status = cluster.status()
+    if name not in dict(status.leader_keys_by_node):
+        return
+    state = LiveState(cib=_fetch_cib(cluster), now=int(time.time()), status=status, settings=cluster.settings)
+    for message in format_primaries(predict(state, NodesStop(nodes=(name,)))):
+        click.echo(f"warning: {in_words(message)}", err=True)
 
 
 def _evacuate_and_stop(cluster: SettingsClient, name: str) -> None:

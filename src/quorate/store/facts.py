@@ -36,6 +36,7 @@ from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say
 from quorate.model.state.fencings import MANUAL_DEVICE
 from quorate.model.store import won
+from quorate.model.store.won import INDEX_ATTRIBUTE, PUBLISHED_VALUE
 from quorate.model.words import in_words
 
 # The keys that this node has won are published as node attributes, such as `service-main-leader` for Patroni's
@@ -44,9 +45,7 @@ from quorate.model.words import in_words
 # meanwhile.
 
 
-INDEX_ATTRIBUTE = "#store-shown"
 PUBLISHED_KEYS_MAX = 10
-PUBLISHED_VALUE = "1"
 # these prefixes have another meaning to the cluster
 _RESERVED_PREFIXES = ("fail-count-", "last-failure-", "master-")
 

@@ -6,7 +6,8 @@ from __future__ import annotations
 
 import asyncio
 
-from quorate.store.facts import INDEX_ATTRIBUTE, PublishedKeys, attribute_names
+from quorate.model.store.won import INDEX_ATTRIBUTE
+from quorate.store.facts import PublishedKeys, attribute_names
 
 LEADER = "service-main-leader"
 

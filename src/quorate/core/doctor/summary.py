@@ -421,7 +421,7 @@ def _risk_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
         [
             pinned
             for rsc in running_services
-            if rsc.managed and (pinned := find_pinned_service(cluster.ws, rsc)) is not None
+            if rsc.managed and (pinned := find_pinned_service(cluster.ws, rsc, reply)) is not None
         ],
     )
     yield from _memory_points(cluster)

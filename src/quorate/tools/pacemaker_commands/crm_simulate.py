@@ -12,6 +12,7 @@ import msgspec
 from lxml import etree
 
 from quorate.core.scheduler import schedule, unpack
+from quorate.core.scheduler.execution import TransitionSimulator
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.core.scheduler.working_set import WorkingSet
 from quorate.model.cib import Cib, validate
@@ -28,7 +29,6 @@ from ..invocation import Invocation
 from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from ..simulate import summary as simulate_summary
 from ..simulate import xml as simulate_xml
-from ..simulate.execution import TransitionSimulator
 from ..simulate.injection import inject_events, parse_operation_spec
 from .output import CommandOutput, run_with_output
 

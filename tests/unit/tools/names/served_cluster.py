@@ -28,6 +28,7 @@ def format_settings(directory: Path, nodes: tuple[str, ...] = NODES) -> str:
         f'cluster = "demo"\nnode = "n1"\nrun_dir = "{directory}"\nstate_dir = "{directory}"\nkey_file = "{directory}/key"\n'
         + "".join(f'[[nodes]]\nname = "{name}"\n' for name in nodes)
         + f'[[links]]\nname = "net0"\nkind = "udp"\naddresses = {{ {addresses} }}\n'
+        + ("[quorum]\ntwo_node = true\n" if len(nodes) == 2 else "")
     )
 
 

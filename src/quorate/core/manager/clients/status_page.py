@@ -130,7 +130,7 @@ def store_holdings(cib: Cib, presences: Mapping[str, Presence]) -> Iterator[tupl
             stop_evidence(presence) is None
             and (holdings := won.parse_attribute(get_any_attribute(cib, name, won.ATTRIBUTE))) != won.WonKeysReport()
         ):
-            yield name, holdings
+            yield name, won.with_attributes(holdings, get_any_attribute(cib, name, won.INDEX_ATTRIBUTE))
 
 
 def store_banners(cib: Cib, online: Collection[str]) -> Iterator[Sentence]:

@@ -8,6 +8,7 @@ from lxml import etree
 
 from quorate.model.cib.remotes import remote_and_guest_names
 from quorate.model.node_names import is_same_name
+from quorate.model.words import in_words
 
 from ...commands.nodes import confirm_standby
 from ...failure import CommandFailed, Exit
@@ -179,10 +180,25 @@ def _server(session: Session, args: list[str]) -> int:
     return 0
 
 
+def _warn_of_primary(session: Session, name: str) -> None:
+    """Warn if fencing the node would end a primary that was elected through the store."""
+    status = session.backend.status(cib=False) if session.is_live else None
+    if status is None or name not in dict(status.leader_keys_by_node):
+        return
+    # imported late: no other command of this level needs them
+    from quorate.core.prediction import LiveState, NodeFails, predict
+    from quorate.core.prediction.text import format_primaries
+
+    state = LiveState(cib=session.cib(), now=session.call.now(), status=status)
+    for message in format_primaries(predict(state, NodeFails(node=name, requester=status.node))):
+        session.warn_stderr(in_words(message))
+
+
 def _fence(session: Session, args: list[str]) -> int:
     if len(args) != 1:
         raise session.usage_error("fence NODE")
     name = _node_name(require_node(session, args[0]))
+    _warn_of_primary(session, name)
     if not session.confirm(f"{name} will be fenced, and what runs there is lost; go on"):
         return session.error(f"nothing was done; to skip the confirmation: crm -F node fence {name}")
     if not session.is_live:
