@@ -16,11 +16,13 @@ from quorate.core.prediction import Event, LiveState, NodeFails, NodesStandBy, N
 from quorate.model.cib import Cib
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
+from quorate.model.settings import Settings
 from quorate.simulation.campaigns.daily.configuration import format_nvset
 from quorate.simulation.campaigns.daily.run import SimulatedDay
 from quorate.simulation.observers import Observer
+from tests.unit.core.doctor.clusters import SETTINGS, three
 
-SEEDS = range(1, int(os.environ.get("PREDICTION_SEEDS", "16")) + 1)
+SEEDS = range(1, int(os.environ.get("PREDICTION_SEEDS", "20")) + 1)
 PROMOTABLE = "db"
 Places = dict[str, set[str]]
 
@@ -43,7 +45,9 @@ class Departures(Observer):
 def live_state(day: SimulatedDay, node: str) -> LiveState:
     connection = SimulatedConnection(day.cluster, node)
     status = connection.ask(protocol.StatusQuery(serial=connection.next_serial()), protocol.StatusReply)
-    return LiveState(cib=Cib.parse(status.cib or b""), now=day.cluster.nodes[node].wall_time, status=status)
+    settings = Settings.parse(SETTINGS if len(day.node_names) == 2 else three(), "quorate.toml")
+    now = day.cluster.nodes[node].wall_time
+    return LiveState(cib=Cib.parse(status.cib or b""), now=now, status=status, settings=settings)
 
 
 def serving_places(day: SimulatedDay) -> Places:

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from quorate.host import clock, last_exit, places
 from quorate.host.manager_client import ask
-from quorate.host.sockets.exchange import NotRunning
+from quorate.host.sockets.exchange import NotPermitted, NotRunning
 from quorate.model import settings
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
@@ -73,7 +73,7 @@ def stop(config: str | None, node: str | None, timeout_s: int, force: bool) -> i
         return ExitCode.CONFIG
     except NotRunning as error:
         click.echo(str(error), err=True)
-        return ExitCode.ERROR
+        return ExitCode.INSUFFICIENT_PRIV if isinstance(error, NotPermitted) else ExitCode.ERROR
     if isinstance(reply, protocol.Reply) and (reply.rc or reply.message):  # refused, or the node is stopped already
         click.echo(reply.message, err=True)
         return reply.rc

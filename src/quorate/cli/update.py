@@ -105,6 +105,7 @@ def _echo(lines: Iterable[str]) -> None:
     epilog="Exit codes: 0 it is done, held or planned; 1 nothing was done; 2 it has stopped; 3 it still runs.",
 )
 @click.option("--plan", "only_plans", is_flag=True, help="Only show the plan. Nothing is installed or moved.")
+@click.option("--json", "is_json", is_flag=True, help="With --plan: print the plan as JSON.")
 @click.option(
     "--reboot",
     type=click.Choice(["never", "when-needed", "always"]),
@@ -166,6 +167,7 @@ def _echo(lines: Iterable[str]) -> None:
 def update(
     context: click.Context,
     only_plans: bool,
+    is_json: bool,
     reboot: RebootPolicy,
     only: tuple[str, ...],
     between: tuple[int, int] | None,
@@ -192,6 +194,8 @@ def update(
                 f"options of a new update do not go with `{context.invoked_subcommand}`: a run keeps those that it has"
             )
         return 0
+    if is_json and not only_plans:
+        raise click.UsageError("--json needs --plan; `quorate update status --json` reports on a run")
     options = UpdateOptions(
         reboot=reboot,
         install_command=program,
@@ -204,7 +208,13 @@ def update(
         checks_readiness=not without_drill,
     )
     return _run_update(
-        options, only, is_plan_only=only_plans, should_wait=not no_wait, is_verbose=verbose, skip_confirmation=yes
+        options,
+        only,
+        is_plan_only=only_plans,
+        should_wait=not no_wait,
+        is_verbose=verbose,
+        is_json=is_json,
+        skip_confirmation=yes,
     )
 
 
@@ -221,6 +231,7 @@ def _run_update(
     is_plan_only: bool,
     should_wait: bool,
     is_verbose: bool,
+    is_json: bool,
     skip_confirmation: bool,
 ) -> int:
     cluster.settings()  # This call and the next are made only for the errors that they raise.
@@ -239,7 +250,7 @@ def _run_update(
     cluster.request_change("plan", run_id, turns, _expand_may_stop(options, cib))
     has_started = False
     try:
-        plan = _make_and_show_plan(cluster, run_id, is_verbose)
+        plan = _make_and_show_plan(cluster, run_id, is_verbose, is_json)
         if plan is None or is_plan_only or not plan.turns_with_work:
             return EXIT_REFUSED if plan is None else 0
         if not skip_confirmation and not ask_confirmation("Begin", "Nothing was installed or moved"):
@@ -278,14 +289,15 @@ def _abandon_plan(cluster: UpdateClient, run_id: str) -> None:
         )
 
 
-def _make_and_show_plan(cluster: UpdateClient, run_id: str, is_verbose: bool) -> UpdatePlan | None:
+def _make_and_show_plan(cluster: UpdateClient, run_id: str, is_verbose: bool, is_json: bool) -> UpdatePlan | None:
     """Wait for the nodes' surveys, then make the plan and show it. Return None, after printing the reasons, if it is
     refused.
     """
     from quorate.analysis.update import text
     from quorate.analysis.update.plan import make_plan, readiness_problems
 
-    click.echo("Asking the nodes what they would install ...")
+    report = functools.partial(click.echo, err=is_json)
+    report("Asking the nodes what they would install ...")
     while (run := cluster.query_updates().run) is not None and run.id == run_id and run.step is UpdateStep.SURVEYING:
         time.sleep(POLL_SECONDS)
     if run is None or run.id != run_id or run.step is not UpdateStep.PLANNED:
@@ -307,14 +319,17 @@ def _make_and_show_plan(cluster: UpdateClient, run_id: str, is_verbose: bool) ->
     plan = make_plan(run, surveys, status, cib, cluster.settings(), int(time.time()))
     objections = list(plan.objections)
     if plan.turns_with_work and not objections and run.options.checks_readiness:
-        click.echo("Asking them whether they could start the services ...")
-        problems = readiness_problems(cluster.environ, status, cib, report=click.echo)
+        report("Asking them whether they could start the services ...")
+        problems = readiness_problems(cluster.environ, status, cib, report=report)
         objections = [f"{problem} (`quorate drill --check`; --without-drill skips this check)" for problem in problems]
-    _echo(
-        text.format_plan(
-            plan, _prediction(plan) if plan.turns_with_work and not objections else None, is_verbose=is_verbose
-        )
-    )
+    prediction = None
+    if plan.turns_with_work and not objections:
+        report("Simulating the run ...")
+        prediction = _prediction(plan)
+    if is_json:
+        click.echo(json.dumps(text.plan_to_json_values(plan, prediction, objections), indent=2))
+    else:
+        _echo(text.format_plan(plan, prediction, is_verbose=is_verbose))
     return _refuse(objections) if objections else plan
 
 
@@ -322,7 +337,6 @@ def _prediction(plan: UpdatePlan) -> UpdatePrediction:
     from quorate.analysis.proof.inputs import NothingToProve, read_inputs
     from quorate.analysis.update.predicted import UpdatePrediction, predict_update
 
-    click.echo("Simulating the run ...")
     try:
         return predict_update(read_inputs(None, None), plan, int(time.time()))
     except (NothingToProve, SettingsError) as error:

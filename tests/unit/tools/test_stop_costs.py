@@ -30,6 +30,7 @@ class Manager(FakeManager):
     arbiters: tuple[protocol.ArbiterState, ...] = ()
     won: tuple[tuple[str, WonKeysReport], ...] = ()
     final_presence = "left"
+    lost_node = ""
 
     def _answer(self, request: protocol.Request) -> protocol.Answer:
         answer = super()._answer(request)
@@ -44,6 +45,11 @@ class Manager(FakeManager):
             )
             answer, self.gone = msgspec.structs.replace(answer, nodes=nodes), set()
         if isinstance(answer, protocol.StatusReply):
+            lost = {"in_view": False, "has_manager": False, "presence": "lost"}
+            nodes = tuple(
+                msgspec.structs.replace(node, **lost) if node.name == self.lost_node else node for node in answer.nodes
+            )
+            answer = msgspec.structs.replace(answer, nodes=nodes)
             expected = answer.expected_votes + len(self.arbiters)
             answer = msgspec.structs.replace(
                 answer, arbiters=self.arbiters, expected_votes=expected, leader_keys_by_node=self.won
@@ -179,3 +185,9 @@ def test_a_node_that_is_lost_during_its_stop_has_not_stopped_cleanly(
     assert stop.callback is not None
     assert stop.callback(config=None, node="node2", timeout_s=9, force=False) == code
     assert has_message(capsys.readouterr().err, "prediction.stop-lost", node="node2") == bool(code)
+
+
+def test_a_lost_node_cannot_be_stopped(manager: Manager) -> None:
+    manager.lost_node = "node2"
+    code, _, err = run(manager, "crm", "cluster", "stop", "node2")
+    assert code == 1 and "node2 is lost" in err and manager.stopped() == []

@@ -188,6 +188,40 @@ def _format_turn(run: UpdateRun, turn: NodeUpdateTurn) -> str:
     return f"not touched: {work_text}" if turn.has_work else "nothing to install"
 
 
+def plan_to_json_values(
+    plan: UpdatePlan, prediction: UpdatePrediction | None, objections: Sequence[str]
+) -> dict[str, object]:
+    """Return the plan for programs. `moves` is None if nothing was simulated."""
+    nodes = [
+        {
+            "node": turn.node,
+            "has_work": turn.has_work,
+            "packages": plan.surveys[turn.node].count,
+            "reboot_reason": plan.surveys[turn.node].reboot_reason,
+            "has_primary": turn.node in plan.primary_nodes,
+            "trials": turn.trial_services,
+        }
+        for turn in plan.node_turns
+    ]
+    moves = [
+        {
+            "node": move.node,
+            "step": move.step.value,
+            "service": move.service,
+            "from": move.origin_nodes,
+            "to": move.target_nodes,
+            "outage_ms": move.outage_ms if move.target_nodes else None,
+        }
+        for move in (prediction.moves if prediction is not None else ())
+    ]
+    return {
+        "nodes": nodes,
+        "moves": None if prediction is None else moves,
+        "simulation_problem": prediction.problem if prediction is not None else "",
+        "objections": objections,
+    }
+
+
 def to_json_values(run: UpdateRun | None, earlier_runs: Sequence[UpdateRun]) -> dict[str, object]:
     return {
         "run": None if run is None else _run_to_json_values(run),

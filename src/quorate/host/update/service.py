@@ -343,6 +343,9 @@ class UpdaterService:
             self._cluster_ready_at = now
         if is_waiting and not self._updater.wants_reboot:
             self._log.write("notice", "reboot-waits", {})
+            holdings = dict(status.leader_keys_by_node).get(self._local_node.node) if status is not None else None
+            if holdings is not None and holdings.won_keys:
+                self._log.write("warning", "reboot-has-primary", {})
         is_outside_cluster = (
             status is None
             and not self._local_node.run_dir.joinpath("manager.sock").exists()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 
 import pytest
@@ -187,3 +188,5 @@ def test_the_plan_takes_the_primary_last_and_names_the_switchover() -> None:
     assert [turn.node for turn in plan.node_turns] == ["n2", "n3", "n1"] and not plan.objections
     lines = list(text.format_plan(plan, None, is_verbose=False))
     assert "patronictl switchover" in lines[lines.index("3. n1") + 1]
+    values = json.loads(json.dumps(text.plan_to_json_values(plan, None, ())))
+    assert [node["has_primary"] for node in values["nodes"]] == [False, False, True] and values["moves"] is None

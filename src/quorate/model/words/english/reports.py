@@ -341,6 +341,10 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "updater-forgets": ("The updater cannot read {file}, and has lost its last request: {error}",),
     "updater-no-lock": ("Reboots cannot wait for their turn, because systemd-logind gives no lock: {cause}",),
     "reboot-waits": ("The system wants to reboot after an update, and waits for its turn in the cluster",),
+    "reboot-has-primary": (
+        "This node has a primary that is elected through the store, and will reboot; move the primary first (for "
+        "Patroni: `patronictl switchover`)",
+    ),
     "reboot-goes-on": ("The reboot proceeds",),
     "waiting": ("{text}",),
     "waiting-for-one": ("{text}",),

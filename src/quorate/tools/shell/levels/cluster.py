@@ -35,6 +35,7 @@ from .. import completions
 from ..session import Session
 from ..structure import did_you_mean
 from . import Command, CommandHandler, Level
+from .node import format_absence
 
 STARTUP_TIMEOUT_SECONDS = 120
 POLL_SECONDS = 0.5
@@ -172,6 +173,11 @@ def _stop(session: Session, args: list[str]) -> int:
     running_nodes = [node.name for node in status.nodes if node.has_manager]
     if not _confirm_stop(session, status, [name for name in requested_nodes if name in running_nodes], force):
         return session.error("nothing was done; to stop anyway: crm cluster stop --force")
+    absences = {  # the nodes that may still run services, asked for while this node still answers
+        node.name: format_absence(session, node.name)
+        for node in status.nodes
+        if node.name in requested_nodes and not node.in_view and node.presence == "lost"
+    }
     # Stop this node last, because the requests to the other nodes go through it.
     for name in sorted(
         (node_name for node_name in requested_nodes if node_name in running_nodes),
@@ -179,9 +185,14 @@ def _stop(session: Session, args: list[str]) -> int:
     ):
         session.backend.request("shutdown", node=name)
         session.info(f"{name} is asked to hand over its resources and leave")
-    for name in (node_name for node_name in requested_nodes if node_name not in running_nodes):
-        session.info(f"{name} does not run")
-    return _wait_until_stopped(session, status.node, {name for name in requested_nodes if name in running_nodes})
+    has_failed = False
+    for node in (node for node in status.nodes if node.name in requested_nodes and not node.has_manager):
+        if node.name in absences:
+            has_failed = bool(session.error(f"{absences[node.name]}; it cannot be asked to stop"))
+        else:
+            session.info(f"{node.name} does not run")
+    code = _wait_until_stopped(session, status.node, {name for name in requested_nodes if name in running_nodes})
+    return code or int(has_failed)
 
 
 def _wait_until_stopped(session: Session, local_node: str, leaving_nodes: set[str]) -> int:
