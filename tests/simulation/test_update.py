@@ -11,6 +11,7 @@ from quorate.analysis.shell import run_crm
 from quorate.simulation.campaigns.daily import update_scenarios
 from quorate.simulation.campaigns.daily.campaign import PLAYBOOK, run_seed
 from quorate.simulation.campaigns.daily.mutants import BUGS
+from quorate.simulation.campaigns.daily.run import SimulatedDay
 
 
 def test_a_day_of_updates_among_faults() -> None:
@@ -18,9 +19,11 @@ def test_a_day_of_updates_among_faults() -> None:
     assert outcome.violation == "" and outcome.scenario_counts
 
 
-def test_a_day_of_updates_around_a_primary() -> None:
-    outcome = run_seed(1, run_crm, ("update-with-primary",), ("plain",))
-    assert outcome.violation == "" and outcome.scenario_counts
+def test_an_update_around_a_primary() -> None:
+    day = SimulatedDay(1, run_crm, ("update-with-primary",), ("plain",))
+    day._start_cluster()
+    assert update_scenarios.update_with_primary(day)
+    assert any("waits for a switchover" in line for line in day.world.trace)
 
 
 CAUGHT = {

@@ -29,7 +29,6 @@ from quorate.model.cib.remotes import remote_nodes
 from quorate.model.escaping import escape_one_line
 from quorate.model.ids import SECOND
 from quorate.model.node_names import canonical_name
-from quorate.model.sentences import say
 from quorate.model.settings import SettingsError
 from quorate.model.update import PAUSED_STEPS, NodeUpdateTurn, RebootPolicy, UpdateOptions, UpdateRun, UpdateStep
 from quorate.model.words import in_words
@@ -486,7 +485,7 @@ def look(cluster: UpdateClient, what: str, node: str) -> int:
     The updater calls this command, because it cannot run the scheduler itself.
     """
     from quorate.analysis.update.plan import readiness_problems
-    from quorate.core.doctor.departure import objection_to_leaving
+    from quorate.core.doctor.departure import objection_to_leaving, objection_to_stopping_primary
     from quorate.tools.setup.check import faulty_arbiters
 
     reply, cib = cluster.status_and_cib()
@@ -518,8 +517,7 @@ def look(cluster: UpdateClient, what: str, node: str) -> int:
             ):
                 break
         # The DC waits for a switchover, unless it has an older release.
-        if not problem and any(name == node and report.won_keys for name, report in reply.leader_keys_by_node):
-            problem = in_words(say("update.has-primary", node=node))
+        problem = problem or in_words(objection_to_stopping_primary(reply, node))
     else:
         unchecked_lines: list[str] = []
         checks_readiness = settings is not None and options.checks_readiness

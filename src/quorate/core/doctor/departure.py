@@ -236,3 +236,9 @@ def objection_to_leaving(
     ):
         return say("update.no-successor", services=unpromotable_clones, node=node, first=unpromotable_clones[0])
     return ""
+
+
+def objection_to_stopping_primary(status: StatusReply, node: str) -> LocalizedText:
+    """Return a localized message if the node has a primary that is elected through the store, or ""."""
+    has_primary = any(name == node and report.won_keys for name, report in status.leader_keys_by_node)
+    return say("update.has-primary", node=node) if has_primary else ""

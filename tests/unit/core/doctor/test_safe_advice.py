@@ -6,8 +6,9 @@ from quorate.core.doctor import DoctorFacts, Finding, RunningClusterFacts, exami
 from quorate.core.doctor.services import STICKINESS_COMMAND
 from quorate.core.prediction import LiveState
 from quorate.model.settings import Settings
+from quorate.model.store.won import WonKeysReport
 from quorate.model.words import in_words
-from tests.unit.core.prediction.test_predict import leader_rule, live, with_primary
+from tests.unit.core.prediction.live_states import LEADER, leader_rule, live, with_primary
 
 from .clusters import SETTINGS
 from .states import APP, NOW, POWER, cluster, up
@@ -40,8 +41,11 @@ def test_a_follower_of_the_primary_has_another_node() -> None:
 
 
 def test_a_rule_on_a_leader_attribute_is_never_blamed() -> None:
-    ban = '<rsc_location id="never" rsc="app" node="n2" score="-INFINITY"/>'
-    (finding,) = findings(with_primary(constraints=leader_rule() + ban), "no-other-node")
+    rule = leader_rule(operation="defined")  # for a service that stays away from the primary
+    state = cluster(
+        up("power"), up("app"), size=2, resources=APP + POWER, constraints=rule, attributes={1: {LEADER: "1"}}
+    )
+    (finding,) = findings(live(state, leader_keys_by_node=(("n1", WonKeysReport(won_keys=1)),)), "no-other-node")
     assert "Keep that rule" in in_words(finding.remedy)
 
 
