@@ -137,3 +137,27 @@ def test_the_predicted_services_are_those_that_are_interrupted(seed: int) -> Non
     assert {service.primitive for service in prediction.interrupted} == interrupted, event
     predicted_places = before | {service.primitive: set(service.target_nodes) for service in prediction.services}
     assert {name: nodes for name, nodes in predicted_places.items() if nodes} == after, event
+
+
+def test_the_services_of_a_lost_remote_node_go_where_they_were_predicted() -> None:
+    day = SimulatedDay(2, run_crm, ("none",), ("remote",))
+    day._start_cluster()
+    assert day.write_section("crm_config", format_nvset("off", "cluster_property_set", {"stonith-action": "off"}))
+    settle(day)
+    remote = day.cluster.remotes["edge"]
+    hosted_services = set(remote.machine.services)
+    prediction = predict(live_state(day, "n1"), NodeFails(node="edge"))
+    day.cluster.allow_fencing("edge")
+    remote.power_off()
+    day.wait(400_000, 400_000)
+    targets = {service.primitive: set(service.target_nodes) for service in prediction.interrupted}
+    assert hosted_services and prediction.fenced_nodes == ("edge",)
+    assert all(targets[name] == serving_places(day)[name] for name in hosted_services)
+
+
+def test_a_bundle_is_named_by_its_primitive_and_its_hosts() -> None:
+    day = SimulatedDay(2, run_crm, ("none",), ("bundle",))
+    day._start_cluster()
+    (service,) = predict(live_state(day, "n1"), NodesStop(nodes=("n1",))).interrupted
+    assert (service.primitive, service.resource) == ("ledger", "box")
+    assert (service.origin_nodes, service.target_nodes) == (("n1",), ("n2",))

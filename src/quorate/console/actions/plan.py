@@ -128,7 +128,10 @@ def preview_event(state: LiveState, event: Event) -> TransitionPrediction:
         started_resources=tuple(service.primitive for service in services if service.fate is Fate.STARTS),
         warnings=(
             *(message_text(message, "warning") for message in format_primaries(prediction)),
-            *(message_text(message, "notice") for message in prediction.unknowns),
+            *(
+                plain_text(note, "notice") if isinstance(note, str) else message_text(note, "notice")
+                for note in prediction.unknowns
+            ),
         ),
     )
 

@@ -31,6 +31,10 @@ def mark_lost(cib: Cib, ws: WorkingSet, node: Node) -> None:
     if connection is None:
         status.set_node_state(cib, node.name, node.id, in_ccm=False, crmd="offline", join="down", expected="member")
         return
+    if node.is_remote:  # A remote node stays off, as a member does. A guest is started again.
+        ban = etree.SubElement(_constraints_of(cib), "rsc_location", id=f"lost-{connection.id}", rsc=connection.id)
+        rule = etree.SubElement(ban, "rule", id=f"lost-{connection.id}-rule", score="-INFINITY")
+        etree.SubElement(rule, "expression", id=f"lost-{connection.id}-any", attribute="#uname", operation="defined")
     failed_resource = connection.container or connection
     for host in failed_resource.running_on:
         monitor = Action(
@@ -53,9 +57,7 @@ def mark_down(cib: Cib, node: Node) -> None:
 def add_move(cib: Cib, resource: Resource, node: Node, *, lifts_ban: bool = True) -> None:
     """Change the constraints as `crm resource move` does."""
     name = resource.id.partition(":")[0]
-    constraints = cib.configuration.find("constraints")
-    if constraints is None:
-        constraints = etree.SubElement(cib.configuration, "constraints")
+    constraints = _constraints_of(cib)
     for location in constraints.findall("rsc_location"):
         id = location.get("id")
         if id == f"{PREFER_ID_PREFIX}{name}" or (lifts_ban and id == f"cli-ban-{name}-on-{node.name}"):
@@ -70,3 +72,8 @@ def add_move(cib: Cib, resource: Resource, node: Node, *, lifts_ban: bool = True
         node=node.name,
         score="INFINITY",
     )
+
+
+def _constraints_of(cib: Cib) -> etree._Element:
+    constraints = cib.configuration.find("constraints")
+    return etree.SubElement(cib.configuration, "constraints") if constraints is None else constraints
