@@ -173,11 +173,13 @@ def _stop(session: Session, args: list[str]) -> int:
     running_nodes = [node.name for node in status.nodes if node.has_manager]
     if not _confirm_stop(session, status, [name for name in requested_nodes if name in running_nodes], force):
         return session.error("nothing was done; to stop anyway: crm cluster stop --force")
-    absences = {  # the nodes that may still run services, asked for while this node still answers
-        node.name: format_absence(session, node.name)
-        for node in status.nodes
-        if node.name in requested_nodes and not node.in_view and node.presence == "lost"
-    }
+    exit_code = 0
+    for node in (node for node in status.nodes if node.name in requested_nodes and not node.has_manager):
+        if node.presence in ("down", "left", "lapsed"):
+            session.info(f"{node.name} does not run")
+        else:
+            absence = format_absence(session, node.name) or f"the manager of {node.name} is down"
+            exit_code = session.error(f"{absence}; it cannot be asked to stop, see `crm_mon -1`")
     # Stop this node last, because the requests to the other nodes go through it.
     for name in sorted(
         (node_name for node_name in requested_nodes if node_name in running_nodes),
@@ -185,14 +187,8 @@ def _stop(session: Session, args: list[str]) -> int:
     ):
         session.backend.request("shutdown", node=name)
         session.info(f"{name} is asked to hand over its resources and leave")
-    has_failed = False
-    for node in (node for node in status.nodes if node.name in requested_nodes and not node.has_manager):
-        if node.name in absences:
-            has_failed = bool(session.error(f"{absences[node.name]}; it cannot be asked to stop"))
-        else:
-            session.info(f"{node.name} does not run")
-    code = _wait_until_stopped(session, status.node, {name for name in requested_nodes if name in running_nodes})
-    return code or int(has_failed)
+    leaving_nodes = {name for name in requested_nodes if name in running_nodes}
+    return _wait_until_stopped(session, status.node, leaving_nodes) or exit_code
 
 
 def _wait_until_stopped(session: Session, local_node: str, leaving_nodes: set[str]) -> int:
