@@ -162,7 +162,8 @@ def test_a_replay_changes_nothing(report: Path, words: str):
 
 
 def test_a_change_is_refused(report: Path):
-    assert "looked at, not changed" in shown(report, None, "n2", "crm_attribute -n x -v 1")
+    result = RUNNER.invoke(replay.replay, [str(report), "--node", "n2", "-c", "crm_attribute -n x -v 1"])
+    assert result.exit_code != 0 and "looked at, not changed" in result.output
 
 
 def test_an_archive_is_read_as_it_is(report: Path, tmp_path: Path):

@@ -10,16 +10,20 @@ from quorate.core.doctor import summarize_health
 from quorate.model.cib import Cib
 from quorate.model.messages import protocol
 from quorate.simulation.cluster import SimulatedCluster
-from tests.unit.tools.names.served_cluster import ask, crm, start_cluster, status, wait
+from tests.unit.tools.served_cluster import ask, crm, start_cluster, status, wait
 
 # The command that makes the device unusable, words of the wait, and the command that fixes it.
 CAUSES = {
-    "disabled": ("resource stop power", "power is disabled. Run `crm resource start power`", "resource start power"),
-    "banned": ("resource ban power n1", "ban its fence device power", "resource clear power"),
+    "disabled": (
+        "resource stop power",
+        "power is disabled. Run `crm resource start power`",
+        "resource start power",
+    ),
+    "banned": ("resource ban power n1", "ban its fence device power", "configure delete cli-ban-power-on-n1"),
     "not listed": (
         "resource param power set pcmk_host_list n1",
         "check the host list of power",
-        "resource param power set pcmk_host_list n1,n2,n3",
+        "configure set power.pcmk_host_list n1,n2,n3",
     ),
 }
 
@@ -37,17 +41,36 @@ def lose_web_node(nodes: tuple[str, ...], *lines: str) -> SimulatedCluster:
     return cluster
 
 
-@pytest.mark.parametrize("nodes", [("n1", "n2"), ("n1", "n2", "n3")], ids=len)
-@pytest.mark.parametrize("cause", CAUSES)
-def test_the_wait_names_the_cause_and_ends_when_it_is_fixed(cause: str, nodes: tuple[str, ...]) -> None:
-    mistake, words, remedy = CAUSES[cause]
-    more = ("resource ban power n3",) if cause == "banned" and "n3" in nodes else ()
-    cluster = lose_web_node(nodes, mistake, *more)
+def fencing_wait(cluster: SimulatedCluster) -> protocol.WaitReason:
     (reason,) = (reason for reason in status(cluster).wait_reasons if reason.code == "fencing")
-    assert words in reason.text.partition("stonith_admin --confirm")[0]
+    return reason
+
+
+@pytest.mark.parametrize("cause", CAUSES)
+def test_the_wait_names_the_cause_and_ends_when_it_is_fixed(cause: str) -> None:
+    mistake, words, remedy = CAUSES[cause]
+    cluster = lose_web_node(("n1", "n2", "n3"), mistake, *(["resource ban power n3"] if cause == "banned" else []))
+    assert words in fencing_wait(cluster).text.partition("stonith_admin --confirm")[0]
     crm(cluster, remedy)
-    wait(cluster, 5 if len(nodes) > 2 else 20)  # A pair may be split, so its node still waits for its turn.
+    wait(cluster, 5)
     assert len(cluster.owners("web")) == 1
+
+
+def test_the_command_for_the_survivor_of_a_pair_works() -> None:
+    cluster = lose_web_node(("n1", "n2"), "resource stop power")
+    assert fencing_wait(cluster).command == "crm -F resource start power"
+    crm(cluster, "-F resource start power")
+    wait(cluster, 20)  # A pair may be split, so its node still waits for its turn.
+    assert cluster.owners("web") == ["n1"]
+
+
+def test_the_survivor_of_a_pair_is_told_to_force_any_other_fix() -> None:
+    cluster = lose_web_node(("n1", "n2"), "resource ban power n1")
+    assert "only cibadmin with --force" in fencing_wait(cluster).text
+    xml = b'<rsc_location id="cli-ban-power-on-n1"/>'
+    assert ask(cluster, protocol.CibChange(serial=1, request="fix", kind="delete", xml=xml, forced=True)).rc == 0
+    wait(cluster, 20)
+    assert cluster.owners("web") == ["n1"]
 
 
 def test_the_first_command_enables_the_device() -> None:

@@ -230,8 +230,8 @@ def _lost_node_commands(reply: StatusReply, nodes: Collection[str]) -> tuple[str
     command queries that device. Otherwise, if the operator is being asked
     whether to fail over from one of them, the commands give the two possible answers.
     """
-    if devices := disabled_fence_devices(reply, nodes):
-        return (f"crm resource start {' '.join(devices)}",)
+    if hint := _find_fencing_hint(reply, nodes, "unknown.device-disabled"):
+        return (str(hint.fields["command"]),)
     if device := _failing_device(reply, nodes):
         return (f"stonith_admin --query {device}",)
     undecided_node = next(

@@ -18,8 +18,14 @@ from quorate.model.words import in_words
 _REASON_CHARACTERS_MAX = 200
 
 
-def fencing_hint(state: ReplicatedState, fencer: Fencer, node: str, reason: LocalizedText) -> LocalizedText:
-    """Return what is wrong with the node's fencing, and what to do first. `reason` is why the last attempt failed."""
+def fencing_hint(
+    state: ReplicatedState, fencer: Fencer, node: str, reason: LocalizedText, *, may_write: bool
+) -> LocalizedText:
+    """Return what is wrong with the node's fencing, and what to do first.
+
+    `reason` is why the last attempt failed. Without `may_write`, as on the survivor of a pair, a change of the
+    configuration must be forced.
+    """
     enabled_devices = {device.id: device for device in read_devices(state.cib)}
     devices = [enabled_devices[name] for name in fencer.device_ids(state, node) if name in enabled_devices]
     executors = {name for name, presence in state.presences.items() if presence is Presence.ONLINE and name != node}
@@ -32,15 +38,21 @@ def fencing_hint(state: ReplicatedState, fencer: Fencer, node: str, reason: Loca
     elif devices:
         hint = say("unknown.device-banned", device=devices[0].id)
     if disabled_ids := disabled_devices_for(state.cib, node):
-        command = f"crm resource start {' '.join(disabled_ids)}"
+        command = f"crm {'' if may_write else '-F '}resource start {' '.join(disabled_ids)}"
         return say("unknown.device-disabled", devices=disabled_ids, command=command, look=hint)
-    if hint:
+    if runnable_devices:
         return hint
-    if not enabled_devices:
+    hint = hint or _missing_device_hint(state, node, tuple(enabled_devices))
+    return hint if may_write else say("unknown.change-by-force", look=hint)
+
+
+def _missing_device_hint(state: ReplicatedState, node: str, enabled_ids: tuple[str, ...]) -> Sentence:
+    """Return why none of the enabled devices is meant for the node, or is fit to fence it."""
+    if not enabled_ids:
         return say("manager.no-device")
     problem = no_device_reason(state, node)
     if isinstance(problem, Sentence) and problem.code == "reasons.no-device-for":
-        return say("unknown.device-for-others", devices=tuple(enabled_devices))
+        return say("unknown.device-for-others", devices=enabled_ids)
     return say("unknown.device-unfit", reason=problem)
 
 

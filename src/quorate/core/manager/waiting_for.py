@@ -98,7 +98,13 @@ LISTED_SERVICES_MAX = 5  # the most services of a node that a message lists
 
 
 def lost_node_wait(
-    state: ReplicatedState, online: Collection[str], fencer: Fencer, node: str, sign: SignOfLife | None
+    state: ReplicatedState,
+    online: Collection[str],
+    fencer: Fencer,
+    node: str,
+    sign: SignOfLife | None,
+    *,
+    may_write: bool,
 ) -> ClusterWait:
     """Describe the wait for the fencing of a lost node.
 
@@ -116,8 +122,7 @@ def lost_node_wait(
     if last_failure is None and (devices := fencer.devices_in_use(node, state)):
         wait = ClusterWait(code="device", localized_message=say("manager.being-fenced", node=node, devices=devices))
         return _except_harmless(wait, needs)
-    hint = fencing_hint(state, fencer, node, last_failure[1] if last_failure else "")
-    safe_command = safe_command_of(hint)
+    hint = fencing_hint(state, fencer, node, last_failure[1] if last_failure else "", may_write=may_write)
     if sign is not None:
         services = (
             say("manager.alive-serving", services=format_with_spaces(waiting_services, LISTED_SERVICES_MAX))
@@ -148,7 +153,7 @@ def lost_node_wait(
         message = say("harmless.unfenced-idle", node=node, look=hint, command=command)
     else:
         message = say("manager.unfenced-idle", node=node, look=hint, command=command)
-    return ClusterWait(code="fencing", localized_message=message, command=safe_command or command)
+    return ClusterWait(code="fencing", localized_message=message, command=safe_command_of(hint) or command)
 
 
 def _active_resources(state: ReplicatedState, nodes: Collection[str]) -> set[str]:
@@ -175,7 +180,7 @@ def member_fencing_waits(state: ReplicatedState, fencer: Fencer) -> Iterator[Clu
         if last_failure is None or not cause:
             continue
         command = f"{CONFIRM_COMMAND} {name}"
-        hint = fencing_hint(state, fencer, name, last_failure[1])
+        hint = fencing_hint(state, fencer, name, last_failure[1], may_write=True)
         message = say("manager.unfenced-member", node=name, resource=resource, cause=cause, look=hint, command=command)
         yield ClusterWait(code="fencing", localized_message=message, command=safe_command_of(hint) or command)
 
@@ -366,7 +371,11 @@ class WaitReporter(ManagerPart):
                     format_with_commas(pending, LISTED_SERVICES_MAX) if pending else None,
                     may_write=situation.rights.may_write,
                 )
-                hint = fencing_hint(state, self._fencer, name, last_failure[1]) if last_failure else ""
+                hint = (
+                    fencing_hint(state, self._fencer, name, last_failure[1], may_write=situation.rights.may_write)
+                    if last_failure
+                    else ""
+                )
                 command = f"{CONFIRM_COMMAND} {name}" if sign is None else ""
                 message = format_absence(name, sign, consequences, hint, command, was_seen=presence is Presence.LOST)
                 yield ClusterWait(code=PEER_WAIT_CODE, localized_message=message, command=command)
@@ -526,7 +535,14 @@ class WaitReporter(ManagerPart):
                 message = say("promise.unproven", node=name, promise=describe_promise(record.promise), command=command)
                 yield ClusterWait(code="unproven", localized_message=message, command=command)
             else:
-                yield lost_node_wait(cluster.state, situation.online, self._fencer, name, sign)
+                yield lost_node_wait(
+                    cluster.state,
+                    situation.online,
+                    self._fencer,
+                    name,
+                    sign,
+                    may_write=situation.rights.may_write,
+                )
 
     def _postponed_wait(self, name: str, sign: SignOfLife | None, now: int) -> ClusterWait:
         """Describe a failover that is postponed or that an operator has denied."""

@@ -218,6 +218,14 @@ def configured_agents(cib: Cib) -> frozenset[str]:
     return frozenset(names)
 
 
+def is_fence_device(cib: Cib, element: Element) -> bool:
+    """Return whether the element is a primitive of the class stonith, enabled or not."""
+    return (
+        element.tag == "primitive"
+        and (element.get("class") or _template_or_self(cib, element).get("class")) == "stonith"
+    )
+
+
 def _template_or_self(cib: Cib, primitive: Element) -> Element:
     """Return the element that defines a primitive's agent: its template if it has one, else the primitive itself."""
     template = primitive.get("template")
@@ -245,7 +253,7 @@ def _parse_device(cib: Cib, primitive: Element, *, is_enabled: bool = True) -> F
     """Return the device, or None if the primitive is no fence device or is not in the state that `is_enabled` asks for."""
     source = _template_or_self(cib, primitive)
     template = None if source is primitive else source
-    if (primitive.get("class") or source.get("class")) != "stonith":
+    if not is_fence_device(cib, primitive):
         return None
     meta = _nvpair_values(primitive, template, "meta_attributes")
     if (_target_role(cib, primitive, meta) != "Stopped") != is_enabled:

@@ -40,4 +40,4 @@ def test_the_keys_won_by_a_lost_node_are_reported_until_it_is_off() -> None:
     for name in ("n1", "n2"):
         set_private_attribute(cib, name, won.ATTRIBUTE, won.format_attribute(won.WonKeysReport(won_keys=1)))
     presences = {"n1": Presence.LOST, "n2": Presence.DOWN, "n3": Presence.ONLINE}
-    assert [*status_page.store_holdings(cib, presences)] == [("n1", won.WonKeysReport(won_keys=1))]
+    assert [*status_page.store_holdings(cib, presences)] == [("n1", won.WonKeysReport(won_keys=1, attributes=()))]

@@ -134,5 +134,6 @@ def test_the_overview_of_a_file_says_where_each_resource_runs_and_why_not(tmp_pa
         "nodes": ["n1"],
         "cause": "",
         "failed_on": ["n2"],
+        "may_still_run_on": [],
     }
     assert CliRunner().invoke(explain_resource.explain, ["-N", "n1", "-x", str(file)]).exit_code == 2

@@ -15,6 +15,7 @@ SENTENCES: Mapping[str, str] = {
         "约束禁止隔离设备 {device} 在任何可用节点上运行。删除其中一条约束后，集群会立即隔离该节点："
         "`crm resource constraints {device}` 会列出这些约束。"
     ),
+    "change-by-force": "{look}在它被隔离之前，只能用带 --force 的 cibadmin 更改配置。",
     "device-unfit": "没有可用的隔离设备（{reason}）。",
     "device-for-others": "没有适用于该节点的隔离设备：请用 `crm configure show` 检查 {devices:several} 的主机列表和隔离拓扑。",
 }

@@ -15,7 +15,7 @@ SENTENCES: Mapping[str, str] = {
         "{node} has left the cluster while services still run there. To stop them, start quorate on {node} first"
     ),
     "not-online": "{node} is not online",
-    # The next four are inserted as {look} into the messages about a node that is not fenced.
+    # The following are inserted as {look} into the messages about a node that is not fenced.
     "device-disabled": (
         "Its fence {devices:device|devices} {devices:several} {devices:is|are} disabled. Run `{command}`, and the "
         "cluster fences the node at once. {look}"
@@ -24,6 +24,7 @@ SENTENCES: Mapping[str, str] = {
         "Constraints ban its fence device {device} from every node that could use it. Remove such a constraint, and "
         "the cluster fences the node at once: `crm resource constraints {device}` lists them. "
     ),
+    "change-by-force": "{look}Until it is fenced, only cibadmin with --force can change the configuration. ",
     "device-unfit": "No fence device can be used ({reason}). ",
     "device-for-others": (
         "No fence device is set up for this node: check the host list of {devices:several}, and the fencing topology, "

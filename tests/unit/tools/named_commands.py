@@ -1,6 +1,6 @@
 """Every command that takes the name of a node or a resource, and what it answers if that name cannot be used.
 
-The key of a row is the command, followed by the option if the command has several that take a name. `test_names` fails
+The key of a row is the command, followed by the option if the command has several that take a name. `test_named_commands` fails
 if a command with such an argument is in neither `ROWS` nor `NOT_OF_THE_CLUSTER`.
 """
 

@@ -23,8 +23,8 @@ from quorate.tools.invocation import COMPAT_COMMANDS, capturing_invocation
 from quorate.tools.shell import levels
 from tests.runner import RUNNER
 
+from .named_commands import NOT_OF_THE_CLUSTER, ROWS
 from .served_cluster import ask, degraded_cluster, format_settings, served, start_cluster, status, wait
-from .table import NOT_OF_THE_CLUSTER, ROWS
 
 CLICK_PARAMETERS = {"node", "nodes", "resource", "resources", "names", "service", "former", "decision_and_node"}
 
