@@ -17,6 +17,7 @@ import click
 import msgspec
 import tomlkit
 
+from quorate.core.prediction import Event, LiveState, Prediction
 from quorate.model.cib import Cib
 from quorate.model.cib.agent_state import remove_agent_state
 from quorate.model.escaping import escape_one_line
@@ -26,7 +27,8 @@ from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.text import format_shared_part
 from quorate.tools.apply import document, operator_state
 from quorate.tools.apply.document import Document
-from quorate.tools.apply.plan import ApplyLimits, ApplyRun, Outage
+from quorate.tools.apply.outage import Outage
+from quorate.tools.apply.plan import ApplyLimits, ApplyRun
 from quorate.tools.apply.resources import is_set_by_cluster
 from quorate.tools.apply.settings import NodeSetup, plan_settings_file, write_settings_file
 from quorate.tools.backends import open_backend
@@ -76,6 +78,7 @@ def _plan_lines(report: ApplyReport) -> Iterator[str]:
         ("Settings", report.settings_changes),
         ("Configuration" if report.machine is None else report.machine.file, report.configuration_changes),
         ("The cluster will", report.outage.actions),
+        ("About the predicted times", report.outage.timing_notes),
         ("Stays in force", report.kept_operator_state),
         ("The document ends", report.ended_operator_state),
         ("Danger", report.dangers),
@@ -91,6 +94,9 @@ def _format_outage(outage: Outage) -> str:
     parts = []
     if outage.unplaceable:
         parts.append(f"{', '.join(outage.unplaceable)} will stop and can run nowhere")
+    parts += [f"not known, because {reason}" for reason in outage.unknowns]
+    if outage.untimed:
+        parts.append(f"{', '.join(outage.untimed)} will be interrupted (not timed)")
     if outage.downtime_s:
         parts.append(", ".join(f"{name} about {seconds:g} s" for name, seconds in outage.downtime_s.items()))
     if outage.stops:
@@ -103,13 +109,20 @@ def _format_outage(outage: Outage) -> str:
     return f"Predicted outage: {'; '.join(parts) or 'none'}."
 
 
+def _time_outages(state: LiveState, event: Event, prediction: Prediction) -> Prediction:
+    from quorate.analysis.prediction import time_outages  # Imported late, because it loads the simulator.
+
+    return time_outages(state, event, prediction)
+
+
 EXIT_DIFFERS = 2  # the exit code of --check if the cluster differs
 
 
 @click.command(
     context_settings={"help_option_names": ["-h", "--help"]},
     epilog="Exit codes: 0 the cluster matches the document; 2 with --check: it differs; 78 the document is wrong; 102 quorate does not run "
-    "here; 103 somebody else changed the cluster meanwhile; 106 no quorum; 107 refused as unsafe; 113 changed, but a service did not start; 124 changed, but not finished in time.",
+    "here; 103 somebody else changed the cluster meanwhile; 106 no quorum; 107 refused as unsafe; "
+    "113 changed, but a service did not start; 124 changed, but not finished in time.",
 )
 @click.argument("file", required=False)
 @click.option("--check", "is_check", is_flag=True, help="Only show the difference and the predicted outage.")
@@ -224,7 +237,7 @@ class _ApplyCommand:
     def apply_to_cluster(self, desired_document: Document) -> None:
         report = self._report
         with closing(open_backend(self._call)) as backend:
-            applier = ApplyRun(self._call, backend, desired_document, self._limits)
+            applier = ApplyRun(self._call, backend, desired_document, self._limits, _time_outages)
             self._completed_changes = applier.changed_parts
             plan = applier.plan()
             report.differs, report.settings_changes, report.configuration_changes = (

@@ -17,14 +17,14 @@ from typing import TypeVar
 import msgspec
 from lxml import etree
 
-from quorate.core.scheduler import schedule
-from quorate.core.scheduler.working_set import Resource, ResourceVariant, Role
+from quorate.base.locations import config_path
+from quorate.core.prediction import LiveState, OutageTimer
 from quorate.model.cib import Cib, options_at
 from quorate.model.messages import protocol
+from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.effect import describe_change
 from quorate.model.words import in_words
-from quorate.model.zones import LocalTime
 
 from ..backends import Backend
 from ..changes.cluster import SettingsClient
@@ -32,103 +32,12 @@ from ..changes.proposal import check_proposal
 from ..commands import resources as resource_reading
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..masks import SecretMasker
+from ..node_files import read_settings
 from ..shell.structure import detach
-from ..simulate.summary import fencing_messages, resource_changes
-from ..simulate.timetable import Timetable
 from . import operator_state, resources, settings
 from .document import Document
-from .operator_state import cib_without_maintenance
+from .outage import Outage, predict_outage
 from .settings import unapplied_key_warnings
-
-# The outage that clients would notice is predicted from the scheduler's transition for the new configuration, with the
-# agents' last measured durations. A service is down from the beginning of its stop to the end of its start, and a
-# promotable one from its demotion to its promotion. A clone with one untouched instance is not down, nor is a resource
-# that migrates live. Fence devices do not count.
-
-
-_VERBS_WITHOUT_OUTAGE = ("Reload", "Migrate")
-
-
-class Outage(msgspec.Struct, frozen=True, kw_only=True):
-    """The effect of a change on the services, by primitive."""
-
-    actions: tuple[str, ...] = ()  # the planned actions, as text
-    downtime_s: dict[str, float] = msgspec.field(default={}, name="away_s")  # how long each interrupted service is down
-    stops: tuple[str, ...] = ()  # stopped or removed, as the configuration says
-    unplaceable: tuple[str, ...] = msgspec.field(default=(), name="lost")  # should run, but can no longer run anywhere
-    starts: tuple[str, ...] = ()  # not running now, and will be started
-    interrupted_after_maintenance: tuple[str, ...] = msgspec.field(default=(), name="deferred")
-
-    @property
-    def longest_downtime_s(self) -> float:
-        return max(self.downtime_s.values(), default=0.0)
-
-    @property
-    def interrupted_services(self) -> tuple[str, ...]:
-        """The services that the change interrupts, stops, or leaves without a node to run on."""
-        return (*self.downtime_s, *self.stops, *self.unplaceable)
-
-
-def predict_outage(current_cib: Cib, new_cib: Cib, now: LocalTime) -> Outage:
-    """Predict the outage that a change causes. Both CIBs have the same status section."""
-    outage = _transition_outage(new_cib.copy().root, now)
-    cib_after_maintenance = cib_without_maintenance(new_cib)
-    if cib_after_maintenance is None:
-        return outage
-    interrupted_anyway = _transition_outage(
-        current_cib.copy().root if (root := cib_without_maintenance(current_cib)) is None else root, now
-    ).interrupted_services
-    deferred = tuple(
-        name
-        for name in _transition_outage(cib_after_maintenance, now).interrupted_services
-        if name not in (*interrupted_anyway, *outage.interrupted_services)
-    )
-    return msgspec.structs.replace(outage, interrupted_after_maintenance=deferred)
-
-
-def _transition_outage(root: etree._Element, now: LocalTime) -> Outage:
-    """Run the scheduler on a CIB, and return the outage of its transition."""
-    transition = schedule(root, now)
-    working_set = transition.working_set
-    assert working_set is not None
-    changes, timetable, masker = resource_changes(working_set), Timetable(transition.graph, working_set), SecretMasker()
-    changed_ids = {change.resource for change in changes if change.verb not in _VERBS_WITHOUT_OUTAGE}
-    stop_times, start_times = timetable.first_start_times(("stop",)), timetable.last_end_times(("start",))
-    demote_times, promote_times = timetable.first_start_times(("demote",)), timetable.last_end_times(("promote",))
-    services: dict[str, list[Resource]] = {}
-    for rsc in working_set.all_resources:
-        if rsc.kind is ResourceVariant.PRIMITIVE and not rsc.is_fencing_device:
-            services.setdefault(rsc.history_id, []).append(rsc)
-    downtime_s: dict[str, float] = {}
-    stops, unplaceable, starts = [], [], []
-    for name, instances in services.items():
-        primaries = [rsc for rsc in instances if rsc.role is Role.PROMOTED]
-        serving_instances = primaries or [rsc for rsc in instances if rsc.running_on]
-        begin_times, end_times = (demote_times, promote_times) if primaries else (stop_times, start_times)
-        if not serving_instances:
-            starts += [name] if name in start_times else []
-        elif any(rsc.id not in changed_ids for rsc in serving_instances):
-            continue
-        elif name in end_times:
-            downtime_s[name] = round(max(end_times[name] - begin_times.get(name, 0), 100) / 1000, 1)
-        elif any(rsc.removed or rsc.target_role in (Role.STOPPED, Role.UNPROMOTED) for rsc in serving_instances):
-            stops.append(name)
-        else:
-            unplaceable.append(name)
-    actions = [in_words(node_change) for node_change in fencing_messages(working_set)]
-    actions += [
-        masker.mask_text(f"{action.verb} {action.resource} ({action.details}) {action.reason.strip()}".strip())
-        for action in changes
-    ]
-    return Outage(
-        actions=tuple(actions),
-        downtime_s=downtime_s,
-        stops=tuple(stops),
-        unplaceable=tuple(unplaceable),
-        starts=tuple(starts),
-    )
-
 
 PATCH_ATTEMPTS = 10  # an attempt fails if another client has changed the CIB in the meantime
 _POLL_SECONDS = 0.5
@@ -168,9 +77,15 @@ class ApplyPlan(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ApplyRun:
-    """One run of `quorate apply` against a cluster. Every method raises CommandFailed."""
+    """One run of `quorate apply` against a cluster. Every method raises CommandFailed.
 
-    def __init__(self, invocation: Invocation, backend: Backend, document: Document, limits: ApplyLimits) -> None:
+    `timer` times the outages in a running cluster.
+    """
+
+    def __init__(
+        self, invocation: Invocation, backend: Backend, document: Document, limits: ApplyLimits, timer: OutageTimer
+    ) -> None:
+        self._timer = timer
         self._invocation = invocation
         self._backend = backend
         self._document = document
@@ -199,6 +114,13 @@ class ApplyRun:
             raise CommandFailed(
                 Exit.UNSAFE, f"{', '.join(outage.unplaceable)} would stop and could run nowhere; {remedy}"
             )
+        if limit is not None and (outage.untimed or outage.unknowns):
+            problem = (
+                f"{', '.join(outage.untimed)} would be down for a time that could not be predicted"
+                if outage.untimed
+                else f"the outage could not be predicted: {outage.unknowns[0]}"
+            )
+            raise CommandFailed(Exit.UNSAFE, f"{problem}; give no limit for the outage, at a quiet time")
         if limit is not None and outage.longest_downtime_s > limit:
             names = ", ".join(name for name, seconds in outage.downtime_s.items() if seconds > limit)
             problem = f"{names} would be down for about {outage.longest_downtime_s:g} s, and the limit is {limit:g} s"
@@ -239,10 +161,11 @@ class ApplyRun:
             problem = f"the cluster is still busy after {self._limits.wait_s} s"
             raise CommandFailed(Exit.TIMEOUT, f"{problem}; `crm status` shows what it is doing") from None
         working_set = resource_reading.load_working_set(self._backend, self._invocation.now())
+        configured_ids = plan.change.new_cib.ids()
         if not_started := [
             name
-            for name in (*plan.outage.starts, *plan.outage.downtime_s)
-            if not resource_reading.count_active(working_set, name.partition(":")[0])[0]
+            for name in (*plan.outage.starts, *plan.outage.downtime_s, *plan.outage.untimed)
+            if name in configured_ids and not resource_reading.count_active(working_set, name.partition(":")[0])[0]
         ]:
             raise CommandFailed(
                 Exit.UNSATISFIED, f"{', '.join(not_started)} did not start; `quorate explain {not_started[0]}` says why"
@@ -322,7 +245,13 @@ class ApplyRun:
             if settings_client is None or new_settings is None
             else tuple(map(in_words, describe_change(settings_client.shared_settings, new_settings))),
             change=change,
-            outage=predict_outage(current_cib, _without_new_nodes(change.new_cib, current_cib), now)
+            outage=predict_outage(
+                LiveState(
+                    cib=current_cib, now=now, status=status, settings=None if status is None else _own_settings()
+                ),
+                _without_new_nodes(change.new_cib, current_cib),
+                None if status is None else self._timer,
+            )
             if change.diff_lines
             else Outage(),
             kept_operator_state=kept_state,
@@ -356,6 +285,14 @@ class ApplyRun:
         if not status.configuration_synced or status.dc is None:
             raise ClusterNotReady(Exit.TEMPFAIL, f"{status.node} is just joining the cluster; try again in a moment")
         return status
+
+
+def _own_settings() -> Settings | None:
+    """Return this node's settings, or None if they cannot be read. The timer then says why it gives no durations."""
+    try:
+        return read_settings(config_path(None))
+    except SettingsError:
+        return None
 
 
 @contextmanager

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from quorate.analysis.drill.check import ReadinessCheckResult
 from quorate.core.readiness import find_problems
 from quorate.host.readiness import bound_addresses, look, machine
 from quorate.model.readiness import Look, PrimitiveReport, Readiness, ReadinessFact
@@ -86,3 +87,16 @@ def test_a_standby_examines_the_paths_that_only_the_active_node_knows(
     request = Look(node="n2", candidates=(), salt=b"", also={"app": tuple(("path", path) for path in paths)})
     facts = {(fact.kind, fact.value) for fact in look.collect_readiness(request).services["app"].facts}
     assert {("cannot-bind", "absent"), ("has-files", "no"), ("at-boot", "on")} <= facts
+
+
+@pytest.mark.parametrize(("enabled_nodes", "nodes_differ"), [(("n2",), True), (("n1", "n2"), False)])
+def test_nodes_with_the_same_defect_do_not_differ(enabled_nodes: tuple[str, ...], nodes_differ: bool) -> None:
+    enabled = (ReadinessFact("at-boot", "app.service", "enabled"),)
+    answers = {
+        node: Readiness(node=node, services={"app": PrimitiveReport(facts=enabled if node in enabled_nodes else ())})
+        for node in ("n1", "n2")
+    }
+    result = ReadinessCheckResult(
+        services=(), nodes=tuple(answers), problems=find_problems(answers, {}, 0), unchecked=(), at=0, took_s=0
+    )
+    assert result.problems and result.nodes_differ == nodes_differ

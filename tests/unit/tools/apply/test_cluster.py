@@ -226,3 +226,18 @@ def test_the_loser_of_two_changes_of_the_settings_exits_103(
 
     monkeypatch.setattr(SettingsClient, "await_managers", let_another_client_win)
     assert "another change of the settings" in desk.refused(SLOWER, code=103)
+
+
+def test_an_outage_that_is_not_timed_is_not_none_and_passes_no_limit(desk: Desk, manager: Manager) -> None:
+    desk.applied(document(WEB + "property two-nodes-without-defence=accepted\n"))
+    desk.shell.path.write_bytes(manager.cib.serialize())
+    desk.settle()
+    manager.cib = Cib.parse(desk.shell.path.read_bytes())
+    changed = document(WEB.replace("10.0.0.100", "10.0.0.101"))
+    timed = desk.told(changed, "--check")["outage"]
+    assert list(timed["away_s"]) == ["address", "server"] and min(timed["away_s"].values()) > 0, timed["timing_notes"]
+    desk.config.unlink()  # Without the settings, there is no cluster to simulate.
+    result = desk.told(changed, "--check")
+    assert result["summary"] == "Predicted outage: address, server will be interrupted (not timed)."
+    assert result["outage"]["away_s"] == {} and result["outage"]["timing_notes"]
+    assert "could not be predicted" in desk.refused(changed, "--max-outage", "600", code=107)

@@ -207,3 +207,26 @@ def test_a_secret_in_a_url_is_not_shown_and_its_mask_is_never_stored(web: Desk) 
         moved = web.run(exported.replace(f"{url}org", f"{url}net"), "--yes", "--force")
         assert moved.return_value != 0 and "give the whole URL" in moved.stderr
     web.unchanged(document(crm))
+
+
+def test_a_promotion_elsewhere_interrupts_what_follows_it(desk: Desk) -> None:
+    crm = DATABASE + (
+        "clone all db meta promotable=true\nlocation lead all role=Promoted 100: node1\n"
+        "primitive front Dummy\ncolocation with-db inf: front all:Promoted\n"
+    )
+    desk.applied(document(crm))
+    desk.settle()
+    outage = desk.told(
+        document(crm.replace("100: node1", "-inf: node1") + "location next all role=Promoted 9: node2\n"), "--check"
+    )["outage"]
+    assert set(outage["away_s"]) == {"db", "front"} and not outage["lost"]
+
+
+def test_an_outage_behind_a_node_that_cannot_be_fenced_is_not_known(web: Desk) -> None:
+    text = web.shell.path.read_text()
+    web.shell.path.write_text(
+        text.replace('uname="node2" in_ccm="true" crmd="online"', 'uname="node2" in_ccm="false" crmd="offline"')
+    )
+    fenced = document(OTHER_STATE.replace("stonith-enabled=false", "stonith-enabled=true"))
+    assert "not known" in web.told(fenced, "--check", "--force")["summary"]
+    web.refused(fenced, "--force", "--max-outage", "600", code=107)

@@ -6,7 +6,8 @@ class ModuleDocFragment:
 options:
   force:
     description:
-      - Go on in spite of names that look misspelt, running resources that are removed, changes to the state of resource agents, or an unreachable node.
+      - Go on in spite of names that look misspelt, running resources that are removed, changes to the state of resource agents,
+        or an unreachable node.
     type: bool
     default: false
 attributes:
@@ -24,7 +25,8 @@ requirements:
 options:
   max_outage:
     description:
-      - Fail and change nothing if a service is predicted to be away for more seconds than this, or could run nowhere afterwards.
+      - Fail and change nothing if a service is predicted to be away for more seconds than this or for an unknown time,
+        or could run nowhere afterwards.
       - Without it there is no limit.
     type: float
   wait:

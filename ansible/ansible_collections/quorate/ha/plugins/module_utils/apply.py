@@ -76,7 +76,7 @@ def result(module: Any, report: dict[str, Any]) -> dict[str, Any]:
     if (
         module.check_mode
         and not report["errors"]
-        and any(outage[key] for key in ("away_s", "stops", "lost", "deferred"))
+        and any(outage.get(key) for key in ("away_s", "untimed", "stops", "lost", "deferred", "unknowns"))
     ):
         module.warn(report["summary"])
     fields = {key: report[key] for key in ("settings", "difference", "outage", "kept", "ended")}

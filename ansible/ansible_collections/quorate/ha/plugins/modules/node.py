@@ -66,7 +66,7 @@ outage:
   description:
     - What the cluster does because of the change (C(actions)), and the seconds for which each service is away (C(away_s)).
     - Also lists of services that start (C(starts)), are stopped (C(stops)), can run nowhere (C(lost)), or are interrupted when a
-      maintenance ends (C(deferred)).
+      maintenance ends (C(deferred)). C(untimed) has the services whose outage could not be timed.
   type: dict
   returned: success
 ended:
