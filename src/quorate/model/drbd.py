@@ -11,12 +11,13 @@ from collections.abc import Mapping
 import msgspec
 
 from quorate.model.cib import CibError, parse_fragment
+from quorate.model.cib.agent_state import DRBD_BAN_ID_PREFIX
 from quorate.model.cib.document import Element
 from quorate.model.untrusted import decode_json
 from quorate.model.values import parse_digits
 
 AGENT = ("ocf", "linbit", "drbd")
-BAN_ID_PREFIX = "drbd-fence-by-handler"  # The default of the handlers' option --id-prefix.
+BAN_ID_PREFIX = DRBD_BAN_ID_PREFIX
 NO_FENCING_POLICY = "dont-care"  # DRBD's default.
 
 

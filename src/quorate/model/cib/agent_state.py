@@ -20,11 +20,12 @@ from fnmatch import fnmatchcase
 import msgspec
 from lxml import etree
 
-from quorate.model.drbd import BAN_ID_PREFIX
 from quorate.model.sentences import Sentence, say
 from quorate.model.values import is_true
 
 from .document import Element
+
+DRBD_BAN_ID_PREFIX = "drbd-fence-by-handler"  # The default of the fence handlers' option --id-prefix.
 
 
 class Place(Enum):
@@ -142,7 +143,7 @@ def add_missing_agent_state(
 
 def is_agent_constraint(element: Element) -> bool:
     """Return whether an element is a ban with which DRBD keeps a node with outdated data from being promoted."""
-    return element.tag == "rsc_location" and (element.get("id") or "").startswith(BAN_ID_PREFIX)
+    return element.tag == "rsc_location" and (element.get("id") or "").startswith(DRBD_BAN_ID_PREFIX)
 
 
 class _Writers:
