@@ -17,8 +17,8 @@ from quorate.model.cib import Cib
 from quorate.model.settings import Settings
 from quorate.simulation.node import WALL_EPOCH
 
+from .lived import DATABASE, FOLLOWS, HOME, STORE, TIMES, running
 from .proved import cib, devices, service, settings
-from .test_timed_predictions import DATABASE, FOLLOWS, HOME, STORE, TIMES, running
 
 
 def planned(live: Cib, name: str, *, is_hard: bool = False, chosen: Settings | None = None) -> DrillPlan:
@@ -43,7 +43,7 @@ def test_a_drill_after_a_failover_names_dependents_and_neighbours() -> None:
     plan = planned(live, "web")
     assert 4_000 <= plan.failover_ms <= 4_500 and 4_000 <= plan.failback_ms <= 4_500
     assert named(plan, "there") == named(plan, "back") == {"web": "moves", "app": "restarts"}
-    assert any(line.startswith("  There: app restarts on db1, down for ") for line in format_plan(plan))
+    assert any(line.startswith("  There: app restarts on db1 (outage of about ") for line in format_plan(plan))
     plan = planned(live, "web", is_hard=True)
     assert 5_000 <= plan.failover_ms <= 7_000 and 4_000 <= plan.failback_ms <= 4_500
     assert named(plan, "there") == {"web": "moves", "app": "restarts", "mail": "moves"}
@@ -61,7 +61,7 @@ def test_an_address_that_follows_a_primary_is_drilled_one_way() -> None:
     plan = planned(live, "web", is_hard=True, chosen=STORE)
     assert plan.is_one_way and plan.target == "db2" and plan.back is None and 6_000 <= plan.failover_ms <= 9_000
     assert any(
-        "the primary that is elected through the store fails over from db1 to db2, down for" in line
+        "the primary that is elected through the store fails over from db1 to db2 (outage of about" in line
         for line in format_plan(plan)
     )
     no_status: Any = None
@@ -76,7 +76,9 @@ def test_a_drill_without_a_simulation_says_that_there_is_no_prediction() -> None
     )
     text = "\n".join(format_plan(with_predictions(plan, LiveState(cib=live, now=WALL_EPOCH), EventSimulation())))
     assert (
-        "There is no prediction" in text and "web moves from db1 to db2, outage not timed" in text and "0.0" not in text
+        "There is no prediction" in text
+        and "web moves from db1 to db2 (outage not timed)" in text
+        and "0.0" not in text
     )
 
 

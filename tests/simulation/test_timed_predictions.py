@@ -4,10 +4,14 @@ from __future__ import annotations
 
 import pytest
 
+from quorate.analysis.incidents.facts import Fact, FactKind
 from quorate.analysis.prediction import EventSimulation
 from quorate.analysis.proof.proof import form_cluster, prove
 from quorate.analysis.proof.remedies import find_remedies
+from quorate.analysis.proof.times import ActionDurations, longest_durations, usual_durations
 from quorate.analysis.proof.verdicts import FaultOutcome
+from quorate.analysis.update.plan import UpdatePlan
+from quorate.analysis.update.predicted import predict_update
 from quorate.core.prediction import (
     CibChanges,
     Event,
@@ -21,33 +25,13 @@ from quorate.core.prediction import (
     predict,
 )
 from quorate.model.cib import Cib, status
+from quorate.model.ids import MILLISECOND
 from quorate.model.settings import Settings
+from quorate.model.update import NodeUpdateTurn, UpdateRun
 from quorate.simulation.node import WALL_EPOCH
 
-from .proved import cib, clone, devices, given, pairs, service, settings
-
-STORE = settings(more='[store]\nnodes = ["db1", "db2"]\n')
-LEADER = "service-main-leader"
-FOLLOWS = (
-    '<rsc_location id="at-primary" rsc="web"><rule id="r" score="-INFINITY">'
-    f'<expression id="e" attribute="{LEADER}" operation="not_defined"/></rule></rsc_location>'
-)
-HOME = '<rsc_location id="home" rsc="web" node="db1" score="50"/>'
-DATABASE = clone("db-clone", service("db", agent="Stateful"), promotable="true")
-TIMES = {("web", "start"): 3_000, ("web", "stop"): 1_000, ("db", "promote"): 2_000, ("db", "demote"): 1_000}
-
-
-def running(configuration: Cib, moves: dict[str, str], chosen: Settings | None = None) -> Cib:
-    """Return the CIB of a cluster that has run the configuration, after moves whose constraints were cleared again."""
-    chosen = chosen or settings()
-    simulation = EventSimulation(TIMES)
-    state = LiveState(cib=form_cluster(chosen, configuration, TIMES)[0].copy_cib(), now=WALL_EPOCH, settings=chosen)
-    for resource, node in moves.items():
-        predict(state, ServiceMoves(resource=resource, node=node), simulation.time_outages)
-        state = simulation.state_afterwards(state) or state
-    for location in state.cib.configuration.xpath("constraints/*[starts-with(@id, 'cli-')]"):
-        location.getparent().remove(location)
-    return state.cib.copy()
+from .lived import DATABASE, FOLLOWS, HOME, STORE, TIMES, running
+from .proved import cib, devices, given, pairs, service, settings
 
 
 def timed(live: Cib, event: Event, chosen: Settings | None = None) -> Prediction:
@@ -191,3 +175,35 @@ def test_a_remedy_says_what_it_interrupts(moved: Cib) -> None:
     proof = prove(settings(), live, jobs=1, seeds_max=1, is_selected=lambda fault: fault.text == "db2 loses power")
     (remedy,) = find_remedies(given(live), proof, 1).values()
     assert remedy.lines == ("crm resource clear web", "# this interrupts web once, so choose the time")
+
+
+def test_an_update_is_simulated_through_the_switchover(following: Cib) -> None:
+    turns = (NodeUpdateTurn(node="db2", has_work=True), NodeUpdateTurn(node="db1", has_work=True))
+    run = UpdateRun(id="r", requested_by="root", began_at=WALL_EPOCH, node_turns=turns)
+    plan = UpdatePlan(run=run, node_turns=turns, surveys={}, risks={}, objections=())
+    prediction = predict_update(given(following, STORE), plan, WALL_EPOCH)
+    (move,) = prediction.moves
+    assert not prediction.problem and (move.node, move.origin_nodes, move.target_nodes) == ("db1", ("db1",), ("db2",))
+    assert 4_000 <= move.outage_ms <= 6_000
+
+
+def test_actions_take_their_usual_time_on_each_node() -> None:
+    facts = [
+        Fact(
+            at=at_ms * MILLISECOND,
+            kind=kind,
+            node=node,
+            resource="web",
+            operation="start",
+            duration_ns=ms * MILLISECOND,
+        )
+        for node, durations_ms in (("db1", (900, 9_000, 1_000)), ("db2", (3_000,)))
+        for ms in durations_ms
+        for kind, at_ms in ((FactKind.ACTION_STARTED, 0), (FactKind.ACTION_COMPLETED, ms + 100))
+    ]
+    durations = ActionDurations(cib(service("web")), {**longest_durations(facts), **usual_durations(facts)})
+    assert [durations.duration_ns("web", "start", "Dummy", node) // MILLISECOND for node in ("db1", "db2")] == [
+        1_100,
+        3_100,
+    ]
+    assert durations.longest_ms("web", "start", "Dummy") == 9_000

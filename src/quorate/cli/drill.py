@@ -85,9 +85,9 @@ class _Outcome(msgspec.Struct, frozen=True):
 
 @click.command(
     context_settings={"help_option_names": ["-h", "--help"]},
-    epilog="Exit codes of --check, as for `quorate doctor`: 0 nothing was found; 1 the nodes differ; 2 a node could not start a service; "
-    "3 not everything could be checked. Of a drill: 0 the service failed over and is back; 1 nothing was done; 2 it was stopped or has "
-    "failed.",
+    epilog="Exit codes of --check, as for `quorate doctor`: 0 nothing was found; 1 the nodes differ or have the same weakness;"
+    " 2 a node could not start a service; 3 not everything could be checked. Of a drill: 0 the service failed over and is back; "
+    "1 nothing was done; 2 it was stopped or has failed.",
 )
 @click.argument("names", nargs=-1, metavar="[SERVICE]...")
 @click.option(
@@ -219,6 +219,9 @@ def _run_drill(
     if report_path is not None and (problem := _report_path_problem(report_path)):
         return _refuse([problem])
     (service,) = find_services(cluster.cib, now, (service_name,))
+    node_names = [node.name for node in cluster.status.nodes]
+    if target is not None and target not in node_names:
+        return _refuse([f"there is no cluster node {target}; there are: {', '.join(node_names)}"])
     # remove the expired constraints that an earlier drill has left
     clear_move_constraints(cluster.backend, unpack(cluster.cib.root, now), service.id, only_expired=True)
     cib = cluster.backend.cib()

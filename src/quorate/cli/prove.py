@@ -251,6 +251,7 @@ def format_json(inputs: ProofInputs, proof: Proof, remedies: dict[str, Remedy], 
             "present_state": [in_words(message) for message in present_state_messages(proof)],
             "drbd": [in_words(message) for message in drbd_messages(inputs)],
             "too_full": [node.to_dict() for node in inputs.memory_shortages],  # too little memory after a failover
+            "not_measured": list(inputs.unmeasured_memory),
             "powerless_devices": [  # fence devices that cannot work
                 {"devices": list(device_problem.devices), "why": device_problem.reason}
                 for device_problem in inputs.broken_devices

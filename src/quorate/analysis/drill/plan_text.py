@@ -5,7 +5,10 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator
 
-from quorate.core.prediction import Fate, Prediction, ServiceImpact
+from msgspec.structs import replace
+
+from quorate.core.prediction import Prediction
+from quorate.core.prediction.text import format_services
 from quorate.model.state.drills import Drill
 from quorate.model.words import in_words
 
@@ -54,28 +57,13 @@ def _format_predicted(ms: int) -> str:
 def _format_impacts(prediction: Prediction) -> Iterator[str]:
     for primary in prediction.primaries:
         if primary.successor != primary.node:
+            ms = primary.outage_ms
+            outage = "outage not timed" if ms is None else f"outage of about {_format_predicted(ms)}"
             yield (
                 f"the primary that is elected through the store fails over from {primary.node} to "
-                f"{primary.successor or 'no node'}, {_format_outage(primary.outage_ms)}"
+                f"{primary.successor or 'no node'} ({outage})"
             )
-    yield from map(_format_impact, prediction.services)
-
-
-def _format_impact(impact: ServiceImpact) -> str:
-    name, origin, target = impact.primitive, " ".join(impact.origin_nodes), " ".join(impact.target_nodes)
-    return {
-        Fate.MOVES: f"{name} moves from {origin} to {target}, {_format_outage(impact.outage_ms)}",
-        Fate.RESTARTS: f"{name} restarts on {target}, {_format_outage(impact.outage_ms)}",
-        Fate.MIGRATES: f"{name} migrates live from {origin} to {target}",
-        Fate.SHRINKS: f"{name} loses an instance, and keeps serving on {target or 'no node'}",
-        Fate.STARTS: f"{name} starts on {target}",
-        Fate.STOPS: f"{name} stops, and runs nowhere",
-        Fate.BLOCKED: f"{name} is blocked until an operator acts",
-    }[impact.fate]
-
-
-def _format_outage(ms: int | None) -> str:
-    return "outage not timed" if ms is None else f"down for {_format_predicted(ms)}"
+    yield from map(in_words, format_services(replace(prediction, unknowns=())))
 
 
 def format_plan_json(plan: DrillPlan, result: Drill | None, exit_code: int) -> str:

@@ -13,6 +13,7 @@ import msgspec
 from quorate.core.doctor.fencing import FENCING_TEST_AGE_DAYS_MAX
 from quorate.core.doctor.next_loss import constrained_working_set
 from quorate.core.prediction import (
+    CibChanges,
     Fate,
     LiveState,
     NodeFails,
@@ -27,10 +28,11 @@ from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.working_set import Node, Resource, Role
 from quorate.core.scheduler.working_set.reasons import Cause
 from quorate.model.cib import Cib, options_at
-from quorate.model.cib.status import find_history
+from quorate.model.cib.status import find_history, set_attribute
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.settings import Settings
 from quorate.model.state.fencings import FencingAttempts
+from quorate.model.store import won
 from quorate.model.values import INFINITY
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.setup.check import faulty_arbiters
@@ -199,9 +201,15 @@ def drill_objections(service: DrilledService, status: StatusReply, cib: Cib, now
     options = options_at(cib, now)
     if options.maintenance_mode:
         yield "the cluster is in maintenance mode and moves nothing: crm configure property maintenance-mode=false"
-    offline_nodes = [node.name for node in status.nodes if not (node.has_manager and node.synced)]
+    lost_nodes = [node.name for node in status.nodes if node.presence == "lost"]
+    for name in lost_nodes:
+        yield f"{name} was lost and is not fenced yet; `crm status` says what to do"
+    offline_nodes = [
+        node.name for node in status.nodes if not (node.has_manager and node.synced) and node.name not in lost_nodes
+    ]
     if offline_nodes:
-        yield f"{' and '.join(offline_nodes)} is offline; start the drill when all nodes are online"
+        verb = "is" if len(offline_nodes) == 1 else "are"
+        yield f"{' and '.join(offline_nodes)} {verb} offline; start the drill when all nodes are online"
     if any(fence.state == "pending" for fence in status.fences):
         yield "a node is being fenced; wait until that is over"
     if service.is_clone and not service.is_promotable:
@@ -257,11 +265,15 @@ def primary_successor(service: DrilledService, home: str, state: LiveState) -> s
     """Return the node to which the service would follow a primary that is elected through the store, if no constraint
     can move it without that primary. Otherwise return None.
     """
-    successors = {key.successor for key in leader_keys(state) if key.node == home and key.attribute}
-    if not successors or possible_targets(service, home, state.cib, state.now):
+    keys = [key for key in leader_keys(state) if key.node == home and key.attribute and key.successor]
+    if not keys or possible_targets(service, home, state.cib, state.now):
         return None
-    target = _target_of(service, predict(state, NodeFails(node=home)))
-    return target if target in successors else None
+    switched_cib = state.cib.copy()
+    for key in keys:
+        set_attribute(switched_cib, home, key.attribute, None)
+        set_attribute(switched_cib, key.successor, key.attribute, won.PUBLISHED_VALUE)
+    target = _target_of(service, predict(state, CibChanges(cib=switched_cib)))
+    return target if target == keys[0].successor else None
 
 
 def drill_targets(service: DrilledService, home: str, state: LiveState, *, is_hard: bool) -> tuple[str, ...]:

@@ -70,7 +70,8 @@ def format_summary(result: ReadinessCheckResult) -> str:
         return f"UNKNOWN: only {' and '.join(result.nodes) or 'no node'} answered, so nothing was compared"
     node_names = " and ".join(result.nodes)
     if result.problems:
-        return f"PERHAPS: {node_names} differ, so a failover may fail. Nothing was started or stopped"
+        cause = "differ" if result.nodes_differ else "have the same weakness"
+        return f"PERHAPS: {node_names} {cause}, so a failover may fail. Nothing was started or stopped"
     return f"READY: nothing was found that would keep {node_names} from starting {len(names)} service{plural} ({result.took_s:.0f} s)"
 
 

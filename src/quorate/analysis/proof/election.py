@@ -117,16 +117,22 @@ class SimulatedElection(Observer):
         assert self._lost_at is not None
         if self.outage_ms is None:
             self.outage_ms = (self._cluster.world.now - self._lost_at) // MILLISECOND + ELECTION_MS - KEY_TAKEOVER_MS
+        self._report_keys(self.holder, 0)
         self.holder, self._holder_boot = node, self._cluster.nodes[node].machine.boot_count
         self._released_at = self._lost_at = None
         self._publish(node, is_holder=True)
 
     def _publish(self, name: str, *, is_holder: bool) -> None:
-        """Set or delete the attribute, and report the key, which decides who fences first, as the store does."""
+        """Set or delete the attribute, as the node's store does."""
         node = self._cluster.nodes[name]
         if node not in self._cluster.active_nodes() or node.manager is None or not node.manager.situation.synced:
             return
         if (status.get_attribute(node.manager.state.cib, name, self.attribute) is not None) != is_holder:
             self._cluster.set_attribute(name, self.attribute, won.PUBLISHED_VALUE if is_holder else None)
-            report = won.format_attribute(won.WonKeysReport(won_keys=int(is_holder)))
-            self._cluster.set_attribute(name, won.ATTRIBUTE, report, is_private=True)
+            if is_holder:
+                self._report_keys(name, 1)
+
+    def _report_keys(self, name: str, count: int) -> None:
+        """Report the node's keys, which decide who fences first, and whether an update waits for a switchover."""
+        report = won.format_attribute(won.WonKeysReport(won_keys=count))
+        self._cluster.set_attribute(name, won.ATTRIBUTE, report, is_private=True)

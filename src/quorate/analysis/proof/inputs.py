@@ -16,6 +16,7 @@ import msgspec
 from quorate.base.locations import config_path
 from quorate.core.doctor.facts import planned_promises
 from quorate.core.doctor.next_loss import MemoryShortage, memory_shortages
+from quorate.core.doctor.unmeasured import find_unmeasured, format_unmeasured
 from quorate.core.prediction import LiveState
 from quorate.model.cib import Cib, CibError, options_at, status, validate
 from quorate.model.cib.document import Element
@@ -25,6 +26,7 @@ from quorate.model.messages import protocol
 from quorate.model.reports import Severity
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import AgreedSettingsError, agreed_settings
+from quorate.model.state.usage import NodeUsage
 from quorate.tools.client import Connection
 from quorate.tools.commands.agents import find_agent_path
 from quorate.tools.doctor.drbd_findings import inspect_drbd
@@ -170,6 +172,7 @@ class ProofInputs(msgspec.Struct, frozen=True, kw_only=True):
     is_local_cluster: bool = msgspec.field(default=False, name="is_own")  # this machine is a node of the cluster
     # nodes that would run out of memory, according to the running cluster's measurements
     memory_shortages: tuple[MemoryShortage, ...] = msgspec.field(default=(), name="crowded")
+    unmeasured_memory: tuple[str, ...] = ()  # what `memory_shortages` could not take into account, with remedies
     protected_drbd_clones: tuple[str, ...] = ()  # the DRBD clones that are known to have a fence handler
 
     @property
@@ -194,10 +197,12 @@ def read_inputs(config: str | None, file: str | None) -> ProofInputs:
     if config is not None:
         return _build_inputs(settings, cib, source, is_local_cluster=False)
     inputs = inputs_for_node(settings, cib, source, is_local_cluster=True)
+    usage, now = _usage_reports(settings), invocation_from_process("quorate", []).now()
     return msgspec.structs.replace(
         _with_drbd_handlers(inputs, cib if file is None else None),
         recorded_durations=read_recorded_durations(settings.state_dir, settings.node),
-        memory_shortages=_overcommitted_nodes(settings, cib),
+        memory_shortages=() if usage is None else tuple(memory_shortages(cib, now, usage)),
+        unmeasured_memory=() if usage is None else tuple(format_unmeasured(find_unmeasured(cib, now, usage))),
     )
 
 
@@ -220,20 +225,16 @@ def _with_drbd_handlers(inputs: ProofInputs, running_cib: Cib | None) -> ProofIn
     )
 
 
-def _overcommitted_nodes(settings: Settings, cib: Cib) -> tuple[MemoryShortage, ...]:
-    """Return the nodes that would run out of memory. There are no measurements, and so no result, unless the cluster
-    runs here.
-    """
+def _usage_reports(settings: Settings) -> tuple[NodeUsage, ...] | None:
+    """Return the nodes' measurements of memory, or None if the cluster does not run here."""
     if not is_manager_running(settings):
-        return ()
+        return None
     try:
         with Connection(settings.run_dir, client="quorate prove") as connection:
-            reply = connection.ask(
-                protocol.StatusQuery(serial=connection.next_serial(), cib=False), protocol.StatusReply
-            )
+            query = protocol.StatusQuery(serial=connection.next_serial(), cib=False)
+            return tuple(connection.ask(query, protocol.StatusReply).usage)
     except CommandFailed:
-        return ()
-    return tuple(memory_shortages(cib, invocation_from_process("quorate", []).now(), reply.usage))
+        return ()  # Every node is then reported as not measured.
 
 
 def inputs_for_node(settings: Settings, cib: Cib, source: str, *, is_local_cluster: bool = False) -> ProofInputs:

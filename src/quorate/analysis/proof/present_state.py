@@ -62,6 +62,8 @@ def read_present_state(cib: Cib, member_names: Iterable[str]) -> PresentState:
         return PresentState()
     ws = unpack(cib.root, WALL_EPOCH)
     online_nodes = {node.name for node in ws.nodes if node.online}
+    if not online_nodes:
+        return PresentState()
     places: dict[str, PresentPlace] = {}
     scores: dict[str, dict[str, str | None]] = {}
     for resource in ws.resources:

@@ -18,7 +18,7 @@ from collections.abc import Collection
 import msgspec
 from lxml import etree
 
-from quorate.core.prediction import CibChanges, LiveState, predict
+from quorate.core.prediction import CibChanges, LiveState, leader_keys, predict, resources_following
 from quorate.model.cib import Cib
 from quorate.model.decoding import decoded
 from quorate.model.sentences import Sentence, say
@@ -78,6 +78,7 @@ def find_remedies(inputs: ProofInputs, proof: Proof, jobs: int = 0) -> dict[str,
     remedies = _first_remedies(inputs, proof, jobs)
     warnings = {lines: _interruption_lines(inputs, lines) for lines in {remedy.lines for remedy in remedies.values()}}
     remedies = {name: Remedy(lines=(*remedy.lines, *warnings[remedy.lines])) for name, remedy in remedies.items()}
+    remedies |= _switchover_advice(inputs, proof)
     needing_device = [
         verdict
         for verdict in proof.verdicts
@@ -87,6 +88,19 @@ def find_remedies(inputs: ProofInputs, proof: Proof, jobs: int = 0) -> dict[str,
         lines = _alternatives_to_device(inputs, proof, needing_device[0], jobs)
         remedies |= {verdict.id: Remedy(lines=(*remedies[verdict.id].lines, *lines)) for verdict in needing_device}
     return remedies
+
+
+def _switchover_advice(inputs: ProofInputs, proof: Proof) -> dict[str, Remedy]:
+    """Return advice for a standby that only stops services that follow the store's primary. No configuration helps."""
+    keys = leader_keys(LiveState(cib=inputs.cib, now=WALL_EPOCH, settings=inputs.settings))
+    followers = resources_following(inputs.cib, keys)
+    return {
+        verdict.id: Remedy(lines=(f"# {in_words(say('timing.switch-over-first'))}",))
+        for verdict in proof.verdicts
+        if verdict.localized_message.code == "proving.standby"
+        and verdict.outcome is FaultOutcome.STAYS_DOWN
+        and all(proof.top_level_ids[name] in followers for name in verdict.affected_services)
+    }
 
 
 def _interruption_lines(inputs: ProofInputs, lines: tuple[str, ...]) -> tuple[str, ...]:

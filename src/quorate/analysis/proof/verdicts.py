@@ -170,6 +170,8 @@ def store_effects(nodes: Sequence[str], verdicts: Sequence[FaultVerdict]) -> Ite
             continue
         other_node = next(name for name in nodes if name != lost_nodes[0])
         off_ms = run.known_off_after_ms.get(lost_nodes[0])
+        if off_ms is not None and verdict.kind in ("service", "planned"):
+            off_ms = 0  # The node is fenced for a failed stop. Its primary serves until then.
         yield StoreEffect(
             verdict=verdict,
             lost_node=lost_nodes[0],

@@ -12,6 +12,7 @@ from collections import Counter
 
 import msgspec
 
+from quorate.analysis.prediction.timer import assumed_durations
 from quorate.analysis.proof.configured import ServingMode, operation_timeout_ms
 from quorate.analysis.proof.inputs import ProofInputs
 from quorate.analysis.proof.proof import form_cluster
@@ -21,6 +22,7 @@ from quorate.core.update.updater import TaskResult, UpdateJob, UpdaterTask
 from quorate.model.cib import Cib
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
+from quorate.model.sentences import LocalizedText
 from quorate.model.update import NodeUpdateTurn, PackageSurvey, UpdateOptions, UpdateRun, UpdateStep
 from quorate.model.words import in_words
 from quorate.simulation.updaters import SimulatedUpdater, UpdateTaskModel, cluster_updates
@@ -48,6 +50,7 @@ class UpdatePrediction(msgspec.Struct, frozen=True, kw_only=True):
 
     moves: tuple[PredictedMove, ...] = ()
     problem: str = ""
+    unknowns: tuple[LocalizedText, ...] = ()  # the durations that are only assumed
 
 
 class _PlannedTaskModel(UpdateTaskModel):
@@ -103,6 +106,9 @@ def predict_update(inputs: ProofInputs, plan: UpdatePlan, now: int) -> UpdatePre
             continue
         if run.step is UpdateStep.PLANNED and (refusal := _request_change(cluster, "begin", plan.node_turns, options)):
             return UpdatePrediction(problem=refusal)
+        for election in cluster.elections:
+            if election.holder == run.switchover_node:  # The operator is assumed to do this at once.
+                election.switch_over()
         if (run.node, run.step) != previous_step and previous_step[1] in _STEPS_WITH_MOVES:
             new_placements = _placements(cluster)
             moves += _moves_between(*previous_step, old_placements, new_placements, allowed_ms)
@@ -112,6 +118,7 @@ def predict_update(inputs: ProofInputs, plan: UpdatePlan, now: int) -> UpdatePre
             return UpdatePrediction(
                 moves=tuple(moves),
                 problem="" if run.step is UpdateStep.DONE else f"it stops: {in_words(last_stop_cause(run))}",
+                unknowns=tuple(assumed_durations(cluster, list(cluster.services))),
             )
     return UpdatePrediction(moves=tuple(moves), problem="it does not end")
 

@@ -17,6 +17,7 @@ from quorate.analysis.proof.inputs import NothingToProve, ProofInputs, inputs_fo
 from quorate.analysis.proof.proof import NO_FAULT_KEY, Proof, prove
 from quorate.analysis.proof.remedies import find_remedies
 from quorate.analysis.proof.text import changed_verdicts, detail_message, format_outcome
+from quorate.analysis.proof.times import read_recorded_durations
 from quorate.analysis.proof.verdicts import FaultVerdict
 from quorate.core.recording import format_1, tags
 from quorate.host import realtime
@@ -46,17 +47,20 @@ def run_task(task: Task) -> ProofResult:
         )
     except NothingToProve as error:
         return ProofResult(problem=" ".join(map(str, error.args)))
-    proof = prove(inputs.settings, inputs.cib, jobs=1)
+    durations = read_recorded_durations(task.settings.state_dir, task.settings.node)
+    inputs = msgspec.structs.replace(inputs, recorded_durations=durations)
+    proof = prove(inputs.settings, inputs.cib, jobs=1, recorded_durations=durations)
     if current_inputs is None:
         remedy_commands = {name: remedy.lines for name, remedy in find_remedies(inputs, proof, jobs=1).items()}
         return _result(
             inputs,
+            proof,
             [
                 _fault_of_verdict(verdict, proof, remedy=remedy_commands.get(verdict.id, ()))
                 for verdict in proof.verdicts
             ],
         )
-    current_proof = prove(current_inputs.settings, current_inputs.cib, jobs=1)
+    current_proof = prove(current_inputs.settings, current_inputs.cib, jobs=1, recorded_durations=durations)
     worse_keys, better_keys = (
         {verdict.key for verdict in verdicts} for verdicts in changed_verdicts(current_proof, proof)
     )
@@ -69,14 +73,15 @@ def run_task(task: Task) -> ProofResult:
         )
         for verdict in proof.verdicts
     ]
-    return _result(inputs, faults)
+    return _result(inputs, proof, faults)
 
 
-def _result(inputs: ProofInputs, faults: list[Fault]) -> ProofResult:
+def _result(inputs: ProofInputs, proof: Proof, faults: list[Fault]) -> ProofResult:
     return ProofResult(
         faults=tuple(sorted(faults, key=lambda fault: not fault.change)),
         not_simulated=(
             *inputs.not_simulated,
+            *(f"the present place of {name}" for name in proof.misplaced_services),
             *(f"{name} without a DRBD fence handler" for name in inputs.unchecked_drbd_clones),
         ),
         fencing_problems=tuple(warning.reason for warning in inputs.broken_devices),

@@ -10,8 +10,8 @@ from lxml import etree
 from quorate.analysis.drill.services import find_services, move_objections, possible_targets
 from quorate.analysis.drill.trial import DrillPlan
 from quorate.cli import drill
-from quorate.core.doctor.departure import set_transient_attribute
 from quorate.model.cib import Cib
+from quorate.model.cib.status import set_attribute
 from quorate.model.settings import Settings
 from tests.unit.core.doctor.clusters import NOW, SETTINGS
 from tests.unit.core.doctor.departure_helpers import running, status
@@ -39,7 +39,7 @@ def test_an_eligible_node_is_a_target(is_hard: bool) -> None:
 )
 def test_an_ineligible_node_is_not_a_target(name: str, value: str) -> None:
     cib = running(*BOTH, count=2)
-    set_transient_attribute(cib.root, "n2", name, value)
+    set_attribute(cib, "n2", name, value)
     assert "no other node can run web" in found(cib)
 
 
@@ -73,5 +73,5 @@ def test_changes_since_the_confirmation_are_detected(monkeypatch: pytest.MonkeyP
 
     assert changed() == []
     assert "has left n2" in " ".join(changed("n2", "n1"))
-    set_transient_attribute(cib.root, "n2", "standby", "on")
+    set_attribute(cib, "n2", "standby", "on")
     assert "no other node can run web" in " ".join(changed())

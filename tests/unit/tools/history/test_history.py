@@ -134,8 +134,8 @@ def test_each_change_is_listed_with_time_author_command_and_difference(node: Nod
     assert OLDEST_NOTE in out
 
 
-def test_a_change_that_an_agent_may_have_made_names_no_user(node: Node) -> None:
-    """Database agents call `crm_attribute` in this way."""
+def test_a_change_of_any_node_attribute_names_its_user(node: Node) -> None:
+    """Database agents call `crm_attribute` in this way, but so do administrators."""
     pair = '<nvpair id="a-1" name="{}" value="1"/>'
     for number, name in enumerate(("data-status", "standby"), 1):
         xml = (
@@ -143,7 +143,7 @@ def test_a_change_that_an_agent_may_have_made_names_no_user(node: Node) -> None:
         )
         written = msgspec.structs.replace(changed(xml, "nodes"), command=f"crm_attribute -n {name}", origin="n1")
         heading = format_heading(_change_entry(entries.encode_change(written), Position(1, number), 1))
-        assert f"{'on n1' if name == 'data-status' else 'root@n1'}  crm_attribute" in heading
+        assert "root@n1  crm_attribute" in heading
 
 
 def test_secrets_are_masked(node: Node) -> None:

@@ -16,6 +16,7 @@ SENTENCES: Mapping[str, str] = {
     "election-assumed": "假定 leader 键释放 {ms:seconds}后新的主实例开始提供服务",
     "lease-assumed": "假定存储停止 {ms:seconds}后 leader 键过期",
     "remedy-interrupts": "此操作会使 {names:several} 中断一次，请选择合适的时间",
+    "switch-over-first": "在设为待机之前，请先切换主实例（Patroni：`patronictl switchover`）",
     "offline": "{nodes:listed} 处于离线状态，在所有故障中均保持离线",
     "proof-misplaced": "模拟无法重现 {names:several} 的当前状态；故障从配置所决定的位置开始模拟",
     "election": "{attribute} 位于 {node}；假定在确认 {node} 已关机 {ms:seconds}后，它出现在存储的另一个节点上",

@@ -17,6 +17,7 @@ SENTENCES: Mapping[str, str] = {
     "lease-assumed": "the leader key is assumed to expire {ms:seconds} after the store has stopped",
     # The state from which `quorate prove` starts.
     "remedy-interrupts": "this interrupts {names:several} once, so choose the time",
+    "switch-over-first": "move the primary before such a standby (for Patroni: `patronictl switchover`)",
     "offline": "{nodes:listed} {nodes:is|are} offline, and {nodes:stays|stay} so in every fault",
     "proof-misplaced": (
         "the simulation cannot reproduce the present state of {names:several}; the faults start from where the "
