@@ -32,7 +32,7 @@ from . import (
     timing,
 )
 from .address_states import address_notes, unreachable_notes, unreachable_resources
-from .cluster_states import NodeState, pending_fencings, state_of_node, state_of_remote_node
+from .cluster_states import NodeState, pending_fencings, running_and_lost_nodes, state_of_node, state_of_remote_node
 from .departure import impact_of_leaving, lost_services_of, objection_to_reload
 from .dependencies import databases_with_local_data
 from .drbd import ClusterDrbdResource, drbd_resources
@@ -61,8 +61,13 @@ from .promises import unarmed_nodes
 from .resource_state import TRANSITIONAL_STATES, OverallState, failed_resource_ids, is_serving, state_of
 from .services import unmonitored_ids
 from .summary import holds_harmless_services, summarize_health
+from .unmeasured import Unmeasured, find_unmeasured, format_unmeasured
 
 __all__ = [
+    "Unmeasured",
+    "find_unmeasured",
+    "format_unmeasured",
+    "running_and_lost_nodes",
     "unarmed_nodes",
     "FINDING_CODES",
     "TRANSITIONAL_STATES",

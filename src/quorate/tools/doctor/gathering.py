@@ -21,10 +21,11 @@ from quorate.core.doctor import (
     MachineFacts,
     PeerFacts,
     RunningClusterFacts,
+    Unmeasured,
     disk_space_problem,
+    find_unmeasured,
     run_directory_problem,
 )
-from quorate.core.doctor.unmeasured import Unmeasured, find_unmeasured
 from quorate.model.cib import Cib, CibError
 from quorate.model.messages import peer_requests, protocol
 from quorate.model.promises import has_feeder

@@ -6,8 +6,7 @@ import json
 from collections import Counter
 from typing import Any
 
-from quorate.core.doctor import DoctorDiagnosis, Finding, Severity
-from quorate.core.doctor.unmeasured import format_unmeasured
+from quorate.core.doctor import DoctorDiagnosis, Finding, Severity, format_unmeasured
 from quorate.model.words import in_words
 from quorate.model.words.english import format_short_list
 

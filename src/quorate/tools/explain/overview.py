@@ -18,11 +18,11 @@ from quorate.core.doctor import (
     failed_resource_ids,
     format_point,
     is_serving,
+    running_and_lost_nodes,
     state_of,
     summarize_health,
     unreachable_resources,
 )
-from quorate.core.doctor.cluster_states import running_and_lost_nodes
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.pipeline import Schedule
