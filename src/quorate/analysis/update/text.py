@@ -59,6 +59,7 @@ def format_plan(plan: UpdatePlan, prediction: UpdatePrediction | None, *, is_ver
         yield f"Guest nodes are left out: {format_short_list(plan.guest_nodes)}"
     if prediction.problem:
         yield f"Not all outages are known, because in the simulation {prediction.problem}"
+    yield from (f"Note: {in_words(unknown)}" for unknown in prediction.unknowns)
     if options.window is not None:
         yield f"A node's update starts only within {format_window(options.window)}"
     yield from _format_redundancy_advice(plan)
@@ -218,6 +219,7 @@ def plan_to_json_values(
         "nodes": nodes,
         "moves": None if prediction is None else moves,
         "simulation_problem": prediction.problem if prediction is not None else "",
+        "unknowns": [in_words(unknown) for unknown in (prediction.unknowns if prediction is not None else ())],
         "objections": objections,
     }
 
