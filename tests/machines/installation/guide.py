@@ -18,6 +18,7 @@ BOTH, MEMBER = "both", "a cluster node"
 
 _ITEM = re.compile(r"^(\d+)\. ", re.MULTILINE)
 _BLOCK = re.compile(r"^ *```\n(.*?)^ *```$", re.MULTILINE | re.DOTALL)
+_FENCED = re.compile(r"^( *)```(\w*)\n(.*?)^\1```$", re.MULTILINE | re.DOTALL)
 _CODE = re.compile(r"`([^`]+)`")
 _MACHINE = re.compile(rf"\bon ({BOTH}|{MEMBER}|`(\w+)`)", re.IGNORECASE)
 
@@ -51,6 +52,15 @@ def _commands(text: str) -> list[str]:
     if block := _BLOCK.search(text):
         return textwrap.dedent(block[1]).replace("\\\n", "").splitlines()
     return [code for code in _CODE.findall(text) if re.match(r"[\w-]+ ", code)][:1]
+
+
+def code_blocks(text: str, heading: str, language: str = "") -> list[str]:
+    """Return the code blocks of one language under `heading`. Raise `ValueError` if there are none."""
+    section = text.partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
+    blocks = [textwrap.dedent(block) for _, name, block in _FENCED.findall(section) if name == language]
+    if not blocks:
+        raise ValueError(f"there is no {language or 'plain'} code block under `## {heading}`")
+    return blocks
 
 
 def put(command: str, values: Mapping[str, str]) -> str:

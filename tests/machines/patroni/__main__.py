@@ -30,12 +30,16 @@ from .rounds import STANDBY, Databases, Round, Trouble, draw_faults
 
 
 class Cluster(msgspec.Struct, frozen=True, kw_only=True):
-    """One configuration to test. `patroni` is the path of the executable."""
+    """One configuration to test. `patroni` is the path of the executable.
+
+    `changes` are settings for `patronictl edit-config`.
+    """
 
     version: str
     patroni: str
     synchronous: bool
     with_etcd: bool
+    changes: tuple[str, ...]
 
     @property
     def title(self) -> str:
@@ -97,15 +101,11 @@ def run(cluster: Cluster, count: int, seed: int, rate: int, deadline: int | None
     rng = random.Random(f"{seed} {cluster.version} {cluster.synchronous}")
     rounds: list[Round] = []
     trouble = ""
-    with Laboratory(
-        plan(cluster.patroni, synchronous=cluster.synchronous, with_etcd=cluster.with_etcd, rate=rate)
-    ) as lab:
+    with Laboratory(plan(cluster.patroni, with_etcd=cluster.with_etcd, rate=rate)) as lab:
         say(f"{cluster.title} begins in {lab.directory}")
         databases = Databases(lab, synchronous=cluster.synchronous, with_etcd=cluster.with_etcd)
         try:
-            lab.power_on()
-            if not cluster.with_etcd:
-                databases.configure()
+            databases.start(cluster.changes)
             for number, (fault, fencing) in enumerate(draw_faults(count, rng), 1):
                 if deadline is not None and clock.now() > deadline:
                     break
@@ -142,6 +142,7 @@ def main() -> int:
     parser.add_argument("--patroni", default="debian,newest")
     parser.add_argument("--modes", default="sync,async")
     parser.add_argument("--stores", default="quorate,etcd")
+    parser.add_argument("--set", action="append", default=[], metavar="NAME=VALUE", help="for patronictl edit-config")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--rate", type=int, default=10, help="pgbench transactions per second")
     parser.add_argument("--together", type=int, default=1, help="number of clusters to run in parallel")
@@ -155,6 +156,7 @@ def main() -> int:
                 patroni=programs.install(version, with_etcd=store == "etcd"),
                 synchronous=mode == "sync",
                 with_etcd=store == "etcd",
+                changes=tuple(options.set),
             )
             for store in options.stores.split(",")
             for version in options.patroni.split(",")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import random
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 import msgspec
@@ -18,20 +18,17 @@ from quorate.model.ids import SECOND
 from quorate.tools.failure import CommandFailed
 from quorate.tools.store.client import StoreConnection
 
+from . import page
 from .commits import Commit, Notes, doubles, pause
 from .nodes import NODES, WRITTEN
 
 TIMEOUT_NS = 600 * SECOND
 OFFLINE_SECONDS = 12.0  # with etcd there is no fencing, and a node stays off or disconnected for this long
 AFTER_SECONDS = 2.0
-FAILING_SECONDS = 25.0  # how long the fence device fails; longer than Patroni's ttl
+FAILING_SECONDS = 35.0  # how long the fence device fails; longer than Patroni's ttl
 _BEHIND_NS = 60 * SECOND  # a standby that is promoted at all accepts commits within this time
 _PATRONI_LOG = "/var/log/patroni.log"
 _RECENT = 200  # this many commits from before a fault are verified after it; all are verified at the end
-_ADDRESS = f"""\
-crm configure primitive pg-address IPaddr2 params ip={VIRTUAL_IP} cidr_netmask=24 op monitor interval=30s timeout=120s \\
-    op start timeout=120s op stop timeout=120s
-crm configure location pg-address-at-primary pg-address rule -inf: not_defined service-demo-leader"""
 PRIMARY, STANDBY = "power of the primary", "power of the standby"
 CABLES, REPLICATION = "cables between the nodes", "cable of the replication"
 SLOW, FAILING, CONFIRMED = (
@@ -80,13 +77,41 @@ class Databases:
         self._commits: list[Commit] = []
         self._counted: set[int] = set()  # the numbers of commits already counted as lost in an earlier round
 
-    def configure(self) -> None:
-        """Configure fencing as in docs/install.md, and the virtual IP as in docs/patroni.md."""
-        QuorateStack().wait_until_online(self._lab)
-        self._lab.run(
-            NODES[0], ["cibadmin", "--modify", "--allow-create", "--xml-text", initial_configuration_xml(NODES)]
-        )
-        self._lab.run(NODES[0], ["sh", "-c", _ADDRESS])
+    def start(self, changes: Sequence[str] = ()) -> None:
+        """Boot the nodes, and wait until both databases work. Raise `Trouble` on timeout.
+
+        Fencing is configured as in docs/install.md, and the virtual IP as in docs/patroni.md. `changes` are settings
+        for `patronictl edit-config`, each as NAME=VALUE.
+        """
+        self._lab.power_on()
+        if not self._with_etcd:
+            QuorateStack().wait_until_online(self._lab)
+            self._lab.run(
+                NODES[0], ["cibadmin", "--modify", "--allow-create", "--xml-text", initial_configuration_xml(NODES)]
+            )
+            self._lab.run(NODES[0], ["sh", "-ec", page.address_script()])
+        if changes := [*changes, *(() if self._synchronous else ("synchronous_mode=false",))]:
+            self.wait_until(self._has_recent_commit, "no node accepts commits")
+            self.patronictl(NODES[0], "edit-config", "--force", *(f"--set={change}" for change in changes))
+        self.settle()
+
+    def patronictl(self, node: str, *arguments: str) -> str:
+        return self._lab.run(node, ["patronictl", "-c", page.CONFIG, *arguments]).stdout
+
+    def switch_over(self) -> str:
+        """Make the standby the primary, wait until both databases work, and return the new primary."""
+        standby = other(self.settle()[0])
+        self.patronictl(standby, "switchover", "--force", "--candidate", standby)
+        self.wait_until(lambda: self.primary() == standby, f"{standby} is not the primary")
+        return self.settle()[0]
+
+    def wait_until(self, condition: Callable[[], object], problem: str, timeout_ns: int = TIMEOUT_NS) -> None:
+        """Wait until `condition` holds. On timeout, raise `Trouble` with `problem` and the nodes' logs."""
+        deadline = clock.now() + timeout_ns
+        while not condition():
+            if clock.now() > deadline:
+                raise Trouble(f"{problem} after {timeout_ns // SECOND} s\n{self._logs()}")
+            time.sleep(0.5)
 
     def commits(self) -> list[Commit]:
         self._commits += sorted(commit for notes in self._notes for commit in notes.news())
@@ -98,7 +123,8 @@ class Databases:
         """
         for node in NODES:
             try:
-                result = self._lab.run(node, ["curl", "-s", "-m", "20", "http://127.0.0.1:8008/cluster"], check=False)
+                url = f"http://{self._lab.plan.address(node)}:8008/cluster"
+                result = self._lab.run(node, ["curl", "-s", "-m", "20", url], check=False)
                 members = json.loads(result.stdout)["members"]
             except (LaboratoryError, ValueError, KeyError):
                 return ""
@@ -161,7 +187,7 @@ class Databases:
     def inject(self, fault: str, fencing: str, rng: random.Random) -> Round:
         """Inject one fault with the given fence device behaviour, and repair it. Raise `Trouble` if recovery fails."""
         primary, server = self.settle()
-        standby = _other(primary)
+        standby = other(primary)
         victim = standby if fault == STANDBY else primary if fault == PRIMARY else rng.choice(NODES)
         boots, known = self._init_pids(), max(0, len(self.commits()) - _RECENT)
         self._lab.set_fence_device_mode({SLOW: "slow", FAILING: "fail", CONFIRMED: "fail"}.get(fencing, "ok"))
@@ -173,7 +199,7 @@ class Databases:
         if fencing in (FAILING, CONFIRMED):
             time.sleep(FAILING_SECONDS)
             if fencing == CONFIRMED:
-                self._lab.run(_other(victim), ["stonith_admin", "--confirm", victim])
+                self._lab.run(other(victim), ["stonith_admin", "--confirm", victim])
             else:
                 self._lab.set_fence_device_mode("ok")
         if fault == CABLES and not self._with_etcd:
@@ -196,8 +222,8 @@ class Databases:
             lost=len(lost),
         )
 
-    def _query(self, node: str, query: str) -> str:
-        return self._lab.run(node, ["psql", "-h", "/run/postgresql", "-U", "postgres", "-Atc", query]).stdout
+    def query(self, node: str, query: str) -> str:
+        return self._lab.run(node, ["psql", "-h", "localhost", "-U", "postgres", "-Atc", query]).stdout
 
     def _server_identity(self, node: str) -> str:
         """Return a value that changes with each start and each promotion of the server.
@@ -205,9 +231,7 @@ class Databases:
         It is "" if the server is not a primary, even though Patroni's keys may still say that it is.
         """
         try:
-            return self._query(
-                node, "SELECT pg_postmaster_start_time(), left(pg_walfile_name(pg_current_wal_lsn()), 8)"
-            )
+            return self.query(node, "SELECT pg_postmaster_start_time(), left(pg_walfile_name(pg_current_wal_lsn()), 8)")
         except LaboratoryError:
             return ""
 
@@ -219,11 +243,7 @@ class Databases:
 
         Until then both run, and a primary without `synchronous_mode` accepts commits.
         """
-        deadline = clock.now() + TIMEOUT_NS
-        while self._init_pids() == boots:
-            if clock.now() > deadline:
-                raise Trouble(f"no node is fenced after {TIMEOUT_NS // SECOND} s\n{self._logs()}")
-            time.sleep(0.2)
+        self.wait_until(lambda: self._init_pids() != boots, "no node is fenced")
 
     def _await_commits(self, injected_at: int) -> None:
         """Wait until the surviving node has been accepting commits for a moment.
@@ -259,12 +279,12 @@ class Databases:
         """
         query = f"SELECT number FROM written WHERE number >= {min(commit.number for commit in commits)}"
         try:
-            output = self._query(primary, query)
+            output = self.query(primary, query)
         except LaboratoryError:
             if not self._with_etcd:
                 raise
             # Patroni may demote the primary once more while the etcd members reconnect.
-            output = self._query(self.settle()[0], query)
+            output = self.query(self.settle()[0], query)
         stored = set(map(int, output.split()))
         return [commit for commit in commits if commit.number not in stored]
 
@@ -272,7 +292,7 @@ class Databases:
         return doubles(self.commits())
 
 
-def _other(node: str) -> str:
+def other(node: str) -> str:
     return NODES[1 - NODES.index(node)]
 
 

@@ -25,7 +25,7 @@ def is_standby(cursor: Any) -> bool:
 
 def write(file: TextIO) -> None:
     """Insert rows until the database fails. No number is reused, as a commit of unknown outcome may be in the table."""
-    connection = psycopg2.connect(host="/run/postgresql", user="postgres", dbname="postgres", connect_timeout=3)
+    connection = psycopg2.connect(host="localhost", user="postgres", dbname="postgres", connect_timeout=3)
     connection.autocommit = True
     try:
         cursor = connection.cursor()
