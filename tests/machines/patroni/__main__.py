@@ -1,8 +1,8 @@
 """Run stock Patroni on two nodes under pgbench, and inject faults.
 
 Each combination of Patroni version, mode and store gets --rounds power cuts and as many cable cuts, in random order.
-The exit code is 0 if there were never two primaries, losing the standby never stopped the primary, and no acknowledged
-commit was lost with `synchronous_mode`.
+With quorate's store, the --scenarios come first. The exit code is 0 if they passed, there were never two primaries,
+losing the standby never stopped the primary, and no acknowledged commit was lost with `synchronous_mode`.
 """
 
 from __future__ import annotations
@@ -27,6 +27,7 @@ from quorate.model.ids import SECOND
 from . import programs
 from .nodes import plan
 from .rounds import STANDBY, Databases, Round, Trouble, draw_faults
+from .scenarios import SCENARIOS
 
 
 class Cluster(msgspec.Struct, frozen=True, kw_only=True):
@@ -91,7 +92,7 @@ def format_pauses(rounds: Sequence[Round]) -> list[str]:
     return lines
 
 
-def run(cluster: Cluster, count: int, seed: int, rate: int, deadline: int | None) -> Verdict:
+def run(cluster: Cluster, scenarios: Sequence[str], count: int, seed: int, rate: int, deadline: int | None) -> Verdict:
     """Test one cluster. No fault is injected after the time `deadline`.
 
     The disks and logs of a cluster that fails are kept. Raise `LaboratoryError` or `StackError` if it cannot be
@@ -106,6 +107,8 @@ def run(cluster: Cluster, count: int, seed: int, rate: int, deadline: int | None
         databases = Databases(lab, synchronous=cluster.synchronous, with_etcd=cluster.with_etcd)
         try:
             databases.start(cluster.changes)
+            for name in () if cluster.with_etcd else scenarios:
+                say(f"{cluster.title} {name}: {SCENARIOS[name](lab, databases)}")
             for number, (fault, fencing) in enumerate(draw_faults(count, rng), 1):
                 if deadline is not None and clock.now() > deadline:
                     break
@@ -139,6 +142,7 @@ def say(text: str) -> None:
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.machines.patroni", description=__doc__)
     parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--scenarios", default=",".join(SCENARIOS), help="default: %(default)s")
     parser.add_argument("--patroni", default="debian,newest")
     parser.add_argument("--modes", default="sync,async")
     parser.add_argument("--stores", default="quorate,etcd")
@@ -148,6 +152,9 @@ def main() -> int:
     parser.add_argument("--together", type=int, default=1, help="number of clusters to run in parallel")
     parser.add_argument("--minutes", type=int, help="inject no fault after this many minutes")
     options = parser.parse_args()
+    scenarios = [name for name in options.scenarios.split(",") if name]
+    if unknown := [name for name in scenarios if name not in SCENARIOS]:
+        parser.error(f"there is no scenario {unknown[0]}; choose from {', '.join(SCENARIOS)}")
     deadline = None if options.minutes is None else clock.now() + options.minutes * 60 * SECOND
     try:
         clusters = [
@@ -165,13 +172,16 @@ def main() -> int:
         with ThreadPoolExecutor(options.together) as threads:
             verdicts = list(
                 threads.map(
-                    lambda cluster: run(cluster, options.rounds, options.seed, options.rate, deadline), clusters
+                    lambda cluster: run(cluster, scenarios, options.rounds, options.seed, options.rate, deadline),
+                    clusters,
                 )
             )
     except (programs.Missing, LaboratoryError, StackError) as error:
         say(f"patroni: {error}")
         return 1
-    for with_etcd, synchronous in sorted({(cluster.with_etcd, cluster.synchronous) for cluster in clusters}):
+    for with_etcd, synchronous in sorted(
+        {(cluster.with_etcd, cluster.synchronous) for cluster in clusters if options.rounds}
+    ):
         say(
             f"{'Two etcd members' if with_etcd else 'The store'}, {'with' if synchronous else 'without'} synchronous_mode:"
         )

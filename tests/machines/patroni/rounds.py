@@ -27,7 +27,7 @@ OFFLINE_SECONDS = 12.0  # with etcd there is no fencing, and a node stays off or
 AFTER_SECONDS = 2.0
 FAILING_SECONDS = 35.0  # how long the fence device fails; longer than Patroni's ttl
 _BEHIND_NS = 60 * SECOND  # a standby that is promoted at all accepts commits within this time
-_PATRONI_LOG = "/var/log/patroni.log"
+PATRONI_LOG = "/var/log/patroni.log"
 _RECENT = 200  # this many commits from before a fault are verified after it; all are verified at the end
 PRIMARY, STANDBY = "power of the primary", "power of the standby"
 CABLES, REPLICATION = "cables between the nodes", "cable of the replication"
@@ -158,12 +158,12 @@ class Databases:
         return state.mode == "both" and not state.why
 
     def settle(self) -> tuple[str, str]:
-        """Wait until both databases work. Return the primary and its `_server_identity`. Raise `Trouble` on timeout."""
+        """Wait until both databases work. Return the primary and its `server_identity`. Raise `Trouble` on timeout."""
         deadline = clock.now() + TIMEOUT_NS
         while (
             not (primary := self.primary())
             or not self._has_recent_commit()
-            or not (server := self._server_identity(primary))
+            or not (server := self.server_identity(primary))
         ):
             if clock.now() > deadline:
                 raise Trouble(f"the databases are not both back after {TIMEOUT_NS // SECOND} s\n{self._logs()}")
@@ -178,7 +178,7 @@ class Databases:
         lines = []
         for node in NODES:
             lines.append(f"---- {node}")
-            lines += (*self._tail(node, _PATRONI_LOG), *self._tail(node, "/var/log/boot-0.log"))
+            lines += (*self._tail(node, PATRONI_LOG), *self._tail(node, "/var/log/boot-0.log"))
         return "\n".join(lines)
 
     def _tail(self, node: str, path: str) -> list[str]:
@@ -225,7 +225,7 @@ class Databases:
     def query(self, node: str, query: str) -> str:
         return self._lab.run(node, ["psql", "-h", "localhost", "-U", "postgres", "-Atc", query]).stdout
 
-    def _server_identity(self, node: str) -> str:
+    def server_identity(self, node: str) -> str:
         """Return a value that changes with each start and each promotion of the server.
 
         It is "" if the server is not a primary, even though Patroni's keys may still say that it is.
@@ -265,7 +265,7 @@ class Databases:
     def _is_too_far_behind(self) -> bool:
         """Return whether Patroni refuses to promote the surviving standby because of `maximum_lag_on_failover`."""
         return any(
-            "exceeds maximum replication lag" in line for node in NODES for line in self._tail(node, _PATRONI_LOG)
+            "exceeds maximum replication lag" in line for node in NODES for line in self._tail(node, PATRONI_LOG)
         )
 
     def lost(self) -> list[Commit]:

@@ -30,6 +30,10 @@ NEEDRESTART_DIR = Path("/etc/needrestart/restart.d")
 # where packages install units; a unit of the same name in LOCAL_UNIT_DIR overrides them
 PACKAGE_UNIT_DIRS = (Path("/lib/systemd/system"), Path("/usr/lib/systemd/system"))
 PACEMAKER_UNIT_ALIAS = "pacemaker.service"
+PATRONI_UNITS = ("patroni.service", "patroni@.service")
+# This is also the name of the drop-in that the cluster writes below /run for a unit that it manages. That one has the
+# opposite order and replaces this one. `Before=` in quorate.service could not be replaced, and would be a cycle.
+PATRONI_DROP_IN = "50-quorate.conf"
 SHARED_DIRS = (
     "share/man/man8",
     "share/bash-completion/completions",
@@ -90,6 +94,7 @@ def required_symlinks(prefix: Path, root: Path = Path("/")) -> list[Symlink]:
             _shared_file_links,
             _agent_links,
             _needrestart_links,
+            _patroni_links,
             _pacemaker_alias_links,
         )
         for link in make_links(prefix, root)
@@ -151,6 +156,14 @@ def _needrestart_links(prefix: Path, root: Path) -> Iterator[Symlink]:
     directory = prefix / "share/quorate/needrestart"
     for name in _file_names(path_in_root(root, directory)):
         yield Symlink(NEEDRESTART_DIR / name, directory / name, name.removesuffix(".service"))
+
+
+def _patroni_links(prefix: Path, root: Path) -> Iterator[Symlink]:
+    """Yield the drop-ins that order Patroni after quorate, whose store it needs until it has stopped."""
+    drop_in = prefix / "share/quorate/systemd/patroni.conf"
+    if path_in_root(root, drop_in).exists():
+        for unit in PATRONI_UNITS:
+            yield Symlink(PACKAGE_UNIT_DIRS[-1] / f"{unit}.d" / PATRONI_DROP_IN, drop_in)
 
 
 def _pacemaker_alias_links(prefix: Path, root: Path) -> Iterator[Symlink]:
