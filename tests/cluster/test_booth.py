@@ -18,6 +18,7 @@ from quorate.lab.kernel import boottime_ns
 from quorate.lab.plan import LabPlan
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, StackError
 from quorate.lab.stacks.quorate import BIN, new_key
+from tests.machines.installation.guide import DOCS, code_blocks, put
 
 BOOTH = os.environ.get("QUORATE_BOOTH", "")  # the directory with the unpacked packages
 pytestmark = [pytest.mark.namespaces, pytest.mark.skipif(not BOOTH, reason="needs booth: make booth")]
@@ -26,27 +27,13 @@ SITES = {"10.77.0.101": ("a1", "a2"), "10.77.0.102": ("b1", "b2")}
 EAST, WEST = SITES
 ARBITRATOR = "judge"
 NODES = (*SITES[EAST], *SITES[WEST], ARBITRATOR)
-CONF = f"""\
-transport = UDP
-port = 9929
-arbitrator = 10.77.0.{len(NODES)}
-site = {EAST}
-site = {WEST}
-ticket = web
-    expire = 60
-    acquire-after = 30
-    timeout = 3
-    retries = 3
-"""
+# The page uses the addresses of the lab.
+_, CONF, SITE_SCRIPT = code_blocks((DOCS / "booth.md").read_text(), "Set it up")
 CONFIGURATION = f"""\
 property stonith-enabled=true stonith-action=reboot
 op_defaults timeout=120s
 primitive power stonith:fence_laboratory params pcmk_host_list="{{nodes}}"
-primitive booth-address ocf:heartbeat:IPaddr2 params ip={{site}} cidr_netmask=24
-primitive booth ocf:pacemaker:booth-site op monitor interval=10s
-group booth-site booth-address booth meta resource-stickiness=INFINITY
-primitive address ocf:heartbeat:IPaddr2 params ip={VIRTUAL_IP} cidr_netmask=24
-rsc_ticket address-needs-web web: address loss-policy={{policy}}
+primitive address ocf:heartbeat:IPaddr2 params ip={VIRTUAL_IP} cidr_netmask=24 meta target-role=Stopped
 """
 AGENTS = "/usr/lib/ocf/resource.d/pacemaker"
 NO_IPV6 = (
@@ -84,8 +71,10 @@ class Sites:
     def configure(self, policy: str) -> None:
         for site, members in SITES.items():
             self.stack.wait_until_online(self.lab, members)
-            text = CONFIGURATION.format(nodes=" ".join(members), site=site, policy=policy)
+            text = CONFIGURATION.format(nodes=" ".join(members))
             self.lab.run(members[0], ["crm", "configure", "load", "update", "-"], input=text, timeout=300)
+            script = put(SITE_SCRIPT, {EAST: site, "loss-policy=fence": f"loss-policy={policy}"})
+            self.lab.run(members[0], ["sh", "-ec", f"{script}crm resource start address"], timeout=300)
             self.until(f"booth answers at {site}", lambda site=site: "ticket: web" in self.booth("list", "-s", site))
 
     def until(self, what: str, ask: object) -> None:

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import textwrap
+
+from tests.machines.installation.guide import DOCS, code_blocks
 from tests.machines.vms.site import MOUNT_POINT, Site
 
 REPLICATION_CABLE = "san1"
@@ -13,12 +16,7 @@ resource data {{
   disk /dev/ubdb;
   meta-disk internal;
   net {{ protocol C; ping-int 3; ping-timeout 30; connect-int 4; timeout 35; }}
-  disk {{ fencing {policy}; c-plan-ahead 0; resync-rate 50M; }}
-  handlers {{
-    fence-peer "/usr/lib/drbd/crm-fence-peer.sh";
-    after-resync-target "/usr/lib/drbd/crm-unfence-peer.sh";
-  }}
-  on c1 {{ address 10.77.4.1:7788; }}
+{fencing}  on c1 {{ address 10.77.4.1:7788; }}
   on c2 {{ address 10.77.4.2:7788; }}
 }}
 R
@@ -56,9 +54,16 @@ def drbd_shows(pattern: str) -> str:
 IN_SYNC = drbd_shows("cs:Connected*ds:UpToDate/UpToDate")
 
 
+def fencing_sections(policy: str) -> str:
+    """Return the sections of docs/drbd.md with this fencing policy, and with a resync rate that suits the machines."""
+    (sections,) = code_blocks((DOCS / "drbd.md").read_text(), "Set-up", "text")
+    before, after = sections.split("fencing resource-and-stonith;")
+    return textwrap.indent(f"{before}fencing {policy}; c-plan-ahead 0; resync-rate 50M;{after}", "  ")
+
+
 def create_drbd(site: Site, policy: str, fill: str = "") -> None:
     """Create the DRBD resource with this fencing policy, and a file system on it. The script `fill` adds its files."""
-    site.run_on_all(_RESOURCE_FILE.format(policy=policy, mount_point=MOUNT_POINT))
+    site.run_on_all(_RESOURCE_FILE.format(fencing=fencing_sections(policy), mount_point=MOUNT_POINT))
     site.run("c1", _FORMAT.format(mount_point=MOUNT_POINT, fill=fill))
 
 

@@ -14,7 +14,7 @@ import time
 from collections.abc import Callable
 from contextlib import closing
 
-from tests.machines.installation.guide import DOCS
+from tests.machines.installation.guide import DOCS, code_blocks
 from tests.machines.storage.machines import CONTROLLERS, Trouble, other_than
 from tests.machines.storage.stack import until
 from tests.machines.vms.lab import now
@@ -31,7 +31,6 @@ from tests.machines.vms.writer import Writer
 
 _CABLES = (*HEARTBEAT_CABLES, "bus")
 _BRIEF_CUT_SECONDS = 6  # a little longer than the token timeout
-_CODE_BLOCK = re.compile(r"(?ms)^```\n(.*?)^```$")
 _PLACEHOLDERS = {
     "/dev/disk/by-id/SMALL-DISK": "/dev/shelf/d0",
     "/dev/disk/by-id/DISK": "/dev/shelf/d6",
@@ -68,8 +67,8 @@ def set_up(site: Site) -> None:
     site.run_on_all(LEDGER_UNIT + _PREPARE_NODE)
     site.start_quorate("corosync")
     site.configure(FENCE_DEVICES.format(delay="") + "property stonith-action=off")
-    section = (DOCS / "gfs2.md").read_text().partition("\n## Set it up\n")[2].partition("\n## ")[0]
-    _, *blocks = _CODE_BLOCK.findall(section)  # the image has what the first block installs
+    # The image has what the first block installs.
+    _, *blocks = code_blocks((DOCS / "gfs2.md").read_text(), "Set it up")
     for block in blocks:
         for placeholder, value in _PLACEHOLDERS.items():
             block = block.replace(placeholder, value)

@@ -8,6 +8,8 @@ import time
 from collections.abc import Iterator, Sequence
 from functools import partial
 
+from tests.machines.installation.guide import DOCS, code_blocks
+
 from .cases import basic_takeovers, select_events, start_writing, volume
 from .changes import Changes
 from .disks import Disks
@@ -22,14 +24,11 @@ from .takeovers import Takeovers
 LAST_RELEASE = "6d994e32"
 MINUTES_PER_COUNT = 3  # the default count of 20 gives an hour
 
-# These two scripts follow "Files by NFS" and "When a disk is missing" in docs/storage.md.
-_CLIENTS = """set -e
-crm configure primitive clients-{name} ocf:quorate:NfsClients params directories=/srv/{name}/home server=storage \\
-    op monitor interval=5s timeout=60s op start timeout=120s op stop timeout=120s
-crm configure modgroup nas-{name} add clients-{name} before export-{name}-home
-crm_resource --wait
-chmod 777 /srv/{name}/home
-"""
+(_ADD_CLIENTS,) = (
+    block for block in code_blocks((DOCS / "storage.md").read_text(), "Make a set") if "NfsClients" in block
+)
+_CLIENTS = f"set -e\n{_ADD_CLIENTS}crm_resource --wait\nchmod 777 /srv/md11/home\n".replace("md11", "{name}")
+# This follows "When a disk is missing" in docs/storage.md.
 _ADD_PARITY_LOG = """mdadm --wait /dev/{name}
 set -e
 crm resource stop {name}

@@ -1,0 +1,44 @@
+"""The manual's examples of resources that depend on each other are accepted, each as one change.
+
+A primitive that is committed before its group, bundle or rule starts at once, on any node.
+"""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from tests.machines.installation.guide import DOCS, code_blocks
+
+from .shells import ADDRESS_AGENTS, Shell, install_agents
+
+AGENTS = {
+    **ADDRESS_AGENTS,
+    ("heartbeat", "Filesystem"): (("device", True), ("directory", True), ("fstype", True)),
+    ("heartbeat", "pgsql"): (),
+    ("heartbeat", "redis"): (),
+    ("pacemaker", "booth-site"): (),
+}
+
+
+@pytest.mark.parametrize(
+    ("page", "heading", "path"),
+    [
+        ("install", "A service with data", "group[@id='database']/primitive[@id='db']"),
+        ("patroni", "How clients find the primary", "rsc_location[@rsc='pg-address']/rule"),
+        ("booth", "Set it up", "group[@id='booth-site']/primitive[@id='booth']"),
+        ("bundles", "Run a service inside a bundle", "bundle[@id='cache']/primitive[@id='redis']"),
+    ],
+)
+def test_the_example_is_one_change(shell: Shell, page: str, heading: str, path: str) -> None:
+    install_agents(shell.agents, AGENTS)
+    assert shell.run("configure", "primitive", "address", "IPaddr2", "ip=192.0.2.1").code == 0
+    text = "".join(code_blocks((DOCS / f"{page}.md").read_text(), heading))
+    assert "crm configure primitive" not in text
+    (statements,) = re.findall(r"(?ms)^crm configure load update - <<END\n(.*?)^END$", text)
+
+    result = shell.run("configure", "load", "update", "-", stdin=statements)
+
+    assert result.code == 0, result.err
+    assert result.configuration.find(f".//{path}") is not None
