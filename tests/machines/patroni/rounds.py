@@ -235,6 +235,13 @@ class Databases:
         except LaboratoryError:
             return ""
 
+    def is_standby(self, node: str) -> bool:
+        """Return whether the server runs as a standby, and accepts connections."""
+        try:
+            return self.query(node, "SELECT pg_is_in_recovery()").strip() == "t"
+        except LaboratoryError:
+            return False
+
     def _init_pids(self) -> list[int]:
         return [self._lab.state(node)["pid"] for node in NODES]
 

@@ -32,8 +32,11 @@ def rewind_diverged_primary(lab: Laboratory, databases: Databases) -> str:
     standby, log_length = other(primary), len(lab.read(primary, PATRONI_LOG))
     lab.run(primary, ["quorate", "stop", "--force"])
     lab.cut(primary, "net0")
-    databases.query(primary, "SET synchronous_commit = local; CREATE TABLE diverged ()")
+    # If both timelines end in the same WAL segment, Patroni may learn the timeline from the WAL receiver.
+    databases.query(primary, "SET synchronous_commit = local; CREATE TABLE diverged (); SELECT pg_switch_wal()")
     databases.wait_until(lambda: databases.server_identity(standby), f"{standby} is not promoted")
+    # Patroni reads the timeline of a stopped server from its files, which needs no entry in pg_hba.
+    databases.wait_until(lambda: databases.is_standby(primary), f"{primary} does not run as a standby")
     lab.heal(primary, "net0")
     lab.run(primary, ["systemctl", "start", "quorate"])
     healed_at = clock.now()
@@ -44,7 +47,10 @@ def rewind_diverged_primary(lab: Laboratory, databases: Databases) -> str:
     )
     duration_ns = clock.now() - healed_at
     databases.settle()
-    if "pg_rewind exit code=0" not in lab.read(primary, PATRONI_LOG)[log_length:]:
+    log = lab.read(primary, PATRONI_LOG)[log_length:]
+    if "no pg_hba.conf entry" in log:
+        raise Trouble(f"pg_hba refuses a connection of the Patroni on {primary}")
+    if "pg_rewind exit code=0" not in log:
         raise Trouble(f"{primary} streams, but was not rewound")
     if databases.query(primary, "SELECT to_regclass('diverged')").strip():
         raise Trouble(f"{primary} still has the table that {standby} never got")

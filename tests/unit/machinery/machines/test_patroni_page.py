@@ -49,7 +49,7 @@ def test_the_store_is_configured_as_on_the_page_and_where_patroni_looks(plan: La
 
 
 def test_patroni_may_ask_its_own_server_for_the_timeline(plan: LabPlan) -> None:
-    """It connects to `localhost`, which may be ::1. If that is refused, it never rewinds a diverged former primary."""
+    """It connects to `localhost`, which may be ::1. If that is refused, it may never rewind a former primary."""
     config = patroni_config(plan)
     (user,) = re.findall(r"replication: \{username: (\w+)", config)
     assert f"- host replication {user} samehost " in config
