@@ -13,11 +13,14 @@ import click
 
 from quorate.model.store import requests
 from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.progress import finish_progress
 from quorate.tools.staging import with_error_reporting
 from quorate.tools.store import holding, running
 from quorate.tools.store.channel import JobFinished
 from quorate.tools.store.client import StoreConnection, reply_error
 from quorate.tools.store.guarding import GuardedClaim
+
+from .json_output import json_option, print_json
 
 _HELP_SETTINGS = {"help_option_names": ["-h", "--help"]}
 NAME_LENGTH_MAX = 200
@@ -74,6 +77,7 @@ class _ClaimCommand(click.Command):
     metavar="NUMBER",
     help="The exit code if somebody else has the claim. Default: 1.",
 )
+@json_option
 @with_error_reporting
 def claim(
     *,
@@ -85,6 +89,7 @@ def claim(
     show: bool,
     quiet: bool,
     conflict_exit_code: int,
+    as_json: bool,
 ) -> int:
     """Claim NAME for this node: at most one node holds it. With a COMMAND (after --), run it, and keep the claim until
     it and all processes that it started have exited.
@@ -97,9 +102,11 @@ def claim(
         raise click.UsageError(f"NAME has 1 to {NAME_LENGTH_MAX} printable characters")
     if release + show + (bool(command) or for_seconds is not None) > 1:
         raise click.UsageError("--release and --show cannot be combined with each other, with --for or with a COMMAND")
+    if as_json and not show:
+        raise click.UsageError("--json needs --show")
 
     def report_conflict(owner: requests.ClaimStatus) -> int:
-        if not quiet:
+        if not quiet and not as_json:
             click.echo(f"{owner.node or 'no node'} has the claim {name}")
         return conflict_exit_code if owner.node else 1
 
@@ -107,9 +114,12 @@ def claim(
         with StoreConnection(os.environ) as connection:
             if show:
                 owner = _query_owner(connection, name)
+                if as_json:
+                    print_json({"name": name, "node": owner.node or None, "held_here": owner.is_held_by_requester})
                 if not owner.is_held_by_requester:
                     return report_conflict(owner)
-                click.echo(f"{owner.node} has the claim {name}")
+                if not as_json:
+                    click.echo(f"{owner.node} has the claim {name}")
                 return 0
             if release:
                 owner = holding.release(connection, name)
@@ -121,6 +131,7 @@ def claim(
                 owner = job.claim.acquire(wait_seconds=wait_seconds, keep_seconds=for_seconds or 0)
                 if not owner.is_held_by_requester:
                     return report_conflict(owner)
+                finish_progress()
                 exit_code = _run_command(job, name, command[0])
     except KeyboardInterrupt:
         running.exit_by_interrupt()

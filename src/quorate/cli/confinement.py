@@ -16,6 +16,8 @@ from quorate.model.words import in_words
 from quorate.tools.confinement import policy, problems
 from quorate.tools.failure import Exit, print_error_and_return
 
+from .json_output import json_option, print_json
+
 _OFF_FILE_TEXT = (
     "While this file exists, SELinux and AppArmor do not confine quorate. `quorate confinement on` deletes it.\n"
 )
@@ -23,13 +25,43 @@ _RESTART_HINT = "`quorate reload` on a node, `systemctl restart quorate-arbiter`
 
 
 @click.group(invoke_without_command=True)
+@json_option
 @click.pass_context
-def confinement(context: click.Context) -> int:
+def confinement(context: click.Context, as_json: bool) -> int:
     """Show which processes SELinux or AppArmor confines, and what they were denied.
 
     This covers the local machine only. The exit code is 1 if a process is not confined or was denied something.
     """
-    return _print_status() if context.invoked_subcommand is None else Exit.OK
+    if context.invoked_subcommand is not None:
+        return Exit.OK
+    return _print_document() if as_json else _print_status()
+
+
+def _process_state(process: problems.ConfinedProcess, is_off: bool) -> str:
+    if not process.is_confined:
+        return "not confined"
+    return "confined" if process.is_enforced and not is_off else "only logged"
+
+
+def _print_document() -> int:
+    module, is_off = problems.active_security_module(), os.path.exists(OFF_FILE)
+    found_problems = problems.confinement_problems() if module else []
+    processes = [
+        {"role": process.role, "pid": process.pid, "state": _process_state(process, is_off), "label": process.label}
+        for process in (problems.running_processes(module) if module else ())
+    ]
+    print_json(
+        {
+            "module": module or None,
+            "switched_off": is_off,
+            "processes": processes if module else None,
+            "problems": [
+                {"code": problem.code, "text": in_words(problem.localized_message), "commands": problem.lines}
+                for problem in found_problems
+            ],
+        }
+    )
+    return Exit.ERROR if found_problems else Exit.OK
 
 
 def _print_status() -> int:
@@ -40,13 +72,7 @@ def _print_status() -> int:
     is_off, processes = os.path.exists(OFF_FILE), problems.running_processes(module)
     click.echo(f"This machine uses {module}." + (" Confinement is switched off." if is_off else ""))
     for process in processes:
-        state = (
-            "not confined"
-            if not process.is_confined
-            else "confined"
-            if process.is_enforced and not is_off
-            else "only logged"
-        )
+        state = _process_state(process, is_off)
         click.echo(f"{'quorate-' + process.role:<17}{process.pid:>8}  {state:<14}{process.label}")
     if not processes:
         click.echo("No process of quorate that faces a network runs here.")

@@ -32,6 +32,8 @@ from quorate.host.probes import ProbeError
 from quorate.model.files import detector as detector_file
 from quorate.model.settings import SettingsError
 
+from .json_output import json_option
+
 _FORMATTERS: dict[str, Callable[[Sequence[DetectorFinding], ClusterObservation], str]] = {
     "text": report.format_text,
     "json": report.format_json,
@@ -72,10 +74,16 @@ class _RoundResult(msgspec.Struct, frozen=True, kw_only=True):
 )
 @click.option("--check", is_flag=True, help="Only say whether the file is valid.")
 @click.option("--example", is_flag=True, help="Print an example of the file.")
-def detect(config: str, watch: bool, output: str, metrics: str | None, check: bool, example: bool) -> int:
+@json_option
+def detect(
+    config: str, watch: bool, output: str, metrics: str | None, check: bool, example: bool, as_json: bool
+) -> int:
     """Check from outside whether a cluster is split into two parts.
 
     It works for quorate and for other cluster software."""
+    if as_json and (check or example or output == "plugin"):
+        raise click.UsageError("--json cannot be combined with --check, --example or --output plugin")
+    output = "json" if as_json else output
     if example:
         click.echo(detector_file.EXAMPLE, nl=False)
         return 0

@@ -38,6 +38,7 @@ from quorate.model.ids import MILLISECOND
 from quorate.model.reports import ExitCode
 from quorate.model.words import in_words
 
+from .json_output import json_option, print_json
 from .wrapper import config_option
 
 _POLL_SECONDS = 0.4
@@ -258,7 +259,8 @@ def _format_slot(slot: dict[str, Any]) -> str:
 
 @disk.command()
 @_common_options
-def check(config: str | None, arbiter: str, device: str | None) -> int:
+@json_option
+def check(config: str | None, arbiter: str, device: str | None, as_json: bool) -> int:
     """Check the quorum disk, its speed and its timing settings."""
     try:
         context = _DiskContext(config, arbiter, device)
@@ -271,10 +273,10 @@ def check(config: str | None, arbiter: str, device: str | None) -> int:
     except OSError as error:
         problems = [f"{context.path}: cannot be read: {error.strerror}; check the disk and its cables"]
     quorum_disk.file.close()
-    for line in problems:
-        click.echo(line)
-    if not problems:
-        click.echo(f"{context.path}: nothing is wrong")
+    if as_json:
+        print_json({"device": str(context.path), "problems": problems})
+    else:
+        click.echo("\n".join(problems) or f"{context.path}: nothing is wrong")
     return ExitCode.ERROR if problems else 0
 
 

@@ -23,6 +23,7 @@ from quorate.model.cib import Cib, CibError
 from quorate.model.cib.document import CONFIGURATION_SECTIONS
 from quorate.model.patterns import lazy_pattern
 from quorate.model.settings import SettingsError
+from quorate.model.state.drills import Drill
 from quorate.model.state.history import (
     DIRECTORY,
     FORK_NAME,
@@ -51,6 +52,8 @@ from quorate.tools.staging import (
     with_quorate_error_prefix,
 )
 from quorate.tools.times import parse_time
+
+from .json_output import json_option, print_json
 
 DEFAULT_ENTRY_COUNT = 20
 PEER_TIMEOUT_SECONDS = 15.0
@@ -206,12 +209,15 @@ def history(context: click.Context, config: str | None, count: int, everything: 
 @click.option(
     "--xml", "as_xml", is_flag=True, help="Print the whole configuration as XML, for cibadmin and crm_simulate."
 )
+@json_option
 @click.pass_obj
 @with_quorate_error_prefix
-def show(config: str | None, entry: tuple[str, ...], as_xml: bool) -> int:
+def show(config: str | None, entry: tuple[str, ...], as_xml: bool, as_json: bool) -> int:
     """Show what ENTRY changed.
 
     For a fork, the command shows the changes that the cluster does not have. This also ends the warning about the fork in crm_mon."""
+    if as_xml and as_json:
+        raise click.UsageError("--xml and --json exclude each other")
     selector = " ".join(entry)
     source = HistorySource(config)
     if as_xml:
@@ -221,6 +227,9 @@ def show(config: str | None, entry: tuple[str, ...], as_xml: bool) -> int:
         fork = source.fetch_fork(selector)
         base = Cib.parse(fork.base) if fork.base else source.current_cib()
         lines = format_difference(base, Cib.parse(fork.document))
+        if as_json:
+            print_json({"fork": selector, "compared_with": "base" if fork.base else "now", "difference": lines})
+            return 0
         heading = (
             "What this fork changed and is not in the cluster"
             if fork.base
@@ -229,6 +238,9 @@ def show(config: str | None, entry: tuple[str, ...], as_xml: bool) -> int:
         print_lines([f"{heading}:", *lines] if lines else [f"{selector} says the same as the present configuration"])
         return 0
     history_entry = source.find_entry(selector)
+    if as_json:
+        print_json(text.entry_as_dict(history_entry))
+        return 0
     print_lines(
         [
             text.format_heading(history_entry),
@@ -241,15 +253,19 @@ def show(config: str | None, entry: tuple[str, ...], as_xml: bool) -> int:
 @history.command(context_settings=_HELP_SETTINGS)
 @click.argument("old")
 @click.argument("new", default=_CURRENT_CIB_SELECTOR)
+@json_option
 @click.pass_obj
 @with_quorate_error_prefix
-def diff(config: str | None, old: str, new: str) -> int:
+def diff(config: str | None, old: str, new: str, as_json: bool) -> int:
     """Show what changed from entry OLD to entry NEW.
 
     Without NEW, OLD is compared with the present configuration. The exit code is 1 if there is a difference."""
     source = HistorySource(config)
     lines = format_difference(source.select_cib(old), source.select_cib(new))
-    print_lines(lines or ["Both are the same"])
+    if as_json:
+        print_json({"old": old, "new": new, "difference": lines})
+    else:
+        print_lines(lines or ["Both are the same"])
     return 1 if lines else 0
 
 
@@ -305,14 +321,18 @@ def restore(
 
 
 @history.command(context_settings=_HELP_SETTINGS)
+@json_option
 @click.pass_obj
 @with_quorate_error_prefix
-def drills(config: str | None) -> int:
+def drills(config: str | None, as_json: bool) -> int:
     """List the failovers that were tested with `quorate drill`."""
     try:
         past_drills = read_drills(HistorySource(config).state_dir).drills
     except OSError as error:
         raise CommandFailed(Exit.INSUFFICIENT_PRIV, f"The record of drills cannot be read: {error.strerror}") from None
+    if as_json:
+        print_json({"drills": [_drill_document(drill) for drill in past_drills]})
+        return 0
     print_lines(
         [text.format_drill(drill) for drill in past_drills]
         or ["No failover was tested yet; `quorate drill SERVICE` does it"]
@@ -321,9 +341,10 @@ def drills(config: str | None) -> int:
 
 
 @history.command(context_settings=_HELP_SETTINGS)
+@json_option
 @click.pass_obj
 @with_quorate_error_prefix
-def updates(config: str | None) -> int:
+def updates(config: str | None, as_json: bool) -> int:
     """List the last runs of `quorate update`."""
     with closing(open_backend(HistorySource(config).invocation)) as backend:
         update_history = backend.status().updates or Updates()
@@ -331,11 +352,40 @@ def updates(config: str | None) -> int:
         *update_history.finished_runs,
         *([update_history.run] if update_history.run is not None and update_history.run.is_approved else []),
     ]
+    if as_json:
+        from quorate.analysis.update.text import to_json_values
+
+        print_json({"updates": to_json_values(None, runs)["earlier"]})  # as in `quorate update status --json`
+        return 0
     print_lines(
         [line for run in runs for line in text.format_update_run(run)]
         or ["No update has run yet; `quorate update` does it"]
     )
     return 0
+
+
+def _drill_document(drill: Drill) -> dict[str, object]:
+    """Return a drill for `--json`. The record has -1 for a duration that is not known."""
+    steps = [
+        {
+            "kind": "return" if step.kind == "return" else "failover",
+            "from": step.origin,
+            "to": step.target,
+            "predicted_ms": step.predicted_ms if step.predicted_ms >= 0 else None,
+            "measured_ms": step.measured_ms if step.measured_ms >= 0 else None,
+            "took_ms": step.took_ms if step.took_ms >= 0 else None,
+        }
+        for step in drill.steps
+    ]
+    return {
+        "id": drill.id,
+        "service": drill.service,
+        "at": drill.at,
+        "user": drill.user,
+        "hard": drill.cuts_power,
+        "outcome": drill.outcome or None,
+        "steps": steps,
+    }
 
 
 def _commit(source: HistorySource, patch: bytes) -> None:

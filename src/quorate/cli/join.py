@@ -412,7 +412,9 @@ def _check_start(settings_path: Path) -> None:
 
 def _start(settings: Settings) -> int:
     from quorate.tools.enrolment.start import start_node
+    from quorate.tools.progress import set_step
 
+    set_step("Waiting for this node to start and to meet the others")
     try:
         start_node(settings, click.echo, awaits_peer=True)
     except CommandFailed as failure:

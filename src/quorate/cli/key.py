@@ -16,6 +16,7 @@ from quorate.model import settings
 from quorate.model.engine import control as engine_control
 from quorate.model.reports import ExitCode
 
+from .json_output import json_option, print_json
 from .wrapper import config_option
 
 _TIMEOUT_SECONDS = 10
@@ -29,7 +30,8 @@ class _EngineNoAnswerError(Exception):
 @click.command()
 @click.argument("what", type=click.Choice(["status", "reload"]))
 @config_option
-def key(what: str, config: str | None) -> int:
+@json_option
+def key(what: str, config: str | None, as_json: bool) -> int:
     """Show which key each node has (status), or read this node's key file again (reload)."""
     try:
         paths = places.places(places.load_settings(places.config_path(config)))
@@ -45,12 +47,33 @@ def key(what: str, config: str | None) -> int:
     if isinstance(answer, engine_control.UnsupportedRequestReply):
         click.echo(answer.cause, err=True)
         return ExitCode.ERROR
-    for line in format_status(answer):
-        click.echo(line)
+    if as_json:
+        print_json(status_document(answer))
+    else:
+        click.echo("\n".join(format_status(answer)))
     if answer.problem:
         click.echo(f"error: {answer.problem}; the running keys stay in use", err=True)
         return ExitCode.CONFIG
     return 0
+
+
+def status_document(status: engine_control.KeyStatus) -> dict[str, object]:
+    """Return the state of the keys for `--json`. The engine reports an epoch that it does not know as 0."""
+    return {
+        "sending_epoch": status.sending_epoch,
+        "accepted_epochs": status.accepted_epochs,
+        "retiring_epochs": status.retiring_epochs,
+        "peers": [
+            {
+                "node": peer.peer,
+                "up": peer.is_up,
+                "sending_epoch": peer.sending_epoch or None,
+                "newest_epoch": peer.newest_epoch or None,
+            }
+            for peer in status.peers
+        ],
+        "problem": status.problem or None,
+    }
 
 
 def format_status(status: engine_control.KeyStatus) -> list[str]:

@@ -21,6 +21,9 @@ from quorate.lab.machine import LaboratoryError
 from quorate.lab.plan import LabPlan
 from quorate.lab.stacks import StackError
 from quorate.lab.stacks.configuration import VIRTUAL_IP, initial_configuration_xml, nvpairs
+from quorate.tools.progress import set_step
+
+from .json_output import json_option, print_json
 
 # Pure functions that adapt an administrator's configuration for the lab: the emulated fence device replaces the real
 # ones, and dummy agents replace the services.
@@ -211,7 +214,9 @@ def up(name: str, nodes: str | None, cib: Path | None, real_agents: bool, engine
         try:
             click.echo(f"Starting {', '.join(names)}")
             laboratory.power_on()
+            set_step(f"Waiting for {', '.join(names)} to form a cluster")
             stack.wait_until_online(laboratory)
+            set_step("Loading the configuration")
             if configuration_xml is not None:
                 laboratory.run(
                     names[0],
@@ -251,24 +256,36 @@ def _print_next_steps(name: str, plan: LabPlan) -> None:
 
 
 @lab.command("list")
-def list_() -> None:
+@json_option
+def list_(as_json: bool) -> None:
     """List the running test clusters and their nodes."""
     fail_on_problem(missing_prerequisite())
     running_labs = running_lab_names()
+    documents = []
     for name in running_labs:
         laboratory = _call_or_fail(lambda name=name: Laboratory.named(name))  # type: ignore[misc]
         states = laboratory.send_command("state")["nodes"]
-        click.echo(
-            f"{name}: " + ", ".join(f"{node} {_format_state(state, laboratory.plan)}" for node, state in states.items())
-        )
+        nodes = [
+            {
+                "name": node,
+                "on": state["on"],
+                "unplugged": [laboratory.plan.networks[number] for number in state["cut"]],
+            }
+            for node, state in states.items()
+        ]
+        documents.append({"name": name, "nodes": nodes})
+        if not as_json:
+            click.echo(f"{name}: " + ", ".join(map(_format_node, nodes)))
         laboratory.disconnect()  # disconnect from the lab, and leave it running
-    if not running_labs:
+    if as_json:
+        print_json({"labs": documents})
+    elif not running_labs:
         click.echo(f"No lab is up: start one with `{quorate_command()} lab up`", err=True)
 
 
-def _format_state(state: dict[str, Any], plan: LabPlan) -> str:
-    unplugged_networks = " and ".join(plan.networks[number] for number in state["cut"])
-    return ("on" if state["on"] else "off") + (f" (unplugged: {unplugged_networks})" if unplugged_networks else "")
+def _format_node(node: dict[str, Any]) -> str:
+    unplugged_note = f" (unplugged: {' and '.join(node['unplugged'])})" if node["unplugged"] else ""
+    return f"{node['name']} {'on' if node['on'] else 'off'}{unplugged_note}"
 
 
 @lab.command(context_settings={"ignore_unknown_options": True, "allow_interspersed_args": False})

@@ -8,12 +8,21 @@ import click
 
 from quorate.tools.overview import format_links
 
+from .json_output import json_option, print_json
 from .status import colour_if_enabled, fetch_status
 
 
 @click.command()
-def links() -> None:
+@json_option
+def links(as_json: bool) -> None:
     """Show the state of the heartbeat links to each other node."""
     reply = fetch_status()
-    click.echo(colour_if_enabled(format_links(reply.links)), nl=False)
+    if as_json:
+        rows = [
+            {"peer": link.peer, "link": link.link, "kind": link.kind, "address": link.address or None, "up": link.up}
+            for link in reply.links
+        ]
+        print_json({"node": reply.node, "links": rows})
+    else:
+        click.echo(colour_if_enabled(format_links(reply.links)), nl=False)
     sys.exit(0 if all(link.up for link in reply.links) else 1)

@@ -21,7 +21,8 @@ from quorate.tools.options import CommandOption, OptionTable
 from quorate.tools.pacemaker_commands import command_module
 from quorate.tools.shell import levels
 
-from .main import SUBCOMMANDS
+from . import completion_scripts
+from .main import SUBCOMMANDS, quorate
 
 MAN_SECTION = 8
 _SHORT_OPTION_LINE = lazy_pattern(
@@ -318,9 +319,16 @@ def generate_files() -> dict[str, str]:
     contents: dict[str, str] = {}
     for page in all_command_docs():
         contents[f"man/man{MAN_SECTION}/{page.name}.{MAN_SECTION}"] = format_man_page(page)
+        if page.name == "quorate":
+            continue
         contents[f"bash-completion/completions/{page.name}"] = format_bash_completion(page)
         contents[f"zsh/site-functions/_{page.name}"] = format_zsh_completion(page)
         contents[f"fish/vendor_completions.d/{page.name}.fish"] = format_fish_completion(page)
+    # `quorate` has options at every level, and completes names too.
+    tree = completion_scripts.describe_command(quorate)
+    contents["bash-completion/completions/quorate"] = completion_scripts.format_bash(tree)
+    contents["zsh/site-functions/_quorate"] = completion_scripts.format_zsh(tree)
+    contents["fish/vendor_completions.d/quorate.fish"] = completion_scripts.format_fish(tree)
     return contents
 
 

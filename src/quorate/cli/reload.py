@@ -19,6 +19,7 @@ from quorate.host.kept_settings import node_settings
 from quorate.model import settings
 from quorate.model.ids import SECOND
 from quorate.model.reports import ExitCode
+from quorate.tools.progress import set_step
 
 from .wrapper import config_option
 
@@ -68,9 +69,12 @@ def reload(config: str | None, timeout_s: int, force: bool) -> int:
         reload_lock = ReloadLock(
             places.places(checked_settings), checked_settings, lambda text: click.echo(text, err=True)
         )
+        set_step("Waiting until no other node reloads")
         reload_lock.force_claim() if force else reload_lock.acquire(timeout_s)
         try:
+            set_step("Waiting for this node to run the installed version")
             problems = _request_reload(run_dir, reload_status.pid)
+            set_step("Waiting for the probes of the services")
             reload_lock.wait_for_probes()
         finally:
             reload_lock.release()

@@ -11,6 +11,7 @@ import click
 import msgspec
 
 from quorate.model.settings.agreed import describe_differences
+from quorate.model.settings.raw import to_raw
 from quorate.model.settings.text import format_shared_part
 from quorate.model.words import in_words
 from quorate.tools.changes.cluster import SettingsClient
@@ -24,25 +25,34 @@ from quorate.tools.changes.proposal import (
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.staging import config_option
 
+from .json_output import json_option, print_json
+
 
 @click.group(invoke_without_command=True)
+@json_option
 @click.pass_context
-def settings(context: click.Context) -> int:
+def settings(context: click.Context, as_json: bool) -> int:
     """Show the settings that the nodes share, and compare them with each quorate.toml.
 
     If somebody has edited a quorate.toml, you can adopt or discard the edit."""
-    return run_reporting_errors(lambda: _print_shared_settings(None)) if context.invoked_subcommand is None else Exit.OK
+    if context.invoked_subcommand is not None:
+        return Exit.OK
+    return run_reporting_errors(lambda: _print_shared_settings(None, as_json))
 
 
 @settings.command()
 @config_option
-def show(config: str | None) -> int:
+@json_option
+def show(config: str | None, as_json: bool) -> int:
     """Print the settings that the nodes share, in the format of quorate.toml."""
-    return run_reporting_errors(lambda: _print_shared_settings(config))
+    return run_reporting_errors(lambda: _print_shared_settings(config, as_json))
 
 
-def _print_shared_settings(config: str | None) -> int:
+def _print_shared_settings(config: str | None, as_json: bool) -> int:
     cluster_settings = SettingsClient(config).shared_settings
+    if as_json:
+        print_json({"epoch": cluster_settings.epoch, "settings": msgspec.to_builtins(to_raw(cluster_settings))})
+        return Exit.OK
     click.echo(f"# agreed by all nodes, change number {cluster_settings.epoch}")
     click.echo(format_shared_part(cluster_settings), nl=False)
     return Exit.OK
@@ -50,17 +60,18 @@ def _print_shared_settings(config: str | None) -> int:
 
 @settings.command()
 @config_option
-def diff(config: str | None) -> int:
+@json_option
+def diff(config: str | None, as_json: bool) -> int:
     """Show where a quorate.toml differs from the shared settings. The exit code is 1 if one differs."""
-    return run_reporting_errors(lambda: _print_differences(config))
+    return run_reporting_errors(lambda: _print_differences(config, as_json))
 
 
-def _print_differences(config: str | None) -> int:
+def _print_differences(config: str | None, as_json: bool = False) -> int:
     """Print how each node's quorate.toml differs from the agreed settings, and return the exit code."""
     cluster = SettingsClient(config)
     # each node's report, which includes the settings in its own file
     answers = cluster.check_settings_on_nodes(cluster.shared_settings)
-    has_differences = False
+    differences: dict[str, list[str]] = {}
     for name, report in answers.by_node.items():
         changes = (
             ("it cannot be used",)
@@ -69,16 +80,26 @@ def _print_differences(config: str | None) -> int:
             if report.is_file_outdated  # the file only has an older version of the agreed settings
             else describe_differences(cluster.shared_settings.without_change_state, report.file_settings)
         )
-        has_differences |= bool(changes)
-        for text in changes:
-            click.echo(f"{name}: {in_words(text)}")
+        differences[name] = [in_words(change) for change in changes]
+    has_differences = any(differences.values())
+    exit_code = Exit.ERROR if has_differences else Exit.OK
+    if as_json:
+        nodes = [
+            {"node": name, "differences": differences.get(name), "problem": answers.problems.get(name)}
+            for name in sorted({*differences, *answers.problems})
+        ]
+        print_json({"nodes": nodes})
+        return exit_code
+    for name, texts in differences.items():
+        for text in texts:
+            click.echo(f"{name}: {text}")
     for name, problem in answers.problems.items():
         click.echo(f"warning: {name}: {problem}", err=True)
     if has_differences:
         click.echo(
             "`quorate settings adopt NODE` makes a file the cluster's; `quorate settings discard` rewrites the files."
         )
-    return Exit.ERROR if has_differences else Exit.OK
+    return exit_code
 
 
 @settings.command()

@@ -33,6 +33,8 @@ from quorate.tools.storage.devices import LocalDevices
 from quorate.tools.storage.removal import remove_resources, with_dependents
 from quorate.tools.storage.steps import find_set_state, require_local_set, run_steps
 
+from .json_output import json_option, print_json
+
 # Shared by all `quorate storage` commands: how they are invoked, and how they report failures.
 
 
@@ -255,17 +257,31 @@ def remove_volume(name: str, volume: str, dry_run: bool, yes: bool) -> int:
 )
 @_dry_run_option
 @_yes_option
+@json_option
 @with_error_reporting
-def clients(name: str, chosen: tuple[str, ...], everybody: bool, dry_run: bool, yes: bool) -> int:
+def clients(name: str, chosen: tuple[str, ...], everybody: bool, dry_run: bool, yes: bool, as_json: bool) -> int:
     """Allow only these clients to use the volumes of SET, or show which clients are allowed.
 
     CLIENT is the iSCSI name of a machine (see /etc/iscsi/initiatorname.iscsi on that machine). For an NFS set, it is
     one network, such as 10.0.1.0/24. Clients that stay on the list keep working. With iSCSI, the others lose their
     connections at once. With NFS, all clients pause for a few seconds.
     """
+    if as_json and (chosen or everybody):
+        raise click.UsageError("--json only shows the clients; leave out CLIENT and --all")
     invocation = current_invocation()
     with _opened_backend(invocation) as backend:
         state = find_set_state(backend, name, invocation.now())
+    if as_json:
+        volumes = [
+            {"name": volume.name, "clients": volume.clients, "user": volume.user or None}
+            for volume in state.storage_set.volumes
+        ]
+        volumes += [
+            {"name": share.name, "clients": (share.clients,) if share.clients else (), "user": None}
+            for share in state.storage_set.shares
+        ]
+        print_json({"set": name, "volumes": volumes})
+        return 0
     if not chosen and not everybody:
         print_lines(access.format_access(state))
         return 0

@@ -14,9 +14,14 @@ from .wrapper import config_option
 
 
 def _parse_decision_and_node(
-    context: click.Context, parameter: click.Parameter, arguments: tuple[str, str]
+    context: click.Context, parameter: click.Parameter, arguments: tuple[str, ...]
 ) -> tuple[str, str]:
     """Return (decision, node). Accept the two arguments in either order, because users type both."""
+    if len(arguments) != 2:
+        node = next((word for word in arguments if word not in answers.DECISIONS), "NODE")
+        raise click.UsageError(
+            f"give a decision and one node (now|no NODE), for example: quorate takeover now {node}", context
+        )
     decision, node = arguments if arguments[0] in answers.DECISIONS else arguments[::-1]
     if decision not in answers.DECISIONS:
         raise click.BadParameter(
@@ -26,7 +31,7 @@ def _parse_decision_and_node(
 
 
 @click.command()
-@click.argument("decision_and_node", nargs=2, metavar="now|no NODE", callback=_parse_decision_and_node)
+@click.argument("decision_and_node", nargs=-1, metavar="now|no NODE", callback=_parse_decision_and_node)
 @click.option("--force", is_flag=True, help="Start it even if there is evidence that the node is alive.")
 @config_option
 def takeover(decision_and_node: tuple[str, str], force: bool, config: str | None) -> int:

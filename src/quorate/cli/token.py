@@ -18,6 +18,7 @@ from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.peer_requests import ask_peers
 
 from .console import distribute_secret, require_local_user, with_config_and_error_handling
+from .json_output import json_option, print_json
 
 TOKEN_PREFIX = "qc_"
 
@@ -82,10 +83,14 @@ def create(name: str, user: str, scope: TokenScope, days: int) -> int:
 
 
 @token.command("list")
+@json_option
 @with_config_and_error_handling
-def list_() -> int:
+def list_(as_json: bool) -> int:
     """List the tokens: name, user, scope, and the day on which each expires."""
     now = time.time()
+    if as_json:
+        print_json({"tokens": [_token_document(stored_token, now) for stored_token in _fetch_tokens()]})
+        return 0
     for stored_token in _fetch_tokens():
         expiry_date = time.strftime("%Y-%m-%d", time.localtime(stored_token.expires_at))
         click.echo(
@@ -108,6 +113,18 @@ def revoke(name: str) -> int:
     distribute_secret(Secret(resource=TOKENS_RESOURCE, parameter=name, value=None, changed_at=0))
     click.echo(f"The token {name} is revoked", err=True)
     return 0
+
+
+def _token_document(stored_token: ApiToken, now: float) -> dict[str, object]:
+    """Return a token for `--json`, without its hash."""
+    return {
+        "name": stored_token.name,
+        "user": stored_token.user,
+        "scope": stored_token.scope,
+        "created_at": stored_token.created_at,
+        "expires_at": stored_token.expires_at,
+        "expired": stored_token.expires_at <= now,
+    }
 
 
 def _fetch_tokens() -> tuple[ApiToken, ...]:

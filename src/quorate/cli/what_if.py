@@ -11,6 +11,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
+from typing import Literal
 
 import click
 import msgspec
@@ -29,8 +30,10 @@ from quorate.tools.doctor import stored
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.history.incidents.availability import Interruption, find_interruptions
 from quorate.tools.history.incidents.entries import Fact, FactKind
+from quorate.tools.staging import with_quorate_error_prefix
 
 from .explain import LAST, select_incident
+from .json_output import json_option, print_json
 from .replay import local_recording_dir
 
 
@@ -119,13 +122,64 @@ class OutcomeRow(msgspec.Struct, frozen=True):
     """A row of the result table: an option value, and the outcome with it."""
 
     value: str
+    # "was" is the old value. "best" and "worst" bound the outcome if it depends on an action that timed out.
+    case: Literal["was", "new", "best", "worst"]
     outcome: IncidentOutcome
+
+
+_CASE_SUFFIXES = {"was": " (was)", "new": "", "best": ", at best", "worst": ", at worst"}
+
+
+class Comparison(msgspec.Struct, frozen=True, kw_only=True):
+    """The outcomes of one incident with the old and the new value of an option."""
+
+    started_at: int
+    option: str
+    rows: list[OutcomeRow]
+    assumptions: list[str]
 
 
 def format_what_if(
     path: Path, change: str, time_text: str, past_durations: DurationsByAction | None = None
 ) -> Iterator[str]:
-    """Yield the lines of the command's output. Raises CommandFailed.
+    """Yield the lines of the command's output. Raises CommandFailed."""
+    comparison = compare_outcomes(path, change, time_text, past_durations)
+    yield f"The incident of {format_date_time(comparison.started_at)} was re-enacted in the simulator, with the outcome that it had."
+    yield ""
+    yield from _format_table(comparison.option, comparison.rows)
+    yield from comparison.assumptions
+
+
+def comparison_document(comparison: Comparison) -> dict[str, object]:
+    """Return the comparison for `--json`. The outage of a service that does not recover is null."""
+    rows = [
+        {
+            "value": row.value or None,
+            "case": row.case,
+            "fenced": row.outcome.fenced_nodes,
+            "outages": [
+                {
+                    "resource": name,
+                    "min_ms": None if outage_ns is None else outage_ns[0] // MILLISECOND,
+                    "max_ms": None if outage_ns is None else outage_ns[1] // MILLISECOND,
+                }
+                for name, outage_ns in row.outcome.outages_ns.items()
+            ],
+        }
+        for row in comparison.rows
+    ]
+    return {
+        "incident_at": comparison.started_at // SECOND,
+        "option": comparison.option,
+        "outcomes": rows,
+        "assumptions": comparison.assumptions,
+    }
+
+
+def compare_outcomes(
+    path: Path, change: str, time_text: str, past_durations: DurationsByAction | None = None
+) -> Comparison:
+    """Simulate the incident with the old and with the new value. Raises CommandFailed.
 
     `past_durations` has the durations of agent actions at other times.
     """
@@ -155,10 +209,8 @@ def format_what_if(
             Exit.UNSATISFIED,
             f"the incident of {format_date_time(incident.started_at)} cannot be re-enacted: {'; '.join(mismatches)}",
         )
-    yield f"The incident of {format_date_time(incident.started_at)} was re-enacted in the simulator, with the outcome that it had."
-    yield ""
     modified_scenario = msgspec.structs.replace(scenario, configuration=variant.configuration, cib=variant.cib)
-    rows = [OutcomeRow(f"{variant.old_value or 'default'} (was)", original_outcome)]
+    rows = [OutcomeRow(variant.old_value or "", "was", original_outcome)]
     best_outcome = _simulate(modified_scenario, assumed_durations_ns)
     worst_outcome = (
         _simulate(modified_scenario, dict.fromkeys(assumed_durations_ns, FOREVER_NS))
@@ -166,13 +218,17 @@ def format_what_if(
         else best_outcome
     )
     if format_outcome(best_outcome) == format_outcome(worst_outcome):
-        rows.append(OutcomeRow(variant.value, best_outcome))
+        rows.append(OutcomeRow(variant.value, "new", best_outcome))
     else:
         rows += [
-            OutcomeRow(f"{variant.value}, at best", best_outcome),
-            OutcomeRow(f"{variant.value}, at worst", worst_outcome),
+            OutcomeRow(variant.value, "best", best_outcome),
+            OutcomeRow(variant.value, "worst", worst_outcome),
         ]
-    yield from _format_table(variant.option, rows)
+    assumptions = list(_format_assumptions(scenario, assumed_durations_ns))
+    return Comparison(started_at=incident.started_at, option=variant.option, rows=rows, assumptions=assumptions)
+
+
+def _format_assumptions(scenario: IncidentScript, assumed_durations_ns: AssumedDurations) -> Iterator[str]:
     for node, resource, operation in assumed_durations_ns:
         seconds = assumed_durations_ns[node, resource, operation] / SECOND
         yield f"{operation} of {resource} on {node} was cut off by its timeout. At best it needs {seconds:.0f} s, at worst it never ends."
@@ -201,7 +257,10 @@ def _simulate(scenario: IncidentScript, assumed_durations_ns: AssumedDurations) 
 
 
 def _format_table(option: str, rows: list[OutcomeRow]) -> Iterator[str]:
-    cells = [(option, "not served", "fenced"), *((row.value, *format_outcome(row.outcome)) for row in rows)]
+    cells = [
+        (option, "not served", "fenced"),
+        *(((row.value or "default") + _CASE_SUFFIXES[row.case], *format_outcome(row.outcome)) for row in rows),
+    ]
     widths = [max(len(row[column]) for row in cells) for column in range(3)]
     for row in cells:
         yield "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip()
@@ -212,7 +271,9 @@ def _format_table(option: str, rows: list[OutcomeRow]) -> Iterator[str]:
 @click.argument("change", metavar="OPTION=VALUE")
 @click.option("--incident", default=LAST, metavar="TIME", help="The incident at that time (default: the last one).")
 @click.option("--recording", help="A report or a directory with recordings, instead of this node's.", metavar="PATH")
-def what_if(change: str, incident: str, recording: str | None) -> None:
+@json_option
+@with_quorate_error_prefix
+def what_if(change: str, incident: str, recording: str | None, as_json: bool) -> int:
     """Show what another setting would have changed in an incident.
 
     OPTION is an option of the cluster (stonith-timeout=90s), of a resource (web.migration-threshold=1), or of an
@@ -220,6 +281,9 @@ def what_if(change: str, incident: str, recording: str | None) -> None:
     what happened, there is no answer.
     """
     path = local_recording_dir(os.environ) if recording is None else Path(recording)
-    print_lines(
-        format_what_if(path, change, incident, stored.read_durations(path.parent) if recording is None else None)
-    )
+    past_durations = stored.read_durations(path.parent) if recording is None else None
+    if as_json:
+        print_json(comparison_document(compare_outcomes(path, change, incident, past_durations)))
+    else:
+        print_lines(format_what_if(path, change, incident, past_durations))
+    return Exit.OK

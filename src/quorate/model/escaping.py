@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import io
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import TextIO
 
 from quorate.model.patterns import lazy_pattern
@@ -45,6 +45,11 @@ def escape_for_terminal(text: str) -> str:
     the same document.
     """
     return _UNSAFE_OR_COLOUR.sub(_character_reference if text.startswith("<") else _backslash_escape, text)
+
+
+def allows_colour(environ: Mapping[str, str]) -> bool:
+    """Return whether a terminal may get colours: it supports them, and NO_COLOR (https://no-color.org) is not set."""
+    return not environ.get("NO_COLOR") and environ.get("TERM", "dumb") != "dumb"
 
 
 def escape_xml(text: str) -> str:

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, BinaryIO, Protocol
 
 import msgspec
 
-from quorate.model.escaping import escape_for_terminal, escape_lines, escape_one_line
+from quorate.model.escaping import allows_colour, escape_for_terminal, escape_lines, escape_one_line
 from quorate.model.zones import LocalTime, Zone, find_zone
 
 if TYPE_CHECKING:
@@ -91,7 +91,7 @@ class Invocation(msgspec.Struct, kw_only=True):
         """Return whether to colour the output: on a terminal that supports it, unless NO_COLOR is set
         (https://no-color.org).
         """
-        return self.out_is_tty and not self.environ.get("NO_COLOR") and self.environ.get("TERM", "dumb") != "dumb"
+        return self.out_is_tty and allows_colour(self.environ)
 
     @property
     def default_attribute_node(self) -> str | None:
