@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable
 from pathlib import Path
 
@@ -16,6 +17,7 @@ from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.idle import busy_reason
 from quorate.simulation.world import World
 from quorate.tools.failure import CommandFailed
+from tests.runner import RUNNER
 
 from .taped import Tapes
 
@@ -190,3 +192,12 @@ def test_a_mistake_gets_one_sentence(reports: dict[str, Path], change: str, said
     result = CliRunner().invoke(what_if.what_if, [change, "--recording", str(reports["power"])])
     assert result.exit_code not in (0, 1), result.output
     assert said in result.output and len(result.output.splitlines()) == 1
+
+
+def test_the_comparison_is_printed_as_json(reports: dict[str, Path]):
+    arguments = ["pgsql.stop.timeout=40s", "--recording", str(reports["standby"]), "--json"]
+    document = json.loads(RUNNER.invoke(what_if.what_if, arguments).stdout)
+    rows = [(row["value"], row["case"], row["fenced"]) for row in document["outcomes"]]
+    assert rows == [("20s", "was", ["db1"]), ("40s", "best", []), ("40s", "worst", ["db1"])]
+    assert all(0 < outage["min_ms"] <= outage["max_ms"] for outage in document["outcomes"][0]["outages"])
+    assert "was cut off by its timeout" in document["assumptions"][0]

@@ -24,16 +24,19 @@ _PATTERNS: dict[str, tuple[tuple[str, str], ...]] = {
         (r"^ *(\d[\d.]* s)  ", BOLD),
     ),
     "drill": (
-        (r"^(?:CANNOT START|NOT READY|FAILED)\b", BOLD_RED),
+        (r"^(?:CANNOT START|NOT READY)\b", BOLD_RED),
         (r"^(?:MAY FAIL|NOT CHECKED|PERHAPS|UNKNOWN)\b", YELLOW),
         (r"^READY\b", GREEN),
+        (r"^(?:takeover|failover|return)(?=  )", BOLD),
     ),
     "explain": (
         (r"^\S+: (was .*)", RED),
         (r"^\S+: is and stays (Stopped)", RED),
         (r"^\S+: is and stays (.*)", GREEN),
         (r"^\S+: (is .*, will be .*)", YELLOW),
-        (r"^!! .*", BOLD_RED),
+        (r"^\S+  +(has failed|does not run|is blocked|was\b[^:]*)", RED),  # the list of all resources
+        (r"^\S+  +(is starting|is stopping|is stopped on purpose|runs\b.*(?:not everywhere|has failed|:))", YELLOW),
+        (r"^\S+  +(runs\b.*)", GREEN),
         (r"^What would change .*:$", BOLD),
     ),
     "check": (

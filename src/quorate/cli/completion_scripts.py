@@ -37,7 +37,7 @@ _ARGUMENTS_BY_COMMAND = {
     "quorate remote-key": (_NODES,),
     "quorate takeover": (" ".join(DECISIONS), _NODES),
 }
-_WITHOUT_CLUSTER = ("init", "join", "import", "lab")  # Their nodes are not those of a cluster that runs here.
+_WITHOUT_CLUSTER = ("init", "join", "invite", "import", "lab")  # Their nodes are not those of a cluster that runs here.
 _FETCH_NAMES = "quorate 2>/dev/null </dev/null"
 
 
@@ -205,16 +205,17 @@ def _zsh_function(command: CommandSpec) -> Iterator[str]:
         specs += [f":argument:{_zsh_action(values)}" for values in command.arguments]
         specs += [f"*:argument:{_zsh_action(command.further_arguments)}"]
     yield f"{_zsh_function_name(command)}() {{"
-    yield "    local curcontext=$curcontext state state_descr line"
+    yield "    local curcontext=$curcontext state state_descr line result=1"
     yield "    local -A opt_args"
-    yield "    _arguments -C \\\n        " + " \\\n        ".join(map(shlex.quote, specs)) + " && return"
+    yield "    _arguments -C \\\n        " + " \\\n        ".join(map(shlex.quote, specs)) + " && result=0"
     if command.subcommands:
         choices = " ".join(shlex.quote(f"{name}:{spec.summary}") for name, spec in command.subcommands.items())
         yield "    case $state:$words[1] in"
-        yield f"        command:*) local -a choices=({choices}); _describe -t commands command choices ;;"
+        yield f"        command:*) local -a choices=({choices}); _describe -t commands command choices && result=0 ;;"
         for name, spec in command.subcommands.items():
-            yield f"        arguments:{name}) {_zsh_function_name(spec)} ;;"
+            yield f"        arguments:{name}) {_zsh_function_name(spec)} && result=0 ;;"
         yield "    esac"
+    yield "    return result"
     yield "}"
 
 
@@ -223,7 +224,7 @@ def _zsh_action(values: str) -> str:
         return "_files"
     if values.startswith("@"):
         return f"{{_quorate_names {values[1:]}}}"
-    return f"({values})" if values else " "
+    return f"({values})"
 
 
 # `__quorate_at PATH [FIRST [LAST]]` is true in that command, if the cursor is at an argument in that range.

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import click
 
-from quorate.lab import demonstration, own_root
-from quorate.lab.lab import control_socket_paths
+from quorate.lab import demonstration
 
-from .lab import fail_on_problem
+from .lab import become_root
 
 
 @click.command()
@@ -27,5 +26,5 @@ def demo(keep: bool, console: bool, engine: str) -> int:
     The cluster has three nodes and a web server with a virtual IP (floating IP). The nodes are namespaces, so they do
     not change this machine or its network. You need not be root if this system allows user namespaces.
     """
-    fail_on_problem(own_root.enter_user_namespace(control_socket_paths()))
+    become_root()
     return demonstration.run_demo(engine, keep or console, console)

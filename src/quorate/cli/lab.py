@@ -21,7 +21,7 @@ from quorate.lab.machine import LaboratoryError
 from quorate.lab.plan import LabPlan
 from quorate.lab.stacks import StackError
 from quorate.lab.stacks.configuration import VIRTUAL_IP, initial_configuration_xml, nvpairs
-from quorate.tools.progress import set_step
+from quorate.tools.progress import pause_progress, set_step
 
 from .json_output import json_option, print_json
 
@@ -154,11 +154,17 @@ existing_name_option = click.option(
 )
 
 
+def become_root() -> None:
+    """Start this command again in a user namespace, unless it runs as root."""
+    with pause_progress():
+        fail_on_problem(own_root.enter_user_namespace(control_socket_paths()))
+
+
 class _RootCommand(click.Command):
     """A command that runs as root, in a user namespace if necessary. Showing its help needs no privileges."""
 
     def invoke(self, ctx: click.Context) -> object:
-        fail_on_problem(own_root.enter_user_namespace(control_socket_paths()))
+        become_root()
         return super().invoke(ctx)
 
 

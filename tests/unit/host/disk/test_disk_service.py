@@ -6,6 +6,7 @@ Two nodes run in one process.
 from __future__ import annotations
 
 import asyncio
+import json
 import os
 import shutil
 import socket
@@ -575,6 +576,8 @@ def test_show_lists_the_slots_and_check_names_short_timeouts(house: House) -> No
     arguments = ["check", "--config", str(house.place / "quorate-n1.toml")]
     done = CliRunner().invoke(disk_command.disk, arguments, standalone_mode=False)
     assert (done.return_value, done.output) == (0, f"{house.place}/disk: nothing is wrong\n")
+    done = CliRunner().invoke(disk_command.disk, [*arguments, "--json"], standalone_mode=False)
+    assert (done.return_value, json.loads(done.output)) == (0, {"device": f"{house.place}/disk", "problems": []})
     toml = house.place / "quorate-n1.toml"
     toml.write_text(
         toml.read_text()

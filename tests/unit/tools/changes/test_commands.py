@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import time
 from pathlib import Path
 
@@ -332,3 +333,19 @@ def test_an_objection_of_the_peer_is_reported(cluster, monkeypatch):
     answer = peer_requests.NodeAnswer(data=peer_requests.encode("the cluster has no quorum"))
     monkeypatch.setattr(leave_command, "ask_peers", lambda *_, **__: peer_requests.PeerAnswers(answers={"n2": answer}))
     assert refused("leave --forget --yes").endswith("error: n2: the cluster has no quorum\n") and cluster.path.exists()
+
+
+def test_settings_are_shown_and_compared_as_json(cluster):
+    shown = json.loads(quorate("settings show --json").stdout)
+    assert shown == json.loads(quorate("settings --json").stdout)
+    assert shown["epoch"] == cluster.shared_settings.epoch
+    assert shown["settings"]["token_ms"] == cluster.shared_settings.token_ms
+    assert [node["name"] for node in shown["settings"]["nodes"]][:2] == ["n1", "n2"]
+    edited = msgspec.structs.replace(cluster.shared_settings.without_change_state, token_ms=500)
+    cluster.says["n2"] = CheckSettingsResult(key_fingerprints=("k",), file_settings=edited, wall_ms=0)
+    result = quorate("settings diff --json")
+    assert result.return_value == 1
+    assert json.loads(result.stdout)["nodes"][:2] == [
+        {"node": "n1", "differences": [], "problem": None},
+        {"node": "n2", "differences": ["token_ms is 500 instead of 1000"], "problem": None},
+    ]

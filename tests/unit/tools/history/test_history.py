@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import time
 from pathlib import Path
@@ -321,3 +322,12 @@ def test_a_loss_is_reported_until_it_is_reviewed(node: Node) -> None:
 @pytest.mark.parametrize("name", ["fork-9-9-zz", "fork-../../x"])
 def test_a_fork_that_is_not_here_is_named(node: Node, name: str) -> None:
     assert name in failed("show", name)
+
+
+def test_an_entry_and_a_difference_are_printed_as_json_without_secrets(node: Node) -> None:
+    node.change(dummy("web", state="/a"), command="crm configure primitive web")
+    node.change(dummy("web", state="/b", password="hunter2"), command="crm configure edit", whole=True)
+    shown, compared = run("show", "2", "--json"), run("--json", "diff", "1", "2")
+    assert json.loads(shown.stdout)["command"] == "crm configure edit"
+    assert compared.return_value == 1 and any("/b" in line for line in json.loads(compared.stdout)["difference"])
+    assert "hunter2" not in shown.stdout + compared.stdout

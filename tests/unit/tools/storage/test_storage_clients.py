@@ -134,3 +134,9 @@ def test_invalid_arguments_change_nothing(site: Site, words: tuple[str, ...], se
 def test_an_invalid_network_changes_nothing(files: Site, network: str) -> None:  # noqa: F811
     before = files.manager.cib.serialize()
     assert call("clients", "md11", network, "--yes").return_value and files.manager.cib.serialize() == before
+
+
+def test_the_clients_are_shown_as_json(site: Site) -> None:  # noqa: F811
+    call("clients", "md11", ONE, "--yes")
+    document = json.loads(call("clients", "md11", "--json").stdout)
+    assert document["set"] == "md11" and {"name": "lun", "clients": [ONE], "user": None} in document["volumes"]

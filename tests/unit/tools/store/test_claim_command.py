@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import os
 import pty
 import select
@@ -205,3 +206,11 @@ def test_a_claim_is_not_given_back_under_a_running_command(store: Played) -> Non
     store.answer = lambda request: rq.RefusedReply(code="held-by-command", subject="backup")
     code, err = run("backup", "--release")
     assert code == 1 and has_message(err, "store.held-by-command")
+
+
+@pytest.mark.parametrize(("node", "is_held", "exit_code"), [("n1", True, 0), ("n2", False, 1), ("", False, 1)])
+def test_a_claim_is_shown_as_json(store: Played, node: str, is_held: bool, exit_code: int) -> None:
+    store.answer = lambda request: rq.ClaimList((rq.ClaimStatus("backup", node, is_held_by_requester=is_held),))
+    code, output = run("backup", "--show", "--json")
+    assert code == exit_code == run("backup", "--show")[0]
+    assert json.loads(output) == {"name": "backup", "node": node or None, "held_here": is_held}
