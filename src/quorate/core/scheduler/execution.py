@@ -1,4 +1,4 @@
-"""Simulated execution of a transition graph on a copy of the CIB, for crm_simulate.
+"""Simulated execution of a transition graph on a copy of the CIB, for crm_simulate and for predictions.
 
 Every action succeeds unless it was asked to fail, and its result is recorded in the status section.
 """
@@ -10,11 +10,12 @@ from collections.abc import Callable
 import msgspec
 from lxml import etree
 
-from quorate.core.scheduler.facts.failcounts import strip_instance_number
-from quorate.core.scheduler.working_set import WorkingSet
 from quorate.model.cib.digests import parameters_digest
 from quorate.model.graph import Action, ActionKind, Graph, Synapse
 from quorate.model.values import add_scores, format_score, parse_digits, parse_integer, parse_score
+
+from .facts.failcounts import strip_instance_number
+from .working_set import WorkingSet
 
 FEATURE_SET = "3.20.0"
 # The UUID in the transition keys of simulated results. Histories from other simulations use the same UUID, so their
