@@ -11,7 +11,7 @@ import click
 
 from quorate.host import places
 from quorate.host.manager_client import ask
-from quorate.host.sockets.exchange import NotRunning
+from quorate.host.sockets.exchange import NotPermitted, NotRunning
 from quorate.model import settings
 from quorate.model.alerts import QUORATE_KINDS
 from quorate.model.messages import protocol
@@ -48,7 +48,7 @@ def send_request(config: str | None, request: protocol.Request, success_template
         return ExitCode.CONFIG
     except NotRunning as error:
         click.echo(str(error), err=True)
-        return ExitCode.ERROR
+        return ExitCode.INSUFFICIENT_PRIV if isinstance(error, NotPermitted) else ExitCode.ERROR
     if not isinstance(reply, protocol.Reply):
         click.echo("the manager exited before it answered; `crm_mon -1` shows the current state", err=True)
         return ExitCode.ERROR

@@ -31,7 +31,7 @@ from quorate.host.arbiters import arbiter_client
 from quorate.host.arbiters.arbiter_client import node_context
 from quorate.host.manager.daemon import manager_configuration
 from quorate.host.manager_client import ask
-from quorate.host.sockets.exchange import NotRunning
+from quorate.host.sockets.exchange import NotPermitted, NotRunning
 from quorate.model import settings
 from quorate.model.arbiters import Arbiter, Nature
 from quorate.model.escaping import escape_one_line
@@ -149,7 +149,7 @@ def arbiters(config: str | None, table: bool, policy: str, as_json: bool, is_tri
         reply = ask(places.places(node_settings).manager_socket, protocol.ArbitersQuery(serial=1), _TIMEOUT_SECONDS)
     except NotRunning as error:
         click.echo(str(error), err=True)
-        return ExitCode.DISCONNECT
+        return ExitCode.INSUFFICIENT_PRIV if isinstance(error, NotPermitted) else ExitCode.DISCONNECT
     if not isinstance(reply, protocol.Reply) or reply.rc != 0:
         click.echo(reply.message if isinstance(reply, protocol.Reply) else "the manager gave no answer", err=True)
         return ExitCode.ERROR

@@ -19,7 +19,7 @@ import click
 import msgspec
 
 from quorate.host import places
-from quorate.host.sockets.exchange import NotRunning, exchange
+from quorate.host.sockets.exchange import NotPermitted, NotRunning, exchange
 from quorate.model.messages import peer_requests
 from quorate.model.messages.visits import LOGIN_LINK_SECONDS, CreateLoginLinkRequest, LoginLink
 from quorate.model.secrets import Secret
@@ -109,7 +109,7 @@ def _request_link(environ: Mapping[str, str], request: CreateLoginLinkRequest) -
         if answer is not None:
             return decode_json(answer, LoginLink)
     except NotRunning as error:
-        if "Permission" in str(error):
+        if isinstance(error, NotPermitted):
             raise CommandFailed(
                 Exit.INSUFFICIENT_PRIV, "Only root and members of haclient may open the console"
             ) from None

@@ -20,7 +20,7 @@ from quorate.model.settings import BAUD_RATES, SerialLink, Settings, SettingsErr
 from quorate.model.words import in_words
 from quorate.tools.failure import CommandFailed, Exit, print_error_and_return
 from quorate.tools.installation.layout import start_command
-from quorate.tools.node_files import is_manager_running, read_keys, write_atomically
+from quorate.tools.node_files import is_manager_running, read_keys, require_manager_access, write_atomically
 from quorate.tools.setup import corosync
 from quorate.tools.setup.check import examine_address
 
@@ -211,6 +211,7 @@ def _check_new_cluster(
     from .init_addresses import build_first_cib, check_addresses
 
     if is_manager_running(settings):
+        require_manager_access(settings)
         raise CommandFailed(Exit.EXISTS, "quorate runs on this node already; `quorate stop` it first")
     steps.check_writable(settings, settings_path)
     # Whether quorate.toml may be replaced is decided already, so only the state directory is compared.

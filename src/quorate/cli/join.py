@@ -29,7 +29,13 @@ from quorate.tools.enrolment.channel import TIMEOUT_SECONDS, ChannelError, Enrol
 from quorate.tools.enrolment.keys import engine_files, installed_fingerprints, key_path
 from quorate.tools.failure import CommandFailed, Exit, print_error_and_return
 from quorate.tools.installation.layout import start_command
-from quorate.tools.node_files import is_local_address, is_manager_running, read_settings, write_atomically
+from quorate.tools.node_files import (
+    is_local_address,
+    is_manager_running,
+    read_settings,
+    require_manager_access,
+    write_atomically,
+)
 
 _CODE_LINE_CHARS_MAX = 1000  # characters of standard input
 
@@ -89,6 +95,7 @@ def plan_join(
         and existing_settings.cluster != settings.cluster
         and is_manager_running(existing_settings)
     ):
+        require_manager_access(existing_settings)
         raise CommandFailed(
             Exit.EXISTS, f"this node runs in cluster {existing_settings.cluster}; `quorate stop` it first"
         )
@@ -404,6 +411,7 @@ def _check_start(settings_path: Path) -> None:
 
     settings = _existing_settings(settings_path)
     if settings is not None and is_manager_running(settings):
+        require_manager_access(settings)
         raise CommandFailed(
             Exit.EXISTS, f"this node runs in cluster {settings.cluster} already; `crm status` shows its services"
         )

@@ -11,7 +11,7 @@ from pathlib import Path
 import click
 
 from quorate.host import places
-from quorate.host.sockets.exchange import NotRunning, exchange
+from quorate.host.sockets.exchange import NotPermitted, NotRunning, exchange
 from quorate.model import settings
 from quorate.model.engine import control as engine_control
 from quorate.model.reports import ExitCode
@@ -41,6 +41,9 @@ def key(what: str, config: str | None, as_json: bool) -> int:
     request = engine_control.ReloadKeysRequest() if what == "reload" else engine_control.KeyStatusRequest()
     try:
         answer = _send_request(paths.engine_socket, request)
+    except NotPermitted:
+        click.echo(f"{paths.engine_socket}: only root may ask for the keys; run this command as root", err=True)
+        return ExitCode.INSUFFICIENT_PRIV
     except _EngineNoAnswerError as error:
         click.echo(str(error), err=True)
         return ExitCode.ERROR
@@ -114,11 +117,13 @@ def format_status(status: engine_control.KeyStatus) -> list[str]:
 
 
 def _send_request(path: Path, request: engine_control.ControlRequest) -> engine_control.ControlAnswer:
-    """Send a request to the engine's socket and return the answer. Raises _EngineNoAnswerError."""
+    """Send a request to the engine's socket and return the answer. Raises _EngineNoAnswerError, NotPermitted."""
     try:
         answer = exchange(path, engine_control.encode(request), max_bytes=_FRAME_BYTES_MAX, seconds=_TIMEOUT_SECONDS)
         if answer is not None:
             return engine_control.decode_answer(answer)
+    except NotPermitted:
+        raise
     except NotRunning as error:
         raise _EngineNoAnswerError(str(error)) from None
     except (OSError, ValueError) as error:

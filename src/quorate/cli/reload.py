@@ -84,6 +84,9 @@ def reload(config: str | None, timeout_s: int, force: bool) -> int:
     except TimeoutError as error:
         click.echo(f"{error}\nNothing has changed. To reload anyway: quorate reload --force", err=True)
         return ExitCode.TIMEOUT
+    except PermissionError as error:
+        click.echo(f"{error.filename or 'quorate'}: {error.strerror}; run this command as root", err=True)
+        return ExitCode.INSUFFICIENT_PRIV
     except ReloadFailed as error:
         click.echo(str(error), err=True)
         return ExitCode.ERROR
@@ -142,6 +145,8 @@ def _supervisor_pid(run_dir: Path) -> int:
     """Return the PID of the supervisor, of any version, that holds this run directory, or 0 if there is none."""
     try:
         pid = int((run_dir / "supervisor.lock").read_text(errors="replace"))
+    except PermissionError:
+        raise  # Whether it runs is unknown.
     except (OSError, ValueError):
         return 0
     return pid if _is_running(pid) else 0
