@@ -30,12 +30,12 @@ _VALUES_BY_PLACEHOLDER = {
 }
 # The arguments of the commands whose placeholders do not say what they are.
 _ARGUMENTS_BY_COMMAND = {
-    "quorate help": (" ".join(SUBCOMMANDS),),
-    "quorate node remove": (_NODES,),
-    "quorate node rename": (_NODES,),
-    "quorate node replace": (_NODES,),
-    "quorate remote-key": (_NODES,),
-    "quorate takeover": (" ".join(DECISIONS), _NODES),
+    "help": (" ".join(SUBCOMMANDS),),
+    "node remove": (_NODES,),
+    "node rename": (_NODES,),
+    "node replace": (_NODES,),
+    "remote-key": (_NODES,),
+    "takeover": (" ".join(DECISIONS), _NODES),
 }
 _WITHOUT_CLUSTER = ("init", "join", "invite", "import", "lab")  # Their nodes are not those of a cluster that runs here.
 _FETCH_NAMES = "quorate 2>/dev/null </dev/null"
@@ -92,7 +92,7 @@ def describe_command(command: click.Command, path: str = "quorate", parent: clic
         path=path,
         summary=entry[2] if entry else command.get_short_help_str(200),
         options=options,
-        arguments=_ARGUMENTS_BY_COMMAND.get(path, single_values),
+        arguments=_ARGUMENTS_BY_COMMAND.get(path.removeprefix("quorate "), single_values),
         further_arguments=next((_values_of(argument, path) for argument in arguments if argument.nargs < 0), ""),
         subcommands=subcommands,
     )
