@@ -21,6 +21,7 @@ from quorate.model.escaping import format_invisible_warning
 
 from ..failure import CommandFailed, Exit
 from ..invocation import AGENT_COMMANDS, COMPAT_COMMANDS, PACEMAKER_DAEMONS, PACEMAKERD, Invocation
+from ..slow_commands import activity_of_call
 
 LONG_RUNNING_OPTIONS = (
     "wait",
@@ -90,6 +91,8 @@ def needs_caller_process(name: str, args: list[str], stdout_tty: bool) -> bool:
     starts an editor or shell.
     """
     if name in ("crm_shadow", "iso8601"):  # iso8601 uses the caller's time zone
+        return True
+    if stdout_tty and activity_of_call(name, args):  # it shows its progress at the caller's terminal
         return True
     if name == "dlm_stonith":  # it must stop asking when the DLM kills it
         return True

@@ -9,10 +9,12 @@ from __future__ import annotations
 import os
 import signal
 import sys
+from contextlib import AbstractContextManager, nullcontext
 
 from quorate.model.escaping import set_output_encoding
 
 from ..invocation import invocation_from_process
+from ..slow_commands import activity_of_call
 from . import execute
 
 TERMINATION_SIGNALS = (signal.SIGTERM, signal.SIGHUP)
@@ -29,13 +31,22 @@ def main() -> int:
             signal.signal(number, _on_termination_signal)
     set_output_encoding(sys.stdout, sys.stderr)
     try:
-        code = execute(invocation_from_process(sys.argv[1], sys.argv[2:]))
+        with _progress_line(sys.argv[1], sys.argv[2:]):
+            code = execute(invocation_from_process(sys.argv[1], sys.argv[2:]))
         sys.stdout.flush()
     except KeyboardInterrupt:
         return 130
     except SystemExit as exit_request:
         return int(exit_request.code or 0)
     return code
+
+
+def _progress_line(name: str, args: list[str]) -> AbstractContextManager[None]:
+    if (activity := activity_of_call(name, args)) is None:
+        return nullcontext()
+    from ..progress import show_progress  # imported late, because quick commands do not need it
+
+    return show_progress(activity)
 
 
 def _on_termination_signal(number: int, _frame: object) -> None:

@@ -243,6 +243,9 @@ def ask_at_terminal(question: str) -> str:
     """Ask a question at the terminal when the shell runs in its own process. Return the answer, or "" at the end of
     input.
     """
-    sys.stdout.write(question)
-    sys.stdout.flush()
-    return sys.stdin.readline()
+    from ..progress import pause_progress
+
+    with pause_progress():
+        sys.stdout.write(question)
+        sys.stdout.flush()
+        return sys.stdin.readline()
