@@ -207,3 +207,9 @@ def test_actions_take_their_usual_time_on_each_node() -> None:
         3_100,
     ]
     assert durations.longest_ms("web", "start", "Dummy") == 9_000
+
+
+def test_a_bundle_is_timed_from_the_host_of_its_container() -> None:
+    box = f'<bundle id="box"><podman image="x"/><network control-port="3121"/>{service("inner")}</bundle>'
+    (impact,) = timed(running(cib(devices(), box), {"box": "db2"}), NodesStandBy(nodes=("db2",))).services
+    assert impact.origin_nodes == ("db2",) and impact.outage_ms is not None and impact.outage_ms > 2_000

@@ -21,6 +21,7 @@ from quorate.simulation.services import primitive_id
 
 _OFFLINE_VALUES = (None, "offline", "0")  # of the attribute `crmd` of a node_state
 _STEERING_ID_PREFIX = "simulated-present"
+_RANK_SCORE = 10_000
 # These options would keep the simulated cluster, which starts empty, from starting what runs in the real one.
 _HANDS_OFF_OPTIONS = ("is-managed", "maintenance", "maintenance-mode")
 
@@ -39,6 +40,7 @@ class PresentState(msgspec.Struct, frozen=True, kw_only=True):
 
     places: dict[str, PresentPlace] = {}  # by primitive
     offline_nodes: tuple[str, ...] = ()
+    bundle_hosts: dict[str, tuple[str, ...]] = {}  # bundle -> the nodes of its running containers, in replica order
     # primitive -> node -> the promotion score of the instance there, or None if it has none
     promotion_scores: dict[str, dict[str, str | None]] = {}
 
@@ -54,6 +56,11 @@ class PresentState(msgspec.Struct, frozen=True, kw_only=True):
                 _ban_elsewhere(constraints, place.steered_id, place.nodes)
             if place.steered_id and place.promoted_nodes:
                 _ban_elsewhere(constraints, place.steered_id, place.promoted_nodes, role="Promoted")
+        for bundle, hosts in self.bundle_hosts.items():
+            _ban_elsewhere(constraints, bundle, hosts)
+            for rank, host in enumerate(hosts):  # Each replica in turn takes the best node that is left.
+                score, location_id = str((len(hosts) - rank) * _RANK_SCORE), f"{_STEERING_ID_PREFIX}-{len(constraints)}"
+                etree.SubElement(constraints, "rsc_location", id=location_id, rsc=bundle, node=host, score=score)
 
 
 def read_present_state(cib: Cib, member_names: Iterable[str]) -> PresentState:
@@ -65,18 +72,22 @@ def read_present_state(cib: Cib, member_names: Iterable[str]) -> PresentState:
     if not online_nodes:
         return PresentState()
     places: dict[str, PresentPlace] = {}
+    bundle_hosts: dict[str, tuple[str, ...]] = {}
     scores: dict[str, dict[str, str | None]] = {}
     for resource in ws.resources:
         element = cib.find_id(resource.id)
         if resource.removed or element is None:
             continue
+        containers = [replica.container for replica in resource.bundle.replicas] if resource.bundle is not None else []
+        if hosts := tuple(node.name for container in containers for node in container.running_on if node.online):
+            bundle_hosts[resource.id] = hosts
         instances_by_name: dict[str, list[Resource]] = {}
         for instance in primitives(resource):
             instances_by_name.setdefault(primitive_id(instance.id), []).append(instance)
         for name, instances in instances_by_name.items():
             promoted_instances = [instance for instance in instances if instance.role is Role.PROMOTED]
             place = places[name] = PresentPlace(
-                steered_id=_steered_id(cib, element, name, instances),
+                steered_id=_steered_id(element, name),
                 nodes=_nodes_of(instances) & online_nodes,
                 promoted_nodes=_nodes_of(promoted_instances) & online_nodes,
                 is_managed=all(instance.managed for instance in instances),
@@ -86,6 +97,7 @@ def read_present_state(cib: Cib, member_names: Iterable[str]) -> PresentState:
     known_nodes = {node.name for node in ws.nodes}
     return PresentState(
         places=places,
+        bundle_hosts=bundle_hosts,
         offline_nodes=tuple(name for name in member_names if name in known_nodes - online_nodes),
         promotion_scores=scores,
     )
@@ -95,9 +107,9 @@ def _nodes_of(instances: Iterable[Resource]) -> frozenset[str]:
     return frozenset(node.name for instance in instances for node in instance.running_on)
 
 
-def _steered_id(cib: Cib, top_level: Element, name: str, instances: list[Resource]) -> str:
-    if top_level.tag == "bundle":  # The primitive inside and its connection follow their container.
-        return "" if cib.find_id(name) is not None or instances[0].is_remote_connection else name
+def _steered_id(top_level: Element, name: str) -> str:
+    if top_level.tag == "bundle":  # A constraint can only name the whole bundle.
+        return ""
     if top_level.tag in ("clone", "master"):
         first_primitive = next(top_level.iter("primitive"))
         return top_level.get("id", "") if first_primitive.get("id") == name else ""

@@ -147,7 +147,8 @@ class SimulatedUserCluster(SimulatedCluster):
         guests_by_service |= {
             container.container: container.name for container in add_containers(self, cib.configuration)
         }
-        self.guests = GuestMachines(self, self.outage_tracker, guests_by_service, services_by_container(cib))
+        self._services_by_container = services_by_container(cib)
+        self.guests = GuestMachines(self, self.outage_tracker, guests_by_service, self._services_by_container)
         self.guest_names = frozenset(guests_by_service.values())
         self.machines_by_device = machines_by_device(self.fence_devices.values(), tuple(self.all_nodes))
         self.drbd = self.configured_agents.drbd = simulate_drbd(self, self.outage_tracker, cib)
@@ -230,10 +231,16 @@ class SimulatedUserCluster(SimulatedCluster):
 
     def misplaced_services(self) -> tuple[str, ...]:
         """Return the services that do not serve where they do in the real cluster."""
+        in_misplaced_containers = {
+            name
+            for container, name in self._services_by_container.items()
+            if (place := self.present.places.get(container)) is not None and set(self.owners(container)) != place.nodes
+        }
         return tuple(
             name
             for name, service in self.services.items()
-            if (place := self.present.places.get(name)) is not None
+            if name in in_misplaced_containers
+            or (place := self.present.places.get(name)) is not None
             and set(self.outage_tracker.serving_nodes(name))
             != (place.promoted_nodes if service.serving_mode is ServingMode.PROMOTED else place.nodes)
         )
