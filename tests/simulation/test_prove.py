@@ -425,7 +425,7 @@ def test_times_of_a_recording() -> None:
         fact(FactKind.ACTION_FAILED, resource="web", operation="stop", duration_ns=20 * SECOND, is_timed_out=True),
         fact(FactKind.ACTION_FAILED, resource="web", operation="start", duration_ns=SECOND),
         fact(FactKind.FENCING_REQUESTED, at=10, key="f", fencing_delay_ns=2 * SECOND),
-        fact(FactKind.FENCED, at=15, key="f", actor="power"),
+        fact(FactKind.FENCED, at=15, key="f", actor="power", duration_ns=3 * SECOND),
     ]
     assert longest_durations(iter(facts)) == {("db", "start"): 3_000, ("web", "stop"): 21_000, ("power", "off"): 3_000}
 

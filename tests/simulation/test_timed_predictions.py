@@ -213,3 +213,22 @@ def test_a_bundle_is_timed_from_the_host_of_its_container() -> None:
     box = f'<bundle id="box"><podman image="x"/><network control-port="3121"/>{service("inner")}</bundle>'
     (impact,) = timed(running(cib(devices(), box), {"box": "db2"}), NodesStandBy(nodes=("db2",))).services
     assert impact.origin_nodes == ("db2",) and impact.outage_ms is not None and impact.outage_ms > 2_000
+
+
+@pytest.mark.parametrize(
+    ("delay_ms", "result_at_ms", "reported_ms"), [(10_000, 4_000, 0), (2_000, 4_000, 0), (10_000, 15_000, 4_000)]
+)
+def test_a_fence_device_takes_the_same_time_whether_or_not_its_delay_was_skipped(
+    delay_ms: int, result_at_ms: int, reported_ms: int
+) -> None:
+    facts = [
+        Fact(at=0, kind=FactKind.FENCING_REQUESTED, key="f", fencing_delay_ns=delay_ms * MILLISECOND),
+        Fact(
+            at=result_at_ms * MILLISECOND,
+            kind=FactKind.FENCED,
+            key="f",
+            actor="power",
+            duration_ns=reported_ms * MILLISECOND,
+        ),
+    ]
+    assert ActionDurations(cib(), usual_durations(facts)).fencing_ms("power") == 4_000

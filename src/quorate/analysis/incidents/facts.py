@@ -262,6 +262,17 @@ class FactReader:
             yield self._configuration_fact(self._cib, at, with_placements=False)
 
 
+def fencing_duration_ns(request: Fact, result: Fact) -> int:
+    """Return how long a fence device took, without the fencing delay.
+
+    A confirmed fencing has no reported time if the node was off already. Its delay was then skipped.
+    """
+    elapsed_ns = result.at - request.at
+    if result.kind is FactKind.FENCED:
+        return result.duration_ns or elapsed_ns
+    return elapsed_ns - request.fencing_delay_ns if elapsed_ns > request.fencing_delay_ns else elapsed_ns
+
+
 def _source_version(patch: bytes | None) -> CibVersion | None:
     """Return the CIB version that a patch set applies to, or None."""
     try:

@@ -7,7 +7,7 @@ fit for promotion. The key of a lost node is free once that node is known to be 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 from quorate.core import effects as fx
 from quorate.core.prediction import LiveState, leader_keys
@@ -15,17 +15,30 @@ from quorate.model.cib import Cib, status
 from quorate.model.ids import MILLISECOND
 from quorate.model.settings import Settings
 from quorate.model.store import won
-from quorate.simulation.node import WALL_EPOCH
+from quorate.simulation.node import WALL_EPOCH, SimulatedNode
 from quorate.simulation.observers import Observer
+from quorate.simulation.world import World
 
-if TYPE_CHECKING:
-    from .proved_cluster import SimulatedUserCluster
+from .present_state import PresentState
 
 # These times begin when the leader key is released, and fit Patroni with loop_wait = 2 (docs/patroni.md).
 KEY_TAKEOVER_MS = 1_500  # until the standby has the key, and its node has the attribute
 ELECTION_MS = 3_000  # until the new primary accepts writes
 LEASE_MS = 30_000  # Patroni's default `ttl`, for which a key outlives a store that has stopped in an orderly way
 _CHECK_INTERVAL_NS = 250 * MILLISECOND
+
+
+class ElectionCluster(Protocol):
+    """What an election needs from the simulated cluster."""
+
+    world: World
+    nodes: dict[str, SimulatedNode]
+    present: PresentState
+
+    @property
+    def quorate_nodes(self) -> list[str]: ...
+    def active_nodes(self) -> list[SimulatedNode]: ...
+    def set_attribute(self, node: str, name: str, value: str | None, *, is_private: bool = False) -> None: ...
 
 
 def with_leader_keys(state: LiveState) -> Cib:
@@ -41,7 +54,7 @@ def with_leader_keys(state: LiveState) -> Cib:
     return cib
 
 
-def simulate_elections(cluster: SimulatedUserCluster, cib: Cib, settings: Settings) -> list[SimulatedElection]:
+def simulate_elections(cluster: ElectionCluster, cib: Cib, settings: Settings) -> list[SimulatedElection]:
     """Return an election for each leader key that has an attribute.
 
     A configuration without a status has no primary. The store's first node then gets each key that a rule tests.
@@ -72,7 +85,7 @@ def leader_attributes(cib: Cib, settings: Settings) -> list[str]:
 class SimulatedElection(Observer):
     """One leader key. `holder` is the node that has it, or had it last."""
 
-    def __init__(self, cluster: SimulatedUserCluster, attribute: str, holder: str, nodes: Sequence[str]) -> None:
+    def __init__(self, cluster: ElectionCluster, attribute: str, holder: str, nodes: Sequence[str]) -> None:
         self._cluster, self.attribute, self.holder, self._nodes = cluster, attribute, holder, nodes
         self._holder_boot = 1
         self._released_at: int | None = None  # when the key became free, or will

@@ -14,7 +14,7 @@ from statistics import median_high
 
 import msgspec
 
-from quorate.analysis.incidents.facts import Fact, FactKind, FactReader
+from quorate.analysis.incidents.facts import Fact, FactKind, FactReader, fencing_duration_ns
 from quorate.analysis.replay.sources import RecordingSegment, find_recordings
 from quorate.model.cib import Cib
 from quorate.model.ids import MILLISECOND
@@ -247,12 +247,12 @@ def usual_durations(facts: Sequence[Fact]) -> MeasuredDurations:
 
 def _fencing_durations(facts: Iterable[Fact]) -> Iterator[tuple[str, int]]:
     """Yield the device and the milliseconds of each successful fencing, without the fencing delay."""
-    started_at: dict[str, int] = {}  # fencing id -> the latest time at which its device was called
+    requests: dict[str, Fact] = {}  # by fencing id
     for fact in facts:
         if fact.kind is FactKind.FENCING_REQUESTED:
-            started_at[fact.key] = fact.at + fact.fencing_delay_ns
-        elif fact.kind is FactKind.FENCED and fact.key in started_at and fact.actor:
-            yield fact.actor, max(0, fact.at - started_at[fact.key]) // MILLISECOND
+            requests[fact.key] = fact
+        elif fact.kind is FactKind.FENCED and fact.key in requests and fact.actor:
+            yield fact.actor, fencing_duration_ns(requests[fact.key], fact) // MILLISECOND
 
 
 def _keep_longest(longest_ms: dict[tuple[str, ...], int], key: tuple[str, ...], ms: int) -> None:

@@ -12,6 +12,7 @@ from collections.abc import Iterator
 
 import msgspec
 
+from quorate.analysis.incidents.facts import fencing_duration_ns
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.scheduler import unpack
 from quorate.core.scheduler.outcome import primitives
@@ -162,6 +163,6 @@ def _fence_results(incident: Incident) -> dict[str, tuple[tuple[bool, int], ...]
         if fact.kind is FactKind.FENCING_REQUESTED:
             requests[fact.key] = fact
         elif fact.kind in (FactKind.FENCED, FactKind.FENCING_FAILED) and fact.key in requests:
-            duration_ns = max(50 * MILLISECOND, fact.at - requests[fact.key].at - requests[fact.key].fencing_delay_ns)
+            duration_ns = max(50 * MILLISECOND, fencing_duration_ns(requests[fact.key], fact))
             attempts[fact.node] = (*attempts.get(fact.node, ()), (fact.kind is FactKind.FENCED, duration_ns))
     return attempts

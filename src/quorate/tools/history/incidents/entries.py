@@ -235,6 +235,7 @@ def facts_of_entry(at: int, message: entries.Message, node_names: Mapping[str, s
                 kind=kind,
                 node=message.target,
                 actor=message.device,
+                duration_ns=message.took_ms * MILLISECOND if isinstance(message.took_ms, int) else 0,
                 operation=message.action,
                 reason_text=message.reason,
                 reason_message=message.why,
