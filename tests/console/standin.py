@@ -15,10 +15,12 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from quorate.console.api.routes import routes as api
 from quorate.console.cluster import Principal, RequestRefused
+from quorate.console.configuration_values import Definition, Definitions
 from quorate.console.pages.routes import routes
 from quorate.console.values import Change, ConsoleAction, Done, Effects, Fencing, Proof, Status, Text, TimeLine, Why
 from quorate.console.web.page import refusal_response
 from quorate.model.messages.protocol import StatusReply
+from quorate.model.messages.visits import HistoryChange
 
 from . import samples
 
@@ -55,6 +57,12 @@ class StandIn:
 
     async def configuration(self, who: Principal) -> bytes:
         return b"<cib/>"
+
+    async def definitions(self, who: Principal, resource: str = "") -> Definitions:
+        return Definitions(version="0.1", definitions=(Definition(id=resource, kind="primitive", text="primitive"),))
+
+    async def history(self, who: Principal) -> tuple[HistoryChange, ...]:
+        return ()
 
     async def effects(self, who: Principal, act: ConsoleAction) -> Effects:
         return replace(samples.EFFECTS, etag=self.status_now.etag)

@@ -13,6 +13,7 @@ from quorate.console.pages import paths
 from quorate.console.values import Answer, Standby
 from quorate.console.web.guard import SECURITY_HEADERS
 from tests.console import chromium, samples
+from tests.console.looks import AXE
 from tests.console.standin import Entrance, StandIn, application, served
 from tests.waiting import PATIENCE_SECONDS
 
@@ -43,8 +44,6 @@ PLACES = [
 SMALL = """() => [...document.querySelectorAll('main a, main button, main input:not([type=hidden]), summary')]
     .filter(each => each.checkVisibility() && !each.closest('svg, .events') && each.getBoundingClientRect().height < 43.9)
     .map(each => each.outerHTML)"""
-AXE = """() => axe.run(document, {rules: {'target-size': {enabled: true}}})
-    .then(found => found.violations.map(each => [each.id, each.nodes[0].html]))"""
 HIDE = """isHidden => {
     Object.defineProperty(document, 'hidden', {value: isHidden, configurable: true});
     document.dispatchEvent(new Event('visibilitychange'));

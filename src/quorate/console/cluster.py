@@ -13,10 +13,12 @@ from typing import Literal, Protocol
 import msgspec
 
 from quorate.model.messages.protocol import StatusReply
+from quorate.model.messages.visits import HistoryChange, LogExcerpt
 from quorate.model.sentences import LocalizedText, Sentence
 from quorate.model.words import in_words
 from quorate.tools.failure import CommandFailed
 
+from .configuration_values import Agent, Definitions, Edits
 from .values import Change, ConsoleAction, Done, Effects, Fencing, Incident, Proof, Status, Text, TimeLine, Why
 
 Scope = Literal["read", "operate", "configure"]
@@ -83,6 +85,15 @@ class Cluster(Protocol):
         ...
 
     async def configuration(self, principal: Principal) -> bytes: ...
+
+    async def definitions(self, principal: Principal, resource: str = "") -> Definitions:
+        """Return the objects of the configuration, or only one resource and its constraints."""
+
+    async def agents(self, principal: Principal) -> tuple[str, ...]: ...
+    async def agent(self, principal: Principal, name: str) -> Agent: ...
+    async def history(self, principal: Principal) -> tuple[HistoryChange, ...]: ...
+    async def incident_log(self, principal: Principal, name: str) -> LogExcerpt: ...
+    async def stage_edits(self, principal: Principal, edits: Edits) -> Change: ...
 
     async def effects(self, principal: Principal, action: ConsoleAction) -> Effects: ...
     async def run_action(

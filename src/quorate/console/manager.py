@@ -15,18 +15,24 @@ from pathlib import Path
 
 import msgspec
 
+from quorate.host import clock
 from quorate.model.messages.protocol import StatusReply
+from quorate.model.messages.visits import HistoryChange, LogExcerpt
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.tools.masks import SecretMasker
 
 from .actions.changes import StagedChangeFile
 from .cluster import ALERT_LINK_ANSWERS, Principal, RequestRefused
+from .configuration_values import Agent, Definitions, Edits
 from .live.actions import ActionService, RequestSubmitter
 from .live.connection import ManagerConnection
+from .live.node_queries import NodeReader
 from .live.visible_status import StatusViewer, incident_only_error, monotonic_seconds
 from .live.workers import Workers
 from .reading import status as status_reading
+from .reading.agents import describe_agent
+from .reading.definitions import definitions_of
 from .reading.incidents import incident_records, timeline
 from .reading.resources import explain_placement, top_level_resources
 from .reading.snapshot import ClusterSnapshot
@@ -59,6 +65,7 @@ class LiveCluster:
         self._changed_at = 0.0
         self._connection = ManagerConnection(socket, self._on_change)
         self._viewer = StatusViewer(self._connection)
+        self._node = NodeReader(self._connection)
         self._actions = ActionService(
             self._viewer,
             RequestSubmitter(self._connection),
@@ -114,6 +121,27 @@ class LiveCluster:
         return await self._viewer.derive_for_user(
             principal, "configuration", lambda snapshot: SecretMasker().mask_xml(snapshot.reply.cib or b"")
         )
+
+    async def definitions(self, principal: Principal, resource: str = "") -> Definitions:
+        """Return the objects of the configuration, or only one resource and its constraints."""
+        context = self._actions.plan_context(await self._viewer.visible_status(principal))
+        return await asyncio.to_thread(lambda: definitions_of(context.visible_cib(), resource))
+
+    async def agents(self, principal: Principal) -> tuple[str, ...]:
+        return await self._node.agents(principal)
+
+    async def agent(self, principal: Principal, name: str) -> Agent:
+        return describe_agent(name, await self._node.metadata(principal, name))
+
+    async def history(self, principal: Principal) -> tuple[HistoryChange, ...]:
+        return await self._node.history(principal)
+
+    async def incident_log(self, principal: Principal, name: str) -> LogExcerpt:
+        incident = (await self.incident_timeline(principal, name)).incident
+        return await self._node.log(principal, incident, clock.wall())
+
+    async def stage_edits(self, principal: Principal, edits: Edits) -> Change:
+        return await self._actions.stage_edits(principal, edits, self._node)
 
     async def effects(self, principal: Principal, action: ConsoleAction) -> Effects:
         return await self._actions.effects(principal, action)

@@ -116,11 +116,12 @@ class Failure(msgspec.Struct, frozen=True, kw_only=True):
 
 class Place(msgspec.Struct, frozen=True, kw_only=True):
     """The location of a resource instance. `role` uses Pacemaker's terms: Started, Promoted, Unpromoted, Starting and
-    so on.
+    so on. `is_unconfirmed` means that the node was lost and is not fenced yet, so the instance may or may not run.
     """
 
     node: str
     role: str
+    is_unconfirmed: bool = False
 
 
 class Resource(msgspec.Struct, frozen=True, kw_only=True):
@@ -315,6 +316,12 @@ class Run(msgspec.Struct, frozen=True, kw_only=True, tag_field="act", tag="run")
     on: bool = True
 
 
+class Restart(msgspec.Struct, frozen=True, kw_only=True, tag_field="act", tag="restart"):
+    """Stop a resource, and start it again."""
+
+    resource: str
+
+
 class Answer(msgspec.Struct, frozen=True, kw_only=True, tag_field="act", tag="answer"):
     question: str  # The id of the question.
     word: str  # The `word` of the chosen `Choice`. The API reads the fields of an action by their attribute names.
@@ -336,7 +343,7 @@ class ConfirmOff(msgspec.Struct, frozen=True, kw_only=True, tag_field="act", tag
     confirm: str
 
 
-ConsoleAction = Standby | Maintenance | Move | Clear | Cleanup | Run | Answer | Fence | ConfirmOff
+ConsoleAction = Standby | Maintenance | Move | Clear | Cleanup | Run | Restart | Answer | Fence | ConfirmOff
 
 
 class Effects(msgspec.Struct, frozen=True, kw_only=True):

@@ -258,6 +258,7 @@ class PeerRpcService:
         from .visitors.console_socket import ConsoleSocket
         from .visitors.judge import Authenticator
         from .visitors.login_socket import LoginSocket
+        from .visitors.node_queries import NodeQueries
 
         def report_error(text: str) -> None:
             self._log.write("error", "internal-error", {"at": text})
@@ -270,7 +271,12 @@ class PeerRpcService:
         console_listener = listen(self._paths.console_socket, 0o666, backlog=16)
         login_listener = listen_for_group(self._paths.console_login_socket, backlog=128)
         console, login = (
-            ConsoleSocket(authenticator, self._paths.manager_socket, report_error),
+            ConsoleSocket(
+                authenticator,
+                self._paths.manager_socket,
+                report_error,
+                NodeQueries(self._paths.state_dir, self._settings.log_file),
+            ),
             LoginSocket(authenticator, self._settings, self._paths),
         )
         self._console_servers = [

@@ -17,6 +17,7 @@ from quorate.model.messages import protocol, visits
 from quorate.model.state.console import REGISTRY_FILE, Book, TokenScope
 from quorate.peer_requests.visitors.console_socket import ConsoleSocket
 from quorate.peer_requests.visitors.judge import Authenticator, UserGroupCache
+from quorate.peer_requests.visitors.node_queries import NodeQueries
 
 
 class Courier:
@@ -30,7 +31,12 @@ class Courier:
         self.where = Places(run=directory, state_dir=directory)
         accounts = UserGroupCache(self._groups_of, lambda: now() * 10**9)
         self.judge = Authenticator(self.where, is_plain_http=is_plain, now=now, accounts=accounts)
-        self.porter = ConsoleSocket(self.judge, self.where.manager_socket, self.complaints.append)
+        self.porter = ConsoleSocket(
+            self.judge,
+            self.where.manager_socket,
+            self.complaints.append,
+            NodeQueries(directory, str(directory / "log")),
+        )
 
     def _groups_of(self, user: str) -> tuple[str, ...]:
         if self.users is None:

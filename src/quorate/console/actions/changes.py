@@ -29,7 +29,7 @@ from quorate.tools.masks import HIDDEN, SecretMasker
 from quorate.tools.shell.obscured import refuse_masked_urls, restore_secrets
 
 from ..cluster import CommandRefused
-from ..values import Change, Effects
+from ..values import Change, Effects, Text
 from .plan import PlanContext, add_sections, effects_of
 from .trial import difference_between, patch_log_entry
 
@@ -53,6 +53,7 @@ class StagedChange(msgspec.Struct, frozen=True, kw_only=True):
     diff_lines: tuple[str, ...] = msgspec.field(name="lines")  # The difference in readable form.
     epoch: tuple[int, int]  # (admin_epoch, epoch) of the configuration that the patch applies to.
     staged_effects: Effects | None = msgspec.field(default=None, name="shown")  # Its effects at the time it was staged.
+    notes: tuple[Text, ...] = ()  # The warnings of the checks that were made when it was staged.
 
 
 class _StagedFileRecord(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -158,7 +159,7 @@ def staged_effects(change: StagedChange, context: PlanContext) -> Effects:
     """Return the effects of a staged change on the cluster in its current state. Raises CommandFailed if the change
     would be refused.
     """
-    return effects_of(context, change.patch, (), change.diff_lines, (), change.id)
+    return effects_of(context, change.patch, (), change.diff_lines, change.notes, change.id)
 
 
 def cib_with_change(change: StagedChange, context: PlanContext) -> bytes:
@@ -175,9 +176,12 @@ def stage_configuration(context: PlanContext, xml: bytes) -> StagedChange:
     Raises CommandFailed if `xml` is not a configuration, changes nothing, or would be refused.
     """
     current_cib = context.visible_cib()
-    difference = difference_between(
-        current_cib, target_cib(current_cib, xml), context.now, can_read_all=context.can_read_all
-    )
+    return stage_cib(context, current_cib, target_cib(current_cib, xml))
+
+
+def stage_cib(context: PlanContext, current_cib: Cib, target: Cib, notes: tuple[Text, ...] = ()) -> StagedChange:
+    """Build the staged change that leads to `target`. Raises CommandFailed if it changes nothing or would be refused."""
+    difference = difference_between(current_cib, target, context.now, can_read_all=context.can_read_all)
     if not difference.patch:
         raise CommandRefused(ExitCode.EXISTS, say("reasons.nothing-new"))
     change = StagedChange(
@@ -187,6 +191,7 @@ def stage_configuration(context: PlanContext, xml: bytes) -> StagedChange:
         patch=difference.patch,
         diff_lines=difference.lines,
         epoch=epoch_of(current_cib),
+        notes=notes,
     )
     return msgspec.structs.replace(change, staged_effects=staged_effects(change, context))
 

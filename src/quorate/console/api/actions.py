@@ -36,6 +36,7 @@ from ..values import (
     Maintenance,
     Move,
     Proof,
+    Restart,
     Run,
     Standby,
 )
@@ -235,6 +236,7 @@ ENDPOINTS: Collection[Endpoint] = (
         "/resources/{resource}/maintenance", "Begin or end the maintenance of a resource", Maintenance, "resource"
     ),
     _action_endpoint("/resources/{resource}/run", "Start a resource, or stop it", Run, "resource"),
+    _action_endpoint("/resources/{resource}/restart", "Stop a resource, and start it again", Restart, "resource"),
     _action_endpoint("/cleanup", "Clean up the failures of all resources", Cleanup),
     _action_endpoint("/maintenance", "Begin or end the maintenance of the whole cluster", Maintenance),
     # A question is a decision that the cluster leaves to an operator, such as whether a lost node is off.

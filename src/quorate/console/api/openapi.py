@@ -50,6 +50,11 @@ def openapi_document(endpoints: Sequence[Endpoint]) -> Schema:
     response_types = {
         _endpoint_key(endpoint): endpoint.response_type for endpoint in endpoints if endpoint.response_type is not None
     } | {"Problem": Problem}
+    response_types |= {
+        f"body of {_endpoint_key(endpoint)}": endpoint.request_type
+        for endpoint in endpoints
+        if not endpoint.is_action and endpoint.request_type not in (None, bytes)
+    }
     references, components = msgspec.json.schema_components(list(response_types.values()), ref_template=_REF_TEMPLATE)
     schemas = dict(zip(response_types, references, strict=True))
     request_types = {endpoint.request_type for endpoint in endpoints if endpoint.is_action}
@@ -96,6 +101,9 @@ def _operation(endpoint: Endpoint, schemas: dict[str, Schema], action_schemas: d
         }
     elif endpoint.request_type is bytes:
         operation["requestBody"] = {"required": True, "content": {"application/xml": {"schema": {"type": "string"}}}}
+    elif endpoint.request_type is not None:
+        body = {JSON: {"schema": schemas[f"body of {_endpoint_key(endpoint)}"]}}
+        operation["requestBody"] = {"required": True, "content": body}
     operation["responses"] = {
         str(endpoint.status): _success_response(endpoint, schemas),
         "default": _error_response(schemas),

@@ -12,12 +12,12 @@ from starlette.routing import BaseRoute, Route
 
 from ..cluster import Cluster
 from ..reading.status import digest
-from . import actions, reads
+from . import actions, configuration, reads
 from .endpoint import API_ROOT, ApiCall, ApiResult, Endpoint, parse_etags
 from .openapi import openapi_document
 from .reads import on_get_events
 
-ENDPOINTS = (*reads.ENDPOINTS, *actions.ENDPOINTS)
+ENDPOINTS = (*reads.ENDPOINTS, *actions.ENDPOINTS, *configuration.ENDPOINTS)
 
 
 def routes(cluster: Cluster) -> list[BaseRoute]:

@@ -19,6 +19,7 @@ import msgspec
 
 from quorate.console.reading.snapshot import parse_cib
 from quorate.host import clock
+from quorate.model.agents import AgentMetadata
 from quorate.model.messages import protocol
 from quorate.model.node_names import is_same_name
 from quorate.model.reports import ExitCode
@@ -34,19 +35,22 @@ from ..actions.changes import (
     StagedChanges,
     change_value,
     cib_with_change,
-    epoch_of,
     new_change_value,
     stage_configuration,
     staged_effects,
 )
+from ..actions.edits import stage_edits
 from ..actions.plan import ActionPlan, PlanContext, plan_action
+from ..actions.restart import is_running, plan_restart, start_patch
 from ..actions.trial import command_of
 from ..cluster import ALERT_LINK_ANSWERS, Principal, RequestRefused
+from ..configuration_values import Edits
 from ..proving.task import Task
-from ..reading.incidents import incident_id_of_question
+from ..reading.definitions import configuration_version
+from ..reading.incidents import is_incident_of_question
 from ..reading.status import digest
 from ..reading.texts import effect_text
-from ..values import Answer, Change, ConsoleAction, Done, Effects, Proof
+from ..values import Answer, Change, ConsoleAction, Done, Effects, Proof, Restart
 from .connection import (
     CLIENT,
     CONSOLE_USER,
@@ -55,6 +59,7 @@ from .connection import (
     refusal_for_answer,
     refusal_for_code,
 )
+from .node_queries import NodeReader
 from .visible_status import (
     StatusViewer,
     VisibleStatus,
@@ -160,6 +165,8 @@ WAIT_SECONDS_MAX = 300.0
 PRECONDITION_FAILED = 412
 # How often an action is tried if the configuration changes concurrently but its effects stay the same.
 ATTEMPTS_MAX = 4
+AGENTS_PER_CHANGE_MAX = 100
+RESTART_POLL_SECONDS = 2.0
 
 
 class ActionService:
@@ -187,7 +194,11 @@ class ActionService:
 
     async def effects(self, principal: Principal, action: ConsoleAction) -> Effects:
         _require_permission(principal, action)
-        context = self._plan_context(await self._fresh_view(principal))
+        context = self.plan_context(await self._fresh_view(principal))
+        if isinstance(action, Restart):
+            return (
+                await self._run_in_worker(principal, self._workers.action_queue, plan_restart, context, action)
+            ).effects
         return (await self._run_in_worker(principal, self._queue_for(action), plan_action, context, action)).effects
 
     async def run_action(
@@ -210,8 +221,10 @@ class ActionService:
         view = await self._fresh_view(principal)  # Fails early with a clear error if the manager is down.
         if may_be_retry and await self._was_any_attempt_executed(action_id, principal.credential):
             return
+        if isinstance(action, Restart):
+            return await self._restart(principal, action, etag, action_id, view)
         for attempt_id in _attempt_ids(action_id):
-            context = self._plan_context(view)
+            context = self.plan_context(view)
             action_plan = await self._run_in_worker(principal, self._queue_for(action), plan_action, context, action)
             if action_plan.confirmation_text and not is_same_name(
                 getattr(action, "confirm", ""), action_plan.confirmation_text
@@ -232,6 +245,53 @@ class ActionService:
                 if refusal.status != PRECONDITION_FAILED or attempt_id == _attempt_ids(action_id)[-1]:
                     raise
             view = await self._fresh_view(principal)
+
+    async def _restart(
+        self, principal: Principal, action: Restart, etag: str, action_id: str, view: VisibleStatus
+    ) -> None:
+        """Stop a resource, wait until it has stopped, and let it start again. The last step is taken even if the stop
+        fails.
+        """
+        plan = await self._run_in_worker(
+            principal, self._workers.action_queue, plan_restart, self.plan_context(view), action
+        )
+        _check_etag(etag, plan.effects)
+        command_line = f"crm resource restart {action.resource}"
+        await self._submitter.apply_patch(f"{action_id}-{new_request_id()}", plan.stop_patch, command_line, view)
+        try:
+            await self._wait_until_stopped(principal, action.resource)
+        finally:
+            try:
+                await self._restore_roles(principal, plan.previous_roles, action_id, command_line)
+            except RequestRefused as refusal:
+                reason = say("forms.stays-stopped", name=action.resource, why=str(refusal))
+                raise RequestRefused(502, "stays-stopped", reason, rc=refusal.rc) from None
+
+    async def _wait_until_stopped(self, principal: Principal, resource: str) -> None:
+        deadline = monotonic_seconds() + WAIT_SECONDS_MAX
+        while True:
+            is_idle = await self._submitter.wait_idle(RESTART_POLL_SECONDS, principal.credential)
+            context = self.plan_context(await self._fresh_view(principal))
+            if not await self._run_in_worker(principal, self._workers.action_queue, is_running, context, resource):
+                return
+            if is_idle or monotonic_seconds() > deadline:
+                raise RequestRefused(502, "not-stopped", say("forms.not-stopped", name=resource), rc=ExitCode.TIMEOUT)
+
+    async def _restore_roles(
+        self, principal: Principal, roles: dict[str, str], action_id: str, command_line: str
+    ) -> None:
+        for attempt_id in _attempt_ids(action_id):
+            view = await self._fresh_view(principal)
+            patch = await self._run_in_worker(
+                principal, self._workers.action_queue, start_patch, self.plan_context(view), roles
+            )
+            try:
+                if patch:
+                    await self._submitter.apply_patch(attempt_id, patch, command_line, view)
+                return
+            except RequestRefused as refusal:
+                if refusal.status != PRECONDITION_FAILED or attempt_id == _attempt_ids(action_id)[-1]:
+                    raise
 
     async def _was_any_attempt_executed(self, action_id: str, credential: str) -> bool:
         """Return whether any attempt of this request was executed. Raises RequestRefused."""
@@ -308,16 +368,38 @@ class ActionService:
 
     async def stage_change(self, principal: Principal, configuration: bytes) -> Change:
         require_scope(principal, "configure")
-        context = self._plan_context(await self._fresh_view(principal))
+        context = self.plan_context(await self._fresh_view(principal))
         change = await self._run_in_worker(
             principal, self._workers.upload_queue, stage_configuration, context, configuration
         )
         self._changes.add(change)
         return new_change_value(change)
 
+    async def stage_edits(self, principal: Principal, edits: Edits, node: NodeReader) -> Change:
+        """Stage edits. The metadata of agents is fetched when the checks turn out to need it."""
+        require_scope(principal, "configure")
+        context = self.plan_context(await self._fresh_view(principal))
+        metadata: dict[str, AgentMetadata | str] = {}
+        result: StagedChange | list[str] = sorted({edit.agent for edit in edits.edits if edit.agent})
+        while not isinstance(result, StagedChange):
+            if len(metadata) + len(result) > AGENTS_PER_CHANGE_MAX:
+                raise RequestRefused(413, "too-large", say("reasons.change-less"), rc=ExitCode.DATAERR)
+            for agent in result:
+                try:
+                    metadata[agent] = await node.metadata(principal, agent)
+                except RequestRefused as refusal:
+                    if refusal.status not in (404, 409):
+                        raise
+                    metadata[agent] = str(refusal)
+            result = await self._run_in_worker(
+                principal, self._workers.upload_queue, stage_edits, context, edits, metadata
+            )
+        self._changes.add(result)
+        return new_change_value(result)
+
     async def staged_change(self, principal: Principal, change_id: str) -> Change:
         require_scope(principal, "configure")
-        context = self._plan_context(await self._fresh_view(principal))
+        context = self.plan_context(await self._fresh_view(principal))
         return await self._run_in_worker(
             principal, self._workers.upload_queue, change_value, self._find_change(context, change_id), context
         )
@@ -336,7 +418,7 @@ class ActionService:
 
         async def work() -> None:
             view = await self._fresh_view(principal)
-            context = self._plan_context(view)
+            context = self.plan_context(view)
             change = self._find_change(context, change_id)
             if not await self._submitter.was_executed(action_id, principal.credential):
                 if etag:
@@ -353,7 +435,7 @@ class ActionService:
 
     async def drop_change(self, principal: Principal, change_id: str) -> None:
         require_scope(principal, "configure")
-        context = self._plan_context(await self._fresh_view(principal))
+        context = self.plan_context(await self._fresh_view(principal))
         self._find_change(context, change_id)
         self._changes.drop(change_id)
 
@@ -385,7 +467,7 @@ class ActionService:
 
     async def _unrestricted_context(self, principal: Principal) -> PlanContext:
         """Return the planning context. Raises RequestRefused if ACLs hide any node or resource from the user."""
-        context = self._plan_context(await self._viewer.visible_status(principal))
+        context = self.plan_context(await self._viewer.visible_status(principal))
         if await asyncio.to_thread(context.hidden_names):
             raise RequestRefused(403, "insufficient-priv", say("reasons.sees-no-proof"), rc=4)
         return context
@@ -403,7 +485,7 @@ class ActionService:
         """Return the cluster as the user sees it, from a status that is no older than this call."""
         return await self._viewer.visible_status(principal, since=monotonic_seconds(), allow_alert_link=True)
 
-    def _plan_context(self, view: VisibleStatus) -> PlanContext:
+    def plan_context(self, view: VisibleStatus) -> PlanContext:
         return PlanContext(
             full_status=view.full_status,
             visible_status=view.visible_status,
@@ -416,7 +498,7 @@ class ActionService:
 
 def _configuration_version(context: PlanContext) -> str:
     """Return the version of the configuration, in the form ADMIN_EPOCH.EPOCH."""
-    return ".".join(map(str, epoch_of(parse_cib(context.full_status))))
+    return configuration_version(parse_cib(context.full_status))
 
 
 def _attempt_ids(action_id: str) -> list[str]:
@@ -434,7 +516,7 @@ def _require_permission(principal: Principal, action: ConsoleAction) -> None:
     elif (
         not isinstance(action, Answer)
         or action.word not in ALERT_LINK_ANSWERS
-        or principal.incident != incident_id_of_question(action.question)
+        or not is_incident_of_question(principal.incident, action.question)
     ):
         raise incident_only_error(principal)
 

@@ -28,6 +28,7 @@ from ..values import (
     Fence,
     Maintenance,
     Move,
+    Restart,
     Run,
     Standby,
     Status,
@@ -78,6 +79,8 @@ def _action_label(i18n: Localizer, action: ConsoleAction, status: Status) -> Chi
             return i18n("pages.act-cleanup", resource=resource) if resource else i18n("pages.act-cleanup-all")
         case Run(resource=resource, on=on):
             return i18n("pages.act-start" if on else "pages.act-stop", resource=resource)
+        case Restart(resource=resource):
+            return i18n("forms.restart-title", resource=resource)
         case Fence(node=node, action=fence_action):
             return i18n("pages.act-reboot" if fence_action == "reboot" else "pages.act-off", node=node)
         case ConfirmOff(node=node):
@@ -108,6 +111,8 @@ def _explanation(i18n: Localizer, action: ConsoleAction, status: Status) -> str 
             return i18n("pages.about-standby")
         case Maintenance(on=True):
             return i18n("pages.about-maintenance")
+        case Restart():
+            return i18n("forms.about-restart")
         case Cleanup():
             return i18n("pages.about-cleanup")
         case Clear():
@@ -179,7 +184,7 @@ def _command_element(text: Text) -> Child:
     return [" ", element("code", text.command)] if text.command else None
 
 
-def _effects_details(view: PageView, effects: Effects) -> list[Element]:
+def _effects_details(view: PageView, effects: Effects, *, shows_difference: bool = False) -> list[Element]:
     """Return the collapsed details of the effects, which appear below the buttons."""
     i18n, details = view.i18n, []
     if len(effects.stopped_s) > 1:  # the estimated downtime of each resource
@@ -196,18 +201,20 @@ def _effects_details(view: PageView, effects: Effects) -> list[Element]:
             element("details", element("summary", i18n("pages.steps", count=len(steps))), element("ol", steps))
         )
     if effects.difference:
-        lines = [
-            element("span", f"{line}\n", class_={"+": "added", "-": "removed"}.get(line[:1]))
-            for line in effects.difference
-        ]
         details.append(
             element(
                 "details",
                 element("summary", i18n("pages.difference")),
-                element("pre", lines, tabindex=0, role="region", aria_label=i18n("pages.difference")),
+                difference_block(effects.difference, i18n("pages.difference")),
+                open=shows_difference,
             )
         )
     return details
+
+
+def difference_block(difference: Iterable[str], label: str) -> Element:
+    lines = [element("span", f"{line}\n", class_={"+": "added", "-": "removed"}.get(line[:1])) for line in difference]
+    return element("pre", lines, tabindex=0, role="region", aria_label=label)
 
 
 MOVE_LIFETIMES_MINUTES = (0, 60, 480)  # The lifetimes offered for a move. 0 means until it is cleared.
@@ -330,7 +337,7 @@ def change_page(
         effects_summary(view, change.effects),
         proof_paragraph,
         _change_form(view, change) if view.may_act else None,
-        _effects_details(view, change.effects),
+        _effects_details(view, change.effects, shows_difference=True),
         auto_update=False,
     )
 

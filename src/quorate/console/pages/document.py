@@ -10,10 +10,11 @@ import time
 from collections.abc import Mapping
 
 import msgspec
+from starlette.responses import Response
 
 from ..cluster import Principal, RequestRefused
 from ..values import Level, Status
-from ..web.elements import Child, Element, element, render_remedy
+from ..web.elements import Child, Element, element, html, render_remedy
 from ..web.page import LANGUAGE_TAGS
 from . import files
 from .language import Localizer
@@ -35,6 +36,14 @@ class PageView(msgspec.Struct, frozen=True):
     @property
     def may_act(self) -> bool:
         return self.principal.scope != "read"
+
+    @property
+    def may_configure(self) -> bool:
+        return self.principal.scope == "configure"
+
+
+def html_response(root: Element, status: int = 200) -> Response:
+    return Response(html(root), status, {"Vary": "Accept-Language"}, "text/html")
 
 
 def page_document(

@@ -18,7 +18,7 @@ from quorate.model.time import clamp_to_calendar
 from ..values import Bar, Mark, TimeLine
 from ..web.elements import Element, element
 from . import paths
-from .document import PageView, back_link, page_document, section
+from .document import PageView, back_link, button, page_document, section
 from .language import Localizer
 from .marks import IconName, icon
 from .overview import question_sections
@@ -67,6 +67,9 @@ def incident_page(view: PageView, timeline: TimeLine) -> Element:
         _timeline_section(i18n, timeline, events),
         section(i18n("pages.events"), element("ol", _event_items(view, events), class_="events"), name="events")
         if events
+        else None,
+        element("p", button(i18n("forms.log", node=view.status.node), paths.log(incident.id)), class_="choices")
+        if view.may_act
         else None,
     )
 

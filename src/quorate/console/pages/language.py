@@ -21,6 +21,7 @@ from ..web.page import ENGLISH, LANGUAGE_TAGS
 _DAY_SECONDS = 86_400
 _MESSAGE_TABLES = (
     "pages",
+    "forms",
     "cluster",
     "effects",
     "doctor",

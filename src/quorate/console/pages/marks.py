@@ -114,6 +114,10 @@ _ARBITER_STATE_MESSAGES: Mapping[str, str] = {
 def format_resource_state(i18n: Localizer, resource: Resource) -> str:
     phrases = list(_location_phrases(i18n, resource))
     location_text = reduce(lambda first, other: i18n("pages.also", one=first, other=other), phrases) if phrases else ""
+    if lost_nodes := tuple(dict.fromkeys(location.node for location in resource.places if location.is_unconfirmed)):
+        if location_text:
+            return i18n("forms.may-still-run", places=location_text, nodes=lost_nodes)
+        return i18n("pages.unknown")
     if resource.state in ("starting", "stopping"):
         nodes = tuple(dict.fromkeys(location.node for location in resource.places))
         if not nodes:
@@ -128,7 +132,8 @@ def _location_phrases(i18n: Localizer, resource: Resource) -> Iterator[str]:
     """Yield a phrase for each role that says where the resource runs, starting with the promoted role."""
     by_role: dict[str, list[str]] = {}
     for location in sorted(resource.places, key=lambda location: location.role != "Promoted"):
-        by_role.setdefault(_ROLE_MESSAGES.get(location.role, "pages.runs"), []).append(location.node)
+        if not location.is_unconfirmed:
+            by_role.setdefault(_ROLE_MESSAGES.get(location.role, "pages.runs"), []).append(location.node)
     for code, nodes in by_role.items():
         yield i18n(code, nodes=tuple(nodes))
 

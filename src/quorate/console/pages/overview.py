@@ -10,8 +10,9 @@ from __future__ import annotations
 import unicodedata
 from collections.abc import Iterable, Sequence
 
+from ..reading.incidents import with_descendants
 from ..reading.resources import is_service
-from ..values import Answer, Arbiter, Incident, Link, Maintenance, Node, Question, Resource, Status, Text
+from ..values import Answer, Arbiter, Incident, Link, Maintenance, Node, Question, Resource, Run, Status, Text
 from ..web.elements import Child, Element, element
 from . import paths
 from .document import PageView, button, page_document, section, status_row
@@ -98,12 +99,19 @@ def _note(view: PageView, note: Text) -> Element:
 
 def _cluster_actions(view: PageView) -> Element | None:
     """Return the buttons for actions on the whole cluster."""
+    configuration_button = button(view.i18n("forms.configuration"), paths.CONFIGURATION)
     if not view.may_act:
-        return None
+        return element("p", configuration_button, class_="choices end")
     turn_on = not view.status.is_maintenance
     text = view.i18n("pages.act-maintenance-all" if turn_on else "pages.act-maintenance-all-off")
     proof_button = button(view.i18n("pages.proof"), paths.proof())
-    return element("p", proof_button, button(text, paths.action_preview(Maintenance(on=turn_on))), class_="choices end")
+    return element(
+        "p",
+        configuration_button,
+        proof_button,
+        button(text, paths.action_preview(Maintenance(on=turn_on))),
+        class_="choices end",
+    )
 
 
 # Questions that only an operator can decide. Each answer links to a page that previews its effects.
@@ -117,11 +125,13 @@ def _question_section(view: PageView, question: Question) -> Element:
     i18n = view.i18n
     # a user who came through the link in an alert may also answer
     may_answer = view.may_act or bool(view.principal.incident)
-    choices: Child = [
+    remedies = _safe_remedies(view)
+    # A wrong confirmation that a node is off loses data, so that answer is never the highlighted one.
+    choices: Child = remedies + [
         button(
             i18n.text(choice.text),
             paths.action_preview(Answer(question=question.id, word=choice.word)),
-            "main" if not number else "",
+            "danger" if choice.confirm else "" if number or remedies else "main",
         )
         for number, choice in enumerate(question.choices)
     ]
@@ -136,6 +146,22 @@ def _question_section(view: PageView, question: Question) -> Element:
         aria_labelledby=heading_id,
         class_="question",
     )
+
+
+def _safe_remedies(view: PageView) -> list[Element]:
+    """Return a button for each disabled fence device that the cluster's messages advise to start."""
+    status = view.status
+    advice = " ".join(f"{text.text} {text.command} " for text in (status.verdict, *status.notes)).replace("`", " ")
+    names = [
+        resource.id
+        for resource in with_descendants(status.resources)
+        if resource.state == "disabled" and f"crm resource start {resource.id} " in advice
+    ]
+    return [
+        button(view.i18n("forms.start-device", name=name), paths.action_preview(Run(resource=name)), "main")
+        for name in names
+        if view.may_act
+    ]
 
 
 def _deadline_note(view: PageView, deadline: int) -> Element:
@@ -155,6 +181,13 @@ def services_section(view: PageView) -> Element:
     content = (
         _service_list(view, resources) if resources else element("p", view.i18n("pages.no-services"), class_="soft")
     )
+    if not resources and view.may_configure:
+        has_device = bool(view.status.resources)
+        buttons = [
+            button(view.i18n("forms.new-fence-device"), paths.new_object("fence-device"), "" if has_device else "main"),
+            button(view.i18n("forms.new-resource"), paths.new_object("resource"), "main" if has_device else ""),
+        ]
+        content = [content, element("p", buttons, class_="choices")]
     return section(view.i18n("pages.services"), content, name="services")
 
 
@@ -279,7 +312,7 @@ def arbiters_section(view: PageView) -> Element | None:
 DIAGRAM_PEERS_MAX = 6  # More would be an unreadable wall of boxes.
 _WIDTH, _BOX_WIDTH, _BOX_HEIGHT, _ROW_HEIGHT = 440, 150, 60, 84
 _LINK_SPACING = 16  # The distance between two links to the same node.
-_NAME_COLUMNS = 12
+_NAME_COLUMNS, _NAME_WIDTH = 12, 98
 
 
 def _has_diagram(status: Status) -> bool:
@@ -323,10 +356,18 @@ def _node_box(view: PageView, node: Node, x: float, centre_y: float) -> Element:
         element("title", f"{node.name}: {state}"),
         element("rect", x=x, y=top, width=_BOX_WIDTH, height=_BOX_HEIGHT, rx=10, class_="box"),
         element("g", icon_shape(node_icon(node)), transform=f"translate({x + 12} {top + 10}) scale(0.9)"),
-        element("text", truncate(node.name, _NAME_COLUMNS), x=x + 38, y=top + 25, class_="name"),
+        _fitted_name(node.name, x + 38, top + 25),
         element("text", truncate(state, _NAME_COLUMNS + 4), x=x + 38, y=top + 45, class_="soft"),
         href=paths.node(node.name),
     )
+
+
+def _fitted_name(name: str, x: float, y: float) -> Element:
+    """Return a node's name for its box. A long name is given the width of the box, whichever font the browser has."""
+    text = element("text", truncate(name, _NAME_COLUMNS), x=x, y=y, class_="name")
+    if truncate(name, _NAME_COLUMNS - 3) != name:
+        text.attrib.update({"textLength": str(_NAME_WIDTH), "lengthAdjust": "spacingAndGlyphs"})
+    return text
 
 
 def _link_curves(peer: Node, links: Sequence[Link], start_y: float, end_y: float) -> list[Element]:

@@ -11,6 +11,8 @@ import msgspec
 
 from ..values import ConsoleAction
 
+CONFIGURATION = "/configuration"
+
 
 def resource(name: str) -> str:
     return f"/resources/{quote(name, safe='')}"
@@ -26,6 +28,27 @@ def incident(name: str) -> str:
 
 def change(name: str) -> str:
     return f"/changes/{quote(name, safe='')}"
+
+
+def new_object(kind: str, **query: str) -> str:
+    return _with_query(f"{CONFIGURATION}/new/{kind}", query)
+
+
+def edit_object(name: str) -> str:
+    return f"{CONFIGURATION}/edit/{quote(name, safe='')}"
+
+
+def history(resource_id: str = "") -> str:
+    return _with_query("/history", {"resource": resource_id})
+
+
+def log(incident_id: str) -> str:
+    return f"/log/{quote(incident_id, safe='')}"
+
+
+def _with_query(path: str, query: dict[str, str]) -> str:
+    text = urlencode({name: value for name, value in query.items() if value})
+    return f"{path}?{text}" if text else path
 
 
 def proof(change_id: str = "") -> str:

@@ -23,6 +23,7 @@ from ..values import (
     NodeReasons,
     Reason,
     Resource,
+    Restart,
     Run,
     Status,
     Text,
@@ -59,7 +60,8 @@ def _find_resource(status: Status, name: str) -> tuple[Resource, Resource | None
     raise RequestRefused(404, "no-such-resource", say("reasons.no-resource", resource=name))
 
 
-def resource_page(view: PageView, name: str, explanation: Why) -> Element:
+def resource_page(view: PageView, name: str, explanation: Why, configuration: Child = None) -> Element:
+    """Return the page of a resource. `configuration` has the sections that show its definition."""
     i18n = view.i18n
     resource, parent = _find_resource(view.status, name)
     return page_document(
@@ -86,6 +88,7 @@ def resource_page(view: PageView, name: str, explanation: Why) -> Element:
         _placement_section(view, resource, explanation) if is_service(resource) else None,
         _children_section(view, resource),
         _actions_section(view, resource),
+        configuration,
         element("p", i18n("pages.agent", agent=resource.agent), class_="soft") if resource.agent else None,
     )
 
@@ -145,6 +148,9 @@ def _node_card(view: PageView, resource: Resource, node_reasons: NodeReasons) ->
     i18n = view.i18n
     mark, code = _ICON_AND_LABEL_BY_VERDICT[node_reasons.verdict]
     runs_on_node = any(location.node == node_reasons.node for location in resource.places)
+    if runs_on_node:
+        is_unconfirmed = any(place.is_unconfirmed for place in resource.places if place.node == node_reasons.node)
+        code = "pages.may-run-here" if is_unconfirmed else "pages.runs-here"
     reasons = (
         element("ul", [element("li", format_reason(i18n, entry)) for entry in node_reasons.reasons])
         if node_reasons.reasons
@@ -163,7 +169,7 @@ def _node_card(view: PageView, resource: Resource, node_reasons: NodeReasons) ->
             icon(mark),
             node_reasons.node,
             " ",
-            element("span", i18n("pages.runs-here" if runs_on_node else code), class_="soft"),
+            element("span", i18n(code), class_="soft"),
         ),
         reasons,
         [element("p", i18n("pages.would-help")), element("ul", suggestion_items)] if suggestion_items else None,
@@ -271,6 +277,8 @@ def _available_actions(resource: Resource, node_count: int) -> Iterator[tuple[st
             yield "pages.do-move-away", Move(resource=resource.id)
         yield "pages.do-clear", Clear(resource=resource.id)
     yield ("pages.do-start" if is_disabled else "pages.do-stop"), Run(resource=resource.id, on=is_disabled)
+    if resource.state in ("running", "partly") and resource.is_managed:
+        yield "forms.restart", Restart(resource=resource.id)
     turn_on = not resource.is_maintenance
     yield (
         ("pages.do-maintenance" if turn_on else "pages.do-maintenance-off"),

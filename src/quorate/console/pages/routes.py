@@ -10,6 +10,7 @@ see only that incident.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Awaitable, Callable
 from urllib.parse import urlencode
 
@@ -19,10 +20,11 @@ from starlette.routing import BaseRoute, Route
 
 from quorate import __version__
 from quorate.host.clock import wall
+from quorate.model.messages.visits import HistoryChange
 
 from ..cluster import Cluster, Principal, RequestRefused
 from ..values import Done, Proof, Status, Text
-from ..web.elements import Element, element, html
+from ..web.elements import Element, element
 from ..web.guard import FORM_TOKEN, form_token, read_form
 from ..web.page import language_of, refusal_response
 from . import files, language, paths
@@ -34,7 +36,9 @@ from .actions import (
     parse_action,
     target_page_url,
 )
-from .document import PageView, page_document, refusal_page
+from .configuration import configuration_page, definition_sections, history_page, log_page
+from .document import PageView, html_response, page_document, refusal_page
+from .forms.routes import FormHandlers
 from .incident import incident_page
 from .language import Localizer
 from .marks import icon
@@ -71,6 +75,7 @@ class RecentActionResults:
 
 Handler = Callable[[Request, Principal], Awaitable[Response]]
 RETRYABLE_STATUSES = (400, 409, 412)  # Nothing was done, and the user can decide again.
+HISTORY_WAIT_SECONDS = 3.0  # A resource's page does not wait longer for its last change.
 
 
 def routes(cluster: Cluster) -> list[BaseRoute]:
@@ -84,6 +89,11 @@ def routes(cluster: Cluster) -> list[BaseRoute]:
         Route("/incidents/{name:path}", pages.with_error_page(pages.on_incident)),
         Route("/changes/{name:path}", pages.with_error_page(pages.on_change), methods=["GET"]),
         Route("/changes/{name:path}", pages.with_error_page(pages.on_commit_or_drop), methods=["POST"]),
+        Route(paths.CONFIGURATION, pages.with_error_page(pages.on_configuration)),
+        Route("/configuration/new/{kind}", pages.with_error_page(pages.forms.on_new), methods=["GET", "POST"]),
+        Route("/configuration/edit/{name:path}", pages.with_error_page(pages.forms.on_edit), methods=["GET", "POST"]),
+        Route("/history", pages.with_error_page(pages.on_history)),
+        Route("/log/{name:path}", pages.with_error_page(pages.on_log)),
         Route("/proof", pages.with_error_page(pages.on_proof), methods=["GET"]),
         Route("/proof", pages.with_error_page(pages.on_start_proof), methods=["POST"]),
         Route("/act/{act}", pages.with_error_page(pages.on_preview_action), methods=["GET"]),
@@ -97,6 +107,7 @@ class _PageHandlers:
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
+        self.forms = FormHandlers(cluster, self._view)
         self._action_results = RecentActionResults()
         # The last user and status, to render the error page while the local cluster daemon is down.
         self._last_status: tuple[str, Status] | None = None
@@ -122,7 +133,7 @@ class _PageHandlers:
             if self._last_status is None or self._last_status[0] != principal.user:
                 return refusal_response(request, refusal)
             view = _build_page_view(request, principal, self._last_status[1])
-        return _html_response(refusal_page(view, refusal), refusal.status)
+        return html_response(refusal_page(view, refusal), refusal.status)
 
     async def _view(self, request: Request, principal: Principal) -> PageView:
         if principal.incident:
@@ -160,25 +171,48 @@ class _PageHandlers:
     async def on_overview(self, request: Request, principal: Principal) -> Response:
         if principal.incident:
             return RedirectResponse(paths.incident(principal.incident), 303)
-        return _html_response(overview_page(await self._view(request, principal)))
+        return html_response(overview_page(await self._view(request, principal)))
 
     async def on_resource(self, request: Request, principal: Principal) -> Response:
         view, name = await self._view(request, principal), request.path_params["name"]
-        return _html_response(resource_page(view, name, await self._cluster.explain_placement(principal, name)))
+        explanation = await self._cluster.explain_placement(principal, name)
+        # The instances of a clone, such as `web:0`, share one definition.
+        definitions = await self._cluster.definitions(principal, name.partition(":")[0])
+        sections = definition_sections(view, definitions, await self._history_if_available(principal))
+        return html_response(resource_page(view, name, explanation, sections))
+
+    async def _history_if_available(self, principal: Principal) -> tuple[HistoryChange, ...] | None:
+        """Return the history, or None if it is slow or refused. The page of the history gives the reason."""
+        try:
+            return await asyncio.wait_for(self._cluster.history(principal), HISTORY_WAIT_SECONDS)
+        except (RequestRefused, TimeoutError):
+            return None
+
+    async def on_configuration(self, request: Request, principal: Principal) -> Response:
+        view = await self._view(request, principal)
+        return html_response(configuration_page(view, await self._cluster.definitions(principal)))
+
+    async def on_history(self, request: Request, principal: Principal) -> Response:
+        view, resource = await self._view(request, principal), request.query_params.get("resource", "")
+        return html_response(history_page(view, await self._cluster.history(principal), resource))
+
+    async def on_log(self, request: Request, principal: Principal) -> Response:
+        view, name = await self._view(request, principal), request.path_params["name"]
+        return html_response(log_page(view, name, await self._cluster.incident_log(principal, name)))
 
     async def on_node(self, request: Request, principal: Principal) -> Response:
-        return _html_response(node_page(await self._view(request, principal), request.path_params["name"]))
+        return html_response(node_page(await self._view(request, principal), request.path_params["name"]))
 
     async def on_incident(self, request: Request, principal: Principal) -> Response:
         view = await self._view(request, principal)
         try:
-            return _html_response(
+            return html_response(
                 incident_page(view, await self._cluster.incident_timeline(principal, request.path_params["name"]))
             )
         except RequestRefused as refusal:
             if refusal.status != 404 or view.confirmation is None:
                 raise
-            return _html_response(
+            return html_response(
                 page_document(
                     view, view.i18n("pages.incident"), element("p", view.i18n("pages.forgotten")), auto_update=False
                 )
@@ -187,7 +221,7 @@ class _PageHandlers:
     async def on_preview_action(self, request: Request, principal: Principal) -> Response:
         action = parse_action(request.path_params["act"], request.query_params)
         view = await self._view(request, principal)
-        return _html_response(confirmation_page(view, action, await self._cluster.effects(principal, action)))
+        return html_response(confirmation_page(view, action, await self._cluster.effects(principal, action)))
 
     async def on_execute_action(self, request: Request, principal: Principal) -> Response:
         fields = await read_form(request)
@@ -200,7 +234,7 @@ class _PageHandlers:
             if refusal.status not in RETRYABLE_STATUSES:
                 raise
             view = await self._view(request, principal)
-            return _html_response(
+            return html_response(
                 confirmation_page(view, action, await self._cluster.effects(principal, action), refusal), refusal.status
             )
         return self._redirect_with_result(
@@ -210,7 +244,7 @@ class _PageHandlers:
     async def on_change(self, request: Request, principal: Principal) -> Response:
         view, change_id = await self._view(request, principal), request.path_params["name"]
         staged_change = await self._cluster.staged_change(principal, change_id)
-        return _html_response(
+        return html_response(
             change_page(
                 view,
                 staged_change,
@@ -231,7 +265,7 @@ class _PageHandlers:
             if refusal.status not in RETRYABLE_STATUSES:
                 raise
             view = await self._view(request, principal)
-            return _html_response(
+            return html_response(
                 change_page(view, await self._cluster.staged_change(principal, change_id), refusal), refusal.status
             )
         return self._redirect_with_result(principal, result, "/")
@@ -241,7 +275,7 @@ class _PageHandlers:
         if change_id:
             # Checks that the change exists and that the user may see it.
             await self._cluster.staged_change(principal, change_id)
-        return _html_response(
+        return html_response(
             proof_page(await self._view(request, principal), change_id, await self._find_proof(principal, change_id))
         )
 
@@ -286,7 +320,3 @@ def _build_page_view(request: Request, principal: Principal, status: Status, res
 
 def _result_note(i18n: Localizer, result: Done) -> Element:
     return element("p", icon("ok"), element("span", i18n.text(result.text)), class_="note ok", role="status")
-
-
-def _html_response(root: Element, status: int = 200) -> Response:
-    return Response(html(root), status, {"Vary": "Accept-Language"}, "text/html")

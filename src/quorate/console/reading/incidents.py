@@ -38,6 +38,7 @@ from .texts import cluster_text, mask_message
 INCIDENT_AGE_MAX_S = 7 * 86_400
 INCIDENTS_SHOWN_MAX = 50
 BOOT_ID_PREFIX_LENGTH = 8
+BRIEF_LOSS_S = 15  # A longer absence is an incident even if nothing followed from it.
 _START_OPERATIONS = frozenset({"start", "promote", "migrate_from"})
 
 
@@ -56,18 +57,19 @@ def _incident_id(node: str, boot_id: str) -> str:
 
 
 def incident_records(snapshot: ClusterSnapshot, resources: Sequence[Resource]) -> list[IncidentRecord]:
-    """Return the recent incidents, newest first. If several have the same id, the newest keeps it and the others get
-    their start time appended.
+    """Return the recent incidents, newest first. If several have the same id, the oldest keeps it and the later ones
+    get their start time appended, so a new incident never takes over an id.
     """
     used_ids: set[str] = set()
     records: list[IncidentRecord] = []
     history_facts = facts_from_status(snapshot.reply, snapshot.ws)
+    losses = tuple(loss for loss in snapshot.reply.losses if not _is_uneventful(loss, snapshot.reply, history_facts))
+    if losses != snapshot.reply.losses:
+        snapshot = msgspec.structs.replace(snapshot, reply=msgspec.structs.replace(snapshot.reply, losses=losses))
+        history_facts = facts_from_status(snapshot.reply, snapshot.ws)
     run_periods = find_run_periods(history_facts)
-    for source_incident in reversed(grouping.group_into_incidents(history_facts)):
-        if not any(map(is_problem, source_incident.facts)) or (
-            source_incident.ended_at is not None
-            and snapshot.now - source_incident.ended_at // SECOND >= INCIDENT_AGE_MAX_S
-        ):
+    for source_incident in grouping.group_into_incidents(history_facts):
+        if not any(map(is_problem, source_incident.facts)):
             continue
         for incident in (
             *_node_incidents(snapshot, source_incident),
@@ -77,8 +79,27 @@ def incident_records(snapshot: ClusterSnapshot, resources: Sequence[Resource]) -
             if incident.id in used_ids:
                 incident = msgspec.structs.replace(incident, id=f"{incident.id}-{incident.began_at}")
             used_ids.add(incident.id)
+            if incident.ended_at is not None and snapshot.now - incident.ended_at >= INCIDENT_AGE_MAX_S:
+                continue
             records.append(IncidentRecord(incident=incident, source_incident=source_incident, run_periods=run_periods))
     return sorted(records, key=lambda record: (-record.incident.began_at, record.incident.id))[:INCIDENTS_SHOWN_MAX]
+
+
+def _is_uneventful(loss: NodeLoss, reply: StatusReply, facts: Sequence[Fact]) -> bool:
+    """Return whether a node came back at once and nothing followed from its absence, as after `quorate reload`.
+
+    Only its peers record such a loss, so the nodes would also disagree about the incident.
+    """
+    if not loss.returned_at or loss.returned_at - loss.lost_at > BRIEF_LOSS_S or loss.decision or loss.presumed_off_at:
+        return False
+    period = range(loss.lost_at - 1, loss.returned_at + 2)  # The times are rounded to seconds.
+    if any(fence.target == loss.node and fence.began_at in period for fence in reply.fences):
+        return False
+    has_same_boot = any((node.name, node.boot_id) == (loss.node, loss.boot_id) for node in reply.nodes)
+    return has_same_boot or not any(
+        fact.operation in _START_OPERATIONS and loss.lost_at <= fact.at // SECOND <= loss.returned_at + BRIEF_LOSS_S
+        for fact in facts
+    )
 
 
 def _build_incident(
@@ -179,13 +200,15 @@ def _failure_incidents(source_incident: grouping.Incident) -> Iterator[Incident]
         fact.node for fact in source_incident.facts if fact.kind in (FactKind.NODE_LOST, FactKind.FENCING_REQUESTED)
     }
     down_resources = {outage.resource for outage in source_incident.open_interruptions}
-    for name, node in dict.fromkeys(
-        (primitive_name(fact.resource), fact.node) for fact in _failures(source_incident) if fact.node not in lost_nodes
-    ):
+    failed_at: dict[tuple[str, str], int] = {}
+    for fact in _failures(source_incident):
+        if fact.node not in lost_nodes:
+            failed_at.setdefault((primitive_name(fact.resource), fact.node), fact.at // SECOND)
+    for (name, node), at in failed_at.items():
         text = cluster_text(
             "error" if name in down_resources else "warning", "incident-failure", resource=name, node=node
         )
-        yield _build_incident(source_incident, f"{name}-{node}", text, node, (name,))
+        yield _build_incident(source_incident, f"{name}-{node}-{at}", text, node, (name,))
 
 
 def _failures(source_incident: grouping.Incident) -> Iterator[Fact]:
@@ -222,6 +245,14 @@ def incident_id_of_question(question_id: str) -> str:
     _, _, node_and_boot = question_id.partition(":")
     node, _, boot_id = node_and_boot.partition(":")
     return _incident_id(node, boot_id)
+
+
+def is_incident_of_question(incident_id: str, question_id: str) -> bool:
+    """Return whether an incident is a loss of the node, in the boot, that a question is about."""
+    first_id = incident_id_of_question(question_id)
+    return incident_id == first_id or (
+        incident_id.startswith(f"{first_id}-") and incident_id.removeprefix(f"{first_id}-").isdecimal()
+    )
 
 
 def _choice(node: str, answer: str) -> Choice:
@@ -263,8 +294,16 @@ def timeline(snapshot: ClusterSnapshot, record: IncidentRecord) -> TimeLine:
         questions=tuple(
             question
             for question in questions(snapshot.reply)
-            if incident_id_of_question(question.id) == record.incident.id
+            if is_incident_of_question(record.incident.id, question.id) and not _is_superseded(record, snapshot.reply)
         ),
+    )
+
+
+def _is_superseded(record: IncidentRecord, reply: StatusReply) -> bool:
+    """Return whether the incident's node has been lost again since the incident ended."""
+    incident = record.incident
+    return incident.ended_at is not None and any(
+        loss.node in incident.nodes and loss.lost_at > incident.ended_at for loss in reply.losses
     )
 
 

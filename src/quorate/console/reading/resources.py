@@ -125,7 +125,7 @@ def _without_idle_instances(rsc: ScheduledResource, children: tuple[Resource, ..
 
 def _places(rsc: ScheduledResource) -> Iterator[Place]:
     for node in rsc.running_on:
-        yield Place(node=node.name, role=shown_state(rsc))
+        yield Place(node=node.name, role=shown_state(rsc), is_unconfirmed=node.unclean and not node.online)
     if not rsc.running_on and rsc.pending_node is not None and rsc.pending_task:
         yield Place(node=rsc.pending_node.name, role=rsc.pending_task)
 

@@ -34,7 +34,7 @@ from .page import refusal_response
 
 FORM_TOKEN = "form-token"
 FORM_TYPE = "application/x-www-form-urlencoded"
-_FIELDS_MAX = 200
+_FIELDS_MAX = 1_000  # The form of a large agent has about 200.
 
 
 def form_token(request: Request) -> str:

@@ -223,6 +223,9 @@ CONSOLE_BACKEND = Listener(
         "AlertLinkRequest": Rule("open the link of an alert", _ROOT_AND_CLIENT_PROCESS),
         "RateLimitKeyRequest": Rule("identify the sender of a request to a public page", _ROOT_AND_CLIENT_PROCESS),
         "LogOutRequest": Rule("end a session", _ROOT_AND_CLIENT_PROCESS),
+        "NodeQuery": Rule(
+            "read agent metadata, the history or the log, together with a credential", _ROOT_AND_CLIENT_PROCESS
+        ),
         "ForwardedRequest": Rule("pass on a request together with the credential", _ROOT_AND_CLIENT_PROCESS),
         "StatusQuery": Rule(
             "see the status; without a credential, secrets are masked", _ROOT_AND_CLIENT_PROCESS | _AUTHENTICATED
@@ -358,6 +361,23 @@ CONSOLE = Listener(
         "/api/v1/changes/{change}/proof": Rule(
             "simulate every single fault with a staged change, and compare", _AUTHENTICATED
         ),
+        "/configuration": Rule("the page of the configuration", _AUTHENTICATED),
+        "/configuration/new/{kind}": Rule("stage a new resource or constraint with a form", _AUTHENTICATED),
+        "/configuration/edit/{name:path}": Rule(
+            "stage the change or deletion of an object with a form", _AUTHENTICATED
+        ),
+        "/history": Rule("the history of the configuration", _AUTHENTICATED),
+        "/log/{name:path}": Rule("the node's log around an incident", _AUTHENTICATED),
+        "/api/v1/definitions": Rule("the definitions of resources, constraints and properties", _AUTHENTICATED),
+        "/api/v1/resources/{resource}/definitions": Rule(
+            "the definitions of one resource and its constraints", _AUTHENTICATED
+        ),
+        "/api/v1/history": Rule("the history of the configuration", _AUTHENTICATED),
+        "/api/v1/incidents/{incident}/log": Rule("the node's log around an incident", _AUTHENTICATED),
+        "/api/v1/agents": Rule("the installed agents", _AUTHENTICATED),
+        "/api/v1/agents/{agent}": Rule("the parameters of an agent", _AUTHENTICATED),
+        "/api/v1/edits": Rule("stage a change of single objects", _AUTHENTICATED),
+        "/api/v1/resources/{resource}/restart": Rule("restart a resource", _AUTHENTICATED),
         "/api/v1/proofs": Rule("simulate every single fault, or read the results", _AUTHENTICATED),
     },
 )

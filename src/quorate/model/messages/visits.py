@@ -15,7 +15,7 @@ Frames and replies are as in `model/messages/protocol`. Each request below says 
 
 from __future__ import annotations
 
-from typing import Final, Union
+from typing import Final, Literal, Union
 
 import msgspec
 
@@ -92,6 +92,44 @@ class ForwardedRequest(msgspec.Struct, frozen=True, kw_only=True, tag="for"):
     request: protocol.Request
 
 
+class NodeQuery(msgspec.Struct, frozen=True, kw_only=True, tag="node-query"):
+    """Read something on this node for the user who sent `proof`.
+
+    The data is a list of names for "agents", the XML of `agent` for "metadata", a JSON list of `HistoryChange` for
+    "history", and a `LogExcerpt` as JSON for "log". `since` and `until` are wall-clock seconds.
+    """
+
+    serial: int = 0
+    proof: str
+    subject: Literal["agents", "metadata", "history", "log"]
+    agent: str = ""
+    since: int = 0
+    until: int = 0
+
+
+class HistoryChange(msgspec.Struct, frozen=True, kw_only=True):
+    """A change of the configuration, with its secrets masked. `number` is the one that `quorate history` shows."""
+
+    number: str
+    at: int  # 0 if it is unknown.
+    user: str = ""
+    node: str = ""
+    command: str = ""
+    problem: str = ""  # Why the difference is unknown.
+    objects: tuple[str, ...] = ()  # The ids of the changed objects.
+    difference: tuple[str, ...] = ()
+    omitted_lines: int = 0
+
+
+class LogExcerpt(msgspec.Struct, frozen=True, kw_only=True):
+    """The lines that a node has logged in a period, with their secrets masked."""
+
+    since: int
+    until: int
+    lines: tuple[str, ...] = ()
+    omitted_lines: int = 0
+
+
 Request = Union[
     protocol.Request,
     AuthenticateRequest,
@@ -101,6 +139,7 @@ Request = Union[
     RateLimitKeyRequest,
     LogOutRequest,
     ForwardedRequest,
+    NodeQuery,
 ]
 
 

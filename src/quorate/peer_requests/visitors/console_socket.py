@@ -39,6 +39,7 @@ from quorate.model.words import in_words
 from quorate.tools.masks import SecretMasker
 
 from .judge import Authenticator, ConsoleRequestRefused
+from .node_queries import NodeQueries, require_permission
 
 # Scope checks. A console user may ask the manager only for what the scope of their session or token permits. The
 # manager enforces ACLs in addition. The scope `read` may only query the status. The scope `operate` may do what the
@@ -165,7 +166,14 @@ class ConsoleSocket:
     `report_error` is called for internal errors.
     """
 
-    def __init__(self, authenticator: Authenticator, manager_socket: Path, report_error: Callable[[str], None]) -> None:
+    def __init__(
+        self,
+        authenticator: Authenticator,
+        manager_socket: Path,
+        report_error: Callable[[str], None],
+        node_queries: NodeQueries,
+    ) -> None:
+        self._node_queries = node_queries
         self._authenticator, self._manager_socket, self._report_error = authenticator, manager_socket, report_error
         self._connection_count = 0
         self._in_flight_bytes = 0  # The total size of the requests in flight.
@@ -241,7 +249,7 @@ class ConsoleSocket:
                 writer.close()
 
     @contextlib.contextmanager
-    def _request_slot(self, user: str, request: protocol.Request) -> Iterator[None]:
+    def _request_slot(self, user: str, request: visits.Request) -> Iterator[None]:
         """Count a request as in flight for a user while the block runs. Raises ConsoleRequestRefused if the user has
         too many of its type.
         """
@@ -261,6 +269,11 @@ class ConsoleSocket:
         match request:
             case visits.ForwardedRequest():  # a request to the manager on behalf of a user
                 await self._serve_user_request(request, writer)
+            case visits.NodeQuery():
+                principal = await self._identify(request.proof)
+                require_permission(principal, request)
+                with self._request_slot(principal.user, request):
+                    await _send(writer, _reply(request, data=await self._node_queries.answer(request)))
             case visits.AuthenticateRequest():  # identify the user to whom a credential belongs
                 await _send(writer, _reply(request, data=await self._identify(request.proof)))
             case visits.CheckLoginLinkRequest():

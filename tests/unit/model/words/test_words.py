@@ -45,6 +45,7 @@ PARTS = {
     "enrolment": ("model/messages/enrolment.py",),
     "errands": ("peer_requests", "model/messages/peer_requests.py"),
     "flaws": ("model/reports.py", "model/sentences.py", "model/cib", "model/settings", "core/arbitration"),
+    "forms": ("console", "peer_requests/visitors"),
     "harmless": ("core/doctor", "core/manager", "model/addresses"),
     "history": ("model/state/history.py",),
     "keys": (

@@ -150,5 +150,5 @@ SENTENCES: Mapping[str, str] = {
     "secret-resource": "{name!r} 不能是资源的名称：允许字母、数字和 _ . : @ + -，最多 128 个字符",
     "secret-parameter": "{name!r} 不能是参数的名称：允许字母、数字和 _ . : @ + -，最多 128 个字符",
     "secret-long": "该值超过 {most} KiB",
-    "secret-zero": "该值含有零字节，无法传给代理",
+    "secret-zero": "该值含有零字节，无法传给资源代理",
 }

@@ -25,12 +25,12 @@ SENTENCES: Mapping[str, str] = {
     ),
     "only-checks": "{agent} 只检查隔离是否有意义，因此不单独使用；请把它放在能关闭节点的设备之前，并在同一隔离级别中",
     "only-tells": "{agent} 只告诉 OpenStack 节点已关闭，因此不单独使用；请把它放在能关闭节点的设备之后，并在同一隔离级别中",
-    "only-test": "{agent} 只用于测试，不会关闭任何节点，因此不使用；请改用其他代理（crm ra list stonith）",
+    "only-test": "{agent} 只用于测试，不会关闭任何节点，因此不使用；请改用其他隔离代理（crm ra list stonith）",
     "not-run": "这里不运行 stonith:{agent}，因此它不能隔离任何节点；请使用隔离代理（fence_*）",
     "only-crash": "{agent} 只知道内核已崩溃；请在后面的隔离级别中增加一个也能关闭挂起或失联节点的设备",
     "only-disk": (
         "{agent} 只断开磁盘，失联的节点仍保留它的地址，因此不使用此设备：有些节点上没有看门狗检查这一点。请在那里安装 watchdog "
-        "软件包，并把代理的脚本 {agent}_check 链接到 /etc/watchdog.d，或使用能关闭节点的设备"
+        "软件包，并把隔离代理的脚本 {agent}_check 链接到 /etc/watchdog.d，或使用能关闭节点的设备"
     ),
     "no-node": "{device}：没有节点 {node}（pcmk_host_list、pcmk_host_map）；这里应写节点名称，而不是地址",
     "no-time": "{device}：{option}={value} 不是时间；使用 {instead}",

@@ -113,19 +113,19 @@ SENTENCES: Mapping[str, str] = {
     "zones-differ": "各节点的时区不同（{zones}）：带日期的规则按 DC 的时区计算，更换 DC 后切换时间会改变",
     "one-zone": "为所有节点设置同一时区；运行中的节点会自动采用",
     "services": "{names:several}",
-    "mend-service": "先排除原因，再清除失败记录。节点的日志中有代理的全部输出",
+    "mend-service": "先排除原因，再清除失败记录。节点的日志中有资源代理的全部输出",
     "wait-for-start": "请等待一分钟。如果届时仍未启动，请查看集群的计划",
     "see-reasons": "查看是什么使它无法运行",
     "mend-blocked": "查看那里仍在运行什么并手动结束它，然后清除失败记录",
     "starts-with-quorum": "这一侧重新获得法定票数后会启动它，请先处理这一点",
     "look-at-data": "`{command}` 说明发生的时间和起因。请检查数据，然后清除本条",
     "mend-there": "`{command}` 说明那里的失败。先排除原因，再清除失败记录；服务随后可能立即迁移",
-    "see-replicas": "查看其他实例为何落后：由它们的代理决定哪个实例可以提升",
+    "see-replicas": "查看其他实例为何落后：由它们的资源代理决定哪个实例可以提升",
     "see-health": "查看那里出了什么问题：`crm_mon -A` 显示以 #health 开头的属性",
     "allow-another": "如果其他节点也能运行它，请修改约束",
     "bring-nodes-back": "如果工作已经结束，请让这些节点重新接受服务",
     "see-ticket": "请在另一个站点上确认它持有该票据",
-    "after-fencing": "请等待隔离结束。如果节点之后仍然关闭，请打开它",
+    "after-fencing": "请等待隔离结束。如果节点之后仍然关闭，请将它开机",
     "manage-again": "如果工作已经结束，请让集群重新管理这些服务",
     "address-twice": "{names:listed} 使用同一个地址 {address}：它们可能在两个节点上运行，两个节点都会响应该地址；"
     "其中一个停止时，另一个也会失去地址",
@@ -134,7 +134,7 @@ SENTENCES: Mapping[str, str] = {
     "no-monitor": "{names:several} 没有 monitor 操作：服务停止而节点仍正常时，没有人会发现",
     "add-monitor": "为它配置监控",
     "lock-guards-nothing": "没有任何资源排在锁 {lock} 之后，因此它不能防止任何服务同时运行两份",
-    "put-lock-first": "把它放在只能运行一份的资源组的首位，或者让该资源排在它之后并与它同处",
+    "put-lock-first": "把它放在只能运行一份的资源组的首位，或者让该资源排在它之后并与它在同一节点运行",
     "lock-easily-lost": "锁 {lock} 容易丢失：{why}",
     "lock-refused": "锁 {lock} 被拒绝，排在它之后的资源都不会启动：{why}",
     "lock-outrun": "排在锁 {lock} 之后的资源可能需要 {needed_ms:seconds} 才能停止（按其 stop 超时），而锁只给 "
@@ -153,7 +153,7 @@ SENTENCES: Mapping[str, str] = {
     "disk-full": "{directory} 所在的磁盘已使用 {percent} %，剩余 {megabytes} MB。磁盘写满后，配置更改会在一段时间后被拒绝，"
     "在那里写入的服务会失败",
     "run-directory-full": "运行目录 {directory} 所在的文件系统已满或即将写满：剩余 {kilobytes} KiB 和 {inodes} 个 inode。"
-    "服务继续运行，但需要在那里写入的代理可能失败",
+    "服务继续运行，但需要在那里写入的资源代理可能失败",
     "free-room": "请释放一些空间",
     "see-arbiter-file": "请更正 quorate.toml 中该文件的位置，或更正它的访问权限；`quorate arbiters --try` 会再次询问仲裁器",
     "with-risk": "{what}{risk}",
@@ -186,8 +186,8 @@ SENTENCES: Mapping[str, str] = {
     "nodes-unseen": "{node} 看不到 {nodes:listed}{held}",
     "perhaps-held": "。这里无法确定 {names:several} 是否仍在那里运行",
     "look-there": "请先到那里查看（`crm status`）：被隔开的也许是 {node}，而其他节点仍在提供服务。如果是这样，请修复 {node} 的网络。"
-    "已关闭的节点请打开",
-    "network-first": "请先确认 {node} 的网络正常：启动后看不到 {node} 的节点可能会隔离它。然后打开 {nodes:several}。如果 quorate "
+    "请将已关机的节点开机",
+    "network-first": "请先确认 {node} 的网络正常：启动后看不到 {node} 的节点可能会隔离它。然后将 {nodes:several} 开机。如果 quorate "
     "没有自动启动，请在{nodes:该节点|每个节点}上运行",
     "start-node": "如果那里的工作已经结束，请在{nodes:该节点|每个节点}上运行",
     "power-node": "如果 {nodes:several} 已关闭，请打开电源。如果 quorate 没有自动启动，它的日志说明缺少什么。要启动它，"

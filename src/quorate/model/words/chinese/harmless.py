@@ -37,7 +37,9 @@ SENTENCES: Mapping[str, str] = {
         "如果承载 {ip}（{name}）的网卡失去载波，心跳会经由另一条链路继续。IPaddr2 不会察觉，"
         "地址会留在客户端无法访问的节点上"
     ),
-    "change-agent": ("请把它的代理改为 ocf:quorate:address，该代理会离开没有载波的网卡。这会重启该地址及依赖它的服务"),
+    "change-agent": (
+        "请把它的资源代理改为 ocf:quorate:address，该资源代理会离开没有载波的网卡。这会重启该地址及依赖它的服务"
+    ),
     "keep-stock": ("如果需要 IPaddr2 的这些参数，则无需处理；否则请改用 ocf:quorate:address"),
     "stock-no-probe": (
         "{ip}（{name}）使用 IPaddr2，它没有探测，也不跟随载波。与 VRRP 一样，"

@@ -56,7 +56,7 @@ SENTENCES: Mapping[str, str] = {
     "without-addresses": "该节点不会报告 IPaddr2 地址所在网卡失去载波",
     "without-events": "该节点只能在下一次监控时发现服务故障",
     "without-alerts": "该节点不再发送告警，也不接收告警的答复",
-    "run-directory-full": "{node} 的运行目录 {directory} 已满或无法写入。服务继续运行，但其代理可能需要空间。\n"
+    "run-directory-full": "{node} 的运行目录 {directory} 已满或无法写入。服务继续运行，但其资源代理可能需要空间。\n"
     "请在那里释放一些空间（docs/operations.md，a full disk）",
     "disk-full": "{node} 的磁盘已满或即将写满：很快将无法在那里保存配置更改。\n请释放一些空间（docs/operations.md，a full disk）",
     "small-mtu": (
@@ -122,7 +122,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "lost-with": "（原有服务：{names:several}）",
     "takeover-refused": "{node} 失联，并且有人已拒绝接管它的服务。\n如果仍要接管：`{command}`",
-    "takeover-soon": "{node} 失联；{seconds} 秒后开始接管它的服务。\n无需操作。如需提前决定：`{command}`，或 `quorate takeover no {node}`",
+    "takeover-soon": "{node} 失联；{seconds} 秒后开始故障转移（接管它的服务）。\n无需操作。如需提前决定：`{command}`，或 `quorate takeover no {node}`",
     "lapse": "{node} 失联；它的运行权将在 {seconds} 秒后结束，然后在别处启动它的服务。\n如果确定它已断电：`{command}`",
     "unfenced": "{node} 失联且未被隔离，因此以下服务不会在别处启动：{services}。\n{look}仅当确定机器 {node} 本身已断电时：`{command}`",
     "unfenced-idle": (
@@ -172,6 +172,6 @@ SENTENCES: Mapping[str, str] = {
         "{node} 离开集群时 {services} 仍在那里运行：没有人监控它们，也不会在别处启动。\n"
         "它的机器仍在运行：请在那里重新启动集群软件（`systemctl start quorate`）"
     ),
-    "takeover-open": "{node} 已失联；等待时间到期或有人决定后才会接管",
+    "takeover-open": "{node} 已失联；等待时间到期或有人决定后才会进行故障转移",
     "takeover-denied": "{node} 已失联；有人拒绝了接管",
 }

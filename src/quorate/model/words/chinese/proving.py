@@ -21,7 +21,7 @@ SENTENCES: Mapping[str, str] = {
     "disk-full": "{node} 的磁盘已满",
     "disk-slow": "{node} 的磁盘非常慢",
     "clock": "{node} 的时钟跳动一小时",
-    "standby": "{node} 转为备用",
+    "standby": "{node} 转为待机",
     "links": "{links:and}",
     "links-with": "{links:and}（以及 {others:spaced}）",
     "network-of": "{names:and} 的网络",

@@ -22,7 +22,7 @@ SENTENCES: Mapping[str, str] = {
     "sleeps": "{process} 在睡眠，这是它自己要求的，时长 {time}",
     "repeats": "{process} 在反复尝试，每次间隔睡眠 {time}",
     "output": "{process} 在等待 {of} 写出内容或关闭其输出",
-    "serves": "代理在等待 {process} 结束，而后者在等待客户端",
+    "serves": "资源代理在等待 {process} 结束，而后者在等待客户端",
     "no-processor": "它的进程可以运行，但只得到一个处理器的 {percent} %",
     "busy": "它的进程一直在工作，使用了一个处理器的 {percent} %",
     "no-memory-in-group": "{process} 在等待内存，因为它的控制组已达到上限",

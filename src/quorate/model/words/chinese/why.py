@@ -49,7 +49,7 @@ SENTENCES: Mapping[str, str] = {
     "ordering": "顺序约束 {subject}：{resource} 必须在先，但无法启动",
     "clone-max": "{resource} 的实例数已达到 clone-max 的上限（{count}）",
     "clone-limit": "{resource} 的实例在别处，或该处已有一个",
-    "not-promoted": "{resource}：{detail}（属性 {subject}）；该属性由其代理设置，请查看日志",
+    "not-promoted": "{resource}：{detail}（属性 {subject}）；该属性由其资源代理设置，请查看日志",
     "removed": "{resource} 已不在配置中",
     "multiple-active": "{resource} 同时在 {detail} 上处于活动状态（{subject}）",
     "other": "{text}",

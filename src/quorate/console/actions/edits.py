@@ -1,0 +1,114 @@
+"""Turns the edits of a form or of the API into a staged change, after the checks that the crm shell makes at a commit.
+
+The console may not run agents. If a check needs metadata that the caller has not supplied, the result names the missing
+agents, and the caller tries again with them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from lxml import etree
+
+from quorate.model.agents import AgentMetadata
+from quorate.model.cib import Cib
+from quorate.model.reports import ExitCode
+from quorate.model.sentences import say
+from quorate.tools.commands.resources import running_nodes
+from quorate.tools.shell.agent_checks import ConfigFinding
+from quorate.tools.shell.agents import AgentRegistry
+from quorate.tools.shell.checks import check_configuration
+from quorate.tools.shell.cloned_addresses import check_addresses, convert_addresses
+from quorate.tools.shell.language.kinds import objects
+from quorate.tools.shell.language.lexer import LanguageError
+
+from ..cluster import CommandRefused
+from ..configuration_values import Edits
+from ..reading.definitions import configuration_version
+from ..reading.snapshot import build_snapshot
+from ..reading.texts import mask_secrets, plain_text
+from .changes import StagedChange, stage_cib
+from .editing import apply_edit
+from .plan import PlanContext
+
+# An agent's metadata, or the reason why there is none.
+MetadataByAgent = Mapping[str, AgentMetadata | str]
+
+
+class _SuppliedAgents(AgentRegistry):
+    """The agents whose metadata the caller has supplied. `missing` collects the others that were asked for."""
+
+    def __init__(self, supplied: MetadataByAgent) -> None:
+        super().__init__({})
+        self._supplied = supplied
+        self.missing: set[str] = set()
+
+    def metadata(self, spec: str) -> AgentMetadata | None:
+        if spec not in self._supplied:
+            self.missing.add(spec)
+        metadata = self._supplied.get(spec)
+        return metadata if isinstance(metadata, AgentMetadata) else None
+
+    def explain_missing_metadata(self, spec: str) -> str:
+        return str(self._supplied.get(spec, ""))
+
+
+def stage_edits(context: PlanContext, edits: Edits, metadata: MetadataByAgent) -> StagedChange | list[str]:
+    """Return the staged change, or the agents whose metadata is still needed. Raises CommandFailed."""
+    current = context.visible_cib()
+    _require_current_version(current, edits)
+    target, registry, notes = current.copy(), _SuppliedAgents(metadata), []
+    for edit in edits.edits:
+        try:
+            notes += apply_edit(target, edit, registry)
+        except (LanguageError, ValueError) as error:  # lxml raises ValueError for control characters.
+            raise CommandRefused(ExitCode.DATAERR, f"{edit.id}: {error}") from None
+        target.invalidate_caches()
+    notes += convert_addresses(current, target, {})
+    _refuse_deleting_running(context, current, target)
+    findings = _new_findings(current, target, registry, context.now)
+    if registry.missing:
+        return sorted(registry.missing)
+    if errors := [finding.text for finding in findings if finding.is_error]:
+        raise CommandRefused(ExitCode.CONFIG, "\n".join(errors))
+    # The shell's notes are advice that the preview gets from the doctor.
+    texts = [plain_text(mask_secrets(finding.text), "warning") for finding in findings if not finding.is_note]
+    texts += [plain_text(mask_secrets(note), "notice") for note in notes]
+    return stage_cib(context, current, target, tuple(texts))
+
+
+def _require_current_version(current: Cib, edits: Edits) -> None:
+    if not edits.version and any(edit.do != "create" for edit in edits.edits):
+        raise CommandRefused(ExitCode.DATAERR, say("forms.no-version"))
+    if edits.version and edits.version != configuration_version(current):
+        raise CommandRefused(ExitCode.OLD, say("forms.outdated", old=edits.version, new=configuration_version(current)))
+
+
+def _refuse_deleting_running(context: PlanContext, current: Cib, target: Cib) -> None:
+    names = [primitive.get("id", "") for primitive in current.configuration.iterfind("resources//primitive")]
+    deleted_names = [name for name in names if target.find_configured(name) is None]
+    if deleted_names:
+        working_set = build_snapshot(context.full_status, context.now).ws
+        for name in deleted_names:
+            if running_nodes(working_set, name):
+                raise CommandRefused(ExitCode.UNSAFE, say("forms.still-runs", name=name))
+
+
+def _new_findings(current: Cib, target: Cib, registry: AgentRegistry, now: int) -> list[ConfigFinding]:
+    """Return the findings that the edits cause.
+
+    Earlier findings do not block a change: a form can fix only one object at a time, and a reference to something that
+    ACLs hide looks like an error.
+    """
+    old_objects = {(obj.keyword, obj.id): obj for obj in objects(current.configuration)}
+    changed, replaced = [], []
+    for obj in objects(target.configuration):
+        old_object = old_objects.get((obj.keyword, obj.id))
+        if old_object is None:
+            changed.append(obj)
+        elif etree.tostring(old_object.element, with_tail=False) != etree.tostring(obj.element, with_tail=False):
+            changed.append(obj)
+            replaced.append(old_object)
+    findings = [*check_configuration(target, changed, registry, now), *check_addresses(current, target, {}, now)]
+    old_texts = {finding.text for finding in check_configuration(current, replaced, registry, now)} if findings else ()
+    return [finding for finding in findings if finding.text not in old_texts]

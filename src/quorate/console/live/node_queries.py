@@ -1,0 +1,67 @@
+"""Asks the peer RPC service for what the unprivileged console cannot read itself: agents, history and log."""
+
+from __future__ import annotations
+
+from typing import cast
+
+import msgspec
+
+from quorate.model.agents import AgentError, AgentMetadata, parse_metadata
+from quorate.model.messages import protocol
+from quorate.model.messages.visits import HistoryChange, LogExcerpt, NodeQuery
+from quorate.model.reports import ExitCode
+from quorate.model.sentences import LocalizedText
+from quorate.model.untrusted import decode_json
+
+from ..cluster import Principal
+from ..values import Incident
+from .connection import ManagerConnection, ManagerUnavailable, refusal_for_answer, refusal_for_code
+from .visible_status import manager_unavailable_error
+
+QUERY_TIMEOUT_SECONDS = 70.0
+LOG_MARGIN_SECONDS = 60  # How much of the log is shown before and after an incident.
+LOG_PERIOD_SECONDS_MAX = 3600
+
+
+class _RefusalDetails(msgspec.Struct):
+    said: LocalizedText = ""
+
+
+class NodeReader:
+    """Sends each query with the user's credential. Every method may raise RequestRefused."""
+
+    def __init__(self, connection: ManagerConnection) -> None:
+        self._connection = connection
+
+    async def agents(self, principal: Principal) -> tuple[str, ...]:
+        return tuple(cast(list[str], await self._ask(NodeQuery(proof=principal.credential, subject="agents"))))
+
+    async def metadata(self, principal: Principal, agent: str) -> AgentMetadata:
+        xml = await self._ask(NodeQuery(proof=principal.credential, subject="metadata", agent=agent))
+        try:
+            return parse_metadata(cast(bytes, xml), agent)
+        except AgentError as error:
+            raise refusal_for_code(ExitCode.ERROR, error.report.problem) from None
+
+    async def history(self, principal: Principal) -> tuple[HistoryChange, ...]:
+        data = await self._ask(NodeQuery(proof=principal.credential, subject="history"))
+        return decode_json(cast(bytes, data), tuple[HistoryChange, ...])
+
+    async def log(self, principal: Principal, incident: Incident, now: int) -> LogExcerpt:
+        since = max(0, incident.began_at - LOG_MARGIN_SECONDS)
+        until = min(max(incident.ended_at or now, since) + LOG_MARGIN_SECONDS, since + LOG_PERIOD_SECONDS_MAX)
+        data = await self._ask(NodeQuery(proof=principal.credential, subject="log", since=since, until=until))
+        return decode_json(cast(bytes, data), LogExcerpt)
+
+    async def _ask(self, query: NodeQuery) -> object:
+        try:
+            answer = await self._connection.ask(query, QUERY_TIMEOUT_SECONDS)
+        except ManagerUnavailable as error:
+            raise manager_unavailable_error(error) from None
+        if not isinstance(answer, protocol.Reply):
+            raise refusal_for_answer(answer)
+        if answer.rc:
+            raise refusal_for_code(
+                answer.rc, msgspec.convert(answer.data or {}, _RefusalDetails).said or answer.message
+            )
+        return answer.data

@@ -1,0 +1,93 @@
+"""Converts a definition into the values of a form's fields, and a submitted form into an edit.
+
+A form carries the values that it first showed, in the hidden field `SHOWN`. Only fields that differ from them become
+part of the edit. The field of a secret is always shown empty, and leaving it empty keeps the secret.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+
+import msgspec
+
+from quorate.model.secrets import names_a_secret
+from quorate.model.untrusted import decode_json
+
+from ...cluster import RequestRefused
+from ...configuration_values import Definition, Edit, EditableKind, Operation
+from ...reading.definitions import OPERATION_ATTRIBUTES
+from ...web.elements import sanitize
+
+FormValues = Mapping[str, str]
+SHOWN = "shown"
+# The prefixes of the field names. An operation's fields are named `op.ROW.FIELD`, where ROW is its id, or else `NEW_ROW`
+# and a number.
+PARAMETER, META, ATTRIBUTE, OPERATION, MEMBER, UNSET = "p.", "m.", "a.", "op.", "member.", "unset."
+NEW_ROW = "+"
+
+
+def form_values(definition: Definition) -> dict[str, str]:
+    """Return the values of the fields as a browser would send them back unchanged."""
+    groups = ((PARAMETER, definition.parameters), (META, definition.meta), (ATTRIBUTE, definition.attributes))
+    values = {prefix + name: value for prefix, pairs in groups for name, value in pairs.items()}
+    values |= {f"{MEMBER}{number}": name for number, name in enumerate(definition.members)}
+    for number, operation in enumerate(definition.operations):
+        row = operation.id or f"{NEW_ROW}{number}"
+        values |= {f"{OPERATION}{row}.{field}": getattr(operation, field) for field in OPERATION_ATTRIBUTES}
+    return {name: sanitize(_with_plain_line_ends(value)) for name, value in values.items() if value}
+
+
+def _with_plain_line_ends(text: str) -> str:
+    return text.replace("\r\n", "\n").replace("\r", "\n")
+
+
+def is_secret_field(field: str) -> bool:
+    return field.startswith((PARAMETER, META)) and names_a_secret(field.partition(".")[2])
+
+
+def changed_values(submitted: FormValues) -> dict[str, str]:
+    """Return the fields that the user has changed. Raises RequestRefused if the form is not one of the console's."""
+    try:
+        shown = decode_json(submitted.get(SHOWN, "").encode(), dict[str, str])
+    except msgspec.MsgspecError:
+        raise RequestRefused(400, "bad-form", "The form lacks the values that it has shown.") from None
+    changes = {}
+    for field, text in submitted.items():
+        value = _with_plain_line_ends(text)
+        if value != shown.get(field, "") and (value or not is_secret_field(field)):
+            changes[field] = value
+    return changes | dict.fromkeys(_without_prefix(submitted, UNSET), "")
+
+
+def edit_of(submitted: FormValues, name: str, new_kind: EditableKind | None) -> Edit:
+    """Return the edit that a submitted form asks for. It creates an object if `new_kind` is given."""
+    changes = changed_values(submitted)
+    members = tuple(filter(None, _without_prefix(submitted, MEMBER).values()))
+    return Edit(
+        do="create" if new_kind else "update",
+        id=name,
+        kind=new_kind,
+        agent=submitted.get("agent", "") if new_kind else "",
+        group=submitted.get("group", "").strip(),
+        parameters=_without_prefix(changes, PARAMETER),
+        meta=_without_prefix(changes, META),
+        attributes={name: value.strip() for name, value in _without_prefix(changes, ATTRIBUTE).items()},
+        operations=tuple(_operations(submitted)) if _without_prefix(changes, OPERATION) else None,
+        members=members if _without_prefix(changes, MEMBER) else None,
+    )
+
+
+def _without_prefix(values: FormValues, prefix: str) -> dict[str, str]:
+    return {field.removeprefix(prefix): value for field, value in values.items() if field.startswith(prefix)}
+
+
+def operation_rows(fields: Iterable[str]) -> list[str]:
+    rows = (field.removeprefix(OPERATION).rpartition(".")[0] for field in fields if field.startswith(OPERATION))
+    return list(dict.fromkeys(rows))
+
+
+def _operations(submitted: FormValues) -> Iterator[Operation]:
+    for row in operation_rows(submitted):
+        fields = {field: submitted.get(f"{OPERATION}{row}.{field}", "").strip() for field in OPERATION_ATTRIBUTES}
+        if fields["name"]:
+            yield Operation(id="" if row.startswith(NEW_ROW) else row, **fields)

@@ -1,0 +1,121 @@
+"""The web console's forms, its views of the configuration, and the reasons why an edit or a restart is refused."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+SENTENCES: Mapping[str, str] = {
+    "configuration": "Configuration",
+    "resources": "Resources",
+    "constraints": "Constraints",
+    "properties": "Cluster properties",
+    "parameters": "Parameters",
+    "operations": "Operations",
+    "meta": "Meta attributes",
+    "members": "Members",
+    "definition": "The whole definition",
+    "none": "None",
+    "edit": "Edit",
+    "edit-title": "Edit {name}",
+    "new-resource": "New resource",
+    "new-group": "New group",
+    "new-clone": "New clone",
+    "new-fence-device": "New fence device",
+    "new-location": "New location constraint",
+    "new-colocation": "New colocation constraint",
+    "new-order": "New order constraint",
+    "agent": "Agent",
+    "about-agents": (
+        "Choose the agent that controls it. These agents are installed on {node}; yours must be on every node."
+    ),
+    "common-agents": "Often used",
+    "all-agents": "All agents",
+    "continue": "Continue",
+    "name": "Name",
+    "about-name": "Letters, digits, - and _. It begins with a letter.",
+    "group": "Group (optional)",
+    "about-group": (
+        "An existing or a new group. The resource runs on the same node as the other members, and starts after them."
+    ),
+    "required": "required",
+    "default": "Default: {value}",
+    "about": "Description",
+    "advanced": "Advanced ({count})",
+    "unchanged": "Unchanged",
+    "remove-secret": "Remove this secret",
+    "type-again": "Type this secret again: the console never sends a secret to the browser.",
+    "member": "Member {number}",
+    "about-members": "The members run on one node, and start in this order.",
+    "about-clone": "The resource runs on several nodes. For a primary with replicas, set promotable to true.",
+    "operation": "Operation",
+    "interval": "Interval",
+    "timeout": "Timeout",
+    "on-fail": "On failure",
+    "about-operations": "Use the last row to add an operation. To remove one, choose the dash as its name.",
+    "resource": "Resource",
+    "node": "Node",
+    "score": "Score",
+    "about-score": "INFINITY means always, and -INFINITY means never. Other numbers are preferences.",
+    "role": "Role",
+    "with-resource": "Runs with",
+    "with-role": "Role of the other resource",
+    "first": "First",
+    "then": "Then",
+    "order-kind": "Kind",
+    "first-action": "Action of the first",
+    "then-action": "Action of the second",
+    "symmetrical": "Stop in reverse order",
+    "has-more": (
+        "The form does not show all of this definition. What it does not show, such as rules and sets, stays unchanged."
+    ),
+    "preview": "Preview the change",
+    "delete": "Delete",
+    "nothing-yet": "Nothing changes yet. The next page shows what the cluster would do.",
+    "rebased": (
+        "The configuration has changed since you opened this form, so nothing was staged. The form now shows the "
+        "present values with your changes. Check it, and send it again."
+    ),
+    "history": "History of the configuration",
+    "history-of": "History of {name}",
+    "about-history": (
+        "From the last {count} changes that {node} has recorded. `quorate history` shows more, and restores a "
+        "configuration."
+    ),
+    "last-change": "Last change: {change}",
+    "no-last-change": "Not among the latest changes of the configuration",
+    "omitted": "{count} more lines are not shown. To get them, type",
+    "log": "The log of {node}",
+    "about-log": "From {since} to {until}. For the log of another node, open its console.",
+    "empty-log": "This node has no log lines from this period.",
+    "restart": "Restart",
+    "restart-title": "Restart {resource}",
+    "about-restart": (
+        "The resource and whatever depends on it are stopped, and then started again. If this node fails in "
+        "between, the resource stays stopped until you start it."
+    ),
+    "restarts": "{names:and} {names:is|are} unavailable until the restart has finished",
+    "may-still-run": "{places}; may still run on {nodes:and}",
+    "start-device": "Start the fence device {name}",
+    "cannot-restart": (
+        "{name} cannot be restarted, because it does not run, is being stopped or is not managed. Start it, or "
+        "end its maintenance"
+    ),
+    "not-stopped": "{name} has not stopped, so it was not restarted. Its page says why",
+    "stays-stopped": "{name} was told to stop, and could not be started again: {why}. Start it on its page",
+    "still-runs": "{name} is running, so it cannot be deleted. Stop it first",
+    "no-object": "There is no resource, constraint or operation {name} that can be edited here",
+    "exists": "The name {name} is in use. Choose another one",
+    "no-field": "{field} cannot be set for {name}. Leave it out",
+    "no-kind": "Give the kind of {name}: primitive, group, clone, location, colocation or order",
+    "bad-members": "Choose the members of {name}: a clone has one, and a group has one or more, each once",
+    "masked": (
+        "The value of {name} contains {mask}, which only stands for a secret. Type the whole value, or leave it "
+        "unchanged"
+    ),
+    "no-version": "An update or deletion needs the version of the definitions that it is based on",
+    "outdated": "The edit is based on version {old} of the configuration, which is now at {new}. Read it again",
+    "no-agent": "The agent {agent} is not installed on this node. Check its name, or install it on all nodes",
+    "restricted": "ACLs restrict {user}, and cannot be applied to the history and the log. Ask root",
+    "bad-period": "The period of the log must be at most one hour",
+    "unreadable": "This node cannot read it: {why}",
+}

@@ -1,0 +1,128 @@
+"""Answers the web console's queries for what only root can read on this node: the installed agents, the history of the
+configuration, and the log.
+
+The console gets no access to the files. It names an agent or a period, and receives text whose secrets are masked. The
+history and the log are read by a child process (`tools/report/excerpts`), so that they delay no other request.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Callable, Hashable
+from pathlib import Path
+
+from quorate.host import clock
+from quorate.model import python
+from quorate.model.ids import SECOND
+from quorate.model.messages.visits import AuthenticatedUser, NodeQuery
+from quorate.model.reports import ExitCode
+from quorate.model.sentences import say
+from quorate.model.state.history import DIRECTORY as HISTORY_DIRECTORY
+
+from .judge import ConsoleRequestRefused
+
+AGENT_CHARACTERS_MAX = 256
+AGENT_CACHE_NS = 10 * SECOND  # A newly installed agent appears after this time.
+CACHED_ANSWERS_MAX = 16
+LOG_PERIOD_SECONDS_MAX = 3600
+EXCERPT_TIMEOUT_SECONDS = 60
+_SCOPES_BY_SUBJECT = {
+    "agents": ("configure",),
+    "metadata": ("configure",),
+    "history": ("read", "operate", "configure"),
+    "log": ("operate", "configure"),
+}
+
+
+def require_permission(principal: AuthenticatedUser, query: NodeQuery) -> None:
+    """Raise ConsoleRequestRefused unless the user may send this query.
+
+    ACLs cannot be applied to the history and the log, so users whom ACLs restrict see neither.
+    """
+    if principal.incident:
+        raise ConsoleRequestRefused("scope", say("reasons.only-incident", incident=principal.incident))
+    scopes = _SCOPES_BY_SUBJECT[query.subject]
+    if principal.scope not in scopes:
+        raise ConsoleRequestRefused("scope", say("reasons.needs-scope", scope=scopes[0], own=principal.scope))
+    if principal.is_restricted and query.subject in ("history", "log"):
+        raise ConsoleRequestRefused("insufficient-priv", say("forms.restricted", user=principal.user))
+
+
+class NodeQueries:
+    """Computes the answers, one at a time for agents and one at a time for files, and caches the latest."""
+
+    def __init__(self, state_dir: Path, log_file: str) -> None:
+        self._history_dir, self._log_file = state_dir / HISTORY_DIRECTORY, log_file
+        self._agent_lock, self._file_lock = asyncio.Lock(), asyncio.Lock()
+        self._answers: dict[Hashable, object] = {}
+
+    async def answer(self, query: NodeQuery) -> object:
+        """Return the data of the reply. Raises ConsoleRequestRefused."""
+        if query.subject == "history":
+            key = await asyncio.to_thread(self._history_version)
+            return await self._compute_once(self._file_lock, key, _read_excerpt, "history", str(self._history_dir))
+        if query.subject == "log":
+            if not 0 <= query.since <= query.until <= query.since + LOG_PERIOD_SECONDS_MAX:
+                raise ConsoleRequestRefused("usage", say("forms.bad-period"), ExitCode.USAGE)
+            async with self._file_lock:
+                return await asyncio.to_thread(_read_excerpt, "log", self._log_file, str(query.since), str(query.until))
+        period = clock.now() // AGENT_CACHE_NS
+        if query.subject == "agents":
+            return await self._compute_once(self._agent_lock, period, _list_agents)
+        return await self._compute_once(self._agent_lock, (period, query.agent), _load_metadata, query.agent)
+
+    async def _compute_once(
+        self, lock: asyncio.Lock, key: Hashable, compute: Callable[..., object], *args: str
+    ) -> object:
+        async with lock:
+            if key not in self._answers:
+                answer = await asyncio.to_thread(compute, *args)
+                while len(self._answers) >= CACHED_ANSWERS_MAX:
+                    del self._answers[next(iter(self._answers))]
+                self._answers[key] = answer
+            return self._answers[key]
+
+    def _history_version(self) -> Hashable:
+        """Return a value that changes whenever the history does."""
+        try:
+            return frozenset((path.name, path.stat().st_size) for path in self._history_dir.iterdir())
+        except FileNotFoundError:  # There is no history yet, or a file has just been pruned.
+            return "unknown", clock.now()
+
+
+def _list_agents() -> list[str]:
+    from quorate.tools.commands import agents
+
+    prefixes = [("ocf", provider) for provider in agents.list_providers(os.environ)]
+    prefixes += [(standard, "") for standard in agents.list_standards() if standard not in ("ocf", "service")]
+    return [
+        ":".join(filter(None, (standard, provider, name)))
+        for standard, provider in prefixes
+        for name in agents.list_agents(os.environ, standard, provider or None)
+    ]
+
+
+def _load_metadata(agent: str) -> bytes:
+    """Return an agent's metadata. Only a program in the agents' directories is run, and it gets no parameters."""
+    from quorate.tools.commands import agents
+    from quorate.tools.failure import CommandFailed
+
+    if len(agent) > AGENT_CHARACTERS_MAX or not agent.isprintable():
+        raise ConsoleRequestRefused("nosuch", say("forms.no-agent", agent=agent[:80]), ExitCode.NOSUCH)
+    try:
+        return agents.metadata(os.environ, agent).encode(errors="replace")
+    except CommandFailed as failure:
+        if failure.code in (ExitCode.NOSUCH, ExitCode.INVALID_PARAM):
+            raise ConsoleRequestRefused("nosuch", say("forms.no-agent", agent=agent), ExitCode.NOSUCH) from None
+        raise ConsoleRequestRefused("error", failure.message, ExitCode.ERROR) from None
+
+
+def _read_excerpt(*args: str) -> bytes:
+    from quorate.checks.programs import run
+
+    result = run(python.module("quorate.tools.report.excerpts", *args), seconds=EXCERPT_TIMEOUT_SECONDS, bytes_max=None)
+    if result.code != 0:
+        reason = result.errors.strip().rpartition("\n")[2] or f"no answer within {EXCERPT_TIMEOUT_SECONDS} s"
+        raise ConsoleRequestRefused("error", say("forms.unreadable", why=reason), ExitCode.ERROR)
+    return result.data

@@ -1,0 +1,82 @@
+"""Prints an excerpt of this node's configuration history or log as JSON, with secrets masked, for the web console.
+
+Usage: `python -m quorate.tools.report.excerpts history DIRECTORY`, or `... log FILE SINCE UNTIL`. An empty FILE means
+the journal.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import msgspec
+
+from quorate.model.messages.visits import HistoryChange, LogExcerpt
+
+from ..failure import CommandFailed
+from ..history.difference import format_difference
+from ..history.reader import AUTOMATIC_CHANGE_LABEL, ConfigurationHistory, decompress_cib
+from ..masks import SecretMasker
+
+CHANGES_MAX = 50
+DIFFERENCE_LINES_MAX = 200
+LOG_LINES_MAX = 1_000
+LINE_CHARACTERS_MAX = 1_000
+
+
+def latest_changes(directory: Path) -> Iterator[HistoryChange]:
+    """Yield the latest changes of the configuration, newest first, without the cluster's internal bookkeeping."""
+    masker = SecretMasker()
+    for entry in reversed(ConfigurationHistory(directory).latest_changes(CHANGES_MAX)):
+        is_comparable = bool(entry.compressed_cib and entry.compressed_previous_cib)
+        lines = format_difference(decompress_cib(entry.compressed_previous_cib), entry.cib) if is_comparable else []
+        if entry.command == AUTOMATIC_CHANGE_LABEL and is_comparable and not lines:
+            continue
+        yield HistoryChange(
+            number=entry.number,
+            at=entry.at,
+            user="" if entry.is_by_agent else entry.user,
+            node=entry.node,
+            command=masker.mask_text(entry.command or entry.note),
+            problem=masker.mask_text(entry.problem),
+            objects=tuple(dict.fromkeys(_changed_ids(lines))),
+            difference=tuple(line[:LINE_CHARACTERS_MAX] for line in lines[:DIFFERENCE_LINES_MAX]),
+            omitted_lines=max(0, len(lines) - DIFFERENCE_LINES_MAX),
+        )
+
+
+def _changed_ids(lines: list[str]) -> Iterator[str]:
+    """Yield the ids of the objects in a difference. Only the first line of an object is not indented."""
+    for line in lines:
+        words = line[2:].split(" ", 2)
+        if len(words) > 1 and words[0]:
+            yield words[1].removesuffix(":")
+
+
+def log_excerpt(path: str, since: int, until: int) -> LogExcerpt:
+    """Return the first `LOG_LINES_MAX` lines that this node has logged in a period."""
+    from .collection import read_log
+
+    lines = SecretMasker().mask_text(read_log(path, since, until)).splitlines()
+    return LogExcerpt(
+        since=since,
+        until=until,
+        lines=tuple(line[:LINE_CHARACTERS_MAX] for line in lines[:LOG_LINES_MAX]),
+        omitted_lines=max(0, len(lines) - LOG_LINES_MAX),
+    )
+
+
+def main() -> None:
+    subject, path, *period = sys.argv[1:]
+    os.nice(10)
+    try:
+        excerpt = list(latest_changes(Path(path))) if subject == "history" else log_excerpt(path, *map(int, period))
+    except CommandFailed as failure:
+        sys.exit(failure.message)
+    sys.stdout.buffer.write(msgspec.json.encode(excerpt))
+
+
+if __name__ == "__main__":
+    main()

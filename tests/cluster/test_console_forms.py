@@ -1,0 +1,111 @@
+"""In the browser alone, an empty cluster gets a fence device and a web service, which then survives a power cut."""
+
+from __future__ import annotations
+
+import dataclasses
+import re
+from collections.abc import Iterator
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import pytest
+
+from quorate.lab import Laboratory
+from quorate.lab.demonstration import console_link
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
+from quorate.lab.stacks.configuration import python_server_files
+from tests.console import chromium
+from tests.console.looks import check_look
+from tests.waiting import PATIENCE_SECONDS
+
+if TYPE_CHECKING:
+    from playwright.sync_api import Page
+
+pytestmark = pytest.mark.namespaces
+
+NODES = ("n1", "n2")
+SETTINGS = "/etc/quorate/quorate.toml"
+STACK = QuorateStack()
+WEB_SERVER = {"binfile": "/usr/bin/python3", "cmdline_options": "-m http.server 80 --directory /var/lib/web"}
+
+
+@pytest.fixture
+def lab() -> Iterator[Laboratory]:
+    if problem := STACK.missing_prerequisite() or chromium.problem():
+        pytest.skip(problem)
+    plan = STACK.plan(NODES, two_node=True, observe=(VIRTUAL_IP,), files=python_server_files(), token_ms=3000)
+    text, mode = plan.files[SETTINGS]
+    text = f'log_file = "/var/log/quorate-node.log"\n{text}\n[console]\nlisten = "127.0.0.1:7480"\n'
+    with Laboratory(dataclasses.replace(plan, files={**plan.files, SETTINGS: (text, mode)})) as instance:
+        instance.power_on()
+        STACK.wait_until_online(instance)
+        yield instance
+
+
+def log_in(page: Page, lab: Laboratory, node: str) -> None:
+    page.goto(console_link(STACK, lab, node))
+    page.get_by_role("button").click()
+    page.get_by_role("link", name="Configuration").wait_for()
+
+
+def create(page: Page, title: str, agent: str, fields: dict[str, str], pictures: Path) -> None:
+    """Create a resource, beginning on the first page."""
+    page.get_by_role("link", name="Configuration").click()
+    page.get_by_role("link", name=title).click()
+    page.get_by_label("Agent", exact=True).fill(agent)
+    page.get_by_role("button", name="Continue").click()
+    for name, value in fields.items():
+        page.locator(f'[name="{name}"]').fill(value)
+    page.screenshot(path=pictures / f"form-{agent}.png", full_page=True)
+    page.get_by_role("button", name="Preview the change").click()
+    assert "/changes/" in page.url, page.inner_text("main")[:500]
+    page.screenshot(path=pictures / f"change-{agent}.png", full_page=True)
+    page.locator("button[value=commit]").click()
+    page.locator(".note.ok").wait_for()
+
+
+def test_an_empty_cluster_gets_a_web_service_that_survives_a_power_cut(lab: Laboratory, tmp_path: Path) -> None:
+    assert STACK.running_resources(lab, "n1") == {}
+    with chromium.started() as browser:
+        page = browser.new_page(viewport={"width": 1100, "height": 800})
+        page.set_default_timeout(PATIENCE_SECONDS * 1000)
+        log_in(page, lab, "n1")
+        create(page, "New fence device", "fence_laboratory", {"id": "power", "p.pcmk_host_list": "n1 n2"}, tmp_path)
+        address = {"id": "address", "group": "web", "p.ip": VIRTUAL_IP, "p.cidr_netmask": "24"}
+        create(page, "New resource", "IPaddr2", address, tmp_path)
+        page.set_viewport_size({"width": 390, "height": 800})
+        server = {"id": "server", "group": "web"} | {f"p.{name}": value for name, value in WEB_SERVER.items()}
+        create(page, "New resource", "anything", server, tmp_path)
+        lab.client_start(VIRTUAL_IP)
+        owner = lab.await_answer(boottime_ns(), PATIENCE_SECONDS).answer
+        (survivor,) = set(NODES) - {owner}
+
+        if survivor != "n1":
+            log_in(page, lab, survivor)
+        cut_at = boottime_ns()
+        lab.power_off(owner)
+        lab.await_answer(cut_at, PATIENCE_SECONDS, [survivor])
+        assert lab.overlapping_holdings(VIRTUAL_IP) == []
+
+        base = re.sub(r"(?<=\d)/.*", "", page.url)
+        page.locator('a[href^="/incidents/"]').first.click()
+        page.get_by_role("link", name=f"The log of {survivor}").click()
+        assert "view-changed" in page.inner_text("pre")
+        check_look(page, tmp_path / "log.png")
+
+        page.goto(f"{base}/history?resource=address")
+        assert f"ip={VIRTUAL_IP}" in page.inner_text("main")
+        check_look(page, tmp_path / "history.png")
+
+        page.set_viewport_size({"width": 1100, "height": 800})
+        page.goto(f"{base}/resources/address")
+        assert VIRTUAL_IP in page.inner_text("dl >> nth=0") and "Last change" in page.inner_text("main")
+        check_look(page, tmp_path / "resource.png")
+        (old_server,) = lab.pids(survivor, "http.server")
+        page.get_by_role("link", name="Restart").click()
+        assert "server" in page.inner_text(".lead")
+        page.get_by_role("button", name="Restart address").click()
+        page.locator(".note.ok").wait_for()
+        lab.await_answer(boottime_ns(), PATIENCE_SECONDS)
+        assert old_server not in lab.pids(survivor, "http.server")
