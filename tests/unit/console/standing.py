@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import zlib
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -75,7 +76,7 @@ class Standing:
     def change(self, xml: bytes, section: str) -> None:
         request = protocol.CibChange(
             serial=1,
-            request=f"{section}-{self._told}",
+            request=f"{section}-{self._told}-{zlib.crc32(xml)}",
             kind="modify",
             section=section,
             xml=xml,

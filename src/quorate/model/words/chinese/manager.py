@@ -122,7 +122,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "lost-with": "（原有服务：{names:several}）",
     "takeover-refused": "{node} 失联，并且有人已拒绝接管它的服务。\n如果仍要接管：`{command}`",
-    "takeover-soon": "{node} 失联；{seconds} 秒后开始故障转移（接管它的服务）。\n无需操作。如需提前决定：`{command}`，或 `quorate takeover no {node}`",
+    "takeover-soon": "{node} 失联；{seconds} 秒后开始故障转移。\n无需操作。如需提前决定：`{command}`，或 `quorate takeover no {node}`",
     "lapse": "{node} 失联；它的运行权将在 {seconds} 秒后结束，然后在别处启动它的服务。\n如果确定它已断电：`{command}`",
     "unfenced": "{node} 失联且未被隔离，因此以下服务不会在别处启动：{services}。\n{look}仅当确定机器 {node} 本身已断电时：`{command}`",
     "unfenced-idle": (

@@ -1,0 +1,62 @@
+"""What the console says about lost nodes, and which absences are incidents."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from quorate.console.reading.incidents import is_incident_of_question
+from quorate.console.values import Resource, Text
+from quorate.model.messages.protocol import NodeLoss
+from quorate.model.words import table
+from tests.console import samples
+from tests.console.standin import StandIn
+
+from .pages_helpers import page
+from .readings_helpers import AT, FENCED, LOST, RUNNING, history, node, read, recorded, reply
+
+
+def loss(number: int, at: int, seconds: int) -> NodeLoss:
+    return NodeLoss(node="n2", boot_id="boot-2-long", loss_number=number, lost_at=at, returned_at=at + seconds)
+
+
+def incident_ids(*losses: NodeLoss, **more: object) -> dict[int, str]:
+    status = read(reply(RUNNING, node(2), losses=losses, **more), AT + 9_000)
+    return {incident.began_at: incident.id for incident in status.incidents}
+
+
+def test_a_reload_is_no_incident_unless_something_follows_from_it() -> None:
+    assert incident_ids(loss(1, AT, 2), loss(2, AT + 900, 1)) == {}
+    assert incident_ids(loss(1, AT, 5), fences=(FENCED,))
+    assert incident_ids(replace(loss(1, AT, 5), presumed_off_at=AT + 4))
+
+
+def test_an_id_stays_with_its_incident() -> None:
+    first, both = incident_ids(loss(1, AT, 60)), incident_ids(loss(1, AT, 60), loss(2, AT + 900, 60))
+    assert first[AT] == both[AT] != both[AT + 900]
+    assert is_incident_of_question(both[AT + 900], "takeover:n2:boot-2-long")
+    assert not is_incident_of_question(both[AT + 900], "takeover:n2:boot-3-long")
+
+
+def test_an_instance_on_a_lost_node_may_still_run() -> None:
+    clone = '<clone id="pings"><primitive id="ping" class="ocf" provider="pacemaker" type="Dummy"/></clone>'
+    started = history("ping", recorded("ping", "start", AT - 300))
+    states = (node(1, started), node(2, started), node(3, started, state=LOST))
+    status = read(reply(*states, presences=("online", "online", "lost"), resources=clone))
+    assert "Runs on n1 and n2; may still run on n3" in page(StandIn(status), "/").text_content()
+
+
+def test_the_safe_remedy_is_the_first_button() -> None:
+    device = Resource(id="power", kind="primitive", agent="stonith:fence_test", state="disabled")
+    status = replace(
+        samples.LOST, resources=(device,), verdict=Text(text="db1 is lost", command="crm resource start power")
+    )
+    buttons = page(StandIn(status), "/").xpath("//*[@class='question']//a")
+    assert buttons[0].get("href").startswith("/act/run?resource=power")
+    assert ["main" in button.get("class") for button in buttons] == [True] + [False] * (len(buttons) - 1)
+
+
+@pytest.mark.parametrize("part", ["pages", "cluster", "why", "doctor", "proving", "forms"])
+def test_chinese_has_one_term_for_each_thing(part: str) -> None:
+    text = " ".join(table("chinese", part).values())
+    assert [term for term in ("备用", "来宾", "同处", "请打开 {node") if term in text] == []
