@@ -74,7 +74,10 @@ def test_an_untouched_secret_stays_and_a_mask_is_never_stored(site: Site) -> Non
     site.commit(site.edit({"do": "update", "id": "web", "parameters": {"passwd": "******", "state": ""}}))
     assert (value(site, "web", "state"), value(site, "web", "passwd")) == ([], ["s3cret"])
     for name, parameters in (("db", {"passwd": "******"}), ("ruled", {"url": "https://anna:******@other/"})):
-        assert site.edit({"do": "update", "id": name, "parameters": parameters}).json["said"]["code"] == "forms.masked"
+        assert (
+            site.edit({"do": "update", "id": name, "parameters": parameters}).json["said"]["code"]
+            == "state.masked-value"
+        )
     site.commit(site.submit(site.page(EDIT_WEB), {"unset.p.passwd": "on"}))
     assert value(site, "web", "passwd") == []
 

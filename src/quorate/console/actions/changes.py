@@ -21,6 +21,8 @@ from quorate.console.reading.snapshot import parse_cib
 from quorate.core.access.changes import attribute_limit_refusal
 from quorate.core.replication.stored import apply_stored_change
 from quorate.model.cib import Cib, CibError, parse_fragment
+from quorate.model.cib.agent_state import find_state_changes
+from quorate.model.cib.masks import find_new_masks
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
 from quorate.model.untrusted import decode_json
@@ -29,6 +31,7 @@ from quorate.tools.masks import HIDDEN, SecretMasker
 from quorate.tools.shell.obscured import refuse_masked_urls, restore_secrets
 
 from ..cluster import CommandRefused
+from ..reading.texts import message_text
 from ..values import Change, Effects, Text
 from .plan import PlanContext, add_sections, effects_of
 from .trial import difference_between, patch_log_entry
@@ -181,6 +184,10 @@ def stage_configuration(context: PlanContext, xml: bytes) -> StagedChange:
 
 def stage_cib(context: PlanContext, current_cib: Cib, target: Cib, notes: tuple[Text, ...] = ()) -> StagedChange:
     """Build the staged change that leads to `target`. Raises CommandFailed if it changes nothing or would be refused."""
+    if masks := find_new_masks(current_cib.configuration, target.configuration):
+        raise CommandRefused(ExitCode.DATAERR, masks[0].refusal)
+    state_changes = find_state_changes(current_cib.configuration, target.configuration)
+    notes += tuple(message_text(state_change.description, "warning") for state_change in state_changes)
     difference = difference_between(current_cib, target, context.now, can_read_all=context.can_read_all)
     if not difference.patch:
         raise CommandRefused(ExitCode.EXISTS, say("reasons.nothing-new"))

@@ -126,8 +126,6 @@ def set_values(cib: Cib, owner: Element, tag: str, values: Mapping[str, str]) ->
     for name, value in values.items():
         if value and value == shown_values.get(name) and HIDDEN in value:
             continue
-        if HIDDEN in value:
-            raise CommandRefused(ExitCode.DATAERR, say("forms.masked", name=name, mask=HIDDEN))
         pairs = [pair for pair in plain_pairs(owner, tag) if pair.get("name") == name]
         for pair in pairs:
             if value:

@@ -22,6 +22,7 @@ _DAY_SECONDS = 86_400
 _MESSAGE_TABLES = (
     "pages",
     "forms",
+    "state",
     "cluster",
     "effects",
     "doctor",

@@ -90,7 +90,6 @@ SENTENCES: Mapping[str, str] = {
     "no-field": "不能为 {name} 设置 {field}，请去掉此项",
     "no-kind": "请指定 {name} 的类型：primitive、group、clone、location、colocation 或 order",
     "bad-members": "请选择 {name} 的成员：克隆只有一个成员；资源组至少有一个，且不能重复",
-    "masked": "{name} 的值含有 {mask}，这只是密码的占位符。请输入完整的值，或保持不变",
     "no-version": "修改或删除时，须提供所依据定义的 version",
     "outdated": "此编辑依据的是配置版本 {old}，当前版本为 {new}。请重新读取配置",
     "no-agent": "此节点未安装资源代理 {agent}。请检查名称，或在所有节点上安装它",

@@ -108,10 +108,6 @@ SENTENCES: Mapping[str, str] = {
     "no-field": "{field} cannot be set for {name}. Leave it out",
     "no-kind": "Give the kind of {name}: primitive, group, clone, location, colocation or order",
     "bad-members": "Choose the members of {name}: a clone has one, and a group has one or more, each once",
-    "masked": (
-        "The value of {name} contains {mask}, which only stands for a secret. Type the whole value, or leave it "
-        "unchanged"
-    ),
     "no-version": "An update or deletion needs the version of the definitions that it is based on",
     "outdated": "The edit is based on version {old} of the configuration, which is now at {new}. Read it again",
     "no-agent": "The agent {agent} is not installed on this node. Check its name, or install it on all nodes",
