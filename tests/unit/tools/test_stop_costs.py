@@ -21,21 +21,35 @@ from tests.unit.host.arbiters.answering import Service
 
 from .fake_manager import FakeManager
 
+MOVE_NOTE = "note: web moves from node1 to node2 (outage not timed)"
+
 
 class Manager(FakeManager):
     """A fake manager whose nodes leave on request, are seen as gone, and come back."""
 
     arbiters: tuple[protocol.ArbiterState, ...] = ()
     won: tuple[tuple[str, WonKeysReport], ...] = ()
+    final_presence = "left"
+    lost_node = ""
 
     def _answer(self, request: protocol.Request) -> protocol.Answer:
         answer = super()._answer(request)
         if isinstance(request, protocol.ShutdownRequest):
             self.gone = {*getattr(self, "gone", ()), request.node}
         elif isinstance(answer, protocol.StatusReply) and getattr(self, "gone", None):
-            nodes = tuple(msgspec.structs.replace(node, in_view=node.name not in self.gone) for node in answer.nodes)
+            nodes = tuple(
+                msgspec.structs.replace(node, in_view=False, presence=self.final_presence)
+                if node.name in self.gone
+                else node
+                for node in answer.nodes
+            )
             answer, self.gone = msgspec.structs.replace(answer, nodes=nodes), set()
         if isinstance(answer, protocol.StatusReply):
+            lost = {"in_view": False, "has_manager": False, "presence": "lost"}
+            nodes = tuple(
+                msgspec.structs.replace(node, **lost) if node.name == self.lost_node else node for node in answer.nodes
+            )
+            answer = msgspec.structs.replace(answer, nodes=nodes)
             expected = answer.expected_votes + len(self.arbiters)
             answer = msgspec.structs.replace(
                 answer, arbiters=self.arbiters, expected_votes=expected, leader_keys_by_node=self.won
@@ -74,7 +88,7 @@ def answer_with(monkeypatch: pytest.MonkeyPatch, text: str) -> None:
 
 def test_a_script_that_stops_one_node_is_asked_nothing(manager: Manager) -> None:
     notice = "INFO: node1 is asked to hand over its resources and leave\n"
-    assert run(manager, "crm", "cluster", "stop", "node1") == (0, notice, "")
+    assert run(manager, "crm", "cluster", "stop", "node1") == (0, notice, f"{MOVE_NOTE}\n")
     assert manager.stopped() == ["node1"]
     assert isinstance(manager.asked[-1], protocol.StatusQuery)  # the command waits
 
@@ -155,3 +169,25 @@ def test_standby_warns_and_proceeds(manager: Manager, monkeypatch: pytest.Monkey
     assert code == 107 and "nothing was changed" in err
     code, _, err = run(manager, "crm", "node", "standby", "node1")
     assert code == 0 and "with node1 in standby no node can run web" in err
+
+
+def test_standby_names_what_moves_and_the_primary(manager: Manager) -> None:
+    manager.won = (("node1", WonKeysReport(won_keys=1)),)
+    code, out, err = run(manager, "crm", "node", "standby", "node1")
+    assert (code, out) == (0, "") and MOVE_NOTE in err and has_message(err, "prediction.primary-stays", node="node1")
+
+
+@pytest.mark.parametrize(("presence", "code"), [("left", 0), ("lost", 1), ("down", 1)])
+def test_a_node_that_is_lost_during_its_stop_has_not_stopped_cleanly(
+    manager: Manager, capsys: pytest.CaptureFixture[str], presence: str, code: int
+) -> None:
+    manager.final_presence = presence
+    assert stop.callback is not None
+    assert stop.callback(config=None, node="node2", timeout_s=9, force=False) == code
+    assert has_message(capsys.readouterr().err, "prediction.stop-lost", node="node2") == bool(code)
+
+
+def test_a_lost_node_cannot_be_stopped(manager: Manager) -> None:
+    manager.lost_node = "node2"
+    code, _, err = run(manager, "crm", "cluster", "stop", "node2")
+    assert code == 1 and "node2 is lost" in err and manager.stopped() == []

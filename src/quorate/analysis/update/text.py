@@ -19,6 +19,9 @@ from .predicted import PredictedMove, UpdatePrediction
 
 PACKAGES_SHOWN = 8
 _INDENT = "   "
+_PRIMARY_LINE = (
+    "has the primary, elected through the store: the run waits here until you move it (`patronictl switchover`)"
+)
 
 
 def format_plan(plan: UpdatePlan, prediction: UpdatePrediction | None, *, is_verbose: bool) -> Iterator[str]:
@@ -29,10 +32,12 @@ def format_plan(plan: UpdatePlan, prediction: UpdatePrediction | None, *, is_ver
         survey = plan.surveys[turn.node]
         yield f"{number}. {turn.node}"
         moves = [move for move in prediction.moves if move.node == turn.node]
+        has_primary = turn.node in plan.primary_nodes
         lines = [
+            *([_PRIMARY_LINE] if has_primary else []),
             *(
                 [_format_move(move) for move in moves if move.step is UpdateStep.DRAINING]
-                or (["nothing has to move"] if has_prediction else [])
+                or (["nothing has to move"] if has_prediction and not has_primary else [])
             ),
             *_format_installs(survey, options, is_verbose),
             _format_reboot(survey, options),
@@ -183,6 +188,40 @@ def _format_turn(run: UpdateRun, turn: NodeUpdateTurn) -> str:
     return f"not touched: {work_text}" if turn.has_work else "nothing to install"
 
 
+def plan_to_json_values(
+    plan: UpdatePlan, prediction: UpdatePrediction | None, objections: Sequence[str]
+) -> dict[str, object]:
+    """Return the plan for programs. `moves` is None if nothing was simulated."""
+    nodes = [
+        {
+            "node": turn.node,
+            "has_work": turn.has_work,
+            "packages": plan.surveys[turn.node].count,
+            "reboot_reason": plan.surveys[turn.node].reboot_reason,
+            "has_primary": turn.node in plan.primary_nodes,
+            "trials": turn.trial_services,
+        }
+        for turn in plan.node_turns
+    ]
+    moves = [
+        {
+            "node": move.node,
+            "step": move.step.value,
+            "service": move.service,
+            "from": move.origin_nodes,
+            "to": move.target_nodes,
+            "outage_ms": move.outage_ms if move.target_nodes else None,
+        }
+        for move in (prediction.moves if prediction is not None else ())
+    ]
+    return {
+        "nodes": nodes,
+        "moves": None if prediction is None else moves,
+        "simulation_problem": prediction.problem if prediction is not None else "",
+        "objections": objections,
+    }
+
+
 def to_json_values(run: UpdateRun | None, earlier_runs: Sequence[UpdateRun]) -> dict[str, object]:
     return {
         "run": None if run is None else _run_to_json_values(run),
@@ -210,6 +249,7 @@ def _run_to_json_values(run: UpdateRun) -> dict[str, object]:
         "step_at": run.step_began_at,
         "node": run.node,
         "emptied": run.drained_node,
+        "awaits_switchover_from": run.switchover_node if run.step is UpdateStep.WAITING else "",
         "text": in_words(format_status(run)),
         "nodes": nodes,
     }

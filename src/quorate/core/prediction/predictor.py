@@ -105,7 +105,7 @@ def _inject(rehearsal: Rehearsal, event: Event) -> None:
             rehearsal.mark_off(ws.node_by_name[event.node].name)
         case ServiceMoves():
             resource = ws.resource_by_id.get(event.resource) or ws.resource_by_id[f"{event.resource}:0"]
-            injection.add_move(cib, resource, ws.node_by_name[event.node])
+            injection.add_move(cib, resource, ws.node_by_name[event.node], lifts_ban=event.lifts_ban)
         case StopFails():
             rehearsal.failing_primitive = event.primitive
             _inject(rehearsal, event.during)
@@ -129,6 +129,9 @@ def _assumptions(rehearsal: Rehearsal, primaries: tuple[PrimaryImpact, ...]) -> 
     for primary in primaries:
         if primary.successor not in ("", primary.node):
             yield say("prediction.successor-assumed", node=primary.successor)
+    for key, holder in rehearsal.holders.items():
+        if not holder and not key.is_successor_known:
+            yield say("prediction.successor-unknown", node=key.node)
     for node in rehearsal.unfenceable_nodes:
         yield say("prediction.cannot-fence", node=node)
     if rehearsal.failing_primitive and not rehearsal.has_stop_failed:
