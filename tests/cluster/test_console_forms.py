@@ -22,7 +22,8 @@ from tests.waiting import PATIENCE_SECONDS
 if TYPE_CHECKING:
     from playwright.sync_api import Page
 
-pytestmark = pytest.mark.namespaces
+# The relay into the lab exits by itself when the lab does.
+pytestmark = [pytest.mark.namespaces, pytest.mark.filterwarnings("ignore:subprocess .* is still running")]
 
 NODES = ("n1", "n2")
 SETTINGS = "/etc/quorate/quorate.toml"

@@ -257,7 +257,8 @@ def console_link(stack: QuorateStack, lab: Laboratory, node: str) -> str:
         start_new_session=True,
     )
     assert relay.stdout is not None
-    relay_ports = dict(pair.split("=") for pair in relay.stdout.readline().split())
+    with relay.stdout:
+        relay_ports = dict(pair.split("=") for pair in relay.stdout.readline().split())
     if node not in relay_ports:
         return "none: the relay into the lab could not be started"
     links: list[str] = []

@@ -502,7 +502,11 @@ def test_secrets_inside_values_are_preserved_and_never_shown(tmp_path: Path) -> 
         elsewhere = document.replace(b'id="web-p" name="passwd"', b'id="web-p" name="note"')
         elsewhere = elsewhere.replace(b"password=******", b"note=******")
         change = await post(found, "/changes", elsewhere, ROOT)
-        assert "note=" in change.text and "s3cret" not in change.text and "hunter" not in change.text
+        assert (
+            change.json["said"]["code"] == "state.masked-value"
+            and "s3cret" not in change.text
+            and "hunter" not in change.text
+        )
         change = await post(
             found, "/changes", document.replace(b'"passwd" value="******"', b'"passwd" value="hunter5"'), ROOT
         )

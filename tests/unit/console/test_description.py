@@ -20,6 +20,8 @@ from .reads_helpers import ROOT, app, get, run
 from .standing import cluster
 
 DOCS = REPO_ROOT / "docs"
+# The peer RPC service answers these, not the manager. test_forms.py has their roles.
+OF_THE_NODE = ("/history", "/agents", "/agents/{agent}", "/incidents/{incident}/log")
 NAMES = {"node": "n2", "resource": "web", "question": "none", "incident": "none", "change": "none"}
 
 
@@ -61,10 +63,14 @@ def test_each_role_at_each_route(tmp_path: Path, who: Principal) -> None:
 
     async def work(found: LiveCluster) -> None:
         for row in ENDPOINTS:
+            if row.path in OF_THE_NODE:
+                continue
             path = "/api/v1" + row.path.format(**NAMES) + ("?dry_run=true" if row.is_action else "")
             body = (
                 b'{"word": "now"}' if row.path.endswith("answer") else b"<cib/>" if row.request_type is bytes else b""
             )
+            if row.path == "/edits":
+                body = b'{"edits": [{"do": "create", "id": "web", "kind": "group"}]}'
             answer = await asked(app(found, who), row.method, path, body=body)
             assert (answer.status == 403) == (not _may(who, row.scope, row.path)), (row.method, row.path, answer.text)
             assert answer.status < 500
@@ -78,7 +84,7 @@ def _may(who: Principal, scope: Scope, path: str) -> bool:
         row = next(row for row in ENDPOINTS if row.path == path and row.scope == scope)
         return is_allowed(row, who.scope)
     if who.user == "guest":  # this user may read everything; changes and actions are judged by what they would modify
-        is_judged = path.startswith(("/changes", "/proofs")) or path.endswith(
+        is_judged = path.startswith(("/changes", "/edits", "/proofs")) or path.endswith(
             ("/clear", "/resources/{resource}/cleanup", "/cleanup")
         )
         return scope == "read" or is_judged

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -11,6 +12,9 @@ import pytest
 from lxml import html
 
 from quorate.base.timestamps import timestamp
+from quorate.model.messages.visits import AuthenticatedUser, NodeQuery
+from quorate.peer_requests.visitors.judge import ConsoleRequestRefused
+from quorate.peer_requests.visitors.node_queries import require_permission
 from quorate.tools.report.excerpts import log_excerpt
 from tests import REPO_ROOT
 from tests.console.site import HOSTILE, Site, install_agents, running
@@ -178,7 +182,8 @@ def test_acls_and_scopes_hold(site: Site) -> None:
     assert site.request("GET", "/configuration/edit/db").status == 404
     assert "Last change" not in site.page("/resources/web").text_content()
     assert site.submit(site.page(EDIT_WEB), {"p.state": "/x"}).status == 403
-    assert site.request("GET", "/api/v1/history").status == 403
+    for path in ("/api/v1/history", "/history"):
+        assert site.request("GET", path).status == 403, path
     assert site.request("POST", "/api/v1/resources/web/restart").status == 403
     site.log_in("mover")
     site.commit(site.submit(site.page("/configuration/new/location?resource=db"), {"id": "home", "a.node": "n2"}))
@@ -188,6 +193,25 @@ def test_acls_and_scopes_hold(site: Site) -> None:
     for path in (EDIT_WEB, "/configuration/new/group", "/api/v1/agents", f"/api/v1/agents/{DUMMY}"):
         assert site.request("GET", path).status == 403, path
     assert site.edit({"do": "delete", "id": "chain"}).status == 403
+
+
+@pytest.mark.parametrize(
+    ("principal", "subjects"),
+    [
+        (AuthenticatedUser(user="root", scope="configure"), {"agents", "metadata", "history", "log"}),
+        (AuthenticatedUser(user="root", scope="operate"), {"history", "log"}),
+        (AuthenticatedUser(user="root", scope="read"), {"history"}),
+        (AuthenticatedUser(user="anna", scope="configure", is_restricted=True), {"agents", "metadata"}),
+        (AuthenticatedUser(user="", incident="n2-boot"), set()),
+    ],
+)
+def test_who_may_read_what_on_the_node(principal: AuthenticatedUser, subjects: set[str]) -> None:
+    permitted = set()
+    for subject in ("agents", "metadata", "history", "log"):
+        with suppress(ConsoleRequestRefused):
+            require_permission(principal, NodeQuery(proof="", subject=subject))
+            permitted.add(subject)
+    assert permitted == subjects
 
 
 def test_a_restart_that_cannot_stop_the_resource_restores_its_role(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:

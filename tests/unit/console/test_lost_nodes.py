@@ -60,3 +60,8 @@ def test_the_safe_remedy_is_the_first_button() -> None:
 def test_chinese_has_one_term_for_each_thing(part: str) -> None:
     text = " ".join(table("chinese", part).values())
     assert [term for term in ("备用", "来宾", "同处", "请打开 {node") if term in text] == []
+
+
+def test_the_survivor_of_a_pair_is_given_the_safe_command_above_the_answers() -> None:
+    status = replace(samples.LOST, verdict=Text(text="db1 is lost", command="crm -F resource start power"))
+    assert page(StandIn(status), "/").xpath("//*[@class='question']//code/text()") == ["crm -F resource start power"]

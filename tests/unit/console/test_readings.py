@@ -173,7 +173,7 @@ def test_a_failure_names_its_reason_and_hides_its_secrets() -> None:
     assert status.verdict.level == "error" and "web" in status.verdict.text
     assert group.text is not None and "<img src=x" in group.text.text and "s3cret" not in str(status)
     (incident,) = status.incidents
-    assert incident.id == "ip-n1" and incident.ended_at is None
+    assert incident.id == f"ip-n1-{AT}" and incident.ended_at is None
 
 
 @pytest.mark.parametrize(

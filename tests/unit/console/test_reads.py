@@ -47,8 +47,8 @@ def test_the_status_of_a_cluster_that_works(tmp_path: Path) -> None:
         ("n2", "online", False),
     ]
     assert [(resource["id"], resource["state"], resource["places"]) for resource in status["resources"]] == [
-        ("web", "running", [{"node": "n1", "role": "Started"}]),
-        ("db", "running", [{"node": "n1", "role": "Started"}]),
+        ("web", "running", [{"node": "n1", "role": "Started", "is_unconfirmed": False}]),
+        ("db", "running", [{"node": "n1", "role": "Started", "is_unconfirmed": False}]),
     ]
     assert (
         status["is_idle"]

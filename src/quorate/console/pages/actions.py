@@ -214,7 +214,7 @@ def _effects_details(view: PageView, effects: Effects, *, shows_difference: bool
 
 def difference_block(difference: Iterable[str], label: str) -> Element:
     lines = [element("span", f"{line}\n", class_={"+": "added", "-": "removed"}.get(line[:1])) for line in difference]
-    return element("pre", lines, tabindex=0, role="region", aria_label=label)
+    return element("pre", lines, class_="by-line", tabindex=0, role="region", aria_label=label)
 
 
 MOVE_LIFETIMES_MINUTES = (0, 60, 480)  # The lifetimes offered for a move. 0 means until it is cleared.

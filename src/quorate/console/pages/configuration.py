@@ -222,7 +222,7 @@ def log_page(view: PageView, incident_id: str, excerpt: LogExcerpt) -> Element:
         back_link(i18n, paths.incident(incident_id), i18n("pages.incident")),
         element("h1", title),
         element("p", period, class_="soft"),
-        element("pre", lines, class_="log", lang="en") if lines else element("p", i18n("forms.empty-log")),
+        element("pre", lines, class_="by-line", lang="en") if lines else element("p", i18n("forms.empty-log")),
         _omission_note(i18n, excerpt.omitted_lines, "quorate report"),
         auto_update=False,
     )

@@ -110,20 +110,22 @@ def _definition(obj: ConfigObject) -> Definition:
 
 
 def _properties(cib: Cib) -> Definition:
-    """Return the cluster properties of all sets as one object. What agents keep in sets of their own is left out."""
+    """Return the cluster properties of all sets as one object. What the cluster and agents maintain is left out."""
     section = cib.configuration.find("crm_config")
     section = etree.Element("crm_config") if section is None else masked_copy(section)
     for pairs in list(section.iterchildren(etree.Element)):
         has_option = any(pair.get("name") in CLUSTER_OPTIONS_BY_NAME for pair in pairs.iter("nvpair"))
         if is_internal_set(pairs) or not (has_option or pairs.get("id") == PROPERTY_SET_ID):
             section.remove(pairs)
+    generated_names = {name for name, option in CLUSTER_OPTIONS_BY_NAME.items() if option.generated}
+    values = plain_values(section, "cluster_property_set")
     return Definition(
         id=PROPERTY_SET_ID,
         kind="property",
         text="\n".join(map(_format_object, section.iterchildren("cluster_property_set"))),
         is_editable=True,
         has_more=bool(section.xpath(_UNSHOWN_PARTS)),
-        parameters=plain_values(section, "cluster_property_set"),
+        parameters={name: value for name, value in values.items() if name not in generated_names},
     )
 
 

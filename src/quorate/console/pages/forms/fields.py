@@ -91,7 +91,8 @@ class FormFields(msgspec.Struct, frozen=True):
         names = {parameter.name for parameter in declared}
         set_names = [field.removeprefix(prefix) for field in {**self.shown, **self.changes} if field.startswith(prefix)]
         parameters = [*declared, *(Parameter(name=name) for name in set_names if name not in names)]
-        visible, collapsed = [], []
+        visible: list[Element] = []
+        collapsed: list[Element] = []
         for parameter in sorted(parameters, key=lambda parameter: not parameter.is_required):
             field = self.parameter(prefix, parameter)
             (collapsed if parameter.is_advanced and parameter.name not in set_names else visible).append(field)

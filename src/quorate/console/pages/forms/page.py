@@ -184,7 +184,7 @@ def _card(title: str, name: str, content: Child) -> Element:
 
 def _attribute_field(view: PageView, fields: FormFields, form: Form, name: str) -> Element:
     i18n, field = view.i18n, ATTRIBUTE + name
-    label = [i18n(_ATTRIBUTE_LABELS[name]), " ", element("code", name, class_="soft")]
+    label: Child = [i18n(_ATTRIBUTE_LABELS[name]), " ", element("code", name, class_="soft")]
     if name == "score":
         return fields.labelled(field, label, fields.text_input(field), hint(i18n("forms.about-score")))
     if name in _ATTRIBUTE_CHOICES:
