@@ -74,6 +74,7 @@ def test_an_empty_cluster_gets_a_web_service_that_survives_a_power_cut(lab: Labo
         log_in(page, lab, "n1")
         create(page, "New fence device", "fence_laboratory", {"id": "power", "p.pcmk_host_list": "n1 n2"}, tmp_path)
         address = {"id": "address", "group": "web", "p.ip": VIRTUAL_IP, "p.cidr_netmask": "24"}
+        address["m.resource-stickiness"] = "100"  # The fenced node comes back.
         create(page, "New resource", "IPaddr2", address, tmp_path)
         page.set_viewport_size({"width": 390, "height": 800})
         server = {"id": "server", "group": "web"} | {f"p.{name}": value for name, value in WEB_SERVER.items()}
@@ -99,10 +100,15 @@ def test_an_empty_cluster_gets_a_web_service_that_survives_a_power_cut(lab: Labo
         assert f"ip={VIRTUAL_IP}" in page.inner_text("main")
         check_look(page, tmp_path / "history.png")
 
+        STACK.wait_until_online(lab)
         page.set_viewport_size({"width": 1100, "height": 800})
         page.goto(f"{base}/resources/address")
         assert VIRTUAL_IP in page.inner_text("dl >> nth=0") and "Last change" in page.inner_text("main")
         check_look(page, tmp_path / "resource.png")
+        page.get_by_role("link", name="Move it away").click()
+        assert "unavailable for about" in page.inner_text(".lead"), page.inner_text("main")
+        check_look(page, tmp_path / "move.png")
+        page.go_back()
         (old_server,) = lab.pids(survivor, "http.server")
         page.get_by_role("link", name="Restart").click()
         assert "server" in page.inner_text(".lead")

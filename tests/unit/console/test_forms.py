@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 from collections.abc import Iterator
 from contextlib import suppress
@@ -12,12 +13,15 @@ import pytest
 from lxml import html
 
 from quorate.base.timestamps import timestamp
+from quorate.console.cluster import Principal
+from quorate.console.values import Effects, Standby
 from quorate.model.messages.visits import AuthenticatedUser, NodeQuery
 from quorate.peer_requests.visitors.judge import ConsoleRequestRefused
 from quorate.peer_requests.visitors.node_queries import require_permission
 from quorate.tools.report.excerpts import log_excerpt
-from tests import REPO_ROOT
+from tests import REPO_ROOT, build
 from tests.console.site import HOSTILE, Site, install_agents, running
+from tests.waiting import PATIENCE_SECONDS
 
 from . import standing
 
@@ -231,3 +235,17 @@ def test_the_log_is_masked_and_bounded(tmp_path: Path) -> None:
     (tmp_path / "log").write_text(f"{timestamp()} n1 manager error failed: passwd=s3cret\n" * 1_200)
     excerpt = log_excerpt(str(tmp_path / "log"), 0, 2**32)
     assert (len(excerpt.lines), excerpt.omitted_lines) == (1_000, 200) and excerpt.lines[0].endswith("passwd=******")
+
+
+def test_a_preview_times_the_outage_in_a_simulated_cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def preview(**more: Any) -> Effects:
+        async with standing.live(standing.cluster(), tmp_path, **more) as cluster:
+            return await cluster.effects(Principal("root", "operate"), Standby(node="n1"))
+
+    monkeypatch.setattr("quorate.console.live.actions.SIMULATION_SECONDS_MAX", PATIENCE_SECONDS)
+    estimated, simulated = asyncio.run(preview()), asyncio.run(preview(settings=build.settings()))
+    assert estimated.etag == simulated.etag and simulated.stopped_s.keys() == {"web", "db"}
+    assert [note.text for note in simulated.findings if note.code in ("forms.not-simulated", "timing.failed")] == []
+    assert simulated.stopped_s != estimated.stopped_s
+    monkeypatch.setattr("quorate.console.live.actions.SIMULATION_SECONDS_MAX", 0)
+    assert asyncio.run(preview(settings=build.settings())).findings[-1].code == "forms.not-simulated"

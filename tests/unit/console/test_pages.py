@@ -121,7 +121,7 @@ def test_an_untranslated_reason_uses_the_wording_of_explain() -> None:
     known = Reason(kind="standby", text=Text(text="node db1 is in standby (standby)"), subject="standby", node="db1")
     assert (format_reason(english, known), format_reason(chinese, known)) == (
         "db1 is in standby",
-        "db1 \u5904\u4e8e\u5907\u7528\u72b6\u6001",
+        "db1 \u5904\u4e8e\u5f85\u673a\u72b6\u6001",
     )
     other = Reason(kind="clone-limit", text=Text(text="web has its instances elsewhere"))
     assert format_reason(english, other) == "web has its instances elsewhere"

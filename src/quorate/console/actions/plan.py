@@ -110,9 +110,15 @@ class TransitionPrediction(msgspec.Struct, frozen=True, kw_only=True):
     warnings: tuple[Text, ...] = ()  # Primaries that are affected, and what could not be predicted.
 
 
-def preview_event(state: LiveState, event: Event) -> TransitionPrediction:
-    """Return what the cluster would do after the event, and how long services would be down."""
+def preview_event(state: LiveState, event: Event, *, is_simulated: bool = False) -> TransitionPrediction:
+    """Return what the cluster would do after the event, and how long services would be down.
+
+    With `is_simulated`, the outages are timed in a simulated cluster, which takes seconds but includes fencing and the
+    election of a primary. Otherwise they are the sum of the operations' durations.
+    """
     prediction, transitions = predict_with_transitions(state, event)
+    if is_simulated:
+        prediction = _with_simulated_outages(state, event, prediction)
     services = (*prediction.services, *prediction.pending)
     actions: dict[str, Text] = {}  # A later transition repeats what is blocked.
     for transition in transitions:
@@ -131,6 +137,15 @@ def preview_event(state: LiveState, event: Event) -> TransitionPrediction:
             *(message_text(message, "notice") for message in prediction.unknowns),
         ),
     )
+
+
+def _with_simulated_outages(state: LiveState, event: Event, prediction: Prediction) -> Prediction:
+    """Time a prediction with the durations in the CIB. The console may not read the node's recording."""
+    try:  # Only the worker process of this job loads the simulator.
+        from quorate.analysis.prediction import EventSimulation
+    except (ImportError, PermissionError):  # The console's user may be unable to read the installed files.
+        return msgspec.structs.replace(prediction, unknowns=(*prediction.unknowns, say("forms.not-simulated")))
+    return EventSimulation({}).time_outages(state, event, prediction)
 
 
 def _actions_of(transition: Schedule) -> list[Text]:
@@ -157,7 +172,9 @@ def _downtimes_s(
         offset_ms += max(timetable.last_end_times(("demote", "stop", "start", "promote")).values(), default=0)
     downtimes_s = {}
     for service in (*prediction.services, *prediction.pending):
-        if service.fate in (Fate.MOVES, Fate.RESTARTS):
+        if service.outage_ms is not None:
+            downtimes_s[service.primitive] = max(0.1, round(service.outage_ms / 1000, 1))
+        elif service.fate in (Fate.MOVES, Fate.RESTARTS):
             begin_ms = 0 if lost_node in service.origin_nodes else down_at.get(service.primitive, 0)
             downtimes_s[service.primitive] = round((up_at.get(service.primitive, offset_ms) - begin_ms) / 1000, 1)
     return dict(sorted(downtimes_s.items()))
@@ -183,6 +200,7 @@ class PlanContext(msgspec.Struct, frozen=True, kw_only=True):
     groups: tuple[str, ...]
     now: LocalTime
     settings: Settings | None = None  # This node's settings, for the doctor. None skips the doctor.
+    is_simulated: bool = False  # Whether outages are timed in a simulated cluster.
 
     @property
     def can_read_all(self) -> bool:
@@ -311,7 +329,7 @@ def effects_of(
             status.set_attribute(full_cib, request.node or context.full_status.node, request.name, request.value)
         else:
             clear_history(full_cib, history_cleared_entry(request))
-    preview = preview_event(context.live_state(), CibChanges(cib=full_cib))
+    preview = preview_event(context.live_state(), CibChanges(cib=full_cib), is_simulated=context.is_simulated)
     return _visible_effects(context, preview, diff_lines, findings, etag_subject)
 
 
@@ -541,5 +559,5 @@ def _node_event_effects(
     back by itself.
     """
     state = context.live_state()
-    preview = preview_event(state, event or CibChanges(cib=state.cib))
+    preview = preview_event(state, event or CibChanges(cib=state.cib), is_simulated=context.is_simulated)
     return _visible_effects(context, preview, (), (), f"{etag_subject} {node}", rebooting_node)

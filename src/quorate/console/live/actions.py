@@ -49,8 +49,8 @@ from ..proving.task import Task
 from ..reading.definitions import configuration_version
 from ..reading.incidents import is_incident_of_question
 from ..reading.status import digest
-from ..reading.texts import effect_text
-from ..values import Answer, Change, ConsoleAction, Done, Effects, Proof, Restart
+from ..reading.texts import effect_text, message_text
+from ..values import Answer, Change, ConfirmOff, ConsoleAction, Done, Effects, Proof, Restart
 from .connection import (
     CLIENT,
     CONSOLE_USER,
@@ -166,6 +166,7 @@ PRECONDITION_FAILED = 412
 # How often an action is tried if the configuration changes concurrently but its effects stay the same.
 ATTEMPTS_MAX = 4
 AGENTS_PER_CHANGE_MAX = 100
+SIMULATION_SECONDS_MAX = 8.0
 RESTART_POLL_SECONDS = 2.0
 
 
@@ -199,7 +200,31 @@ class ActionService:
             return (
                 await self._run_in_worker(principal, self._workers.action_queue, plan_restart, context, action)
             ).effects
-        return (await self._run_in_worker(principal, self._queue_for(action), plan_action, context, action)).effects
+        plan = await self._run_in_worker(principal, self._queue_for(action), plan_action, context, action)
+        if isinstance(action, Answer | ConfirmOff):  # The node is down already, and the operator must not wait.
+            return plan.effects
+        return await self._with_simulated_outages(principal, context, plan.effects, _action_effects, action)
+
+    async def _with_simulated_outages(
+        self,
+        principal: Principal,
+        context: PlanContext,
+        effects: Effects,
+        work: Callable[[PlanContext, T], Effects],
+        subject: T,
+    ) -> Effects:
+        """Compute the effects again, with outages that are timed in a simulated cluster. If that takes too long, return
+        the given ones with a note. Only previews do this: the durations are not part of the ETag.
+        """
+        if not effects.stopped_s or context.settings is None:
+            return effects
+        context = msgspec.structs.replace(context, is_simulated=True)
+        try:
+            async with asyncio.timeout(SIMULATION_SECONDS_MAX):
+                return await self._run_in_worker(principal, self._workers.upload_queue, work, context, subject)
+        except (TimeoutError, RequestRefused):
+            note = message_text(say("forms.not-simulated"), "notice")
+            return msgspec.structs.replace(effects, findings=(*effects.findings, note))
 
     async def run_action(
         self, principal: Principal, action: ConsoleAction, *, etag: str, idempotency_key: str, wait_s: float
@@ -400,9 +425,12 @@ class ActionService:
     async def staged_change(self, principal: Principal, change_id: str) -> Change:
         require_scope(principal, "configure")
         context = self.plan_context(await self._fresh_view(principal))
-        return await self._run_in_worker(
-            principal, self._workers.upload_queue, change_value, self._find_change(context, change_id), context
-        )
+        change = self._find_change(context, change_id)
+        value = await self._run_in_worker(principal, self._workers.upload_queue, change_value, change, context)
+        if value.is_stale:
+            return value
+        effects = await self._with_simulated_outages(principal, context, value.effects, _change_effects, change)
+        return msgspec.structs.replace(value, effects=effects)
 
     def _find_change(self, context: PlanContext, change_id: str) -> StagedChange:
         """Return the staged change with this id. Raises RequestRefused."""
@@ -494,6 +522,14 @@ class ActionService:
             now=local_now(),
             settings=self._settings,
         )
+
+
+def _action_effects(context: PlanContext, action: ConsoleAction) -> Effects:
+    return plan_action(context, action).effects
+
+
+def _change_effects(context: PlanContext, change: StagedChange) -> Effects:
+    return staged_effects(change, context)
 
 
 def _configuration_version(context: PlanContext) -> str:

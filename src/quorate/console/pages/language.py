@@ -23,6 +23,8 @@ _MESSAGE_TABLES = (
     "pages",
     "forms",
     "state",
+    "prediction",
+    "timing",
     "cluster",
     "effects",
     "doctor",

@@ -81,6 +81,7 @@ SENTENCES: Mapping[str, str] = {
     "restarts": "重启完成之前，{names:and} 不可用",
     "may-still-run": "{places}；可能仍在 {nodes:and} 上运行",
     "first-type": "安全的做法是启动隔离设备。请在本节点上输入：",
+    "not-simulated": "中断时间未经模拟，只计入了停止和启动，不含隔离或选举",
     "start-device": "启动隔离设备 {name}",
     "cannot-restart": "{name} 未运行、正在停止或不受集群管理，因此无法重启。请启动它，或结束其维护状态",
     "not-stopped": "{name} 未能停止，因此没有重启。原因见该资源的页面",
