@@ -1,12 +1,13 @@
 """Turns the edits of a form or of the API into a staged change, after the checks that the crm shell makes at a commit.
 
 The console may not run agents. If a check needs metadata that the caller has not supplied, the result names the missing
-agents, and the caller tries again with them.
+agents, and the caller tries again with them. The checks are imported late, so that only a worker process loads them.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import TYPE_CHECKING
 
 from lxml import etree
 
@@ -15,10 +16,7 @@ from quorate.model.cib import Cib
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
 from quorate.tools.commands.resources import running_nodes
-from quorate.tools.shell.agent_checks import ConfigFinding
 from quorate.tools.shell.agents import AgentRegistry
-from quorate.tools.shell.checks import check_configuration
-from quorate.tools.shell.cloned_addresses import check_addresses, convert_addresses
 from quorate.tools.shell.language.kinds import objects
 from quorate.tools.shell.language.lexer import LanguageError
 
@@ -30,6 +28,9 @@ from ..reading.texts import mask_secrets, plain_text
 from .changes import StagedChange, stage_cib
 from .editing import apply_edit
 from .plan import PlanContext
+
+if TYPE_CHECKING:
+    from quorate.tools.shell.agent_checks import ConfigFinding
 
 # An agent's metadata, or the reason why there is none.
 MetadataByAgent = Mapping[str, AgentMetadata | str]
@@ -55,6 +56,8 @@ class _SuppliedAgents(AgentRegistry):
 
 def stage_edits(context: PlanContext, edits: Edits, metadata: MetadataByAgent) -> StagedChange | list[str]:
     """Return the staged change, or the agents whose metadata is still needed. Raises CommandFailed."""
+    from quorate.tools.shell.cloned_addresses import convert_addresses
+
     current = context.visible_cib()
     _require_current_version(current, edits)
     target, registry, notes = current.copy(), _SuppliedAgents(metadata), []
@@ -100,6 +103,9 @@ def _new_findings(current: Cib, target: Cib, registry: AgentRegistry, now: int) 
     Earlier findings do not block a change: a form can fix only one object at a time, and a reference to something that
     ACLs hide looks like an error.
     """
+    from quorate.tools.shell.checks import check_configuration
+    from quorate.tools.shell.cloned_addresses import check_addresses
+
     old_objects = {(obj.keyword, obj.id): obj for obj in objects(current.configuration)}
     changed, replaced = [], []
     for obj in objects(target.configuration):

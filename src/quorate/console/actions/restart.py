@@ -9,7 +9,7 @@ from collections.abc import Mapping
 import msgspec
 
 from quorate.model.reports import ExitCode
-from quorate.model.sentences import say
+from quorate.model.sentences import Sentence, say
 from quorate.tools.commands.resources import lookup_resource, running_nodes
 from quorate.tools.shell.language.kinds import RESOURCE_TAGS
 
@@ -52,7 +52,8 @@ def plan_restart(context: PlanContext, action: Restart) -> RestartPlan:
     difference = _role_difference(context, dict.fromkeys(roles, STOPPED))
     effects = effects_of(context, difference.patch, (), difference.lines, (), repr(action))
     steps = (step.localized_text for step in effects.actions if step.code == "effects.verb-stop")
-    stopped = dict.fromkeys(str(getattr(step, "fields")["resource"]).partition(":")[0] for step in steps)  # noqa: B009
+    instances = (str(step.fields["resource"]) for step in steps if isinstance(step, Sentence))
+    stopped = dict.fromkeys(instance.partition(":")[0] for instance in instances)
     effects = msgspec.structs.replace(
         effects,
         text=message_text(say("forms.restarts", names=tuple(stopped) or (name,)), "warning"),

@@ -89,7 +89,7 @@ def routes(cluster: Cluster) -> list[BaseRoute]:
         Route("/incidents/{name:path}", pages.with_error_page(pages.on_incident)),
         Route("/changes/{name:path}", pages.with_error_page(pages.on_change), methods=["GET"]),
         Route("/changes/{name:path}", pages.with_error_page(pages.on_commit_or_drop), methods=["POST"]),
-        Route(paths.CONFIGURATION, pages.with_error_page(pages.on_configuration)),
+        Route("/configuration", pages.with_error_page(pages.on_configuration)),
         Route("/configuration/new/{kind}", pages.with_error_page(pages.forms.on_new), methods=["GET", "POST"]),
         Route("/configuration/edit/{name:path}", pages.with_error_page(pages.forms.on_edit), methods=["GET", "POST"]),
         Route("/history", pages.with_error_page(pages.on_history)),

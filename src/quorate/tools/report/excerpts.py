@@ -37,7 +37,7 @@ def latest_changes(directory: Path) -> Iterator[HistoryChange]:
         yield HistoryChange(
             number=entry.number,
             at=entry.at,
-            user="" if entry.is_by_agent else entry.user,
+            user=entry.user,
             node=entry.node,
             command=masker.mask_text(entry.command or entry.note),
             problem=masker.mask_text(entry.problem),
