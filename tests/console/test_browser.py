@@ -4,16 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from importlib.resources import files
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
 from msgspec.structs import replace
 
 from quorate.console.pages import paths
-from quorate.console.values import Answer, Standby
+from quorate.console.values import Answer, Standby, Text
 from quorate.console.web.guard import SECURITY_HEADERS
 from tests.console import chromium, samples
-from tests.console.looks import AXE
+from tests.console.looks import AXE, check_look
 from tests.console.standin import Entrance, StandIn, application, served
 from tests.waiting import PATIENCE_SECONDS
 
@@ -227,3 +228,17 @@ def test_ten_tabs_stay_up_to_date(browser: Browser, cluster: StandIn, address: s
             heading.wait_for()
             assert heading.is_visible()
             tab.evaluate(HIDE, True)
+
+
+def test_a_command_and_a_long_node_name_have_room(browser: Browser, tmp_path: Path) -> None:
+    note = Text(text="Type `stonith_admin --confirm db1`, but only if you have seen that db1 is switched off.")
+    nodes = tuple(replace(node, name="WWWWWWWWWWW") if node.is_here else node for node in samples.LOST.nodes)
+    with served(application(StandIn(replace(samples.LOST, notes=(note,), nodes=nodes)))) as url:
+        page = browser.new_page(viewport={"width": 390, "height": 800}, locale="zh")
+        page.goto(url)
+        assert page.locator("main > .note code").first.bounding_box()["width"] > 150
+        check_look(page, tmp_path / "phone.png")
+        page.set_viewport_size({"width": 1100, "height": 800})
+        name, box = (page.locator(f".picture .{part}").first.bounding_box() for part in ("name", "box"))
+        assert name["x"] + name["width"] < box["x"] + box["width"] - 5
+        page.close()
