@@ -23,7 +23,11 @@ if TYPE_CHECKING:
     from playwright.sync_api import Page
 
 # The relay into the lab exits by itself when the lab does.
-pytestmark = [pytest.mark.namespaces, pytest.mark.filterwarnings("ignore:subprocess .* is still running")]
+pytestmark = [
+    pytest.mark.namespaces,
+    pytest.mark.soak,
+    pytest.mark.filterwarnings("ignore:subprocess .* is still running"),
+]
 
 NODES = ("n1", "n2")
 SETTINGS = "/etc/quorate/quorate.toml"
@@ -116,3 +120,10 @@ def test_an_empty_cluster_gets_a_web_service_that_survives_a_power_cut(lab: Labo
         page.locator(".note.ok").wait_for()
         lab.await_answer(boottime_ns(), PATIENCE_SECONDS)
         assert old_server not in lab.pids(survivor, "http.server")
+
+        def is_stop_measured() -> bool:
+            """The CIB forgets a stop at the next start, so only the node's recording has its duration."""
+            page.goto(f"{base}/act/move?resource=web")
+            return "stop" not in page.inner_text(".effects") and "not simulated" not in page.inner_text(".effects")
+
+        STACK.wait_until("the preview knows how long a stop takes", is_stop_measured, interval_s=3)

@@ -22,6 +22,7 @@ from quorate.console.pages.routes import routes as pages
 from quorate.console.web.guard import FORM_TYPE, SECURITY_HEADERS
 from quorate.console.web.page import refusal_response
 from quorate.host.web.access import token_hash
+from quorate.model.settings import Settings
 from quorate.model.state.console import ApiToken, Book
 from tests.unit.console import standing
 from tests.unit.console.asking import Answer
@@ -97,7 +98,7 @@ class Site:
 
 
 @contextmanager
-def running(directory: Path, manager: standing.Standing) -> Iterator[Site]:
+def running(directory: Path, manager: standing.Standing, settings: Settings | None = None) -> Iterator[Site]:
     courier = Courier(directory, lambda: 1_000)
     tokens = (
         ApiToken(
@@ -127,7 +128,7 @@ def running(directory: Path, manager: standing.Standing) -> Iterator[Site]:
 
     thread = threading.Thread(target=lambda: asyncio.run(listen()))
     thread.start()
-    cluster = LiveCluster(courier.where.console_socket)
+    cluster = LiveCluster(courier.where.console_socket, settings=settings)
     entrance = Entrance(
         Starlette(routes=[*api(cluster), *pages(cluster)], exception_handlers={RequestRefused: refusal_response}),
         SECURITY_HEADERS,

@@ -72,6 +72,7 @@ class LiveCluster:
             settings,
             store or StagedChangeFile(),
             workers or Workers(),
+            self._node,
         )
 
     async def close(self) -> None:
@@ -141,7 +142,7 @@ class LiveCluster:
         return await self._node.log(principal, incident, clock.wall())
 
     async def stage_edits(self, principal: Principal, edits: Edits) -> Change:
-        return await self._actions.stage_edits(principal, edits, self._node)
+        return await self._actions.stage_edits(principal, edits)
 
     async def effects(self, principal: Principal, action: ConsoleAction) -> Effects:
         return await self._actions.effects(principal, action)

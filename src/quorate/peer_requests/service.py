@@ -275,7 +275,7 @@ class PeerRpcService:
                 authenticator,
                 self._paths.manager_socket,
                 report_error,
-                NodeQueries(self._paths.state_dir, self._settings.log_file),
+                NodeQueries(self._paths.state_dir, self._settings.log_file, self._settings.node),
             ),
             LoginSocket(authenticator, self._settings, self._paths),
         )

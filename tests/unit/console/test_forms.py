@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 from collections.abc import Iterator
 from contextlib import suppress
@@ -13,8 +12,6 @@ import pytest
 from lxml import html
 
 from quorate.base.timestamps import timestamp
-from quorate.console.cluster import Principal
-from quorate.console.values import Effects, Standby
 from quorate.model.messages.visits import AuthenticatedUser, NodeQuery
 from quorate.peer_requests.visitors.judge import ConsoleRequestRefused
 from quorate.peer_requests.visitors.node_queries import require_permission
@@ -238,14 +235,13 @@ def test_the_log_is_masked_and_bounded(tmp_path: Path) -> None:
 
 
 def test_a_preview_times_the_outage_in_a_simulated_cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    async def preview(**more: Any) -> Effects:
-        async with standing.live(standing.cluster(), tmp_path, **more) as cluster:
-            return await cluster.effects(Principal("root", "operate"), Standby(node="n1"))
-
-    monkeypatch.setattr("quorate.console.live.actions.SIMULATION_SECONDS_MAX", PATIENCE_SECONDS)
-    estimated, simulated = asyncio.run(preview()), asyncio.run(preview(settings=build.settings()))
-    assert estimated.etag == simulated.etag and simulated.stopped_s.keys() == {"web", "db"}
-    assert [note.text for note in simulated.findings if note.code in ("forms.not-simulated", "timing.failed")] == []
-    assert simulated.stopped_s != estimated.stopped_s
-    monkeypatch.setattr("quorate.console.live.actions.SIMULATION_SECONDS_MAX", 0)
-    assert asyncio.run(preview(settings=build.settings())).findings[-1].code == "forms.not-simulated"
+    with running(tmp_path, standing.cluster(), build.settings()) as site:
+        previews = []
+        for seconds in (PATIENCE_SECONDS, 0):
+            monkeypatch.setattr("quorate.console.live.actions.SIMULATION_SECONDS_MAX", seconds)
+            previews.append(site.request("POST", "/api/v1/nodes/n1/standby?dry_run=true").json)
+    simulated, estimated = previews
+    assert estimated["etag"] == simulated["etag"] and simulated["stopped_s"].keys() == {"web", "db"}
+    assert not {note["code"] for note in simulated["findings"]} & {"forms.not-simulated", "timing.failed"}
+    assert simulated["stopped_s"] != estimated["stopped_s"]
+    assert estimated["findings"][-1]["code"] == "forms.not-simulated"

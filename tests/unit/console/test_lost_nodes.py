@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from quorate.console.metrics.page import format_metrics
 from quorate.console.reading.incidents import is_incident_of_question
 from quorate.console.values import Resource, Text
 from quorate.model.messages.protocol import NodeLoss
@@ -12,6 +13,7 @@ from quorate.model.words import table
 from tests.console import samples
 from tests.console.standin import StandIn
 
+from .clusters import facts
 from .pages_helpers import page
 from .readings_helpers import AT, FENCED, LOST, RUNNING, history, node, read, recorded, reply
 
@@ -65,3 +67,11 @@ def test_chinese_has_one_term_for_each_thing(part: str) -> None:
 def test_the_survivor_of_a_pair_is_given_the_safe_command_above_the_answers() -> None:
     status = replace(samples.LOST, verdict=Text(text="db1 is lost", command="crm -F resource start power"))
     assert page(StandIn(status), "/").xpath("//*[@class='question']//code/text()") == ["crm -F resource start power"]
+
+
+def test_a_service_that_is_only_on_a_lost_node_is_not_up_in_the_metrics() -> None:
+    started = (history(name, recorded(name, "start", AT - 300)) for name in ("ip", "server"))
+    lost = reply(node(1), node(2, *started, state=LOST), presences=("online", "lost"))
+    assert 'resource="web"} 0' in "".join(
+        line for line in format_metrics(facts(lost)).decode().splitlines() if line.startswith("quorate_resource_up")
+    )

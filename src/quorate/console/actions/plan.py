@@ -100,6 +100,9 @@ def _text_of_finding(finding: Finding) -> Text:
 # `tools/simulate/timetable`.
 
 
+RecordedDurations = Mapping[tuple[str, ...], int]  # See `analysis/proof/times`.
+
+
 class TransitionPrediction(msgspec.Struct, frozen=True, kw_only=True):
     """What the cluster would do, including what it would do anyway."""
 
@@ -110,15 +113,17 @@ class TransitionPrediction(msgspec.Struct, frozen=True, kw_only=True):
     warnings: tuple[Text, ...] = ()  # Primaries that are affected, and what could not be predicted.
 
 
-def preview_event(state: LiveState, event: Event, *, is_simulated: bool = False) -> TransitionPrediction:
+def preview_event(
+    state: LiveState, event: Event, *, recorded_durations: RecordedDurations | None = None
+) -> TransitionPrediction:
     """Return what the cluster would do after the event, and how long services would be down.
 
-    With `is_simulated`, the outages are timed in a simulated cluster, which takes seconds but includes fencing and the
-    election of a primary. Otherwise they are the sum of the operations' durations.
+    With `recorded_durations`, the outages are timed in a simulated cluster, which takes seconds but includes fencing and
+    the election of a primary. Otherwise they are the sum of the operations' durations.
     """
     prediction, transitions = predict_with_transitions(state, event)
-    if is_simulated:
-        prediction = _with_simulated_outages(state, event, prediction)
+    if recorded_durations is not None:
+        prediction = _with_simulated_outages(state, event, prediction, recorded_durations)
     services = (*prediction.services, *prediction.pending)
     actions: dict[str, Text] = {}  # A later transition repeats what is blocked.
     for transition in transitions:
@@ -142,13 +147,14 @@ def preview_event(state: LiveState, event: Event, *, is_simulated: bool = False)
     )
 
 
-def _with_simulated_outages(state: LiveState, event: Event, prediction: Prediction) -> Prediction:
-    """Time a prediction with the durations in the CIB. The console may not read the node's recording."""
+def _with_simulated_outages(
+    state: LiveState, event: Event, prediction: Prediction, durations: RecordedDurations
+) -> Prediction:
     try:  # Only the worker process of this job loads the simulator.
         from quorate.analysis.prediction import EventSimulation
     except (ImportError, PermissionError):  # The console's user may be unable to read the installed files.
         return msgspec.structs.replace(prediction, unknowns=(*prediction.unknowns, say("forms.not-simulated")))
-    return EventSimulation({}).time_outages(state, event, prediction)
+    return EventSimulation(durations).time_outages(state, event, prediction)
 
 
 def _actions_of(transition: Schedule) -> list[Text]:
@@ -203,7 +209,8 @@ class PlanContext(msgspec.Struct, frozen=True, kw_only=True):
     groups: tuple[str, ...]
     now: LocalTime
     settings: Settings | None = None  # This node's settings, for the doctor. None skips the doctor.
-    is_simulated: bool = False  # Whether outages are timed in a simulated cluster.
+    # If this is not None, outages are timed in a simulated cluster.
+    recorded_durations: RecordedDurations | None = None
 
     @property
     def can_read_all(self) -> bool:
@@ -332,7 +339,9 @@ def effects_of(
             status.set_attribute(full_cib, request.node or context.full_status.node, request.name, request.value)
         else:
             clear_history(full_cib, history_cleared_entry(request))
-    preview = preview_event(context.live_state(), CibChanges(cib=full_cib), is_simulated=context.is_simulated)
+    preview = preview_event(
+        context.live_state(), CibChanges(cib=full_cib), recorded_durations=context.recorded_durations
+    )
     return _visible_effects(context, preview, diff_lines, findings, etag_subject)
 
 
@@ -562,5 +571,5 @@ def _node_event_effects(
     back by itself.
     """
     state = context.live_state()
-    preview = preview_event(state, event or CibChanges(cib=state.cib), is_simulated=context.is_simulated)
+    preview = preview_event(state, event or CibChanges(cib=state.cib), recorded_durations=context.recorded_durations)
     return _visible_effects(context, preview, (), (), f"{etag_subject} {node}", rebooting_node)

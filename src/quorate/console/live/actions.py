@@ -166,7 +166,7 @@ PRECONDITION_FAILED = 412
 # How often an action is tried if the configuration changes concurrently but its effects stay the same.
 ATTEMPTS_MAX = 4
 AGENTS_PER_CHANGE_MAX = 100
-SIMULATION_SECONDS_MAX = 8.0
+DURATIONS_SECONDS_MAX, SIMULATION_SECONDS_MAX = 4.0, 8.0
 RESTART_POLL_SECONDS = 2.0
 
 
@@ -180,7 +180,9 @@ class ActionService:
         settings: Settings | None,
         store: StagedChangeFile,
         workers: Workers,
+        node: NodeReader,
     ) -> None:
+        self._node = node
         self._viewer = viewer
         self._submitter = submitter
         self._workers = workers
@@ -218,7 +220,11 @@ class ActionService:
         """
         if not effects.stopped_s or context.settings is None:
             return effects
-        context = msgspec.structs.replace(context, is_simulated=True)
+        try:
+            durations = await asyncio.wait_for(self._node.durations(principal), DURATIONS_SECONDS_MAX)
+        except (TimeoutError, RequestRefused):
+            durations = {}  # The CIB has some durations, and the preview names those that are assumed.
+        context = msgspec.structs.replace(context, recorded_durations=durations)
         try:
             async with asyncio.timeout(SIMULATION_SECONDS_MAX):
                 return await self._run_in_worker(principal, self._workers.upload_queue, work, context, subject)
@@ -400,7 +406,7 @@ class ActionService:
         self._changes.add(change)
         return new_change_value(change)
 
-    async def stage_edits(self, principal: Principal, edits: Edits, node: NodeReader) -> Change:
+    async def stage_edits(self, principal: Principal, edits: Edits) -> Change:
         """Stage edits. The metadata of agents is fetched when the checks turn out to need it."""
         require_scope(principal, "configure")
         context = self.plan_context(await self._fresh_view(principal))
@@ -411,7 +417,7 @@ class ActionService:
                 raise RequestRefused(413, "too-large", say("reasons.change-less"), rc=ExitCode.DATAERR)
             for agent in result:
                 try:
-                    metadata[agent] = await node.metadata(principal, agent)
+                    metadata[agent] = await self._node.metadata(principal, agent)
                 except RequestRefused as refusal:
                     if refusal.status not in (404, 409):
                         raise

@@ -1,4 +1,6 @@
-"""Asks the peer RPC service for what the unprivileged console cannot read itself: agents, history and log."""
+"""Asks the peer RPC service for what the unprivileged console cannot read itself: agents, history, log and
+recorded durations.
+"""
 
 from __future__ import annotations
 
@@ -52,6 +54,11 @@ class NodeReader:
         until = min(max(incident.ended_at or now, since) + LOG_MARGIN_SECONDS, since + LOG_PERIOD_SECONDS_MAX)
         data = await self._ask(NodeQuery(proof=principal.credential, subject="log", since=since, until=until))
         return decode_json(cast(bytes, data), LogExcerpt)
+
+    async def durations(self, principal: Principal) -> dict[tuple[str, ...], int]:
+        """Return the durations of agent actions that this node has recorded, in milliseconds."""
+        data = await self._ask(NodeQuery(proof=principal.credential, subject="durations"))
+        return dict(decode_json(cast(bytes, data), list[tuple[tuple[str, ...], int]]))
 
     async def _ask(self, query: NodeQuery) -> object:
         try:

@@ -188,7 +188,8 @@ def add_resource_samples(samples: MetricSamples, cluster: str, status: ClusterSt
     failures, unreachable = failed_resource_ids(status.ws), unreachable_resources(status.ws)
     for rsc in status.ws.resources:
         if rsc.managed and not (rsc.maintenance or rsc.removed or is_disabled(rsc)):
-            samples.put(RESOURCE_UP, is_serving(rsc) and rsc.id not in unreachable, cluster=cluster, resource=rsc.id)
+            is_up = is_serving(rsc) and rsc.id not in unreachable and state_of(rsc, failures) != "unknown"
+            samples.put(RESOURCE_UP, is_up, cluster=cluster, resource=rsc.id)
             is_in_transition = state_of(rsc, failures) in TRANSITIONAL_STATES and not any(
                 primitive.history_id in failures for primitive in primitives(rsc)
             )

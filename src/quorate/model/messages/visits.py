@@ -96,12 +96,13 @@ class NodeQuery(msgspec.Struct, frozen=True, kw_only=True, tag="node-query"):
     """Read something on this node for the user who sent `proof`.
 
     The data is a list of names for "agents", the XML of `agent` for "metadata", a JSON list of `HistoryChange` for
-    "history", and a `LogExcerpt` as JSON for "log". `since` and `until` are wall-clock seconds.
+    "history", a `LogExcerpt` as JSON for "log", and a JSON list of (key, milliseconds) for "durations".
+    `since` and `until` are wall-clock seconds.
     """
 
     serial: int = 0
     proof: str
-    subject: Literal["agents", "metadata", "history", "log"]
+    subject: Literal["agents", "metadata", "history", "log", "durations"]
     agent: str = ""
     since: int = 0
     until: int = 0

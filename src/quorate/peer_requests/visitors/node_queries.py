@@ -1,5 +1,5 @@
 """Answers the web console's queries for what only root can read on this node: the installed agents, the history of the
-configuration, and the log.
+configuration, the log, and the recorded durations of agent actions.
 
 The console gets no access to the files. It names an agent or a period, and receives text whose secrets are masked. The
 history and the log are read by a child process (`tools/report/excerpts`), so that they delay no other request.
@@ -24,6 +24,8 @@ from .judge import ConsoleRequestRefused
 
 AGENT_CHARACTERS_MAX = 256
 AGENT_CACHE_NS = 10 * SECOND  # A newly installed agent appears after this time.
+DURATIONS_CACHE_NS = 30 * SECOND
+_EXCERPTS_MODULE, _DURATIONS_MODULE = "quorate.tools.report.excerpts", "quorate.console.proving.durations"
 CACHED_ANSWERS_MAX = 16
 LOG_PERIOD_SECONDS_MAX = 3600
 EXCERPT_TIMEOUT_SECONDS = 60
@@ -32,6 +34,7 @@ _SCOPES_BY_SUBJECT = {
     "metadata": ("configure",),
     "history": ("read", "operate", "configure"),
     "log": ("operate", "configure"),
+    "durations": ("operate", "configure"),
 }
 
 
@@ -52,7 +55,8 @@ def require_permission(principal: AuthenticatedUser, query: NodeQuery) -> None:
 class NodeQueries:
     """Computes the answers, one at a time for agents and one at a time for files, and caches the latest."""
 
-    def __init__(self, state_dir: Path, log_file: str) -> None:
+    def __init__(self, state_dir: Path, log_file: str, node: str) -> None:
+        self._state_dir, self._node = state_dir, node
         self._history_dir, self._log_file = state_dir / HISTORY_DIRECTORY, log_file
         self._agent_lock, self._file_lock = asyncio.Lock(), asyncio.Lock()
         self._answers: dict[Hashable, object] = {}
@@ -61,12 +65,21 @@ class NodeQueries:
         """Return the data of the reply. Raises ConsoleRequestRefused."""
         if query.subject == "history":
             key = await asyncio.to_thread(self._history_version)
-            return await self._compute_once(self._file_lock, key, _read_excerpt, "history", str(self._history_dir))
+            return await self._compute_once(
+                self._file_lock, key, _run_module, _EXCERPTS_MODULE, "history", str(self._history_dir)
+            )
+        if query.subject == "durations":
+            key = "durations", clock.now() // DURATIONS_CACHE_NS
+            return await self._compute_once(
+                self._file_lock, key, _run_module, _DURATIONS_MODULE, str(self._state_dir), self._node
+            )
         if query.subject == "log":
             if not 0 <= query.since <= query.until <= query.since + LOG_PERIOD_SECONDS_MAX:
                 raise ConsoleRequestRefused("usage", say("forms.bad-period"), ExitCode.USAGE)
             async with self._file_lock:
-                return await asyncio.to_thread(_read_excerpt, "log", self._log_file, str(query.since), str(query.until))
+                return await asyncio.to_thread(
+                    _run_module, _EXCERPTS_MODULE, "log", self._log_file, str(query.since), str(query.until)
+                )
         period = clock.now() // AGENT_CACHE_NS
         if query.subject == "agents":
             return await self._compute_once(self._agent_lock, period, _list_agents)
@@ -118,10 +131,10 @@ def _load_metadata(agent: str) -> bytes:
         raise ConsoleRequestRefused("error", failure.message, ExitCode.ERROR) from None
 
 
-def _read_excerpt(*args: str) -> bytes:
+def _run_module(module: str, *args: str) -> bytes:
     from quorate.checks.programs import run
 
-    result = run(python.module("quorate.tools.report.excerpts", *args), seconds=EXCERPT_TIMEOUT_SECONDS, bytes_max=None)
+    result = run(python.module(module, *args), seconds=EXCERPT_TIMEOUT_SECONDS, bytes_max=None)
     if result.code != 0:
         reason = result.errors.strip().rpartition("\n")[2] or f"no answer within {EXCERPT_TIMEOUT_SECONDS} s"
         raise ConsoleRequestRefused("error", say("forms.unreadable", why=reason), ExitCode.ERROR)
