@@ -100,6 +100,9 @@ def _text_of_finding(finding: Finding) -> Text:
 # `tools/simulate/timetable`.
 
 
+RecordedDurations = Mapping[tuple[str, ...], int]  # See `analysis/proof/times`.
+
+
 class TransitionPrediction(msgspec.Struct, frozen=True, kw_only=True):
     """What the cluster would do, including what it would do anyway."""
 
@@ -110,9 +113,17 @@ class TransitionPrediction(msgspec.Struct, frozen=True, kw_only=True):
     warnings: tuple[Text, ...] = ()  # Primaries that are affected, and what could not be predicted.
 
 
-def preview_event(state: LiveState, event: Event) -> TransitionPrediction:
-    """Return what the cluster would do after the event, and how long services would be down."""
+def preview_event(
+    state: LiveState, event: Event, *, recorded_durations: RecordedDurations | None = None
+) -> TransitionPrediction:
+    """Return what the cluster would do after the event, and how long services would be down.
+
+    With `recorded_durations`, the outages are timed in a simulated cluster, which takes seconds but includes fencing and
+    the election of a primary. Otherwise they are the sum of the operations' durations.
+    """
     prediction, transitions = predict_with_transitions(state, event)
+    if recorded_durations is not None:
+        prediction = _with_simulated_outages(state, event, prediction, recorded_durations)
     services = (*prediction.services, *prediction.pending)
     actions: dict[str, Text] = {}  # A later transition repeats what is blocked.
     for transition in transitions:
@@ -134,6 +145,16 @@ def preview_event(state: LiveState, event: Event) -> TransitionPrediction:
             ),
         ),
     )
+
+
+def _with_simulated_outages(
+    state: LiveState, event: Event, prediction: Prediction, durations: RecordedDurations
+) -> Prediction:
+    try:  # Only the worker process of this job loads the simulator.
+        from quorate.analysis.prediction import EventSimulation
+    except (ImportError, PermissionError):  # The console's user may be unable to read the installed files.
+        return msgspec.structs.replace(prediction, unknowns=(*prediction.unknowns, say("forms.not-simulated")))
+    return EventSimulation(durations).time_outages(state, event, prediction)
 
 
 def _actions_of(transition: Schedule) -> list[Text]:
@@ -160,7 +181,9 @@ def _downtimes_s(
         offset_ms += max(timetable.last_end_times(("demote", "stop", "start", "promote")).values(), default=0)
     downtimes_s = {}
     for service in (*prediction.services, *prediction.pending):
-        if service.fate in (Fate.MOVES, Fate.RESTARTS):
+        if service.outage_ms is not None:
+            downtimes_s[service.primitive] = max(0.1, round(service.outage_ms / 1000, 1))
+        elif service.fate in (Fate.MOVES, Fate.RESTARTS):
             begin_ms = 0 if lost_node in service.origin_nodes else down_at.get(service.primitive, 0)
             downtimes_s[service.primitive] = round((up_at.get(service.primitive, offset_ms) - begin_ms) / 1000, 1)
     return dict(sorted(downtimes_s.items()))
@@ -186,6 +209,8 @@ class PlanContext(msgspec.Struct, frozen=True, kw_only=True):
     groups: tuple[str, ...]
     now: LocalTime
     settings: Settings | None = None  # This node's settings, for the doctor. None skips the doctor.
+    # If this is not None, outages are timed in a simulated cluster.
+    recorded_durations: RecordedDurations | None = None
 
     @property
     def can_read_all(self) -> bool:
@@ -314,7 +339,9 @@ def effects_of(
             status.set_attribute(full_cib, request.node or context.full_status.node, request.name, request.value)
         else:
             clear_history(full_cib, history_cleared_entry(request))
-    preview = preview_event(context.live_state(), CibChanges(cib=full_cib))
+    preview = preview_event(
+        context.live_state(), CibChanges(cib=full_cib), recorded_durations=context.recorded_durations
+    )
     return _visible_effects(context, preview, diff_lines, findings, etag_subject)
 
 
@@ -544,5 +571,5 @@ def _node_event_effects(
     back by itself.
     """
     state = context.live_state()
-    preview = preview_event(state, event or CibChanges(cib=state.cib))
+    preview = preview_event(state, event or CibChanges(cib=state.cib), recorded_durations=context.recorded_durations)
     return _visible_effects(context, preview, (), (), f"{etag_subject} {node}", rebooting_node)

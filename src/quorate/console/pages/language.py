@@ -21,6 +21,10 @@ from ..web.page import ENGLISH, LANGUAGE_TAGS
 _DAY_SECONDS = 86_400
 _MESSAGE_TABLES = (
     "pages",
+    "forms",
+    "state",
+    "prediction",
+    "timing",
     "cluster",
     "effects",
     "doctor",
