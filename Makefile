@@ -64,6 +64,7 @@ help-all:
 	@echo "make soak-reload the processes of a node are replaced RELOADS=100 times under a client's requests (ENGINE=corosync)"
 	@echo "make nemesis     FAULTS=1000 random faults on live clusters of each recipe, judged from outside (RECIPES=lock-lapse,fencing SEED=1 JOBS=9 MUTANT=name)"
 	@echo "make truth       checks the predictions of quorate prove for five clusters on live nodes (CLUSTER=web, lock, disk, database or unstoppable: one)"
+	@echo "make predictions every predicting command and all advice, on five live clusters with a past (CLUSTER=patroni ONLY=\"stop drill\" JOBS=2)"
 	@echo "make demo-machines  two machines with systemd are set up by docs/install.md; then what a client notices when they are upgraded, rebooted or lost"
 	@echo "make demo-migration  three machines with systemd go from Debian's Pacemaker with diskless SBD to quorate, and back; needs root"
 	@echo "make demo-ansible  an Ansible play takes three empty nodes to a served address; needs root (ALL=1: also bad input, a new node and lost ones; ANSIBLE=newest)"
@@ -307,6 +308,10 @@ nemesis: .venv/.ready packages
 
 truth: .venv/.ready packages
 	@QUORATE_TRUTH=$(or $(CLUSTER),all) $(BIN)/pytest -s tests/cluster/test_proof_is_true.py
+
+.PHONY: predictions
+predictions: .venv/.ready packages
+	@$(PYTHON) -m tests.machines.predictions $(if $(CLUSTER),--clusters $(CLUSTER)) $(if $(ONLY),--only $(ONLY)) $(if $(JOBS),--jobs $(JOBS))
 
 soak-reload: .venv/.ready packages
 	@QUORATE_RELOADS=$(or $(RELOADS),100) $(BIN)/pytest -s tests/cluster/test_reload.py -k "$(ENGINE)"

@@ -1,0 +1,1 @@
+"""`make predictions`: judge quorate's predictions and advice on live clusters with a past (docs/testing.md)."""

@@ -1,0 +1,96 @@
+"""Reads what the predicting commands claim from their output."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Mapping
+from typing import Any
+
+from .judge import STAYS_DOWN, Claim
+from .outages import PRIMARY
+
+_SECONDS = r"(\d+(?:\.\d+)?) s"
+
+
+class UnreadableOutput(Exception):
+    """A command has not printed the prediction that the campaign expects of it."""
+
+
+def names_in(text: str, names: Collection[str]) -> list[str]:
+    """Return those of `names` that are words of `text`, outside of quoted commands."""
+    words = re.findall(r"[\w-]+", re.sub(r"`[^`]*`", "", text))
+    return [word for word in dict.fromkeys(words) if word in names]
+
+
+def claims_of_warning(output: str, names: Collection[str]) -> list[Claim]:
+    """Read the output of `quorate stop` or `crm node standby`."""
+    return [Claim(name) for name in names_in(output, names)]
+
+
+def claims_of_update(output: str, names: Collection[str]) -> list[Claim]:
+    claims = []
+    for line in output.splitlines():
+        move = re.match(r" *(?:then |At the end )?(\S+) (?:moves from|restarts|stops) ", line.replace(",", " "))
+        if move is not None and "without an outage" not in line:
+            seconds = re.search(f"away for about {_SECONDS}", line)
+            claims.append(Claim(move[1], float(seconds[1]) if seconds else None))
+    return claims
+
+
+def claims_of_drill(output: str, drilled: str, names: Collection[str]) -> list[Claim]:
+    times = re.search(r"Predicted: no answer for (.*) on the way there, (.*) on the way back", output)
+    if times is None:
+        raise UnreadableOutput(f"the drill has printed no prediction: {output[-400:]}")
+    return [Claim(drilled, _seconds(text)) for text in times.groups()]
+
+
+def _seconds(text: str) -> float | None:
+    match = re.search(_SECONDS, text)
+    return float(match[1]) if match else None
+
+
+def claims_of_apply(report: Mapping[str, Any]) -> list[Claim]:
+    outage = report["outage"]
+    return [
+        *(Claim(name, seconds) for name, seconds in outage["away_s"].items()),
+        *(Claim(name, STAYS_DOWN) for name in (*outage["stops"], *outage["lost"])),
+    ]
+
+
+def claims_of_console(effects: Mapping[str, Any]) -> list[Claim]:
+    summary = effects["text"]
+    stopped = summary["said"]["fields"]["names"] if summary["code"] == "effects.stops" else ()
+    return [
+        *(Claim(name, seconds) for name, seconds in effects["stopped_s"].items()),
+        *(Claim(name, STAYS_DOWN) for name in stopped),
+    ]
+
+
+def claims_of_proof(proof: Mapping[str, Any], fault_text: str) -> list[Claim]:
+    fault = next((fault for fault in proof["faults"] if fault["fault"] == fault_text), None)
+    if fault is None or fault["verdict"] == "not-played":
+        raise UnreadableOutput(f'the proof has not simulated "{fault_text}"')
+    stays_down = fault["services"] if fault["verdict"] in ("stays-down", "all-down") else ()
+    names = dict.fromkeys((*fault["services"], *(name for name, seconds in fault["outages"].items() if seconds)))
+    return [Claim(name, STAYS_DOWN if name in stays_down else fault["outages"].get(name)) for name in names]
+
+
+def claims_of_store(proof: Mapping[str, Any], node: str) -> list[Claim]:
+    """Read how long a primary on `node` would be down after the node's loss."""
+    return [
+        Claim(PRIMARY, STAYS_DOWN if effect["seconds"] is None else effect["seconds"])
+        for effect in proof["store"]
+        if effect["lost"] == node
+    ]
+
+
+def claims_of_doctor(report: Mapping[str, Any], names: Collection[str]) -> dict[str, list[Claim]]:
+    """Return, by node, the services that the doctor says would stay down if that node were lost."""
+    claims: dict[str, list[Claim]] = {}
+    for finding in report["findings"]:
+        if finding["code"] == "no-other-node":
+            match = re.match(r"(.*) can (?:run|be promoted) only on (\w+)", finding["what"])
+            if match is None:
+                raise UnreadableOutput(f"the doctor names no node in: {finding['what']}")
+            claims.setdefault(match[2], []).extend(Claim(name, STAYS_DOWN) for name in names_in(match[1], names))
+    return claims
