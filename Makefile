@@ -310,7 +310,7 @@ truth: .venv/.ready packages
 	@QUORATE_TRUTH=$(or $(CLUSTER),all) $(BIN)/pytest -s tests/cluster/test_proof_is_true.py
 
 .PHONY: predictions
-predictions: .venv/.ready packages
+predictions: .venv/.ready .venv/.compiled packages
 	@$(PYTHON) -m tests.machines.predictions $(if $(CLUSTER),--clusters $(CLUSTER)) $(if $(ONLY),--only $(ONLY)) $(if $(JOBS),--jobs $(JOBS))
 
 soak-reload: .venv/.ready packages

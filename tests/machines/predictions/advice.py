@@ -6,40 +6,43 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-import msgspec
-
 from .judge import Health, Result, Row, regressions
 from .outages import now
 from .site import Site
 
-# The programs that act only on the lab's cluster. A node shares its kernel and /usr with the host, so no other
-# program is run. A line that is neither run nor listed in `_NOT_RUN` is a miss.
+# A node shares its kernel with the host, so only the cluster's own programs are run. A line that is neither run nor
+# listed in `_NOT_RUN` is a miss.
 _CLUSTER_PROGRAMS = re.compile(r"(quorate|crm|crm_\w+|cibadmin|stonith_admin|patronictl) ")
 _NOT_RUN: Mapping[str, str] = {  # the reason, by a pattern of the line
     r"^#": "a comment",
+    r"^in quorate\.toml": "a setting, not a command line",
 }
+_ON_EVERY_NODE = ("quorate setup",)
 _PLACEHOLDER = re.compile(r"(?<![\w-])(?!INFINITY)[A-Z][A-Z_-]{2,}\b|<\w+>|\.\.\.")
 
 
-class Advice(msgspec.Struct, frozen=True):
-    """The lines that one finding or one fault recommends together."""
-
-    command: str
-    lines: tuple[str, ...]
+Advice = tuple[str, ...]  # the lines that one finding or one fault recommends together
 
 
-def recommendations(diagnosis: Mapping[str, Any], proof: Mapping[str, Any]) -> list[Advice]:
-    """Return the advice in the JSON of the doctor and of the proof, with the commands that their sentences quote."""
-    advice = []
-    for finding in diagnosis["findings"]:
-        quoted = re.findall(r"`([^`]* [^`]*)`", finding["remedy"])
-        advice.append(Advice("doctor", tuple(dict.fromkeys((*finding["lines"], *quoted)))))
-    advice += [Advice("prove", tuple(fault["remedy"])) for fault in proof["faults"]]
-    return [item for item in dict.fromkeys(advice) if item.lines]
+def recommendations(diagnosis: Mapping[str, Any], proof: Mapping[str, Any]) -> dict[Advice, str]:
+    """Return the advice in the JSON of the doctor and of the proof, each with the commands that give it.
+
+    A command that the doctor quotes in a remedy counts too.
+    """
+    of_doctor = [
+        tuple(dict.fromkeys((*finding["lines"], *re.findall(r"`([^`]* [^`]*)`", finding["remedy"]))))
+        for finding in diagnosis["findings"]
+    ]
+    sources = {"doctor": of_doctor, "prove": [tuple(fault["remedy"]) for fault in proof["faults"]]}
+    return {
+        advice: " and ".join(command for command in sources if advice in sources[command])
+        for advice in (*sources["doctor"], *sources["prove"])
+        if advice
+    }
 
 
-def _examine(site: Site, node: str) -> tuple[Health, list[Advice]]:
-    diagnosis, proof = site.report(node, "doctor"), site.report(node, "prove")
+def _examine(site: Site, node: str) -> tuple[Health, dict[Advice, str]]:
+    diagnosis, proof = site.report(node, "doctor"), site.proof(node)
     health = Health(
         placement=site.observer.placement(),
         findings={f"{finding['code']} [{finding['where']}]" for finding in diagnosis["findings"]},
@@ -53,7 +56,7 @@ def follow_advice(site: Site) -> Iterator[tuple[str, list[Row]]]:
     site.add_leftovers()
     _, node = site.roles()
     health, current = _examine(site, node)
-    pending, seen = list(current), set(current)
+    pending, sources = list(current), dict(current)
     if not pending:
         yield "advice", [Row(subject="none is given", result=Result.OK)]
     while pending:
@@ -62,16 +65,16 @@ def follow_advice(site: Site) -> Iterator[tuple[str, list[Row]]]:
             site.add_leftovers()
             health, current = _examine(site, node)
         if advice in current:
-            rows = [_execute(site, node, line) for line in advice.lines]
+            rows = [_execute(site, node, line) for line in advice]
         else:
-            rows = [Row(subject=line, result=Result.NOT_RUN, remark="no longer advised") for line in advice.lines]
+            rows = [Row(subject=line, result=Result.NOT_RUN, remark="no longer advised") for line in advice]
         if any(row.result is not Result.NOT_RUN for row in rows):
             site.outages(now(), node)
             before, (health, current) = health, _examine(site, node)
             rows += [Row(subject="afterwards", result=Result.MISS, remark=text) for text in regressions(before, health)]
-        pending += [item for item in current if item not in seen]
-        seen.update(current)
-        yield f"advice of {advice.command}", rows
+        pending += [item for item in current if item not in sources]
+        sources = current | sources
+        yield f"advice of {sources[advice]}", rows
 
 
 def _execute(site: Site, node: str, line: str) -> Row:
@@ -79,8 +82,13 @@ def _execute(site: Site, node: str, line: str) -> Row:
         return Row(subject=line, result=Result.NOT_RUN, remark=reason)
     if not _CLUSTER_PROGRAMS.match(line) or _PLACEHOLDER.search(line):
         return Row(subject=line, result=Result.MISS, remark="advice.py does not know how to run it")
-    result = site.run(node, "sh", "-c", line, codes=None)
-    if result.returncode:
-        remark = f"exit code {result.returncode}: {' '.join((result.stderr or result.stdout).split())[-200:]}"
-        return Row(subject=line, result=Result.MISS, remark=remark)
+    if fencing := re.fullmatch(r"stonith_admin --reboot (\w+)", line):  # the doctor says to type it on another node
+        node = site.peer(fencing[1])
+    for host in site.scenario.nodes if line in _ON_EVERY_NODE else (node,):
+        result = site.run(host, "sh", "-c", line, codes=None)
+        if result.returncode:
+            remark = f"exit code {result.returncode}: {' '.join((result.stderr or result.stdout).split())[-200:]}"
+            return Row(subject=line, result=Result.MISS, remark=remark)
+    if fencing:
+        site.restore()  # it also says to fence one node at a time
     return Row(subject=line, result=Result.OK)

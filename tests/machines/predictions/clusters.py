@@ -27,10 +27,16 @@ FENCING_S = 2.0
 BOOT_S = 3.0  # longer than the token timeout, so that the other nodes notice a reboot
 
 _AGENT = "/etc/laboratory/service"
-# A node shares /usr with the host, so it gets the agent in a private copy of the agents' directory.
+# A node may not write to the host's /usr. Overlays give it a place for the agent, and for what `quorate setup` installs.
 _INSTALL_AGENT = f"""\
-cp -a /usr/lib/ocf/resource.d /run/agents && install -D {_AGENT} /run/agents/test/service &&
-mount --bind /run/agents /usr/lib/ocf/resource.d && exec "$@"
+set -e
+for directory in /usr/lib /usr/share; do
+    layer=/run/overlay$directory
+    mkdir -p $layer/upper $layer/work
+    mount -t overlay -o lowerdir=$directory,upperdir=$layer/upper,workdir=$layer/work overlay $directory
+done
+install -D {_AGENT} /usr/lib/ocf/resource.d/test/service
+exec "$@"
 """
 _SERVICE = "ocf:test:service params revision=1 op monitor interval=10s"
 _ADDRESS = f"IPaddr2 params ip={VIRTUAL_IP} cidr_netmask=24 op monitor interval=10s"
@@ -71,6 +77,7 @@ def lab_plan(scenario: Scenario) -> LabPlan:
         plan,
         files=files,
         node_boot=node_boot,
+        is_guarded=True,
         observe=tuple(scenario.addresses.values()),
         switch_delay_s=FENCING_S,
         boot_s=BOOT_S,

@@ -95,6 +95,7 @@ def try_apply(site: Site) -> Rows:
 def try_drill(site: Site, *options: str) -> Rows:
     _, other = site.roles()
     command, drilled = " ".join(("drill", *options)), site.scenario.drilled
+    site.run(other, "crm", "--wait", "resource", "clear", drilled)  # no drill begins while a move is in force
     since = now()
     result = site.run(other, "quorate", "drill", drilled, "--yes", *options, codes=(0, 1))
     outages = site.outages(since, other)
@@ -109,7 +110,7 @@ def try_drill(site: Site, *options: str) -> Rows:
 def try_power_loss(site: Site) -> Rows:
     """Judge `quorate prove` by a power cut of the active node."""
     active, other = site.roles()
-    proof, fault = site.report(other, "prove"), f"{active} loses power"
+    proof, fault = site.proof(other), f"{active} loses power"
     predicted = [*claims.claims_of_proof(proof, fault), *claims.claims_of_store(proof, active)]
     yield f"prove: {fault}", _judge(site, predicted, site.cut_power(active, other))
 
@@ -118,7 +119,7 @@ def try_failed_stop(site: Site) -> Rows:
     """Judge `quorate prove` by a standby of the active node in which a stop fails."""
     active, other = site.roles()
     fault = f"{active} is put into standby, the stop of {site.scenario.edited} fails"
-    predicted = claims.claims_of_proof(site.report(other, "prove"), fault)
+    predicted = claims.claims_of_proof(site.proof(other), fault)
     site.run(active, "touch", f"/run/{site.scenario.edited}.unstoppable")  # the fencing removes it
     since = now()
     try:
