@@ -9,7 +9,10 @@ from typing import Any
 from .judge import STAYS_DOWN, Claim
 from .outages import PRIMARY
 
-_SECONDS = r"(\d+(?:\.\d+)?) s"
+_SECONDS = r"(\d+(?:\.\d+)?) s\b"
+_NO_OUTAGE = re.compile(r"without an (interruption|outage)| starts? on ")
+_NO_RECOVERY = re.compile(r"no node can run| stops?$|no other node can be promoted|will be blocked")
+_PRIMARY_IS_LOST = re.compile(r"Nobody can write|primary.* (is demoted|becomes a standby)")
 
 
 class UnreadableOutput(Exception):
@@ -24,16 +27,23 @@ def names_in(text: str, names: Collection[str]) -> list[str]:
 
 def claims_of_warning(output: str, names: Collection[str]) -> list[Claim]:
     """Read the output of `quorate stop` or `crm node standby`."""
-    return [Claim(name) for name in names_in(output, names)]
+    claims = [Claim(PRIMARY)] if PRIMARY in names and _PRIMARY_IS_LOST.search(output) else []
+    for clause in re.split(r"\n|[;.] ", output):
+        if not _NO_OUTAGE.search(clause):
+            seconds = STAYS_DOWN if _NO_RECOVERY.search(clause) else _seconds(clause)
+            claims += [Claim(name, seconds) for name in names_in(clause, names) if name != PRIMARY]
+    return claims
 
 
-def claims_of_update(output: str, names: Collection[str]) -> list[Claim]:
+def claims_of_update(plan: str) -> list[Claim]:
+    """Read the plan of an update."""
     claims = []
-    for line in output.splitlines():
-        move = re.match(r" *(?:then |At the end )?(\S+) (?:moves from|restarts|stops) ", line.replace(",", " "))
-        if move is not None and "without an outage" not in line:
-            seconds = re.search(f"away for about {_SECONDS}", line)
-            claims.append(Claim(move[1], float(seconds[1]) if seconds else None))
+    for line in plan.splitlines():
+        move = re.match(r" *(?:then |At the end )?(\S+) (?:moves from|restarts|stops)\b", line)
+        if move is not None and not _NO_OUTAGE.search(line):
+            claims.append(Claim(move[1], _seconds(line)))
+        elif "has the primary" in line:
+            claims.append(Claim(PRIMARY))
     return claims
 
 

@@ -33,7 +33,10 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Claim(msgspec.Struct, frozen=True):
-    """A command's statement that a resource will be interrupted. `seconds` is None if it gives no time."""
+    """A command's statement that a resource will be interrupted. 
+
+    `seconds` is None if the command says that the outage ends, but not when.
+    """
 
     name: str
     seconds: float | None = None
@@ -63,7 +66,7 @@ def judge_prediction(
         if spared := [service for service in services if not outages.get(service)]:
             rows.append(_row(name, predicted, measured, Result.MISS, f"{' '.join(spared)} was not interrupted"))
         elif all(seconds is None for seconds in predicted):
-            rows.append(_row(name, predicted, measured, Result.NOT_TIMED))
+            rows.append(_row(name, predicted, measured, Result.MISS if STAYS_DOWN in measured else Result.NOT_TIMED))
         elif len(predicted) != len(measured):
             rows.append(_row(name, predicted, measured, Result.MISS, "another number of outages"))
         else:
@@ -89,7 +92,7 @@ def _durations(outages: Iterable[Period]) -> list[float]:
 
 def _judge_duration(name: str, predicted: float | None, measured: float) -> Row:
     if predicted is None:
-        return _row(name, [predicted], [measured], Result.NOT_TIMED)
+        return _row(name, [predicted], [measured], Result.MISS if measured == STAYS_DOWN else Result.NOT_TIMED)
     is_close = measured / RATIO_MAX <= predicted <= measured * RATIO_MAX
     ratio = "" if STAYS_DOWN in (predicted, measured) else f"{predicted / measured:.2f} times"
     return _row(name, [predicted], [measured], Result.OK if is_close else Result.MISS, ratio)

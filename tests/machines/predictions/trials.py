@@ -16,8 +16,8 @@ from . import claims
 from .advice import follow_advice
 from .clusters import CONSOLE
 from .judge import STAYS_DOWN, Claim, Result, Row, judge_prediction
-from .outages import PRIMARY, Period, now
-from .site import Site
+from .outages import Period, now
+from .site import COMMAND_TIMEOUT_S, Site
 
 Rows = Iterator[tuple[str, list[Row]]]
 _DOCUMENT = "/var/lib/document.toml"
@@ -155,11 +155,29 @@ def try_update(site: Site) -> Rows:
     plan = site.run(other, *command, "--plan").stdout
     since = now()
     try:
-        site.run(other, *command, "--yes")
+        site.run(other, *command, "--yes", "--no-wait", codes=(3,))
+        _follow_update(site, other)
         outages = site.outages(since, other)
     finally:
         site.run(other, "quorate", "update", "abandon", codes=None)  # fails if the run is over, as it should be
-    yield "update", _judge(site, claims.claims_of_update(plan, _names(site)), outages, is_itemized=True)
+    yield "update", _judge(site, claims.claims_of_update(plan), outages, is_itemized=True)
+
+
+def _follow_update(site: Site, node: str) -> None:
+    """Wait until an update is done, and switch Patroni over when it asks for that."""
+
+    def is_over() -> bool:
+        result = site.lab.run(node, ["quorate", "update", "status", "--json"], check=False)
+        if not result.stdout:  # it is this node's turn
+            return False
+        run = json.loads(result.stdout)["run"]
+        if run is not None and run["awaits_switchover_from"] and site.databases is not None:
+            if site.databases.settle()[0] == run["awaits_switchover_from"]:
+                site.databases.switch_over()
+        return run is None or result.returncode != 3
+
+    site.stack.wait_until("the update is over", is_over, timeout=COMMAND_TIMEOUT_S, interval_s=2, backs_off=False)
+    site.run(node, "quorate", "update", "status")  # fails if the run has stopped
 
 
 # In the order of their execution. Drills, updates and advice remove a part of the past, so they come last.

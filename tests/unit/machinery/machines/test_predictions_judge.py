@@ -33,6 +33,7 @@ def test_an_outage_without_end_must_be_predicted_as_such() -> None:
     outages = {"db": [Period(10, math.inf)]}
     assert results([Claim("db", STAYS_DOWN)], outages) == [Result.OK]
     assert results([Claim("db", 1e6)], outages) == [Result.MISS]
+    assert results([Claim("db")], outages) == [Result.MISS]
 
 
 def test_a_wrong_name_is_a_miss_for_both_services() -> None:
