@@ -7,6 +7,7 @@ between half and twice the measured one, and no recommended command made anythin
 from __future__ import annotations
 
 import argparse
+import json
 import os
 import subprocess
 import sys
@@ -29,7 +30,15 @@ from .trials import TRIALS
 
 TRANSCRIPTS = REPO_ROOT / "build" / "predictions"
 _HEADINGS = ("Cluster", "Command", "Service or advice", "Predicted", "Measured", "Result", "")
-_FAILURES = (LaboratoryError, StackError, UnreadableOutput, Missing, Trouble, subprocess.TimeoutExpired)
+_FAILURES = (
+    LaboratoryError,
+    StackError,
+    UnreadableOutput,
+    Missing,
+    Trouble,
+    subprocess.TimeoutExpired,
+    json.JSONDecodeError,
+)
 
 TableRow = tuple[str, str, Row]  # with the cluster and the command
 
@@ -101,7 +110,9 @@ def main() -> int:
         return 1
     began = time.monotonic()
     with ThreadPoolExecutor(options.jobs) as threads:
-        table = [row for rows in threads.map(lambda name: run_cluster(name, options.only), options.clusters) for row in rows]
+        table = [
+            row for rows in threads.map(lambda name: run_cluster(name, options.only), options.clusters) for row in rows
+        ]
     print("\n".join(format_table(table)))
     counts = Counter(row.result for _, _, row in table)
     print(

@@ -47,11 +47,15 @@ def claims_of_update(plan: str) -> list[Claim]:
     return claims
 
 
-def claims_of_drill(output: str, drilled: str, names: Collection[str]) -> list[Claim]:
-    times = re.search(r"Predicted: no answer for (.*) on the way there, (.*) on the way back", output)
-    if times is None:
-        raise UnreadableOutput(f"the drill has printed no prediction: {output[-400:]}")
-    return [Claim(drilled, _seconds(text)) for text in times.groups()]
+def claims_of_drill(report: Mapping[str, Any]) -> list[Claim]:
+    claims = []
+    for way in filter(None, (report["there"], report["back"])):
+        impacts = [(service["name"], service) for service in way["services"] if service["interrupted"]]
+        impacts += [(PRIMARY, primary) for primary in way["primaries"] if primary["from"] != primary["to"]]
+        claims += [
+            Claim(name, None if impact["outage_ms"] is None else impact["outage_ms"] / 1000) for name, impact in impacts
+        ]
+    return claims
 
 
 def _seconds(text: str) -> float | None:
@@ -76,21 +80,18 @@ def claims_of_console(effects: Mapping[str, Any]) -> list[Claim]:
     ]
 
 
-def claims_of_proof(proof: Mapping[str, Any], fault_text: str) -> list[Claim]:
+def claims_of_proof(proof: Mapping[str, Any], fault_text: str, lost_node: str) -> list[Claim]:
+    """Read the verdict on a fault in which `lost_node`, the active node, goes off."""
     fault = next((fault for fault in proof["faults"] if fault["fault"] == fault_text), None)
     if fault is None or fault["verdict"] == "not-played":
         raise UnreadableOutput(f'the proof has not simulated "{fault_text}"')
     stays_down = fault["services"] if fault["verdict"] in ("stays-down", "all-down") else ()
     names = dict.fromkeys((*fault["services"], *(name for name, seconds in fault["outages"].items() if seconds)))
-    return [Claim(name, STAYS_DOWN if name in stays_down else fault["outages"].get(name)) for name in names]
-
-
-def claims_of_store(proof: Mapping[str, Any], node: str) -> list[Claim]:
-    """Read how long a primary on `node` would be down after the node's loss."""
-    return [
+    claims = [Claim(name, STAYS_DOWN if name in stays_down else fault["outages"].get(name)) for name in names]
+    return claims + [
         Claim(PRIMARY, STAYS_DOWN if effect["seconds"] is None else effect["seconds"])
         for effect in proof["store"]
-        if effect["lost"] == node
+        if effect["lost"] == lost_node
     ]
 
 

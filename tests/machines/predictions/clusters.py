@@ -124,6 +124,7 @@ SCENARIOS = {
         addresses={"pg-address": VIRTUAL_IP},
         drilled="pg-address",
         edited="app",
+        refusals={"drill": "patronictl switchover"},
         recovery_s=45.0,  # longer than Patroni's `ttl`
     ),
     "moves": Scenario(

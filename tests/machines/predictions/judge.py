@@ -33,7 +33,7 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Claim(msgspec.Struct, frozen=True):
-    """A command's statement that a resource will be interrupted. 
+    """A command's statement that a resource will be interrupted.
 
     `seconds` is None if the command says that the outage ends, but not when.
     """

@@ -97,38 +97,40 @@ def try_drill(site: Site, *options: str) -> Rows:
     command, drilled = " ".join(("drill", *options)), site.scenario.drilled
     site.run(other, "crm", "--wait", "resource", "clear", drilled)  # no drill begins while a move is in force
     since = now()
-    result = site.run(other, "quorate", "drill", drilled, "--yes", *options, codes=(0, 1))
+    result = site.run(other, "quorate", "drill", drilled, "--yes", "--json", *options, codes=(0, 1))
     outages = site.outages(since, other)
+    report = json.loads(result.stdout)
     if result.returncode:
-        reason = " ".join(result.stderr.split())
+        reason = "; ".join(report["refused"])
         is_expected = command in site.scenario.refusals and site.scenario.refusals[command] in reason and not outages
         yield command, [Row(subject=drilled, result=Result.REFUSED if is_expected else Result.MISS, remark=reason)]
     else:
-        yield command, _judge(site, claims.claims_of_drill(result.stdout, drilled, _names(site)), outages, is_itemized=True)
+        yield command, _judge(site, claims.claims_of_drill(report), outages, is_itemized=True)
 
 
 def try_power_loss(site: Site) -> Rows:
     """Judge `quorate prove` by a power cut of the active node."""
     active, other = site.roles()
     proof, fault = site.proof(other), f"{active} loses power"
-    predicted = [*claims.claims_of_proof(proof, fault), *claims.claims_of_store(proof, active)]
+    predicted = claims.claims_of_proof(proof, fault, active)
     yield f"prove: {fault}", _judge(site, predicted, site.cut_power(active, other))
 
 
 def try_failed_stop(site: Site) -> Rows:
-    """Judge `quorate prove` by a standby of the active node in which a stop fails."""
-    active, other = site.roles()
-    fault = f"{active} is put into standby, the stop of {site.scenario.edited} fails"
-    predicted = claims.claims_of_proof(site.proof(other), fault)
-    site.run(active, "touch", f"/run/{site.scenario.edited}.unstoppable")  # the fencing removes it
+    """Judge `quorate prove` by a planned move in which a stop fails."""
+    (active, other), primitive = site.roles(), site.scenario.edited
+    resource = next((name for name, members in site.scenario.members.items() if primitive in members), primitive)
+    fault = f"{primitive} is moved, its stop fails"
+    predicted = claims.claims_of_proof(site.proof(other), fault, active)
+    site.run(active, "touch", f"/run/{primitive}.unstoppable")  # the fencing removes it
     since = now()
     try:
-        site.run(other, "crm_standby", "--node", active, "--update", "on")
+        site.run(other, "crm", "resource", "ban", resource, active)
         site.await_fencing(active, since)
         outages = site.outages(since, other)
     finally:
-        site.run(other, "crm", "node", "online", active)
-    yield f"prove: stop of {site.scenario.edited} fails", _judge(site, predicted, outages)
+        site.run(other, "crm", "resource", "clear", resource)
+    yield f"prove: {fault}", _judge(site, predicted, outages)
 
 
 def try_doctor(site: Site) -> Rows:
@@ -180,15 +182,15 @@ def _follow_update(site: Site, node: str) -> None:
     site.run(node, "quorate", "update", "status")  # fails if the run has stopped
 
 
-# In the order of their execution. Drills, updates and advice remove a part of the past, so they come last.
+# In the order of their execution. The last five remove a part of the past.
 TRIALS: Mapping[str, Callable[[Site], Rows]] = {
     "console": try_console,
     "standby": try_standby,
     "stop": try_stop,
     "apply": try_apply,
     "prove": try_power_loss,
-    "failed-stop": try_failed_stop,
     "doctor": try_doctor,
+    "failed-stop": try_failed_stop,
     "drill": try_drill,
     "hard-drill": lambda site: try_drill(site, "--hard"),
     "update": try_update,
