@@ -11,7 +11,6 @@ import json
 import os
 import subprocess
 import sys
-import time
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -25,6 +24,7 @@ from tests.machines.patroni.rounds import Trouble
 from .claims import UnreadableOutput
 from .clusters import SCENARIOS, lab_plan
 from .judge import Result, Row
+from .outages import now
 from .site import Site
 from .trials import TRIALS
 
@@ -64,7 +64,7 @@ def run_cluster(name: str, trials: Collection[str]) -> list[TableRow]:
 
 
 def _run_trial(name: str, site: Site, trial: str) -> list[TableRow]:
-    began, table = time.monotonic(), []
+    began, table = now(), []
     try:
         for command, rows in TRIALS[trial](site):
             table += [(name, command, row) for row in rows]
@@ -72,7 +72,7 @@ def _run_trial(name: str, site: Site, trial: str) -> list[TableRow]:
         table.append((name, trial, _failure_row(error)))
     site.transcript.append("\n".join(format_table(table)) + "\n")
     misses = sum(row.result is Result.MISS for _, _, row in table)
-    print(f"{name}, {trial}: {misses} misses, {time.monotonic() - began:.0f} s\n", end="", file=sys.stderr, flush=True)
+    print(f"{name}, {trial}: {misses} misses, {now() - began:.0f} s\n", end="", file=sys.stderr, flush=True)
     return table
 
 
@@ -108,7 +108,7 @@ def main() -> int:
     if problem := missing_prerequisite():
         print(problem, file=sys.stderr)
         return 1
-    began = time.monotonic()
+    began = now()
     with ThreadPoolExecutor(options.jobs) as threads:
         table = [
             row for rows in threads.map(lambda name: run_cluster(name, options.only), options.clusters) for row in rows
@@ -116,7 +116,7 @@ def main() -> int:
     print("\n".join(format_table(table)))
     counts = Counter(row.result for _, _, row in table)
     print(
-        f"\n{', '.join(f'{counts[result]} {result.value}' for result in Result)}; {time.monotonic() - began:.0f} s, "
+        f"\n{', '.join(f'{counts[result]} {result.value}' for result in Result)}; {now() - began:.0f} s, "
         f"load {os.getloadavg()[1]:.1f}. The commands and their output are in {TRANSCRIPTS.relative_to(REPO_ROOT)}"
     )
     return 1 if counts[Result.MISS] else 0
