@@ -13,6 +13,7 @@ import msgspec
 
 from quorate.lab import LabPlan
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
+from quorate.lab.stacks.quorate import BIN
 from tests.cluster import lock_cluster
 from tests.machines.patroni import nodes as patroni_nodes
 from tests.machines.patroni import programs
@@ -98,7 +99,7 @@ def _pair_with_lock_service() -> LabPlan:
     shared_files, node_files = lock_cluster.service_files(plan.address(arbiter), "sqlite", lock_cluster.LEASE_MS)
     settings, mode = plan.files[SETTINGS]
     files = {**plan.files, **shared_files, SETTINGS: (settings + lock_cluster.as_arbiter(plan.address(arbiter)), mode)}
-    serve = (f"{lock_cluster.BIN}/python", "-m", "quorate.cli.quorate_arbiter", "run")
+    serve = (f"{BIN}/python", "-m", "quorate.cli.quorate_arbiter", "run")
     return dataclasses.replace(plan, files=files, node_files=node_files, node_boot={arbiter: (serve,)})
 
 

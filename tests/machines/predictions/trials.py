@@ -152,7 +152,7 @@ def try_update(site: Site) -> Rows:
         site.run(node, "sh", "-c", "setsid quorate updater </dev/null >>/var/log/updater.log 2>&1 &")
     site.run(other, "crm", "resource", "cleanup")  # no update begins while a failure is recorded
     site.restore()
-    command = ("quorate", "update", "--program", "/bin/true", "--reboot", "never", "--watch", "1")
+    command = ["quorate", "update", "--program", "/bin/true", "--reboot", "never", "--watch", "1"]
     command += site.scenario.update_options
     plan = site.run(other, *command, "--plan").stdout
     since = now()
