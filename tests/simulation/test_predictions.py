@@ -16,10 +16,13 @@ from quorate.core.prediction import Event, LiveState, NodeFails, NodesStandBy, N
 from quorate.model.cib import Cib
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
+from quorate.model.settings import Settings
+from quorate.simulation.campaigns.daily.configuration import format_nvset
 from quorate.simulation.campaigns.daily.run import SimulatedDay
 from quorate.simulation.observers import Observer
+from tests.unit.core.doctor.clusters import SETTINGS, three
 
-SEEDS = range(1, int(os.environ.get("PREDICTION_SEEDS", "16")) + 1)
+SEEDS = range(1, int(os.environ.get("PREDICTION_SEEDS", "20")) + 1)
 PROMOTABLE = "db"
 Places = dict[str, set[str]]
 
@@ -42,7 +45,9 @@ class Departures(Observer):
 def live_state(day: SimulatedDay, node: str) -> LiveState:
     connection = SimulatedConnection(day.cluster, node)
     status = connection.ask(protocol.StatusQuery(serial=connection.next_serial()), protocol.StatusReply)
-    return LiveState(cib=Cib.parse(status.cib or b""), now=day.cluster.nodes[node].wall_time, status=status)
+    settings = Settings.parse(SETTINGS if len(day.node_names) == 2 else three(), "quorate.toml")
+    now = day.cluster.nodes[node].wall_time
+    return LiveState(cib=Cib.parse(status.cib or b""), now=now, status=status, settings=settings)
 
 
 def serving_places(day: SimulatedDay) -> Places:
@@ -102,7 +107,7 @@ def draw_event(day: SimulatedDay, node: str) -> tuple[Event, Callable[[], object
 
 def power_off_for_good(day: SimulatedDay, node: str) -> None:
     day.cluster.allow_fencing(node)
-    day.cluster.nodes[node].lose_power()
+    day.cluster.nodes[node].power_off()
     day.wait(30_000, 30_000)
 
 
@@ -110,7 +115,8 @@ def power_off_for_good(day: SimulatedDay, node: str) -> None:
 def test_the_predicted_services_are_those_that_are_interrupted(seed: int) -> None:
     day = SimulatedDay(seed, run_crm, scenario_names=("none",))
     day._start_cluster()
-    assert day.crm("configure property stonith-action=off") == 0  # a fenced node does not come back
+    # A fenced node does not come back.
+    assert day.write_section("crm_config", format_nvset("off", "cluster_property_set", {"stonith-action": "off"}))
     make_past(day)
     node = day.rng.choice(day.node_names)
     event, make_happen = draw_event(day, node)

@@ -5,12 +5,14 @@ from __future__ import annotations
 import gc
 import os
 import time
+from contextlib import closing
 from copy import deepcopy
 
 import msgspec
 from lxml import etree
 
 from quorate.core.scheduler import schedule, unpack
+from quorate.core.scheduler.execution import TransitionSimulator
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.core.scheduler.working_set import WorkingSet
 from quorate.model.cib import Cib, validate
@@ -27,7 +29,6 @@ from ..invocation import Invocation
 from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from ..simulate import summary as simulate_summary
 from ..simulate import xml as simulate_xml
-from ..simulate.execution import TransitionSimulator
 from ..simulate.injection import inject_events, parse_operation_spec
 from .output import CommandOutput, run_with_output
 
@@ -160,8 +161,8 @@ def _read_cib(call: Invocation, parsed: ParsedArgs) -> etree._Element:
     else:
         from ..backends import open_backend
 
-        backend = open_backend(call)
-        live_data = backend.query()
+        with closing(open_backend(call)) as backend:
+            live_data = backend.query()
         if live_data is None:
             raise CommandFailed(Exit.NOINPUT, "the cluster has no CIB")
         data = live_data
