@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -11,9 +13,15 @@ import pytest
 from lxml import html
 
 from quorate.base.timestamps import timestamp
+from quorate.console.cluster import Principal
+from quorate.console.values import Effects, Standby
+from quorate.model.messages.visits import AuthenticatedUser, NodeQuery
+from quorate.peer_requests.visitors.judge import ConsoleRequestRefused
+from quorate.peer_requests.visitors.node_queries import require_permission
 from quorate.tools.report.excerpts import log_excerpt
-from tests import REPO_ROOT
+from tests import REPO_ROOT, build
 from tests.console.site import HOSTILE, Site, install_agents, running
+from tests.waiting import PATIENCE_SECONDS
 
 from . import standing
 
@@ -74,7 +82,10 @@ def test_an_untouched_secret_stays_and_a_mask_is_never_stored(site: Site) -> Non
     site.commit(site.edit({"do": "update", "id": "web", "parameters": {"passwd": "******", "state": ""}}))
     assert (value(site, "web", "state"), value(site, "web", "passwd")) == ([], ["s3cret"])
     for name, parameters in (("db", {"passwd": "******"}), ("ruled", {"url": "https://anna:******@other/"})):
-        assert site.edit({"do": "update", "id": name, "parameters": parameters}).json["said"]["code"] == "forms.masked"
+        assert (
+            site.edit({"do": "update", "id": name, "parameters": parameters}).json["said"]["code"]
+            == "state.masked-value"
+        )
     site.commit(site.submit(site.page(EDIT_WEB), {"unset.p.passwd": "on"}))
     assert value(site, "web", "passwd") == []
 
@@ -175,7 +186,8 @@ def test_acls_and_scopes_hold(site: Site) -> None:
     assert site.request("GET", "/configuration/edit/db").status == 404
     assert "Last change" not in site.page("/resources/web").text_content()
     assert site.submit(site.page(EDIT_WEB), {"p.state": "/x"}).status == 403
-    assert site.request("GET", "/api/v1/history").status == 403
+    for path in ("/api/v1/history", "/history"):
+        assert site.request("GET", path).status == 403, path
     assert site.request("POST", "/api/v1/resources/web/restart").status == 403
     site.log_in("mover")
     site.commit(site.submit(site.page("/configuration/new/location?resource=db"), {"id": "home", "a.node": "n2"}))
@@ -185,6 +197,25 @@ def test_acls_and_scopes_hold(site: Site) -> None:
     for path in (EDIT_WEB, "/configuration/new/group", "/api/v1/agents", f"/api/v1/agents/{DUMMY}"):
         assert site.request("GET", path).status == 403, path
     assert site.edit({"do": "delete", "id": "chain"}).status == 403
+
+
+@pytest.mark.parametrize(
+    ("principal", "subjects"),
+    [
+        (AuthenticatedUser(user="root", scope="configure"), {"agents", "metadata", "history", "log"}),
+        (AuthenticatedUser(user="root", scope="operate"), {"history", "log"}),
+        (AuthenticatedUser(user="root", scope="read"), {"history"}),
+        (AuthenticatedUser(user="anna", scope="configure", is_restricted=True), {"agents", "metadata"}),
+        (AuthenticatedUser(user="", incident="n2-boot"), set()),
+    ],
+)
+def test_who_may_read_what_on_the_node(principal: AuthenticatedUser, subjects: set[str]) -> None:
+    permitted = set()
+    for subject in ("agents", "metadata", "history", "log"):
+        with suppress(ConsoleRequestRefused):
+            require_permission(principal, NodeQuery(proof="", subject=subject))
+            permitted.add(subject)
+    assert permitted == subjects
 
 
 def test_a_restart_that_cannot_stop_the_resource_restores_its_role(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -204,3 +235,17 @@ def test_the_log_is_masked_and_bounded(tmp_path: Path) -> None:
     (tmp_path / "log").write_text(f"{timestamp()} n1 manager error failed: passwd=s3cret\n" * 1_200)
     excerpt = log_excerpt(str(tmp_path / "log"), 0, 2**32)
     assert (len(excerpt.lines), excerpt.omitted_lines) == (1_000, 200) and excerpt.lines[0].endswith("passwd=******")
+
+
+def test_a_preview_times_the_outage_in_a_simulated_cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def preview(**more: Any) -> Effects:
+        async with standing.live(standing.cluster(), tmp_path, **more) as cluster:
+            return await cluster.effects(Principal("root", "operate"), Standby(node="n1"))
+
+    monkeypatch.setattr("quorate.console.live.actions.SIMULATION_SECONDS_MAX", PATIENCE_SECONDS)
+    estimated, simulated = asyncio.run(preview()), asyncio.run(preview(settings=build.settings()))
+    assert estimated.etag == simulated.etag and simulated.stopped_s.keys() == {"web", "db"}
+    assert [note.text for note in simulated.findings if note.code in ("forms.not-simulated", "timing.failed")] == []
+    assert simulated.stopped_s != estimated.stopped_s
+    monkeypatch.setattr("quorate.console.live.actions.SIMULATION_SECONDS_MAX", 0)
+    assert asyncio.run(preview(settings=build.settings())).findings[-1].code == "forms.not-simulated"

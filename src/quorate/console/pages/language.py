@@ -22,6 +22,9 @@ _DAY_SECONDS = 86_400
 _MESSAGE_TABLES = (
     "pages",
     "forms",
+    "state",
+    "prediction",
+    "timing",
     "cluster",
     "effects",
     "doctor",
