@@ -6,7 +6,7 @@ name=${OCF_RESOURCE_INSTANCE%:*}
 state=/run/$name.state
 
 log() { read -r seconds _ </proc/uptime && echo "$seconds $name $1" >>/var/log/served; }
-is_promotable() { [ "$OCF_RESKEY_CRM_meta_promotable" = true ]; }
+is_promotable() { [ -n "$OCF_RESKEY_CRM_meta_promoted_max" ]; }
 
 case $1 in
 start)
