@@ -24,7 +24,7 @@ SETTINGS = "/etc/quorate/quorate.toml"
 CONSOLE = "127.0.0.1:7480"
 PAIR, TRIO = ("n1", "n2"), ("n1", "n2", "n3")
 SECOND_IP = "10.77.0.101"
-FENCING_S = 2.0
+FENCING_S = 4.0  # long enough that a prediction which forgets the fence device is a miss
 BOOT_S = 3.0  # longer than the token timeout, so that the other nodes notice a reboot
 
 _AGENT = "/etc/laboratory/service"
