@@ -91,7 +91,7 @@ def claims_of_proof(proof: Mapping[str, Any], fault_text: str, lost_node: str) -
     return claims + [
         Claim(PRIMARY, STAYS_DOWN if effect["seconds"] is None else effect["seconds"])
         for effect in proof["store"]
-        if effect["lost"] == lost_node
+        if (effect["fault"], effect["lost"]) == (fault["id"], lost_node)
     ]
 
 

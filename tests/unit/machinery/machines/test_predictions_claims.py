@@ -68,3 +68,10 @@ def test_advice_includes_commands_in_sentences_and_is_followed_once() -> None:
         ("quorate setup",): "doctor",
         ("crm resource clear web",): "doctor and prove",
     }
+
+
+def test_the_primary_is_judged_by_its_outage_in_the_same_fault() -> None:
+    fault = {"id": "c1", "fault": "n1 loses power", "verdict": "outage", "services": ["db"], "outages": {"db": 8.0}}
+    store = [{"fault": "c1", "lost": "n1", "seconds": 9.3}, {"fault": "c3", "lost": "n1", "seconds": 19.0}]
+    claims = claims_of_proof({"faults": [fault], "store": store}, "n1 loses power", "n1")
+    assert claims == [Claim("db", 8.0), Claim("primary", 9.3)]
