@@ -108,6 +108,13 @@ def try_drill(site: Site, *options: str) -> Rows:
         yield command, _judge(site, claims.claims_of_drill(report), outages, is_itemized=True)
 
 
+def try_hard_drill(site: Site) -> Rows:
+    while (active := site.roles()[0]) not in site.fenced_nodes(since=0):  # the drill demands a tested fence device
+        site.run(site.peer(active), "stonith_admin", "--reboot", active)
+        site.restore()
+    yield from try_drill(site, "--hard")
+
+
 def try_power_loss(site: Site) -> Rows:
     """Judge `quorate prove` by a power cut of the active node."""
     active, other = site.roles()
@@ -192,7 +199,7 @@ TRIALS: Mapping[str, Callable[[Site], Rows]] = {
     "doctor": try_doctor,
     "failed-stop": try_failed_stop,
     "drill": try_drill,
-    "hard-drill": lambda site: try_drill(site, "--hard"),
+    "hard-drill": try_hard_drill,
     "update": try_update,
     "advice": follow_advice,
 }
