@@ -14,7 +14,6 @@ from .site import Site
 # listed in `_NOT_RUN` is a miss.
 _CLUSTER_PROGRAMS = re.compile(r"(quorate|crm|crm_\w+|cibadmin|stonith_admin|patronictl) ")
 _NOT_RUN: Mapping[str, str] = {  # the reason, by a pattern of the line
-    r"^#": "a comment",
     r"^in quorate\.toml": "a setting, not a command line",
 }
 _ON_EVERY_NODE = ("quorate setup",)
@@ -27,13 +26,14 @@ Advice = tuple[str, ...]  # the lines that one finding or one fault recommends t
 def recommendations(diagnosis: Mapping[str, Any], proof: Mapping[str, Any]) -> dict[Advice, str]:
     """Return the advice in the JSON of the doctor and of the proof, each with the commands that give it.
 
-    A command that the doctor quotes in a remedy counts too.
+    A command that the doctor quotes in a remedy counts too, and a comment line does not.
     """
     of_doctor = [
         tuple(dict.fromkeys((*finding["lines"], *re.findall(r"`([^`]* [^`]*)`", finding["remedy"]))))
         for finding in diagnosis["findings"]
     ]
-    sources = {"doctor": of_doctor, "prove": [tuple(fault["remedy"]) for fault in proof["faults"]]}
+    of_proof = [tuple(line for line in fault["remedy"] if not line.startswith("#")) for fault in proof["faults"]]
+    sources = {"doctor": of_doctor, "prove": of_proof}
     return {
         advice: " and ".join(command for command in sources if advice in sources[command])
         for advice in (*sources["doctor"], *sources["prove"])

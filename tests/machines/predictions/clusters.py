@@ -28,14 +28,13 @@ FENCING_S = 4.0  # long enough that a prediction which forgets the fence device 
 BOOT_S = 3.0  # longer than the token timeout, so that the other nodes notice a reboot
 
 _AGENT = "/etc/laboratory/service"
-# A node may not write to the host's /usr. Overlays give it a place for the agent, and for what `quorate setup` installs.
+# A node may not write to the host's /usr. An overlay gives it a place for the agent, and for what `quorate setup` installs.
 _INSTALL_AGENT = f"""\
 set -e
-for directory in /usr/lib /usr/share; do
-    layer=/run/overlay$directory
-    mkdir -p $layer/upper $layer/work
-    mount -t overlay -o lowerdir=$directory,upperdir=$layer/upper,workdir=$layer/work overlay $directory
-done
+mkdir /run/usr /run/usr/upper /run/usr/work /run/usr/sbin
+mount --bind /usr/sbin /run/usr/sbin
+mount -t overlay -o lowerdir=/usr,upperdir=/run/usr/upper,workdir=/run/usr/work overlay /usr
+mount --bind /run/usr/sbin /usr/sbin
 install -D {_AGENT} /usr/lib/ocf/resource.d/test/service
 exec "$@"
 """
