@@ -138,6 +138,8 @@ SCENARIOS = {
             primitive batch {_SERVICE}
             order share-before-reports Mandatory: share reports
             location batch-not-on-n1 batch -inf: n1
+            location share-likes-n1 share 50: n1
+            location share-likes-n2 share 50: n2
             """,
         services=("files", "address", "reports", "batch"),
         members={"share": ("files", "address")},
