@@ -42,7 +42,7 @@ def recommendations(diagnosis: Mapping[str, Any], proof: Mapping[str, Any]) -> d
 
 
 def _examine(site: Site, node: str) -> tuple[Health, dict[Advice, str]]:
-    diagnosis, proof = site.report(node, "doctor"), site.proof(node)
+    diagnosis, proof = site.report(node, "doctor"), site.report(node, "prove")
     health = Health(
         placement=site.observer.placement(),
         findings={f"{finding['code']} [{finding['where']}]" for finding in diagnosis["findings"]},

@@ -13,7 +13,7 @@ from quorate.lab.stacks import QuorateStack
 from quorate.lab.stacks.configuration import initial_configuration_xml
 from tests.machines.patroni.rounds import Databases
 
-from .clusters import SETTINGS, Scenario
+from .clusters import Scenario
 from .outages import PRIMARY, Observer, Period, now
 
 QUIET_S = 1.5  # longer than an action of the test agent
@@ -26,7 +26,6 @@ class Site:
         self.observer = Observer(lab, scenario.services, scenario.addresses)
         self.transcript: list[str] = []  # the commands that were run, with their output
         self.databases = Databases(lab, synchronous=True, with_etcd=False) if PRIMARY in scenario.services else None
-        self._proofs: dict[tuple[str, str, str], Any] = {}
 
     def set_up(self) -> None:
         nodes = self.scenario.nodes
@@ -77,13 +76,6 @@ class Site:
             return json.loads(result.stdout)
         except ValueError:
             raise LaboratoryError(f"`quorate {subcommand}` has printed no JSON: {result.stderr[-400:]}") from None
-
-    def proof(self, node: str) -> Any:
-        """Return the JSON of `quorate prove`. That is slow, so it is reused while the CIB and the settings are equal."""
-        inputs = (node, self.lab.run(node, ["cibadmin", "--query"]).stdout, self.lab.read(node, SETTINGS))
-        if inputs not in self._proofs:
-            self._proofs = {inputs: self.report(node, "prove")}
-        return self._proofs[inputs]
 
     def cut_power(self, node: str, viewer: str) -> dict[str, list[Period]]:
         """Cut a node's power until `restore`, and return the outages."""

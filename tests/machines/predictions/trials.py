@@ -118,7 +118,7 @@ def try_hard_drill(site: Site) -> Rows:
 def try_power_loss(site: Site) -> Rows:
     """Judge `quorate prove` by a power cut of the active node."""
     active, other = site.roles()
-    proof, fault = site.proof(other), f"{active} loses power"
+    proof, fault = site.report(other, "prove"), f"{active} loses power"
     predicted = claims.claims_of_proof(proof, fault, active)
     yield f"prove: {fault}", _judge(site, predicted, site.cut_power(active, other))
 
@@ -128,7 +128,7 @@ def try_failed_stop(site: Site) -> Rows:
     (active, other), primitive = site.roles(), site.scenario.edited
     resource = next((name for name, members in site.scenario.members.items() if primitive in members), primitive)
     fault = f"{primitive} is moved, its stop fails"
-    predicted = claims.claims_of_proof(site.proof(other), fault, active)
+    predicted = claims.claims_of_proof(site.report(other, "prove"), fault, active)
     site.run(active, "touch", f"/run/{primitive}.unstoppable")  # the fencing removes it
     since = now()
     try:
