@@ -8,6 +8,7 @@ services do not recover by themselves, or run twice.
 from __future__ import annotations
 
 import json
+import os
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
@@ -31,7 +32,7 @@ from quorate.analysis.proof.text import (
     format_row,
     present_state_messages,
 )
-from quorate.analysis.proof.times import ActionDurations
+from quorate.analysis.proof.times import ActionDurations, read_recorded_durations
 from quorate.analysis.proof.verdicts import FaultOutcome, FaultVerdict, store_effects
 from quorate.model.cib.remotes import remote_nodes
 from quorate.model.escaping import escape_one_line
@@ -73,6 +74,18 @@ def exit_code(inputs: ProofInputs, proof: Proof) -> int:
     )
 
 
+def _print_durations(context: click.Context, _option: click.Parameter, place: tuple[str, str] | None) -> None:
+    """Print the durations in a node's recording as a JSON list of (key, milliseconds), and exit.
+
+    Only root can read the recording, so the peer RPC service asks this way for the console's previews.
+    """
+    if not place or context.resilient_parsing:
+        return
+    os.nice(10)
+    click.echo(msgspec.json.encode(list(read_recorded_durations(*place).items())))
+    context.exit()
+
+
 @click.command(
     context_settings={"help_option_names": ["-h", "--help"]},
     epilog="Exit codes, as for `quorate doctor`: 0 every fault is survived, perhaps after an outage; 1 two faults at once would stop "
@@ -106,6 +119,9 @@ def exit_code(inputs: ProofInputs, proof: Proof) -> int:
     "picture",
     metavar="FILE",
     help="Also write an SVG picture: a table of faults and services or, with --show, a timeline.",
+)
+@click.option(
+    "--print-durations", nargs=2, metavar="STATE_DIR NODE", hidden=True, expose_value=False, callback=_print_durations
 )
 @click.option("--json", "is_json", is_flag=True, help="Print JSON.")
 def command(

@@ -46,7 +46,6 @@ EXCEPTIONS: dict[str, dict[str, str]] = {
         ),
         **dict.fromkeys(
             (
-                "analysis/drill/services.py",
                 "analysis/proof/pictures.py",
                 "console/actions/changes.py",
                 "console/actions/trial.py",

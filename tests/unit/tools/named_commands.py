@@ -127,6 +127,7 @@ NOT_OF_THE_CLUSTER: dict[str, tuple[str, ...]] = {
         "stonith_admin --register-level",
         "stonith_admin --deregister-level",
     ),
+    "The name is of a command.": ("quorate help",),
     "The name is of a machine of a test cluster.": tuple(
         f"quorate lab {verb}" for verb in ("up", "cut", "heal", "enter", "off", "on")
     ),

@@ -208,7 +208,7 @@ def documented(page: Path) -> Iterator[Printed]:
 
 
 _TYPED = re.compile(rf"\s*(?:[#$] )?({_PROGRAM} (?!=).*)")
-_AFTER = re.compile(r"\s{2,}|\s+#|\s[|<>]\s| && ")
+_AFTER = re.compile(r"\s{2,}|\s+#|\s[|<>]\s|\s<<[A-Z]+$| && ")
 
 
 def _pieces(text: str) -> Iterator[tuple[int, bool, str]]:

@@ -5,12 +5,11 @@ A service's *home* is the node on which it runs before the drill.
 
 from __future__ import annotations
 
-from lxml import etree
 from msgspec.structs import replace
 
 from quorate.analysis.prediction import EventSimulation
 from quorate.core.prediction import Event, LiveState, NodeFails, Prediction, ServiceMoves, predict
-from quorate.model.cib import status
+from quorate.model.cib import parse_fragment, status
 from quorate.model.cib.detour import RULE_ID_PREFIX, build_detour_constraint
 
 from .services import DrilledService, possible_targets
@@ -59,7 +58,7 @@ def _with_detour(state: LiveState, plan: DrillPlan) -> LiveState:
     )
     constraints = cib.section("constraints")
     assert constraints is not None
-    constraints.append(etree.fromstring(constraint))
+    constraints.append(parse_fragment(constraint))
     status.set_attribute(cib, plan.home, _MARKER_ATTRIBUTE, plan.service.id)
     cib.invalidate_caches()
     return replace(state, cib=cib)

@@ -11,6 +11,7 @@ import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import Path
 
+from quorate.base import kernel
 from quorate.model.readiness import ReadinessFact
 
 from .network import Nic, hosts_file_addresses
@@ -82,4 +83,4 @@ def _specific_address(text: str) -> str:
 
 def _allows_nonlocal_bind(address: str) -> bool:
     setting = Path("/proc/sys/net", "ipv6" if ":" in address else "ipv4", "ip_nonlocal_bind")
-    return setting.exists() and setting.read_text().strip() == "1"
+    return setting.exists() and kernel.read_text(setting).strip() == "1"

@@ -25,7 +25,7 @@ from .judge import ConsoleRequestRefused
 AGENT_CHARACTERS_MAX = 256
 AGENT_CACHE_NS = 10 * SECOND  # A newly installed agent appears after this time.
 DURATIONS_CACHE_NS = 30 * SECOND
-_EXCERPTS_MODULE, _DURATIONS_MODULE = "quorate.tools.report.excerpts", "quorate.console.proving.durations"
+_EXCERPTS_MODULE = "quorate.tools.report.excerpts"
 CACHED_ANSWERS_MAX = 16
 LOG_PERIOD_SECONDS_MAX = 3600
 EXCERPT_TIMEOUT_SECONDS = 60
@@ -65,21 +65,18 @@ class NodeQueries:
         """Return the data of the reply. Raises ConsoleRequestRefused."""
         if query.subject == "history":
             key = await asyncio.to_thread(self._history_version)
-            return await self._compute_once(
-                self._file_lock, key, _run_module, _EXCERPTS_MODULE, "history", str(self._history_dir)
-            )
+            argv = python.module(_EXCERPTS_MODULE, "history", str(self._history_dir))
+            return await self._compute_once(self._file_lock, key, _run_program, *argv)
         if query.subject == "durations":
             key = "durations", clock.now() // DURATIONS_CACHE_NS
-            return await self._compute_once(
-                self._file_lock, key, _run_module, _DURATIONS_MODULE, str(self._state_dir), self._node
-            )
+            argv = python.command_argv("prove", "--print-durations", str(self._state_dir), self._node)
+            return await self._compute_once(self._file_lock, key, _run_program, *argv)
         if query.subject == "log":
             if not 0 <= query.since <= query.until <= query.since + LOG_PERIOD_SECONDS_MAX:
                 raise ConsoleRequestRefused("usage", say("forms.bad-period"), ExitCode.USAGE)
+            argv = python.module(_EXCERPTS_MODULE, "log", self._log_file, str(query.since), str(query.until))
             async with self._file_lock:
-                return await asyncio.to_thread(
-                    _run_module, _EXCERPTS_MODULE, "log", self._log_file, str(query.since), str(query.until)
-                )
+                return await asyncio.to_thread(_run_program, *argv)
         period = clock.now() // AGENT_CACHE_NS
         if query.subject == "agents":
             return await self._compute_once(self._agent_lock, period, _list_agents)
@@ -131,10 +128,10 @@ def _load_metadata(agent: str) -> bytes:
         raise ConsoleRequestRefused("error", failure.message, ExitCode.ERROR) from None
 
 
-def _run_module(module: str, *args: str) -> bytes:
+def _run_program(*argv: str) -> bytes:
     from quorate.checks.programs import run
 
-    result = run(python.module(module, *args), seconds=EXCERPT_TIMEOUT_SECONDS, bytes_max=None)
+    result = run(list(argv), seconds=EXCERPT_TIMEOUT_SECONDS, bytes_max=None)
     if result.code != 0:
         reason = result.errors.strip().rpartition("\n")[2] or f"no answer within {EXCERPT_TIMEOUT_SECONDS} s"
         raise ConsoleRequestRefused("error", say("forms.unreadable", why=reason), ExitCode.ERROR)
